@@ -53,7 +53,7 @@ export type LogStoreOptions = {
   readonly batchBytesMax?: number;
   /** The maximum bytes of queued records, beyond which appends fail with `busy`; default 256 MiB. */
   readonly queueBytesMax?: number;
-  /** Bytes of entries kept in memory (data plus 96 each); older ones are read from disk. Default 64 MiB. */
+  /** Bytes of entries kept in memory (data plus 96 each); older ones are read from disk. Default 64 MiB. Committed entries are evicted above 8 MiB. */
   readonly cacheBytesMax?: number;
   /**
    * Number of entries kept in memory; default 20,000: a second of a busy cluster. Small entries cost several times their data,

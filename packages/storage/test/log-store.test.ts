@@ -161,18 +161,43 @@ test("small entries do not pile up in memory: only the newest are there, and the
 });
 
 /** Damages every record on the disk, so that only the entries in memory can be read, and returns their indexes. */
-function cachedIndexes(disk: MemoryDisk, store: LogStore, segmentBytes: number, stepBytes: number): number[] {
-  for (let at = 0; at < segmentBytes; at += stepBytes) disk.flip(`${directory}/log-0000000000000001`, at, 1);
+async function cachedIndexes(
+  disk: MemoryDisk,
+  store: LogStore,
+  segmentBytes: number,
+  stepBytes: number,
+): Promise<number[]> {
+  for (const name of (await disk.list(directory)).filter((file) => file.startsWith("log-0")))
+    for (let at = 0; at < segmentBytes; at += stepBytes) disk.flip(`${directory}/${name}`, at, 1);
   const indexes = Array.from({ length: store.storage.lastIndex() }, (_, at) => at + 1);
   return indexes.filter((index) => store.storage.entries(index, index + 1, 0) !== "corrupt");
 }
+
+test("the cache keeps all uncommitted entries, and committed ones only up to 8 MiB", async () => {
+  const data = new Uint8Array(1_000_000);
+  const segmentBytes = 16 * 1024 * 1024;
+  for (const [commit, firstCached] of [
+    [2, 3],
+    [12, 5],
+  ] as const) {
+    const disk = new MemoryDisk();
+    const store = await createStore(disk, { segmentBytes });
+    const large = Array.from({ length: 12 }, (_, at) => makeEntry(EntryType.normal, 1, at + 1, data));
+    await store.append({ hardState: { term: 1, vote: 0, commit }, entries: large });
+    await store.append({ hardState: null, entries: entries(13, 14, 1) });
+    assert.equal((await cachedIndexes(disk, store, segmentBytes, 500_000))[0], firstCached);
+    await store.close();
+  }
+});
 
 test("recovery leaves all entries on disk", async () => {
   const disk = new MemoryDisk();
   const store = await createStore(disk);
   await store.append({ hardState: null, entries: entries(1, 4, 1) });
   await store.close();
-  await withStore(disk, (again) => assert.deepEqual(cachedIndexes(disk, again, smallSegments, 16), []));
+  const again = await openStore(disk);
+  assert.deepEqual(await cachedIndexes(disk, again, smallSegments, 16), []);
+  await again.close();
 });
 
 test("an entry in memory does not hold on to the buffer in which it came", async () => {

@@ -10,6 +10,7 @@ import { isUnderInitShell } from "../follow-launcher.ts";
 import { writeError } from "../terminal-text.ts";
 import { readVersions } from "../version-text.ts";
 import { exitCodeOf } from "./daemon-exit-code.ts";
+import { trimHeapAfterCollections } from "./heap-trim.ts";
 import { StopRequest } from "./stop-request.ts";
 import { applyV8Settings } from "./v8-settings.ts";
 
@@ -21,6 +22,7 @@ const shellWarning =
  * @throws DaemonError if the start fails before the log is open
  */
 export async function serve(given: Given, earlyPorts: EarlyPorts): Promise<void> {
+  trimHeapAfterCollections();
   const outcome = await runDaemon(given, {
     versions: readVersions(),
     warnings: isUnderInitShell() ? [shellWarning] : [],

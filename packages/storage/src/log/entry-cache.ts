@@ -88,6 +88,11 @@ export class EntryCache {
     while (this.count > 0 && this.firstIndex < index) this.dropFirst();
   }
 
+  /** Evicts the oldest entries before `index` until at most `bytesMax` are left. */
+  shrink(bytesMax: number, index: number): void {
+    while (this.bytes > bytesMax && this.count > 1 && this.firstIndex < index) this.dropFirst();
+  }
+
   dropFrom(index: number): void {
     while (this.count > 0 && this.firstIndex + this.count > index) this.free(this.slotOf(--this.count));
   }

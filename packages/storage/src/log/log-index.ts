@@ -26,6 +26,9 @@ export type SegmentReader = (
 /** Bytes read at once for entries that are not in memory. */
 const readBytesMax = 1024 * 1024;
 
+/** The cache exceeds this size only with entries that are not committed, since only a member that lags reads the others. */
+const committedCacheBytes = 8 * 1024 * 1024;
+
 /** Where the entries of one log are, and the latest of them in memory. */
 export class LogIndex {
   private readonly readSegment: SegmentReader;
@@ -124,6 +127,11 @@ export class LogIndex {
     this.count++;
     if (entry === null) this.cache.dropBefore(Number.POSITIVE_INFINITY);
     else this.cache.push(entry);
+  }
+
+  /** Lets the cache evict the entries up to a commit index. */
+  releaseTo(commit: number): void {
+    this.cache.shrink(committedCacheBytes, commit + 1);
   }
 
   /** Drops the entries from `index` on, because others take their place. */

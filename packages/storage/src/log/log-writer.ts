@@ -309,6 +309,8 @@ export class LogWriter {
     const base = this.offset;
     this.offset += bytes;
     this.sequence = sequence;
+    // The commit index of the batch before: entries that this one commits may not have been applied yet.
+    this.options.index.releaseTo(this.durable.commit);
     this.durable = hardState;
     this.isVoteSingle ||= isVote;
     const entries = this.publish(parts, { segmentId, base, seed });
