@@ -130,7 +130,7 @@ export class VersionLog {
     if (place !== tailPlace) {
       sought.id = directory.get(place, Column.id);
       sought.stamp = directory.get(place, Column.stamp);
-      sought.first = directory.get(place, Column.sequence);
+      sought.first = sequenceAt(block, 0);
       sought.last = sequenceAt(block, block.count - 1);
     }
     const slot = slotOf(block, sequence);

@@ -54,50 +54,77 @@ export function kvHashJob(
   resealings: number,
   withHistory: boolean,
 ): DigestJob<KvHash> {
-  const { log } = reader;
-  const keys = new IndexCursor(reader.index, { low: noBytes, high: null }, false, true);
-  const versions = new VisibleVersions(reader, revision, compactRevision);
-  const living = new BatchedCrc(crc32c(Uint8Array.of(Table.current)));
-  const history = new BatchedCrc(0);
-  /** The unhashed remainder of a long value, and the hashes that it belongs to. */
-  let rest = noBytes;
-  let crcs: readonly BatchedCrc[] = [];
-  const [onlyLiving, onlyHistory, both] = [[living], [history], [living, history]];
-  const take = (record: VersionRecord): number => {
-    const isLong = record.valueBytes > sliceBytes;
-    for (const crc of crcs) crc.addVersion(record, isLong ? null : log);
-    if (isLong) rest = log.keyValue(record, noBytes).value;
-    return costOf(record.keyBytes + record.valueBytes);
-  };
-  const nextLiving = (): number => {
-    if (!keys.nextEntry()) return 0;
-    const record = reader.liveRecord(keys.entry, revision);
-    crcs = onlyLiving;
-    return record === null ? 1 : take(record);
-  };
-  const nextVisible = (): number => {
+  const hasher = new KvHasher(reader, revision, withHistory ? new VisibleVersions(reader, revision, compactRevision) : null);
+  const result = (): KvHash => ({
+    ...{ hash: hasher.living.flush(), compactRevision, hashRevision: revision },
+    ...(withHistory ? { historyHash: hasher.history.flush() } : {}),
+    ...(resealings === 0 ? {} : { resealings }),
+  });
+  return { step: (versionsMax) => hasher.step(versionsMax), result, close: () => view.close() };
+}
+
+/** A class, because V8 would optimize closures again for each job. */
+class KvHasher {
+  readonly living = new BatchedCrc(crc32c(Uint8Array.of(Table.current)));
+  readonly history = new BatchedCrc(0);
+  private readonly reader: VersionReader;
+  private readonly revision: number;
+  private readonly keys: IndexCursor;
+  /** Null if only the live keys are hashed. */
+  private readonly versions: VisibleVersions | null;
+  /** The unhashed remainder of a long value, and whether its key has no later version. */
+  private rest = noBytes;
+  private isLiving = true;
+
+  constructor(reader: VersionReader, revision: number, versions: VisibleVersions | null) {
+    this.reader = reader;
+    this.revision = revision;
+    this.keys = new IndexCursor(reader.index, { low: noBytes, high: null }, false, true);
+    this.versions = versions;
+  }
+
+  step(versionsMax: number): boolean {
+    const { log } = this.reader;
+    const costBefore = log.searchCost;
+    for (let spent = 0; spent + log.searchCost - costBefore < versionsMax; ) {
+      const cost = this.rest.length > 0 ? this.nextSlice() : this.nextVersion();
+      if (cost === 0) return true;
+      spent += cost;
+    }
+    return false;
+  }
+
+  /** Returns the cost, or 0 at the end. */
+  private nextVersion(): number {
+    const { keys, versions } = this;
+    if (versions === null) {
+      if (!keys.nextEntry()) return 0;
+      const record = this.reader.liveRecord(keys.entry, this.revision);
+      return record === null ? 1 : this.add(record);
+    }
     if (!versions.step()) return 0;
     if (versions.sequence === 0) return 1;
     const record = versions.read();
-    crcs = versions.isNewest && record.version > 0 ? both : onlyHistory;
-    return 1 + take(record);
-  };
-  const next = (): number => {
-    if (rest.length > 0) {
-      const slice = rest.subarray(0, sliceBytes);
-      rest = rest.subarray(slice.length);
-      for (const crc of crcs) crc.add(slice);
-      return costOf(slice.length);
-    }
-    const costBefore = log.searchCost;
-    return (withHistory ? nextVisible() : nextLiving()) + (log.searchCost - costBefore);
-  };
-  const result = (): KvHash => ({
-    ...{ hash: living.flush(), compactRevision, hashRevision: revision },
-    ...(withHistory ? { historyHash: history.flush() } : {}),
-    ...(resealings === 0 ? {} : { resealings }),
-  });
-  return jobOf(next, result, () => view.close());
+    this.isLiving = versions.isNewest && record.version > 0;
+    return 1 + this.add(record);
+  }
+
+  private add(record: VersionRecord): number {
+    const { log } = this.reader;
+    const isLong = record.valueBytes > sliceBytes;
+    if (this.isLiving) this.living.addVersion(record, isLong ? null : log);
+    if (this.versions !== null) this.history.addVersion(record, isLong ? null : log);
+    if (isLong) this.rest = log.keyValue(record, noBytes).value;
+    return costOf(record.keyBytes + record.valueBytes);
+  }
+
+  private nextSlice(): number {
+    const slice = this.rest.subarray(0, sliceBytes);
+    this.rest = this.rest.subarray(slice.length);
+    if (this.isLiving) this.living.add(slice);
+    if (this.versions !== null) this.history.add(slice);
+    return costOf(slice.length);
+  }
 }
 
 /** A CRC-32C of versions, which is several times faster over many at once. */
