@@ -74,13 +74,13 @@ export function encodePiece(type: MessageType<object>, message: object, size: nu
 
 /** The memory of a large frame that has been sent. Encoding into it is much faster than into memory that the CPU has not cached. */
 let spare: ArrayBufferLike | null = null;
-/** Smaller frames may share their memory with other buffers. */
-const spareBytesMin = 64 * 1024;
+/** Frames below half of `Buffer.poolSize` also share their memory with other buffers. */
+const spareBytesMin = 16 * 1024;
 const spareBytesMax = 2 * 1024 * 1024;
 
 /** Keeps the memory of a frame, which nothing else refers to, for a later one. */
 export function recycleFrame(frame: Uint8Array): void {
-  if (frame.length >= Math.max(spareBytesMin, Buffer.poolSize) && frame.length <= spareBytesMax)
+  if (frame.length >= Math.max(spareBytesMin, Buffer.poolSize / 2) && frame.length <= spareBytesMax)
     spare = frame.buffer;
 }
 

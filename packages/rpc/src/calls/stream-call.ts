@@ -8,6 +8,7 @@ import { type CallCodec, type MessageSource, runSteps } from "./call-codec.ts";
 import { type CallEnvironment, callCanceled, deadlineExceeded, statusOf } from "./call-environment.ts";
 import type { CallReceiver, CallWire } from "./call-wire.ts";
 import type { Decompress } from "./compression.ts";
+import { recycleFrame } from "./protobuf-codec.ts";
 import type { RequestContext } from "./request-context.ts";
 import { largeMessageBytes, type Route } from "./router.ts";
 import { RpcCode, type RpcError } from "./rpc-error.ts";
@@ -133,6 +134,7 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
     frames?.set(this.codec, frame);
     this.environment.observer.sent(this.route, frame.length);
     if (!this.wire.write(frame)) this.isFull = true;
+    if (frames === undefined && this.wire.copiesFrames === true && this.wire.bufferedBytes === 0) recycleFrame(frame);
     const { account } = this.context;
     account.client.work += frame.length / workUnitBytes;
     account.releaseBuilt();

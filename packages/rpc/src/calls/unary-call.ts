@@ -3,7 +3,6 @@
  * client's half-close.
  */
 
-import { isLong } from "@quorate/etcd-api";
 import { type CancelTimer, workUnitBytes } from "@quorate/foundation";
 import { type CallCodec, type MessageSource, runSteps } from "./call-codec.ts";
 import { type CallEnvironment, callCanceled, deadlineExceeded, statusOf } from "./call-environment.ts";
@@ -15,6 +14,9 @@ import { protobufCodec, recycleFrame } from "./protobuf-codec.ts";
 import type { RequestContext } from "./request-context.ts";
 import { largeMessageBytes, type Route } from "./router.ts";
 import { RpcCode } from "./rpc-error.ts";
+
+/** A list with more rows than this, in bytes, is sent in pieces. */
+const wholeBytesMax = 2 * 1024 * 1024;
 
 /** A unary route. */
 type UnaryRoute = Extract<Route, { kind: "unary" }>;
@@ -204,8 +206,9 @@ export class UnaryCall implements CallReceiver {
     if (this.isEnded) return;
     let frame: Uint8Array;
     try {
-      const mayWait = this.context.account.rowMemory?.isUsed === true && this.wire.copiesFrames === true;
-      if (mayWait && this.codec === protobufCodec && isLong(this.route.method.response, response)) {
+      const { account } = this.context;
+      const isLong = account.rowMemory?.isUsed === true && account.rowBytes > wholeBytesMax;
+      if (isLong && this.codec === protobufCodec && this.wire.copiesFrames === true) {
         this.sendInPieces(response).catch((error: unknown) =>
           this.isEnded ? this.wire.abort?.() : this.fail(error),
         );

@@ -3,16 +3,17 @@
  * version that it passes. Links never change and a state uses no sequence number twice, so nothing is ever invalidated.
  *
  * ```
- * slot: tag · distances to the previous version, the anchor and three higher skips (0: none)
+ * slot: tag · distances to the previous version and the anchor · above level 0: distances to three higher skips      (0: none)
  * ```
  *
- * Each version has one possible slot. Versions above level 0 have half of the slots to themselves, because every search passes them.
+ * Each version has one possible slot. Versions above level 0 have slots of their own, half as many, because every search passes them.
  * The results of recent searches are cached too.
  */
 
 import { levelOf, type VersionHead } from "./version-record.ts";
 
-const slotWords = 6;
+const lowWords = 3;
+const highWords = 6;
 const resultSlotsMax = 8192;
 const distanceMax = 2 ** 31 - 1;
 
@@ -20,21 +21,23 @@ const distanceMax = 2 ** 31 - 1;
 export const notCached = -1;
 
 export class LinkCache {
-  private readonly halfSlots: number;
+  /** A power of two. */
+  private readonly highSlots: number;
   /** Allocated by the first historical read. */
   private words: Int32Array | null = null;
   private results: Float64Array | null = null;
 
-  constructor(halfSlotsMax: number) {
-    this.halfSlots = 2 ** (31 - Math.clz32(halfSlotsMax));
+  constructor(highSlotsMax: number) {
+    this.highSlots = 2 ** (31 - Math.clz32(highSlotsMax));
   }
 
   /** As {@link followLinks}, or {@link notCached}. */
   follow(sequence: number, floor: number): number {
     const { words } = this;
-    const at = this.slotOf(sequence);
+    const width = widthOf(sequence);
+    const at = this.slotOf(sequence, width);
     if (words === null || words[at] !== this.tagOf(sequence)) return notCached;
-    for (let word = at + slotWords - 1; word > at + 1; word--) {
+    for (let word = at + width - 1; word > at + 1; word--) {
       const distance = words[word] as number;
       if (distance !== 0 && sequence - distance >= floor) return sequence - distance;
     }
@@ -50,7 +53,7 @@ export class LinkCache {
   }
 
   addResult(sequence: number, floor: number, result: number): void {
-    this.results ??= new Float64Array(Math.min(this.halfSlots, resultSlotsMax) * 3);
+    this.results ??= new Float64Array(Math.min(this.highSlots, resultSlotsMax) * 3);
     const at = this.resultSlotOf(sequence);
     this.results[at] = sequence;
     this.results[at + 1] = floor;
@@ -60,28 +63,34 @@ export class LinkCache {
   /** Skips that do not fit are left out, which only makes a search longer. */
   add({ sequence, previous, anchor, higherSkips }: VersionHead): void {
     if (previous !== 0 && sequence - previous > distanceMax) return;
-    this.words ??= new Int32Array(2 * this.halfSlots * slotWords);
+    this.words ??= new Int32Array(this.highSlots * (highWords + 2 * lowWords));
     const { words } = this;
-    const at = this.slotOf(sequence);
+    const width = widthOf(sequence);
+    const at = this.slotOf(sequence, width);
     words[at] = this.tagOf(sequence);
     words[at + 1] = distanceOf(sequence, previous);
     words[at + 2] = distanceOf(sequence, anchor);
-    for (let skip = 0; skip < slotWords - 3; skip++)
-      words[at + 3 + skip] =
-        skip < higherSkips.length ? distanceOf(sequence, higherSkips[skip] as number) : 0;
+    for (let skip = 0; skip < width - lowWords; skip++)
+      words[at + lowWords + skip] = skip < higherSkips.length ? distanceOf(sequence, higherSkips[skip] as number) : 0;
   }
 
-  private slotOf(sequence: number): number {
-    return ((sequence & (this.halfSlots - 1)) + (levelOf(sequence) === 0 ? 0 : this.halfSlots)) * slotWords;
+  private slotOf(sequence: number, width: number): number {
+    const { highSlots } = this;
+    if (width === highWords) return (sequence & (highSlots - 1)) * highWords;
+    return highSlots * highWords + (sequence & (2 * highSlots - 1)) * lowWords;
   }
 
   private resultSlotOf(sequence: number): number {
-    return (sequence & (Math.min(this.halfSlots, resultSlotsMax) - 1)) * 3;
+    return (sequence & (Math.min(this.highSlots, resultSlotsMax) - 1)) * 3;
   }
 
   private tagOf(sequence: number): number {
-    return 1 + Math.floor(sequence / this.halfSlots);
+    return 1 + Math.floor(sequence / this.highSlots);
   }
+}
+
+function widthOf(sequence: number): number {
+  return levelOf(sequence) === 0 ? lowWords : highWords;
 }
 
 /** The earliest version from `floor` on that a version links to; if there is none, its previous version, or 0. */

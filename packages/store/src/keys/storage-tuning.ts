@@ -14,7 +14,7 @@ export type StorageTuning = {
   readonly blockBytes: number;
   /** Blocks per directory page. */
   readonly pageRows: number;
-  /** Cached blocks of the index, which every put reads. The version log has an eighth as many, and links of 16 times as many versions. */
+  /** Cached blocks of the index, which every put reads. The version log has an eighth as many, and links of 24 times as many versions. */
   readonly cachedBlocks: number;
   /** A longer value is stored in a record of its own, except for up to this many bytes that would start another page. */
   readonly inlineValueBytes: number;

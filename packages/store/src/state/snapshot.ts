@@ -48,8 +48,11 @@ export class SnapshotReader {
       this.sum(part);
       return part;
     }
-    const writer = new ByteWriter({ capacityBytes: chunkBytesMin + 16 * 1024 });
-    this.records.chunk = writer;
+    // Chunks that end early share their memory.
+    if (this.stage === "head" || this.records.chunk.length >= chunkBytesMin)
+      this.records.chunk = new ByteWriter({ capacityBytes: chunkBytesMin + 16 * 1024 });
+    const writer = this.records.chunk;
+    const start = writer.length;
     if (this.stage === "head") {
       writer.raw(snapshotMagic);
       writer.u8(this.format);
@@ -63,15 +66,15 @@ export class SnapshotReader {
       if (this.source.next().done !== true) continue;
       writer.u8(0);
       writer.varint(this.records.count);
-      this.sum(writer.view());
+      this.sum(writer.view().subarray(start));
       writer.u32be(this.crc);
       writer.raw(this.hasher.digest());
       this.stage = "done";
       this.close();
-      return writer.view();
+      return writer.view().subarray(start);
     }
-    this.sum(writer.view());
-    return writer.view();
+    this.sum(writer.view().subarray(start));
+    return writer.view().subarray(start);
   }
 
   /** Gives back what the reader holds. May be called more than once. */
