@@ -134,7 +134,8 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
     frames?.set(this.codec, frame);
     this.environment.observer.sent(this.route, frame.length);
     if (!this.wire.write(frame)) this.isFull = true;
-    if (frames === undefined && this.wire.copiesFrames === true && this.wire.bufferedBytes === 0) recycleFrame(frame);
+    if (frames === undefined && this.wire.copiesFrames === true && this.wire.bufferedBytes === 0)
+      recycleFrame(frame);
     const { account } = this.context;
     account.client.work += frame.length / workUnitBytes;
     account.releaseBuilt();

@@ -47,8 +47,10 @@ export class CachedBlocks {
     const { slots } = this;
     const slot = this.slotOf(id);
     const at = slot * Field.count;
+    // As an integer: V8 would otherwise keep every position that is derived from it as a float.
+    const length = (slots[at + Field.length] as number) | 0;
     if (slots[at + Field.id] === id && slots[at + Field.stamp] === stamp)
-      this.block.open(this.chunkOf(slot), slots[at + Field.length] as number, startOf(slot));
+      this.block.open(this.chunkOf(slot), length, startOf(slot));
     else this.load(this.records.peek(view, id), id, stamp);
     this.readId = id;
     this.readStamp = stamp;

@@ -71,7 +71,8 @@ export class LinkCache {
     words[at + 1] = distanceOf(sequence, previous);
     words[at + 2] = distanceOf(sequence, anchor);
     for (let skip = 0; skip < width - lowWords; skip++)
-      words[at + lowWords + skip] = skip < higherSkips.length ? distanceOf(sequence, higherSkips[skip] as number) : 0;
+      words[at + lowWords + skip] =
+        skip < higherSkips.length ? distanceOf(sequence, higherSkips[skip] as number) : 0;
   }
 
   private slotOf(sequence: number, width: number): number {

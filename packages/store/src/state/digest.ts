@@ -54,7 +54,11 @@ export function kvHashJob(
   resealings: number,
   withHistory: boolean,
 ): DigestJob<KvHash> {
-  const hasher = new KvHasher(reader, revision, withHistory ? new VisibleVersions(reader, revision, compactRevision) : null);
+  const hasher = new KvHasher(
+    reader,
+    revision,
+    withHistory ? new VisibleVersions(reader, revision, compactRevision) : null,
+  );
   const result = (): KvHash => ({
     ...{ hash: hasher.living.flush(), compactRevision, hashRevision: revision },
     ...(withHistory ? { historyHash: hasher.history.flush() } : {}),
