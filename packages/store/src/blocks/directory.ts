@@ -147,11 +147,25 @@ export class Directory {
   }
 
   /** The last row whose fence is at most `key`. The first row's fence must be empty. */
-  find(key: Uint8Array): Place {
-    this.firstFences ??= joinFences(this.pages.map(({ fences, offsets }) => fences.subarray(0, offsets[1])));
-    const page = lastAtMost(this.firstFences.fences, this.firstFences.offsets, this.pages.length, key);
+  find(key: Uint8Array, page: number = this.findPage(key)): Place {
     const { fences, offsets, rows } = this.pages[page] as Page;
     return (page << rowBits) + lastAtMost(fences, offsets, rows, key);
+  }
+
+  /** The number of the page in which {@link find} searches. */
+  findPage(key: Uint8Array): number {
+    this.firstFences ??= joinFences(this.pages.map(({ fences, offsets }) => fences.subarray(0, offsets[1])));
+    return lastAtMost(this.firstFences.fences, this.firstFences.offsets, this.pages.length, key);
+  }
+
+  /** The smallest value of a column in each page. */
+  pageMinimums(column: number): number[] {
+    return this.pages.map(({ rows, values }) => {
+      let minimum = Number.POSITIVE_INFINITY;
+      for (let row = 0; row < rows; row++)
+        minimum = Math.min(minimum, values[row * this.columns + column] as number);
+      return minimum;
+    });
   }
 
   /** The last row with at most `value` in a column, or nowhere. Such rows must precede all others. */
@@ -321,9 +335,9 @@ export class Directory {
     const offsets = [0];
     writer.reset();
     for (let row = 0; row < rows; row++) {
-      const fence = reader.block();
-      if (fence.length > 0) writer.raw(fence);
-      offsets.push((offsets[row] as number) + fence.length);
+      const fenceBytes = reader.varint();
+      if (fenceBytes > 0) writer.raw(reader.view(fenceBytes));
+      offsets.push((offsets[row] as number) + fenceBytes);
       for (let column = 0; column < storedColumns; column++) values[row * columns + column] = reader.varint();
     }
     return this.makePage(id, values, writer.view().slice(), offsets);

@@ -74,6 +74,8 @@ export class KeyIndex {
   /** The fence at which the sweep continues, and the number of rows that it is behind. */
   private sweptTo: Uint8Array = noBytes;
   private dueRows = 0;
+  /** For each page of the directory as it was opened, the versions that all its blocks reflect. */
+  private pagesMergedBefore: readonly number[] = [];
 
   /** An index without blocks. Call {@link load} next. */
   constructor(tables: BlockTables, view: BackendView, tuning: StorageTuning, mergedBefore: number) {
@@ -148,17 +150,21 @@ export class KeyIndex {
     while (delta.bytes > tuning.deltaBytes) this.mergeOldest();
   }
 
-  /** Prepares for a replay of so many versions. */
-  reserve(versions: number): void {
+  /** Speeds up a replay of so many versions, which must follow at once. */
+  prepareReplay(versions: number): void {
+    this.pagesMergedBefore = this.directory.pageMinimums(Column.mergedBefore);
     this.delta.reserve(Math.min(versions, this.tuning.deltaEntries));
   }
 
   /** Like {@link set}, for a version that was written before the state was opened. */
   replay(key: Uint8Array, entry: IndexEntry, wasLive: boolean): void {
-    const place = this.directory.find(key);
+    this.next = entry.sequence + 1;
+    const page = this.directory.findPage(key);
+    // The sweep has passed whole pages since about half of the versions were written.
+    if (entry.sequence < (this.pagesMergedBefore[page] ?? 0)) return;
+    const place = this.directory.find(key, page);
     if (entry.sequence >= this.directory.get(place, Column.mergedBefore))
       this.add(place, key, hashOf(key), entry, wasLive);
-    this.next = entry.sequence + 1;
   }
 
   /** Whether so many neighbouring keys are better deleted by {@link deleteInBlock}. */

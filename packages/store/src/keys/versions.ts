@@ -96,7 +96,7 @@ export class Versions {
     for (const [at, table] of numberedTables(tables).entries()) table.nextId = header.nextIds[at] as number;
     log.directory.load(header.logPages);
     index.load(header.indexPages);
-    index.reserve(log.nextSequence - index.mergedBefore);
+    index.prepareReplay(log.nextSequence - index.mergedBefore);
     const replay = replayerFor(index);
     for (let lo = index.mergedBefore; lo < log.nextSequence; lo += tuning.replayedVersions) {
       log.scan(lo, Math.min(log.nextSequence, lo + tuning.replayedVersions), replay);
