@@ -24,16 +24,30 @@ export function loadScript(url) {
   if (typeof folder !== "string") return require(path);
   const { crc32 } = require("node:zlib");
   const { Script } = require("node:vm");
-  const source = fs.readFileSync(path);
+  const source = readAsFunction(path);
   const seed = crc32(source);
   const file = `${folder}/quorate-${crc32(path).toString(16)}`;
   const cachedData = readCache(file, (code) => crc32(code, seed));
-  const text = `(function (exports, require, __filename, saveScriptCache) {${source.toString("latin1")}\n})`;
-  const script = new Script(text, { filename: path, cachedData });
+  const script = new Script(source.toString("latin1"), { filename: path, cachedData });
   const isCached = cachedData !== undefined && !script.cachedDataRejected;
   const exports = {};
   script.runInThisContext()(exports, require, path, isCached ? undefined : saver(script, file, seed, crc32));
   return exports;
+}
+
+/** Reads the script into the middle of a function's text. Joining strings would copy its 3 MB once more. */
+function readAsFunction(path) {
+  const [head, tail] = ["(function (exports, require, __filename, saveScriptCache) {", "\n})"];
+  const descriptor = fs.openSync(path);
+  try {
+    const text = Buffer.allocUnsafe(head.length + fs.fstatSync(descriptor).size + tail.length);
+    let end = text.write(head);
+    for (let read = 1; read > 0; end += read)
+      read = fs.readSync(descriptor, text, end, text.length - tail.length - end);
+    return text.subarray(0, end + text.write(tail, end));
+  } finally {
+    fs.closeSync(descriptor);
+  }
 }
 
 /** This is not a closure of `loadScript`, which would keep the file's contents alive. */
