@@ -2,7 +2,7 @@
  * Saves compiled code for the next start.
  */
 
-import { flushCompileCache } from "node:module";
+import module from "node:module";
 
 /** Defined by the loader of the package's server script (`scripts/package/script-loader.js`), if that has no valid cache. */
 declare const saveScriptCache: (() => void) | undefined;
@@ -15,6 +15,7 @@ export const isCodeCacheMissing: boolean = typeof saveScriptCache === "function"
  * on exit, so a member that is only ever killed would compile everything at every start. Ignores errors.
  */
 export function saveCodeCache(): void {
-  flushCompileCache?.();
+  // Other runtimes may lack it.
+  module.flushCompileCache?.();
   if (typeof saveScriptCache === "function") saveScriptCache();
 }
