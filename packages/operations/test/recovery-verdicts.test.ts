@@ -52,6 +52,28 @@ test("a metric regresses if it is worse both by percentage and by an absolute mi
   assert.deepEqual(worse({ writesPerSecond: 5000, p99Ms: 1, cpuMsPerThousand: 1 }), []);
 });
 
+test("the usage of a member without metrics is not shown as zero", () => {
+  const known = {
+    writesPerSecond: 500,
+    medianMs: 2,
+    p99Ms: 9,
+    errors: 0,
+    memoryMiB: 104,
+    cpuMsPerThousand: 900,
+  };
+  const unknown = { ...known, memoryMiB: 0, cpuMsPerThousand: 0 };
+  const rows = (...[now, before]: [typeof known, typeof known | null]) =>
+    compareMetrics(now, before, 50)
+      .slice(3, 5)
+      .map((row) => [row.now, row.before, row.isWorse]);
+  assert.deepEqual(rows(unknown, null), [
+    ["0", "", false],
+    ["no metrics", "", false],
+  ]);
+  assert.deepEqual(rows(unknown, known)[1], ["no metrics", "104 MiB", true]);
+  assert.deepEqual(rows(known, unknown)[1], ["104 MiB", "no metrics", false]);
+});
+
 test("a checksum mismatch is final only between members with equal re-encryption progress", () => {
   const sums = (...counts: readonly (number | null)[]): readonly string[] => {
     const readings = counts.map((reencryptions, at) => ({

@@ -143,6 +143,7 @@ export class Server {
     const { member } = this.storeMember;
     await member.handover?.complete();
     if (member.isLeader) await member.stepDown({ force: true }).catch(() => undefined);
+    this.deps.endRecordings();
     await rpc.stop(stopGraceMs, etcdError("serverStopped"));
     await teardown.run();
   }
@@ -159,6 +160,7 @@ type ServerDeps = {
   readonly keyring: Keyring | null;
   /** Consul's API and DNS, if they are enabled. */
   readonly consul: { stop(): Promise<void> } | null;
+  readonly endRecordings: () => void;
   /** Stops everything behind the listeners. */
   readonly teardown: Teardown;
 };

@@ -107,6 +107,18 @@ describe("profiles", () => {
     }
   });
 
+  test("that are being recorded are returned when the server stops", { timeout: 30_000 }, async () => {
+    const stopping = await startTestServer(await singleSettings({ pprof: true }));
+    const ask = (path: string) => fetch(`${stopping.urls[0]}/debug/pprof/${path}?seconds=200`);
+    // The second request of a kind is rejected once the first one records.
+    const pairs = ["trace", "profile"].map((path) => [ask(path), ask(path)]);
+    for (const pair of pairs) assert.equal((await Promise.race(pair)).status, 409);
+    const bodies = pairs.map(async (pair) => (await Promise.all(pair)).find(({ ok }) => ok)?.json());
+    await stopping.stop();
+    const [trace, profile] = (await Promise.all(bodies)) as [Trace, { nodes: unknown[] }];
+    assert.ok(trace.traceEvents.length > 0 && profile.nodes.length > 0);
+  });
+
   test("include an execution trace, without keys or values", { timeout: 30_000 }, async () => {
     const secret = Buffer.from("a-secret").toString("base64");
     let isOver = false;

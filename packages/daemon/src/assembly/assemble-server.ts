@@ -278,6 +278,7 @@ async function assemble(
         consul,
         teardown,
         schedules: http.schedules,
+        endRecordings: () => http.endRecordings(),
       },
       storeMember,
     );

@@ -175,6 +175,9 @@ const measures: readonly Measure[] = [
   },
 ];
 
+/** Stands for a value that a member did not report. */
+const noMetrics = "no metrics";
+
 /** Compares metrics with a baseline. A metric counts as worse if it regressed by more than `tolerance` percent. */
 export function compareMetrics(
   now: LoadMetrics,
@@ -182,15 +185,17 @@ export function compareMetrics(
   tolerance: number,
 ): readonly ComparedMetric[] {
   return measures.map(({ name, title, unit, isMoreBetter = false, least }) => {
-    const shown = (value: number): string => `${value >= 100 ? value.toFixed(0) : value.toFixed(1)}${unit}`;
+    const shown = (value: number): string =>
+      `${value.toFixed(value >= 100 || name === "errors" ? 0 : 1)}${unit}`;
     // A write that fails is a finding without a baseline too.
     const was = before?.[name] ?? (name === "errors" ? 0 : now[name]);
     const [better, worse] = isMoreBetter ? [now[name], was] : [was, now[name]];
     // A baseline of 0 means that the members served no metrics then.
     const isKnown = name === "errors" || was > 0;
-    if ((name === "memoryMiB" || name === "cpuMsPerThousand") && now.memoryMiB === 0 && isKnown)
-      return { title, now: "unknown: /metrics did not respond", before: shown(was), isWorse: true };
+    const isUsage = name === "memoryMiB" || name === "cpuMsPerThousand";
+    const wasShown = before === null ? "" : isKnown || !isUsage ? shown(was) : noMetrics;
+    if (isUsage && now.memoryMiB === 0) return { title, now: noMetrics, before: wasShown, isWorse: isKnown };
     const isWorse = isKnown && worse - better > least && worse > better * (1 + tolerance / 100);
-    return { title, now: shown(now[name]), before: before === null ? "" : shown(was), isWorse };
+    return { title, now: shown(now[name]), before: wasShown, isWorse };
   });
 }

@@ -5,6 +5,8 @@
  */
 
 import { Session } from "node:inspector/promises";
+import { pause } from "@quorate/foundation";
+import { systemClock } from "@quorate/foundation/system-clock";
 import { type Member, MemberError } from "@quorate/member";
 import {
   type HttpRequest,
@@ -67,6 +69,7 @@ type ProfileRequest = {
 export class Profiles {
   private readonly deps: ProfilesDeps;
   private readonly heap = new HeapSampler();
+  private readonly ending = new AbortController();
   private isBusy = false;
   private isTracing = false;
 
@@ -88,6 +91,11 @@ export class Profiles {
       .then(() => serve({ query, response, isV8: wantsV8(query, request) }))
       .catch((error: unknown) => respondError(response, error));
     return true;
+  }
+
+  /** Ends the recordings in progress, which respond with what they have. */
+  endRecordings(): void {
+    this.ending.abort();
   }
 
   /** Stops the continuous heap sampling. */
@@ -125,7 +133,7 @@ export class Profiles {
       await session.post("Profiler.enable");
       await session.post("Profiler.setSamplingInterval", { interval: cpuIntervalUs });
       await session.post("Profiler.start");
-      await passed(seconds, response);
+      await passed(seconds, response, this.ending.signal);
       const { profile } = await session.post("Profiler.stop");
       if (isV8) sendJson(response, "cpuprofile", profile);
       else
@@ -151,7 +159,7 @@ export class Profiles {
     this.isTracing = true;
     try {
       const trace = new ExecutionTrace(traced.member, traced.now, traceBytesMax);
-      await Promise.race([passed(seconds, response), trace.full]);
+      await Promise.race([passed(seconds, response, this.ending.signal), trace.full]);
       send(response, "application/json", "quorate-trace.json", await trace.finish());
     } finally {
       this.isTracing = false;
@@ -164,7 +172,7 @@ export class Profiles {
     let after = 0;
     if (seconds !== null) {
       after = lastOrdinal(await this.heap.take());
-      await passed(seconds, response);
+      await passed(seconds, response, this.ending.signal);
     }
     const profile = since(await this.heap.take(), after);
     if (isV8) sendJson(response, "heapprofile", profile);
@@ -202,16 +210,12 @@ function secondsOf(query: URLSearchParams): number | null {
   throw new RangeError(`seconds must be above 0 and at most ${secondsMax}`);
 }
 
-/** Resolves after `seconds`, or when the client disconnects. */
-function passed(seconds: number, response: HttpResponse): Promise<void> {
+/** Resolves after `seconds`, or when the client disconnects or the signal is aborted. */
+function passed(seconds: number, response: HttpResponse, signal: AbortSignal): Promise<void> {
   if (response.destroyed) return Promise.resolve();
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, seconds * 1000);
-    response.once("close", () => {
-      clearTimeout(timer);
-      resolve();
-    });
-  });
+  const closed = new AbortController();
+  response.once("close", () => closed.abort());
+  return pause(systemClock, seconds * 1000, AbortSignal.any([signal, closed.signal]));
 }
 
 function sendJson(response: HttpResponse, extension: string, profile: object): void {

@@ -168,6 +168,11 @@ export class ServerHttp {
     };
   }
 
+  /** Ends the profiles that are being recorded, so that they do not delay a shutdown. */
+  endRecordings(): void {
+    this.profiles?.endRecordings();
+  }
+
   /** Stops all measurements. */
   close(): void {
     this.member.close();
