@@ -2,11 +2,12 @@
  * Builds the server of `quorate serve` and of `join()` as one CommonJS script, `serve.cjs`, with its loader and two entries.
  *
  * The chunks of the other entries contain whatever any entry uses, and V8's code for an ES module can be cached only before the
- * module has run. This script holds only the server, and [its loader](./script-loader.js) caches every function that a start runs.
+ * module has run. This script holds only the server, and [its loader](./script-loader.ts) caches every function that a start runs.
  */
 
-import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { type BuildOptions, build, type Metafile, type Plugin } from "esbuild";
 import { lazyImports } from "./lazy-imports.ts";
 
@@ -17,7 +18,7 @@ export const serverEntries = {
 } as const;
 
 /** Dependencies of many small files that every start loads. The script has copies, which load five times faster. */
-const copiedDependencies = ["pino", "prom-client"];
+const copiedDependencies = new Set(["pino", "prom-client"]);
 
 const copyDependencies: Plugin = {
   name: "copied-dependencies",
@@ -51,7 +52,7 @@ export async function writeServerScript(
     metafile: true,
     splitting: false,
     format: "cjs",
-    external: (options.external ?? []).filter((name) => !copiedDependencies.includes(name)),
+    external: (options.external ?? []).filter((name) => !copiedDependencies.has(name)),
     // Code from a cache cannot use `import()`.
     supported: { "dynamic-import": false },
     define: { ...options.define, "import.meta.url": "moduleUrl" },
@@ -60,7 +61,10 @@ export async function writeServerScript(
   });
   mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, "serve.cjs"), toAscii(outputFiles[0]?.text ?? ""));
-  cpSync(join(import.meta.dirname, "script-loader.js"), join(folder, "script-loader.js"));
+  await build({
+    entryPoints: [fileURLToPath(new URL("./script-loader.ts", import.meta.url))],
+    outdir: folder,
+  });
   for (const [name, { functions }] of entries)
     writeFileSync(
       join(folder, `${name}.js`),

@@ -4,7 +4,7 @@
 
 import module from "node:module";
 
-/** Defined by the loader of the package's server script (`scripts/package/script-loader.js`), if that has no valid cache. */
+/** Defined by the loader of the package's server script (`scripts/package/script-loader.ts`), if that has no valid cache. */
 declare const saveScriptCache: (() => void) | undefined;
 
 /** Whether the server was compiled from its source although a cache is enabled. */

@@ -6,6 +6,8 @@
  * and the script's length, so the file ends with a CRC-32 of the script and the code.
  */
 
+import type { Script } from "node:vm";
+
 // An import statement would also load what these modules defer.
 const fs = process.getBuiltinModule("node:fs");
 const modules = process.getBuiltinModule("node:module");
@@ -15,35 +17,35 @@ const checksumBytes = 4;
 
 /**
  * Runs an ASCII script and returns its exports. If it has no valid cache, it gets a function `saveScriptCache`, whose first call writes one.
- * @param {URL} url
  */
-export function loadScript(url) {
+export function loadScript(url: URL): unknown {
   const path = fileURLToPath(url);
   const require = modules.createRequire(path);
   const folder = modules.getCompileCacheDir?.();
   if (typeof folder !== "string") return require(path);
-  const { crc32 } = require("node:zlib");
-  const { Script } = require("node:vm");
+  const { crc32 } = process.getBuiltinModule("node:zlib");
+  const vm = process.getBuiltinModule("node:vm");
   const source = readAsFunction(path);
   const seed = crc32(source);
   const file = `${folder}/quorate-${crc32(path).toString(16)}`;
   const cachedData = readCache(file, (code) => crc32(code, seed));
-  const script = new Script(source.toString("latin1"), { filename: path, cachedData });
+  const script = new vm.Script(source.toString("latin1"), { filename: path, cachedData });
   const isCached = cachedData !== undefined && !script.cachedDataRejected;
   const exports = {};
-  script.runInThisContext()(exports, require, path, isCached ? undefined : saver(script, file, seed, crc32));
+  const run = script.runInThisContext() as (...parameters: readonly unknown[]) => void;
+  run(exports, require, path, isCached ? undefined : saver(script, file, seed));
   return exports;
 }
 
 /** Reads the script into the middle of a function's text. Joining strings would copy its 3 MB once more. */
-function readAsFunction(path) {
+function readAsFunction(path: string): Buffer {
   const [head, tail] = ["(function (exports, require, __filename, saveScriptCache) {", "\n})"];
-  const descriptor = fs.openSync(path);
+  const descriptor = fs.openSync(path, "r");
   try {
     const text = Buffer.allocUnsafe(head.length + fs.fstatSync(descriptor).size + tail.length);
     let end = text.write(head);
     for (let read = 1; read > 0; end += read)
-      read = fs.readSync(descriptor, text, end, text.length - tail.length - end);
+      read = fs.readSync(descriptor, text, end, text.length - tail.length - end, null);
     return text.subarray(0, end + text.write(tail, end));
   } finally {
     fs.closeSync(descriptor);
@@ -51,7 +53,9 @@ function readAsFunction(path) {
 }
 
 /** This is not a closure of `loadScript`, which would keep the file's contents alive. */
-function saver(script, file, seed, crc32) {
+function saver(compiled: Script, file: string, seed: number): () => void {
+  const { crc32 } = process.getBuiltinModule("node:zlib");
+  let script: Script | null = compiled;
   return () => {
     const code = script?.createCachedData();
     script = null;
@@ -59,7 +63,7 @@ function saver(script, file, seed, crc32) {
   };
 }
 
-function readCache(file, checksumOf) {
+function readCache(file: string, checksumOf: (code: Buffer) => number): Buffer | undefined {
   try {
     const bytes = fs.readFileSync(file);
     const code = bytes.subarray(0, -checksumBytes);
@@ -69,7 +73,7 @@ function readCache(file, checksumOf) {
   }
 }
 
-function writeCache(file, checksum, code) {
+function writeCache(file: string, checksum: number, code: Buffer): void {
   const trailer = Buffer.alloc(checksumBytes);
   trailer.writeUInt32LE(checksum);
   try {
