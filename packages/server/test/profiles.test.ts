@@ -121,17 +121,20 @@ describe("profiles", () => {
 
   test("include an execution trace, without keys or values", { timeout: 30_000 }, async () => {
     const secret = Buffer.from("a-secret").toString("base64");
-    let isOver = false;
-    // The store commits once a second.
-    const traced = askAsGo("trace?seconds=2.5").finally(() => (isOver = true));
-    while (!isOver) {
-      await fetch(`${url}/v3/kv/put`, {
-        method: "POST",
-        body: JSON.stringify({ key: secret, value: secret }),
-      });
-      await askAsGo("heap?gc=1");
-    }
-    const text = (await traced).body.toString();
+    const own = await startTestServer(await singleSettings({ pprof: true }));
+    const ask = (path: string, init = {}) => fetch(`${own.urls[0]}${path}`, init);
+    // One of the two is rejected once the other records, which it does until the server stops.
+    const pair = [1, 2].map(() => ask("/debug/pprof/trace?seconds=200"));
+    await Promise.race(pair);
+    await ask("/v3/kv/put", { method: "POST", body: JSON.stringify({ key: secret, value: secret }) });
+    const committed = Promise.withResolvers<void>();
+    own.storeMember.member.subscribe(({ event }) => event.kind === "state-flushed" && committed.resolve());
+    await ask("/v3/kv/put", { method: "POST", body: JSON.stringify({ key: secret }) });
+    await (await ask("/debug/pprof/heap?gc=1")).arrayBuffer();
+    await committed.promise;
+    const traced = Promise.all(pair).then((both) => both.find(({ ok }) => ok)?.text());
+    await own.stop();
+    const text = (await traced) ?? "";
     assert.doesNotMatch(text, new RegExp(`a-secret|${secret}`));
     const { traceEvents, otherData } = JSON.parse(text) as Trace;
     assert.equal(otherData.truncated, false);
