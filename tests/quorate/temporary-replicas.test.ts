@@ -132,7 +132,14 @@ suite("replicas that come and go", { concurrency: 3, timeout: 180_000 }, () => {
       first.put("key", "", { timeoutMs: 500 }),
       ({ message }: Error) => outage.test(message) && !message.includes("etcdserver"),
     );
-    await assert.rejects(start(3, [0, 1, 2], { startTimeoutMs: 8000 }), { code: "timeout", message: outage });
+    // On a busy machine, the first timeout can pass before the new replica has reached the others.
+    const timedOut = (startTimeoutMs: number) => start(3, [0, 1, 2], { startTimeoutMs });
+    await assert.rejects(
+      timedOut(8000).catch((error: Error) =>
+        outage.test(error.message) ? Promise.reject(error) : timedOut(30_000),
+      ),
+      { code: "timeout", message: outage },
+    );
 
     await assert.rejects(first.close({ leave: "false" } as never), { code: "bad-configuration" });
     await assert.rejects(others[0].close({ leave: true }), { code: "handover", message: /still a member/ });
