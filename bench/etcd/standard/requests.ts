@@ -62,12 +62,12 @@ function send(
   });
 }
 
-async function measureIdle(trial: Trial, row: Row): Promise<void> {
+async function measureIdle(trial: Trial, row: Row, waitMs = 3000, durationMs = idleMs): Promise<void> {
   // Both systems finish their start-up, or the last load, in the background.
-  await sleep(3000);
+  await sleep(waitMs);
   await settle(trial.cluster);
   const [elapsedUs, startMs] = [startCpuTimer(trial.cluster), performance.now()];
-  await sleep(idleMs);
+  await sleep(durationMs);
   const memberUs = 1000 * (performance.now() - startMs) * trial.cluster.machines.length;
   trial.record(row, (100 * elapsedUs()) / memberUs);
 }
@@ -79,7 +79,7 @@ const smallPuts = {
 
 const coldPut: Row = { name: "put, 1 client, cold", unit: "µs" };
 const warmPut: Row = { name: "put, 1 client, warm", unit: "µs" };
-const warmIdle: Row = { name: "idle, warm", unit: "%" };
+const warmIdle: Row = { name: "idle, right after 18,000 puts", unit: "%" };
 const warmMemory: Row = { name: "memory after 18,000 puts", unit: "MiB" };
 
 /** A member's code is fully optimized after about 16,000 puts. */
@@ -99,14 +99,17 @@ const singleClient: Scenario = {
   },
 };
 
-const idleShare: Row = { name: "idle, cold", unit: "%" };
+const idleShare: Row = { name: "idle, right after the start", unit: "%" };
+const steadyIdle: Row = { name: "idle, steady", unit: "%" };
 const idleMemory: Row = { name: "memory when idle", unit: "MiB" };
 
 const idle: Scenario = {
-  rows: [idleShare, idleMemory],
+  rows: [idleShare, steadyIdle, idleMemory],
   async run(trial) {
     await measureIdle(trial, idleShare);
     trial.recordMemory(idleMemory);
+    // By then V8 has collected its garbage and optimized the code of heartbeats.
+    if (trial.wants(steadyIdle)) await measureIdle(trial, steadyIdle, 20_000, 15_000);
   },
 };
 
