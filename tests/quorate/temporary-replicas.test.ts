@@ -135,9 +135,14 @@ suite("replicas that come and go", { concurrency: 3, timeout: 180_000 }, () => {
     // On a busy machine, the first timeout can pass before the new replica has reached the others.
     const timedOut = (startTimeoutMs: number) => start(3, [0, 1, 2], { startTimeoutMs });
     await assert.rejects(
-      timedOut(8000).catch((error: Error) =>
-        outage.test(error.message) ? Promise.reject(error) : timedOut(30_000),
-      ),
+      async () => {
+        try {
+          await timedOut(8000);
+        } catch (error) {
+          if (error instanceof Error && outage.test(error.message)) throw error;
+          await timedOut(30_000);
+        }
+      },
       { code: "timeout", message: outage },
     );
 
