@@ -50,7 +50,7 @@ export class MigrationQueue {
       const startMs = clock.now();
       while (migration.step() === null) {
         const elapsedMs = clock.now() - startMs;
-        // A simulated clock stands still.
+        // A simulated clock does not advance within an iteration.
         if (elapsedMs === 0 || elapsedMs >= iterationMs) break;
       }
     }
