@@ -20,7 +20,7 @@ const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"))
 /** The oldest Node that the package runs on. */
 export const target = "node22";
 /** The module that identifies the build. In a checkout it exports null. */
-const buildModule = join(root, "packages/cli/src/packaged-build.ts");
+const buildModule = join(root, "packages/foundation/src/packaged-build.ts");
 /** The modules that build a web page from its sources; the package gets the finished HTML instead. */
 const pageModules = new Map(
   ["dashboard", "playground"].map((name) => [

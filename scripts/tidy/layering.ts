@@ -35,24 +35,27 @@ const libraries = {
   member: layer("bytes raft storage transport", { testImports: ["store"], isSeamed: true }),
   "store-member": layer("bytes raft storage transport member store registry", { isSeamed: true }),
   "registry-server": layer("storage member store registry store-member etcd-api", { isSeamed: true }),
+  archive: layer("bytes raft storage transport member store store-member"),
   doctor: layer("", { isPure: true }),
   dashboard: layer("doctor client"),
   rpc: layer("bytes transport etcd-api"),
-  server: layer("member store registry store-member registry-server etcd-api rpc doctor dashboard", {
+  server: layer("member store registry store-member registry-server archive etcd-api rpc doctor dashboard", {
     testImports: ["bytes", "storage", "transport"],
   }),
   tracing: layer("bytes raft member server"),
   consul: layer("bytes member store registry store-member server", { testImports: ["rpc"] }),
-  daemon: layer("bytes raft storage member store store-member rpc server tracing consul"),
+  daemon: layer("bytes raft storage member store store-member archive rpc server tracing consul"),
   client: layer("bytes etcd-api"),
   discovery: layer("etcd-api registry client", { testImports: ["rpc", "server"] }),
   adapters: layer("client", { testImports: ["daemon"] }),
-  operations: layer("bytes storage registry store-member etcd-api server client doctor"),
+  operations: layer("bytes storage registry store-member archive etcd-api server client doctor"),
   quorate: layer("bytes storage transport member store-member etcd-api rpc server daemon client"),
-  testkit: layer("raft transport store member store-member client"),
+  testkit: layer("raft transport store member store-member archive client"),
   sim: layer(`${serverStack} client discovery testkit`),
   playground: layer("raft transport dashboard sim"),
-  "stack-sim": layer(`${serverStack} dashboard daemon client discovery operations quorate testkit sim`),
+  "stack-sim": layer(
+    `${serverStack} archive dashboard daemon client discovery operations quorate testkit sim`,
+  ),
   lab: layer("raft transport store-member client testkit sim stack-sim"),
 };
 

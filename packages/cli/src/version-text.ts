@@ -5,9 +5,9 @@
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
+import { type PackagedBuild, packagedBuild } from "@quorate/foundation/packaged-build";
 import { serverVersion } from "@quorate/server/version";
 import { endWithReader } from "./broken-pipe.ts";
-import { type PackagedBuild, packagedBuild } from "./packaged-build.ts";
 
 /** The versions that are printed. */
 export type Versions = {

@@ -17,6 +17,7 @@ export { EventLog } from "./log/event-log.ts";
 export { RecentLines } from "./log/recent-lines.ts";
 export { untilCurrent } from "./readiness.ts";
 export { RemovalWatch } from "./removal-watch.ts";
+export { RestartWatch } from "./restart-watch.ts";
 export { prepareDirectories } from "./settings/data-directory.ts";
 
 /** The settings that `startServer` accepts. */

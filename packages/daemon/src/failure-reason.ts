@@ -28,6 +28,7 @@ const reasonsByCode = new Map<unknown, FailureReason>([
   ["encryption-key", "encryption-key"],
   ["other-incarnation", "other-incarnation"],
   ["removed", "removed"],
+  ["archive-recovery", "archive-recovery"],
   ["certificate", "certificate"],
   // LMDB reports numbers: the system's, and its own from MDB_PAGE_NOTFOUND on.
   [5, "io-error"],
@@ -52,7 +53,8 @@ export function failureReasonOf(error: unknown): FailureReason {
   return error instanceof DaemonError && error.kind === "configuration" ? "bad-configuration" : "other";
 }
 
-function ownReason({ code, file, syscall, message }: CodedError): FailureReason | null {
+function ownReason({ name, code, file, syscall, message }: CodedError): FailureReason | null {
+  if (name === "ArchiveError") return code === "invalid" ? "bad-configuration" : "archive";
   // LMDB reports a short write on a full disk as EIO; the store has checked the free space.
   if (code === "io" && message.includes("the disk is full")) return "disk-full";
   if ((syscall === "listen" || syscall === "bind") && code === "EACCES") return "address-unavailable";

@@ -20,6 +20,7 @@ import { type Log, openLog } from "./log/log.ts";
 import { RecentLines } from "./log/recent-lines.ts";
 import { untilCurrent } from "./readiness.ts";
 import { RemovalWatch } from "./removal-watch.ts";
+import { RestartWatch } from "./restart-watch.ts";
 import { openServiceManager, type ServiceManager } from "./service-manager.ts";
 import { hasData, prepareDirectories } from "./settings/data-directory.ts";
 import { readSettings, type ServeSettings } from "./settings/settings.ts";
@@ -134,7 +135,7 @@ type RunDeps = {
   readonly tracing: OpenTracing | null;
 };
 
-/** Runs a server, and a new one whenever it has failed because of damage: the start repairs that. */
+/** Runs a server, and a new one whenever it has failed for a repair or a recovery, which the start performs. */
 async function runServers(deps: RunDeps): Promise<DaemonOutcome> {
   const { host, settings, log, tracing } = deps;
   const endClockCheck = settings.timeServer === null ? null : watchClock(settings.timeServer, log);
@@ -149,7 +150,7 @@ async function runServers(deps: RunDeps): Promise<DaemonOutcome> {
     },
   };
   let outcome = await runServer(deps, run, host.earlyPorts);
-  while (outcome === "repair") outcome = await runServer(deps, run);
+  while (outcome === "restart") outcome = await runServer(deps, run);
   if (outcome !== "ended") return outcome;
   endClockCheck?.();
   await Promise.race([tracing?.close(), new Promise((end) => setTimeout(end, lastTracesMs))]);
@@ -165,9 +166,9 @@ async function runServer(
   deps: RunDeps,
   hooks: RunHooks,
   earlyPorts?: EarlyPorts,
-): Promise<DaemonOutcome | "ended" | "repair"> {
+): Promise<DaemonOutcome | "ended" | "restart"> {
   const { settings, log, recent, audit, events, stopRequested, manager, tracing } = deps;
-  let needsRepair = false;
+  const restart = new RestartWatch();
   const removal = new RemovalWatch();
   const leaving = Promise.race([
     stopRequested,
@@ -187,8 +188,7 @@ async function runServer(
       recentLog: () => recent.lines(),
       onEvent: (event) => {
         if (event.source === "raft" && event.event.kind === "started") hooks.onLoaded();
-        if (event.event.kind === "repair-needed") needsRepair = true;
-        else if (event.event.kind === "repair-started") needsRepair = false;
+        restart.take(event);
         events.take(event);
         removal.take(event);
       },
@@ -220,7 +220,7 @@ async function runServer(
     server = await Promise.race([starting, leaving]);
   } catch (error) {
     clearInterval(extension);
-    return needsRepair ? "repair" : reportFailedStart(deps, error, events.failureCause);
+    return restart.isNeeded ? "restart" : reportFailedStart(deps, error, events.failureCause);
   }
   if (server === null) return { kind: "stopped" };
   const { storeMember } = server;
@@ -251,11 +251,11 @@ async function runServer(
     end = await ending;
   }
   over.abort();
-  if (end instanceof Error && needsRepair) {
+  if (end instanceof Error && restart.isNeeded) {
     // It releases its files and ports even if its database takes no last commit.
     await server.stop().catch(() => undefined);
     events.forgetServer();
-    return "repair";
+    return "restart";
   }
   events.stopReminding();
   manager.stopping();

@@ -16,6 +16,10 @@ export function startFailure(
 ): Error {
   if (error instanceof DaemonError) return error;
   if (!(error instanceof Error)) return new Error(String(error));
+  if (error.name === "ArchiveError")
+    return (error as CodedError).code === "invalid"
+      ? configError(error.message)
+      : environmentError(error.message, { cause: error });
   if (settings.join !== undefined && (error as CodedError).code === "invalid")
     return configError(error.message);
   return listenFailure(error, settings, consul) ?? knownFailure(error, settings) ?? error;

@@ -14,6 +14,9 @@ import type { LongForm } from "../src/message-type.ts";
 export const longFields: Readonly<Record<string, Readonly<Record<string, LongForm>>>> = {
   "mvccpb.KeyValue": { create_revision: "exact", mod_revision: "exact", version: "exact", lease: "id" },
 
+  "quorate.archive.WaitForArchiveRequest": { revision: "clamped" },
+  "quorate.archive.WaitForArchiveResponse": { revision: "exact" },
+
   "etcdserverpb.ResponseHeader": {
     cluster_id: "id",
     member_id: "id",

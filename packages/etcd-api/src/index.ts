@@ -7,6 +7,7 @@
 
 export { DecodeError, type DecodeErrorCode } from "./decode-error.ts";
 export { Any } from "./gen/any.ts";
+export { archiveService, WaitForArchiveRequest, WaitForArchiveResponse } from "./gen/archive.ts";
 export {
   AuthDisableRequest,
   AuthDisableResponse,

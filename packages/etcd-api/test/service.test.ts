@@ -43,6 +43,7 @@ test("paths are unique, and every message of a service is listed", () => {
     "etcdserverpb.Maintenance",
     "etcdserverpb.Watch",
     "grpc.health.v1.Health",
+    "quorate.archive.Archive",
     "quorate.encryption.Encryption",
     "quorate.registry.Registry",
     "v3electionpb.Election",

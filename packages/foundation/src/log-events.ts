@@ -27,6 +27,9 @@ export const failureReasons = {
   "address-space": "The limit on the address space is too low for the database",
   "encryption-key": "An encryption key is missing or unreadable",
   certificate: "A certificate or its key cannot be used",
+  archive: "The archive cannot be used by a member without data",
+  "archive-recovery":
+    "The member must be restarted to continue from the archive, or to join a cluster that does",
   "other-incarnation": "The other members bootstrapped the cluster again without this member's data",
   removed: "The member was removed from the cluster",
   other: "See the `error` field",
@@ -147,6 +150,21 @@ export const logEvents = {
   "snapshot-failed": ["warn", "A snapshot could not be made or installed", "error"],
   "backup-saved": ["info", "A scheduled backup was saved", "path"],
   "backup-failed": ["error", "A scheduled backup failed", "error"],
+  "archive-snapshot": ["info", "A snapshot was added to the archive", "archive", "revision"],
+  "archive-gap": [
+    "warn",
+    "The archive continues from a snapshot, without the writes before it",
+    "archive",
+    "revision",
+  ],
+  "archive-failed": ["error", "The archive cannot be read or written", "archive", "error"],
+  "archive-lease-lost": [
+    "error",
+    "The member has stopped serving, because the lease on the archive was not renewed",
+    "archive",
+  ],
+  "archive-resumed": ["info", "The archive works again", "archive"],
+  "archive-recovery": ["warn", "A step of an automatic recovery from the archive", "archive"],
   // --- certificates and encryption
   "certificate-reloaded": ["info", "A new certificate is in use", "side"],
   "certificate-reload-failed": ["warn", "Changed certificate files cannot be used", "side", "error"],

@@ -22,7 +22,7 @@ import type { SourcedEvent } from "./event.ts";
 import type { IdentityGuard } from "./forming/identity-guard.ts";
 import { decodePromises, decodeQuestion, encodeMessage } from "./forming/messages.ts";
 import { type Entrance, Newcomer } from "./forming/newcomer.ts";
-import { type FormingSettings, namesToJoin } from "./forming/settings.ts";
+import { type BootstrapGuard, type FormingSettings, namesToJoin } from "./forming/settings.ts";
 import { memberIdOf } from "./identity.ts";
 import { Engine } from "./loop/engine.ts";
 import { LinkErrors } from "./loop/link-errors.ts";
@@ -85,6 +85,8 @@ export type MemberSettings<Result> = FormingSettings &
      * empty. Ignored after bootstrap.
      */
     readonly origin?: ClusterOrigin;
+    /** @internal */
+    readonly bootstrapGuard?: BootstrapGuard;
     readonly stateMachine: StateMachine<Result>;
     /** Default `default`: elections after 150–300 ms, heartbeats every 50 ms. */
     readonly profile?: TimingProfile;
@@ -228,7 +230,15 @@ async function assemble<Result>(
       ? await openOrEnter(
           seams,
           settings,
-          new Newcomer({ ...forming, clock, random, wallNow, signal: settings.signal, onWaiting }),
+          new Newcomer({
+            ...forming,
+            clock,
+            random,
+            wallNow,
+            signal: settings.signal,
+            guard: settings.bootstrapGuard,
+            onWaiting,
+          }),
           gate,
         )
       : {
@@ -324,7 +334,7 @@ async function assemble<Result>(
  */
 async function openLog<Result>(
   place: LogPlace,
-  { stateMachine, join, origin }: MemberSettings<Result>,
+  { stateMachine, join, origin, bootstrapGuard }: MemberSettings<Result>,
   bootstrap: Bootstrap,
   gate: Gate,
 ): Promise<{ readonly log: MemberLog; readonly incarnation: number | null; readonly isNew: boolean }> {
@@ -333,8 +343,12 @@ async function openLog<Result>(
   try {
     if (origin === undefined) checkNewMember(stateMachine);
     else checkOrigin(stateMachine.durable ?? null, origin);
+    const guard = origin === undefined ? bootstrapGuard : undefined;
+    await guard?.enter();
     gate.noteEmpty(bootstrap);
     const found = await bootstrap.find();
+    const objection = join === true ? null : (guard?.objection(found) ?? null);
+    if (objection !== null) throw definiteError("refused", objection);
     return { log: log ?? (await place.create()), incarnation: found, isNew: true };
   } catch (error) {
     await log?.close();
@@ -350,7 +364,7 @@ type OpenedLog = Awaited<ReturnType<typeof openLog>> & {
 /** Opens the log of a self-forming member. A node that has never taken part first founds a cluster or joins one. */
 async function openOrEnter<Result>(
   { id, logPlace, transport, forming }: MemberSeams,
-  { stateMachine }: MemberSettings<Result>,
+  { stateMachine, bootstrapGuard }: MemberSettings<Result>,
   newcomer: Newcomer,
   gate: Gate,
 ): Promise<OpenedLog> {
@@ -361,6 +375,7 @@ async function openOrEnter<Result>(
     return { log, incarnation: null, isNew: false, founders: null };
   await log?.close();
   checkNewMember(stateMachine);
+  await bootstrapGuard?.enter();
   gate.noteNewcomer(newcomer);
   const entrance: Entrance = await newcomer.run();
   const members = "founders" in entrance ? entrance.founders : entrance.members;

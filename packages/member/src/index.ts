@@ -45,6 +45,7 @@ export type { StepDownOptions, StepDownPlan } from "./cluster/step-down.ts";
 export { definitely, drawBirth, ownTurn, perhaps, type Tell } from "./deprecated.ts";
 export type { EventSink, MemberEvent, SourcedEvent } from "./event.ts";
 export { FormatError } from "./format.ts";
+export type { BootstrapGuard } from "./forming/settings.ts";
 export {
   type AutopilotTiming,
   autopilotTimingDefault,
@@ -55,6 +56,7 @@ export {
 } from "./forming/settings.ts";
 export { clusterIdOf, memberIdOf, newMemberId } from "./identity.ts";
 export { LeaderLoss, type LeaderLossReason, type LostLeader } from "./leader-loss.ts";
+export type { LogAccess } from "./log-access.ts";
 export type { Consistency } from "./loop/engine.ts";
 export type { PeerHealth } from "./loop/failure-detector.ts";
 export type { WriteReport } from "./loop/log-writer.ts";
@@ -96,6 +98,7 @@ export {
 } from "./repair/repairable-state.ts";
 export { checkStateMachine, type StateMachineReport } from "./replica/check-state-machine.ts";
 export type { ClusterOrigin } from "./replica/first-state.ts";
+export { OfflineReplica } from "./replica/offline-replica.ts";
 export type { AutopilotState, ConfigVersion, MemberInfo, NewMember, Placement } from "./replica/roster.ts";
 export type {
   Command,

@@ -24,6 +24,7 @@ import { Session } from "./cluster/session.ts";
 import { type StepDownOptions, type StepDownPlan, transferLeadership } from "./cluster/step-down.ts";
 import { type Damage, DamageError } from "./damage.ts";
 import type { SourcedEvent } from "./event.ts";
+import { LogAccess } from "./log-access.ts";
 import type { Consistency, Engine } from "./loop/engine.ts";
 import { definiteError, indeterminateError } from "./member-error.ts";
 import type { MemberLimits } from "./options.ts";
@@ -98,6 +99,8 @@ export class Member<Result> {
   readonly name: string;
   /** Resolves with the cause if this member stops because of a failure. */
   readonly failed: Promise<Error>;
+  /** @internal */
+  readonly logAccess: LogAccess;
   private readonly deps: MemberDeps;
   private readonly engine: Engine;
   private stopping: Promise<void> | null = null;
@@ -108,6 +111,7 @@ export class Member<Result> {
     this.id = deps.engine.id;
     this.name = deps.name;
     this.failed = deps.failed;
+    this.logAccess = new LogAccess(deps.engine);
   }
 
   /**
@@ -134,7 +138,19 @@ export class Member<Result> {
   proposeFor(recipient: object | undefined, command: Uint8Array, options: CallOptions): Promise<Result> {
     const call = (): Promise<unknown> =>
       this.engine.proposals.submit({ kind: "command", payload: command }, options.timeoutMs, recipient);
-    return untilAborted(call, options.signal) as Promise<Result>;
+    return untilAborted(this.fenced(call), options.signal) as Promise<Result>;
+  }
+
+  /** The fence is checked again at the end, because the process may have been paused in between. */
+  private fenced<Value>(call: () => Promise<Value>): () => Promise<Value> {
+    const { engine } = this;
+    if (engine.fence === null) return call;
+    return async () => {
+      engine.checkFence();
+      const value = await call();
+      engine.checkFence(false);
+      return value;
+    };
   }
 
   /**
@@ -144,7 +160,7 @@ export class Member<Result> {
   async proposeInTerm(command: Uint8Array, term: number, options: CallOptions = {}): Promise<Result> {
     const call = (): Promise<{ result: unknown }> =>
       this.engine.proposals.submitInTerm({ kind: "command", payload: command }, term, options.timeoutMs);
-    const { result } = await untilAborted(call, options.signal);
+    const { result } = await untilAborted(this.fenced(call), options.signal);
     return result as Result;
   }
 
@@ -166,8 +182,17 @@ export class Member<Result> {
 
   /** Not an async function, whose promise would follow the read's by three more microtasks. */
   private beginRead<Value>(consistency: Consistency, query: () => Value, timeoutMs?: number): Promise<Value> {
+    const { engine } = this;
+    const fenced = (): Value => {
+      engine.checkFence();
+      return query();
+    };
     try {
-      return this.engine.read(query, consistency, timeoutMs);
+      return engine.read(
+        engine.fence === null || consistency === "stale" ? query : fenced,
+        consistency,
+        timeoutMs,
+      );
     } catch (error) {
       // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- whatever `query` throws
       return Promise.reject(error);
@@ -180,7 +205,7 @@ export class Member<Result> {
    * @internal
    */
   async confirmWithoutApply(timeoutMs: number): Promise<void> {
-    await this.engine.read(() => undefined, "round", timeoutMs);
+    await this.engine.read(() => this.engine.checkFence(), "round", timeoutMs);
   }
 
   /** The committed commands after an index that are not completely applied here. @internal */

@@ -2,6 +2,18 @@
  * Administrative operations as library functions. See README.md.
  */
 
+export type { ArchiveAccess, ArchiveStatus, Moment } from "@quorate/archive";
+export {
+  type ArchiveOptions,
+  type ArchiveResult,
+  type ExportArchiveOptions,
+  exportArchive,
+  inspectArchive,
+  type RestoreArchiveOptions,
+  restoreArchive,
+  type VerifyArchiveOptions,
+  verifyArchive,
+} from "./archive/archive-operations.ts";
 export type {
   ClusterAccess,
   ClusterConnection,

@@ -3,6 +3,7 @@
  * the real event loop.
  */
 
+import { ArchiveReader, type Bucket } from "@quorate/archive";
 import { type ClientOptions, createClient } from "@quorate/client";
 import type { Disk } from "@quorate/storage";
 import * as store from "@quorate/store-member/node";
@@ -23,12 +24,17 @@ export function accessOn(
   });
 }
 
-/** The `host` option of the rescue, replacement, snapshot, export and import operations. Input files must be regular and uncompressed. */
-export function operationHostOn(host: store.StoreHost): OperationHost {
+/**
+ * The `host` option of the rescue, replacement, snapshot, archive, export and import operations. Input files must be regular and
+ * uncompressed. `bucket` stands for the one that an archive's URL names.
+ */
+export function operationHostOn(host: store.StoreHost, bucket?: Bucket): OperationHost {
   const randomHex = (bytes: number): string =>
     Buffer.from(Array.from({ length: bytes }, () => host.random.below(256))).toString("hex");
   return {
     loadStore: async () => ({ store, host }),
+    openArchive: (access, signal) => ArchiveReader.open(host, access, signal, bucket),
+    temporaryDir: () => "/tmp",
     sleep: (delayMs, signal) => sleep(host, delayMs, signal),
     randomHex,
     async withRegularFile(input, _signal, use) {

@@ -3,7 +3,9 @@
  */
 
 import { randomBytes } from "node:crypto";
+import { tmpdir } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { ArchiveAccess, ArchiveReader } from "@quorate/archive";
 import type * as StoreNode from "@quorate/store-member/node";
 import { openInput, withRegularFile } from "./files/input-file.ts";
 import { writeOutput } from "./files/output-file.ts";
@@ -12,6 +14,8 @@ import { writeOutput } from "./files/output-file.ts";
 export type OperationHost = {
   /** The functions that work on data directories, and the host to call them with. */
   readonly loadStore: () => Promise<{ readonly store: typeof StoreNode; readonly host: StoreNode.StoreHost }>;
+  readonly openArchive: (access: string | ArchiveAccess, signal: AbortSignal) => Promise<ArchiveReader>;
+  readonly temporaryDir: () => string;
   /** Resolves after `delayMs`, or rejects when the signal is aborted. */
   readonly sleep: (delayMs: number, signal: AbortSignal | undefined) => Promise<void>;
   readonly randomHex: (bytes: number) => string;
@@ -26,6 +30,11 @@ const nodeHost: OperationHost = {
     const store = await import("@quorate/store-member/node");
     return { store, host: store.makeNodeStoreHost() };
   },
+  async openArchive(access, signal) {
+    const { ArchiveReader } = await import("@quorate/archive");
+    return ArchiveReader.open((await nodeHost.loadStore()).host, access, signal);
+  },
+  temporaryDir: tmpdir,
   sleep: (delayMs, signal) => sleep(delayMs, undefined, { signal }),
   randomHex: (bytes) => randomBytes(bytes).toString("hex"),
   withRegularFile,

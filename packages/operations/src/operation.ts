@@ -12,7 +12,7 @@ export type RpcClient = Pick<Client, "rpc">;
 export type Progress = {
   /** The current phase, such as `import` or `verify`. Each phase counts from 0. */
   readonly phase: string;
-  readonly unit: "keys" | "bytes" | "seconds" | "instances";
+  readonly unit: "keys" | "bytes" | "seconds" | "instances" | "entries";
   readonly done: number;
   /** 0 if unknown. It may change during a phase. */
   readonly total: number;

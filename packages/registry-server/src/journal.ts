@@ -47,6 +47,8 @@ export type OpenJournal = {
   };
   /** The journal's current contents, including pending records. */
   contents(): OpenJournal["restored"];
+  /** The number of times that records were appended. @internal */
+  changes?(): number;
   /** Writes and syncs pending records, and closes the file. */
   close(): Promise<void>;
 };
@@ -66,12 +68,14 @@ export async function openJournal(settings: JournalSettings): Promise<OpenJourna
     journal: writer,
     restored: { records, savedMs: reader.savedMs, reservedIndex: reader.reservedIndex },
     contents: () => writer.contents(),
+    changes: () => writer.changes,
     close: () => writer.close(),
   };
 }
 
 class JournalWriter implements RegistryJournal {
   readonly path: string;
+  changes = 0;
   private readonly folder: string;
   private readonly settings: JournalSettings;
   private readonly timing: JournalTiming;
@@ -128,6 +132,7 @@ class JournalWriter implements RegistryJournal {
   append(records: readonly RegistryRecord[], all: () => Iterable<RegistryRecord>): void {
     if (this.isClosed) return;
     this.all = all;
+    if (records.length > 0) this.changes++;
     for (const record of records) this.pending.set(keyOf(record), record);
     this.schedule();
   }

@@ -36,7 +36,11 @@ export type RegistryHost = {
 };
 
 /** A registry with a journal. `backup` streams the registry section of a snapshot. */
-export type JournaledHost = RegistryHost & { readonly backup: () => AsyncIterable<Uint8Array> };
+export type JournaledHost = RegistryHost & {
+  readonly backup: () => AsyncIterable<Uint8Array>;
+  /** Rises when the backup changes. @internal */
+  readonly version: () => number;
+};
 
 /** The dependencies of {@link openRegistryHost}. */
 export type JournaledHostDeps = Omit<RegistryHostDeps, "journal" | "restored"> &
@@ -64,6 +68,7 @@ export async function openRegistryHost(deps: JournaledHostDeps): Promise<Journal
   return {
     api,
     backup: () => backupChunks(file, storeMember.member.members(), clock),
+    version: () => file.changes?.() ?? 0,
     stop: async () => {
       await stop();
       await file.close();

@@ -2,6 +2,7 @@
  * The settings of a server. docs/configuration.md lists the flag and the default of each.
  */
 
+import type { ArchiveSettings } from "@quorate/archive";
 import type { FormingSettings } from "@quorate/member";
 import type { TlsSettings } from "@quorate/rpc";
 import { defaultQuotaBytes } from "@quorate/store";
@@ -101,6 +102,8 @@ export type ServerSettings = HandedSettings &
     readonly slowRequestMs: number;
     /** Regular backups of this member's state. Default null: none are made. */
     readonly backups?: BackupSettings | null;
+    /** Continuous backup: `s3://BUCKET/PREFIX`, a directory, or that with further settings; see docs/archive.md. Default: none. */
+    readonly archive?: string | ArchiveSettings | undefined;
     /** Default: health checks may connect only to the address that registered the instance. */
     readonly registry?: RegistryServerSettings;
     /** Default: no encryption keys, so the member cannot join a cluster that has encrypted values. */

@@ -25,6 +25,7 @@ export { type ReplaceFileOptions, replaceFile } from "./disk/replace-file.ts";
 export type { RecoveryWarning, StorageEvent, StorageEventSink } from "./event.ts";
 export type { Identity, IdentityFile } from "./identity.ts";
 export { type IsolationMark, isolationMark, removalMark } from "./isolation-mark.ts";
+export { namesOfLog } from "./layout.ts";
 export type { LogStart } from "./log/batch-format.ts";
 export { LogStore, type LogStoreOptions, type LogWrite } from "./log-store.ts";
 export { joinRecord, type RecordFile, repairRecord } from "./record-file.ts";

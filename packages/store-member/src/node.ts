@@ -24,11 +24,14 @@ import { readRestoredOn, restoredPath } from "./snapshots/restored-member.ts";
 import type { StoreMember } from "./store-member.ts";
 
 export { type BackendFile, makeNodeStoreHost, type OpenBackend, type StoreHost } from "./host.ts";
+export { makeDirectory } from "./new-directory.ts";
+export { writeRegistryBackup } from "./registry-backup.ts";
 export {
   allowNewCluster,
   allowNewClusterOn,
   answeringMembers,
   answeringMembersOn,
+  continueAlone,
   type FoundSurvivor,
   forceNewCluster,
   forceNewClusterOn,

@@ -61,6 +61,7 @@ export async function answerStoreRequest(
     case "neighbour":
     case "dashboard":
     case "operator":
+    case "archive":
       return deps.askNeighbour(request.kind, peer, request.bytes);
     case "compact-digest":
       return encodeDigest(deps.check.digestAt(request.revision));

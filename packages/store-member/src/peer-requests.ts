@@ -22,7 +22,7 @@ const ByteReader: new (bytes: Uint8Array) => Reader = Reader.bind(
  * A service beside the store that exchanges requests with its counterparts in other members; `neighbour` is the
  * registry.
  */
-export type Neighbour = "neighbour" | "dashboard" | "operator";
+export type Neighbour = "neighbour" | "dashboard" | "operator" | "archive";
 
 /** A request. */
 export type StoreRequest =
@@ -54,6 +54,7 @@ const kinds = {
   encryption: 7,
   operator: 8,
   diverged: 9,
+  archive: 10,
 } as const;
 
 /** Lease IDs per request: enough to share a round, and few enough not to delay an iteration. */
@@ -73,6 +74,7 @@ export function encodeStoreRequest(request: StoreRequest): Uint8Array {
     case "neighbour":
     case "dashboard":
     case "operator":
+    case "archive":
       writer.raw(request.bytes);
       break;
     case "encryption":
@@ -99,6 +101,7 @@ export function decodeStoreRequest(bytes: Uint8Array): StoreRequest | null {
   if (kind === kinds.neighbour) return { kind: "neighbour", bytes: reader.rest() };
   if (kind === kinds.dashboard) return { kind: "dashboard", bytes: reader.rest() };
   if (kind === kinds.operator) return { kind: "operator", bytes: reader.rest() };
+  if (kind === kinds.archive) return { kind: "archive", bytes: reader.rest() };
   if (kind === kinds["compact-digest"]) return { kind: "compact-digest", revision: reader.varint() };
   if (kind === kinds.encryption)
     return { kind: "encryption", key: { id: reader.exactText(), check: reader.keptBlock() } };

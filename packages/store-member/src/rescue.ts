@@ -234,22 +234,53 @@ export async function forceNewClusterOn(
         `cannot force a new cluster while another member may be running: there is a response from ${running} (${name}). If a majority is running, start this member normally; otherwise stop the others first`,
       );
     }
-    if (found.self === null)
-      throw definiteError(
-        "refused",
-        "this member was removed from its cluster: use the data of another member",
-      );
-    const { self } = found;
-    return withMachine(host, joinPath(place.dataDir, "state"), async (machine, store) => {
-      const beginning = newBeginning(host, null, store, place.bumpRevision ?? 0);
-      const made = await rescue(log, log, machine, self, memberLimitsDefault.sessionsMax, beginning);
-      return { ...made, self, revision: store.revision };
-    });
+    return rescueInPlace(host, place, log, found, (store) =>
+      newBeginning(host, null, store, place.bumpRevision ?? 0),
+    );
   });
   const mark = await disk.open(joinPath(place.dataDir, forcedName), "create");
   await mark.close();
   await disk.syncDirectory(place.dataDir);
   return report;
+}
+
+/**
+ * Like {@link forceNewCluster}, for a caller that has excluded the other members, and has chosen where the new cluster begins.
+ * @internal
+ */
+export function continueAlone(
+  host: StoreHost,
+  place: SurvivorPlace,
+  {
+    incarnation,
+    revision,
+    term,
+  }: { readonly incarnation: number; readonly revision: number; readonly term: number },
+): Promise<StoreRescueReport> {
+  return withSurvivor(host, place, async (identity, log) =>
+    rescueInPlace(host, place, log, await surveyOpen(host, place, identity, log), (store) => ({
+      ...{ birth: incarnation, former: null, termMin: term },
+      amendState: () => bumpRevision(store, Math.max(1, revision - store.revision)),
+    })),
+  );
+}
+
+async function rescueInPlace(
+  host: StoreHost,
+  place: SurvivorPlace,
+  log: LogStore,
+  { self }: StoreSurvey,
+  beginningOf: (store: Store) => NewBeginning,
+): Promise<StoreRescueReport> {
+  if (self === null)
+    throw definiteError(
+      "refused",
+      "this member was removed from its cluster: use the data of another member",
+    );
+  return withMachine(host, joinPath(place.dataDir, "state"), async (machine, store) => {
+    const made = await rescue(log, log, machine, self, memberLimitsDefault.sessionsMax, beginningOf(store));
+    return { ...made, self, revision: store.revision };
+  });
 }
 
 /** A member was started without the order for a new cluster: the next such order counts. */

@@ -2,6 +2,7 @@
  * Prompts for confirmation before an irreversible action.
  */
 
+import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { badArguments, CommandFailure, clientExitCode } from "./command-failure.ts";
 import type { CommandIo } from "./command-io.ts";
@@ -30,4 +31,18 @@ export async function confirm(io: CommandIo, { question, remedy, refusal }: Conf
     lines.close();
   }
   throw new CommandFailure(clientExitCode.interrupted, refusal);
+}
+
+/** Like {@link confirm}, and throws the signal's reason on Ctrl-C. */
+export async function confirmUntilAborted(
+  io: CommandIo,
+  signal: AbortSignal,
+  confirmation: Confirmation,
+): Promise<void> {
+  signal.throwIfAborted();
+  const interrupted = once(signal, "abort").then(() => {
+    io.stdin.destroy();
+    signal.throwIfAborted();
+  });
+  await Promise.race([confirm(io, confirmation), interrupted]);
 }

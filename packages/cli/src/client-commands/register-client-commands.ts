@@ -3,6 +3,7 @@
  */
 
 import type { Command } from "commander";
+import { addArchiveCommands } from "./archive/archive-commands.ts";
 import { prepareProgram } from "./command-definition.ts";
 import { type CommandIo, processIo, withEscapedStderr } from "./command-io.ts";
 import { addDoctorCommand } from "./doctor/doctor-command.ts";
@@ -55,6 +56,7 @@ export function registerClientCommands(program: Command, streams: CommandIo = pr
   addRegistryCommands(program, io);
   addRescueSurvivorsCommand(program, io);
   addSnapshotCommands(program, io);
+  addArchiveCommands(program, io);
   addUserCommands(program, io);
   addRoleCommands(program, io);
   addAuthCommands(program, io);

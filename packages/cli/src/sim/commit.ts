@@ -4,7 +4,7 @@
 
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import { packagedBuild } from "../packaged-build.ts";
+import { packagedBuild } from "@quorate/foundation/packaged-build";
 
 /** The commit of the code, with `-dirty` if there are changes; `unknown` if it cannot be determined. */
 export function commit(): string {

@@ -3,7 +3,7 @@
  */
 
 import { shellWord } from "@quorate/foundation";
-import { packagedBuild } from "../packaged-build.ts";
+import { packagedBuild } from "@quorate/foundation/packaged-build";
 
 /** Options as the parser gives them. */
 export type SimOptions = {

@@ -10,10 +10,10 @@ import { findPackageJSON, type LoadHookSync, type ResolveHookSync, registerHooks
 import { dirname, extname, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { errorMessage } from "@quorate/foundation";
+import { packagedBuild } from "@quorate/foundation/packaged-build";
 import type * as Esbuild from "esbuild";
 import type { Loader, Message, OnResolveArgs, OnResolveResult, Plugin, PluginBuild } from "esbuild";
 import { failure, usageError } from "../command-error.ts";
-import { packagedBuild } from "../packaged-build.ts";
 
 export type Exports = Readonly<Record<string, unknown>>;
 

@@ -6,6 +6,7 @@ import {
   AlarmAction,
   type AlarmMember,
   AlarmRequest,
+  archiveService,
   DefragmentRequest,
   HashKVRequest,
   type HashKVResponse,
@@ -15,6 +16,7 @@ import {
   type SnapshotResponse,
   StatusRequest,
   type StatusResponse,
+  WaitForArchiveRequest,
 } from "@quorate/etcd-api";
 import { checkOptions } from "../arguments.ts";
 import { type Caller, type CallOptions, callRules } from "../calls/caller.ts";
@@ -75,6 +77,15 @@ export class Maintenance {
   /** Hashes a member's keys up to a revision (0: the latest), for comparison with other members. */
   hashKv(revision = 0, options: CallOptions = {}): Promise<HashKVResponse> {
     return this.caller.checked(methods.hashKV, HashKVRequest.create({ revision }), options);
+  }
+
+  /**
+   * Resolves when a revision is in the cluster's archive, so that it survives the loss of every disk, and returns the last archived
+   * revision. 0 stands for every write that was acknowledged before the call. It fails if a restore has skipped the revision.
+   */
+  async waitForArchive(revision = 0, options: CallOptions = {}): Promise<number> {
+    const request = WaitForArchiveRequest.create({ revision });
+    return (await this.caller.checked(archiveService.methods.wait, request, options)).revision;
   }
 
   /** Lists the active alarms. */

@@ -6,6 +6,7 @@
 import {
   AlarmAction,
   type AlarmRequest,
+  archiveService,
   authService,
   clusterService,
   electionService,
@@ -29,6 +30,7 @@ const readPaths: ReadonlySet<string> = new Set(
     maintenanceService.methods.status,
     maintenanceService.methods.hash,
     maintenanceService.methods.hashKV,
+    archiveService.methods.wait,
     authService.methods.authStatus,
     authService.methods.authenticate,
     authService.methods.userGet,

@@ -6,8 +6,9 @@
  * quorum, has replayed its own log.
  */
 
+import type { Archiver, MemberArchive } from "@quorate/archive";
 import type { ConsulServer, ConsulSettings } from "@quorate/consul";
-import type { MemoryBudget } from "@quorate/foundation";
+import { type MemoryBudget, pause } from "@quorate/foundation";
 import { type MemberClock, throwIfAborted, withStartSignal } from "@quorate/member";
 import type { Sockets } from "@quorate/member/node";
 import type { Random } from "@quorate/raft";
@@ -58,7 +59,15 @@ import { withRealPorts } from "./member-settings.ts";
 /** What the server attaches to its member. */
 export type MemberWiring = Pick<
   StoreMemberSettings,
-  "tracer" | "onEvent" | "messageEvents" | "onStoreEvent" | "onWork" | "encryption" | "signal" | "memory"
+  | "tracer"
+  | "onEvent"
+  | "messageEvents"
+  | "onStoreEvent"
+  | "onWork"
+  | "encryption"
+  | "signal"
+  | "memory"
+  | "bootstrapGuard"
 >;
 
 /** A running member, and the ID of its cluster. */
@@ -87,6 +96,8 @@ export type ServerSeams = {
   readonly backupFiles: BackupFiles;
   /** Called only if Consul's API or DNS is enabled. */
   readonly loadConsul: () => Promise<typeof ConsulServer>;
+  /** Called only if the settings have an archive. */
+  readonly openArchive?: (settings: ServerSettings, log: Logger) => Promise<MemberArchive>;
   /** Whether metrics and the dashboard measure the process: CPU time, memory, event-loop delay, descriptors and free disk space. */
   readonly measuresProcess: boolean;
   /** Holds the registry's journal. */
@@ -101,6 +112,8 @@ const messageOverheadBytes = 512 * 1024;
 const electionsToWait = 10;
 /** How often the log says that a member is still catching up. */
 const catchUpLogEveryMs = 10_000;
+const leaseLogAfterMs = 3000;
+const leasePollMs = 20;
 
 const registryDefault: RegistryServerSettings = { checkNetworks: [] };
 
@@ -190,11 +203,18 @@ async function assemble(
       settings.listenClientUrls,
       rpc.urls,
     );
-    const { storeMember, clusterId } = await seams.startMember(
-      { ...settings, advertiseClientUrls },
-      { ...memberWiring(settings, options, { http, health, keyring }), memory: budget.shares },
-    );
+    const archive =
+      (settings.archive ?? null) === null ? undefined : await seams.openArchive?.(settings, log);
+    const startMember = (more: MemberWiring): Promise<StartedMember> =>
+      seams.startMember(
+        { ...settings, advertiseClientUrls },
+        { ...memberWiring(settings, options, { http, health, keyring }), memory: budget.shares, ...more },
+      );
+    const { storeMember, clusterId } = await (archive?.startMember(startMember, options.signal) ??
+      startMember({}));
     teardown.add(() => storeMember.stop());
+    const archiver = archive?.attach(storeMember, clusterId) ?? null;
+    http.archive = archiver;
     options.onMember?.(storeMember.member);
     keyring?.attach(storeMember);
     const core = new ServerCore({
@@ -236,10 +256,14 @@ async function assemble(
     });
     teardown.add(() => registry.stop());
     core.registryBackup = registry.backup;
+    core.archive = archiver;
+    archiver?.start({ version: registry.version, read: registry.backup });
+    teardown.add(() => archiver?.stop());
     registry.api.node.expectFollowers();
     registerServices(router, core);
     registerAudited(router, core, (target) => registerRegistry(target, core, registry.api));
     await catchUp(storeMember, clock, electionsToWait * settings.electionMaxMs, log, options.signal);
+    if (archiver !== null) await untilLeased(archiver, storeMember, clock, log, options.signal);
     health.attach(storeMember, core.requestTimeoutMs);
     rpc.open(makeAdmissionCheck(core));
     // Followers can connect only now.
@@ -409,6 +433,26 @@ async function catchUp(
   } finally {
     cancelProgress();
     signal?.removeEventListener("abort", abort);
+  }
+}
+
+/** With automatic recovery, a cluster that has a leader serves only under a lease on its archive. @throws MemberError `aborted`, `timeout` */
+async function untilLeased(
+  archiver: Archiver,
+  { member }: StoreMember,
+  clock: MemberClock,
+  log: Logger,
+  signal: AbortSignal = new AbortController().signal,
+): Promise<void> {
+  let logAtMs = clock.now() + leaseLogAfterMs;
+  while (!archiver.isServing && member.lead !== 0 && member.isRunning) {
+    const reason = `waiting for the lease on the archive: ${archiver.problem ?? "its first snapshot is being uploaded"}`;
+    throwIfAborted(signal, reason);
+    if (clock.now() >= logAtMs) {
+      log("join-waiting", reason, { error: reason });
+      logAtMs += catchUpLogEveryMs;
+    }
+    await pause(clock, leasePollMs, signal);
   }
 }
 

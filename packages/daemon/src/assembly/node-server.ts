@@ -3,6 +3,7 @@
  */
 
 import { randomFillSync } from "node:crypto";
+import { hostname } from "node:os";
 import type { ConsulSettings } from "@quorate/consul";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { clusterIdOf } from "@quorate/member";
@@ -28,6 +29,7 @@ import {
 } from "@quorate/store-member/node";
 import { assembleServer, type MemberWiring, type StartedMember } from "./assemble-server.ts";
 import { memberSettings, peerAccess, peerAddress, withOwnHost } from "./member-settings.ts";
+import { openArchiveOn } from "./server-archive.ts";
 import { serverSettingNames } from "./setting-names.ts";
 
 /**
@@ -70,6 +72,11 @@ export async function startNodeServer(
     backupFiles: nodeBackupFiles,
     interfaceAddresses: nodeInterfaceAddresses,
     loadConsul: async () => (await import("@quorate/consul")).ConsulServer,
+    async openArchive(resolved, log) {
+      const { MemberArchive } = await import("@quorate/archive");
+      const seams = { hostName: hostname(), interfaceAddresses: nodeInterfaceAddresses };
+      return openArchiveOn(MemberArchive, host, seams, resolved, log);
+    },
     measuresProcess: true,
     startMember: (resolved, wiring) => startMemberOn(host, resolved, wiring, options),
   });

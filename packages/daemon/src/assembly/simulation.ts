@@ -7,6 +7,7 @@
  * Node's streams schedule their events with `process.nextTick`, so a simulation must let that queue drain.
  */
 
+import { type Bucket, MemberArchive } from "@quorate/archive";
 import { ConsulServer } from "@quorate/consul";
 import type { Sockets } from "@quorate/member/node";
 import {
@@ -23,9 +24,11 @@ import { type Disk, DiskError } from "@quorate/storage";
 import { SnapshotFile, type StartStoreSettings, type StoreHost } from "@quorate/store-member/node";
 import { type AssemblySettings, assembleServer, type ServerSeams } from "./assemble-server.ts";
 import { startMemberOn } from "./node-server.ts";
+import { openArchiveOn } from "./server-archive.ts";
 
 export type { Server, ServerOptions, ServerSettings } from "@quorate/server";
 export { RemovalWatch } from "../removal-watch.ts";
+export { RestartWatch } from "../restart-watch.ts";
 export { defaultServerSettings } from "../settings/settings.ts";
 export {
   type AssemblySettings,
@@ -47,7 +50,8 @@ export type MemberTuning = Pick<
 >;
 
 /**
- * Starts a whole server, including its member, on a simulated host. A member that fails never exits the process.
+ * Starts a whole server, including its member, on a simulated host. A member that fails never exits the process. `bucket` stands for
+ * the one that the setting `archive` names.
  * @throws Error that names the input and the remedy; nothing is left running
  */
 export function startSimulatedServer(
@@ -55,6 +59,7 @@ export function startSimulatedServer(
   settings: AssemblySettings,
   options: ServerOptions,
   tuning: MemberTuning = {},
+  bucket?: Bucket,
 ): Promise<Server> {
   const startMember: ServerSeams["startMember"] = (resolved, wiring) =>
     startMemberOn(host, resolved, wiring, { ...options, exitOnFailure: false }, (chosen) => ({
@@ -63,7 +68,10 @@ export function startSimulatedServer(
       limits: { ...chosen.limits, ...tuning.limits },
       linkLimits: { ...chosen.linkLimits, ...tuning.linkLimits },
     }));
-  return assembleServer(settings, options, simulatedSeams({ ...host, startMember }));
+  const seams = { hostName: "", interfaceAddresses: () => [], bucket };
+  const openArchive: ServerSeams["openArchive"] = async (resolved, log) =>
+    openArchiveOn(MemberArchive, host, seams, resolved, log);
+  return assembleServer(settings, options, { ...simulatedSeams({ ...host, startMember }), openArchive });
 }
 
 /** Returns seams that use nothing but `host`. Key files and backups are on its disk. */

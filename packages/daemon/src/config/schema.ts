@@ -666,6 +666,55 @@ export const schema = [
       help: "backups to keep: a count, an age (720h) or both (28,720h)",
     },
   ]),
+  ...section(
+    "Continuous backup",
+    [
+      {
+        name: "archive",
+        kind: "text",
+        feeds: "archive.url",
+        help: "where the leader uploads snapshots and the log: s3://BUCKET/PREFIX, optionally with ?endpoint=URL&region=NAME, or a directory",
+      },
+      {
+        name: "archive-secret-file",
+        kind: "path",
+        feeds: "archive.secret",
+        help: "file with a random text that encrypts the archive; of several lines, the first encrypts and all decrypt",
+      },
+      {
+        name: "archive-lag",
+        kind: "duration",
+        default: "5s",
+        min: 100,
+        feeds: "archive.lagMs",
+        help: "longest time between a write and its upload",
+      },
+      {
+        name: "archive-retention",
+        kind: "duration",
+        default: "168h",
+        min: 1000,
+        feeds: "archive.retentionMs",
+        help: "how far back the archive can restore",
+      },
+      {
+        name: "archive-auto-recover",
+        kind: "switch",
+        default: "false",
+        feeds: "archive.autoRecover",
+        help: "continue from the archive or a survivor when the majority or all disks are lost; the cluster then serves only while it can write to the archive",
+      },
+      {
+        name: "archive-outage-limit",
+        kind: "duration",
+        default: "30s",
+        min: 1000,
+        feeds: "archive.outageLimitMs",
+        help: "with --archive-auto-recover, how long the cluster serves without reaching the archive; a successor waits twice as long",
+      },
+    ],
+    "quorate",
+  ),
   ...section("Logging and metrics", [
     {
       name: "log-level",

@@ -11,6 +11,7 @@ import type { Assignment, Assignments, Given, Notice } from "../config/assignmen
 import type { Environment } from "../config/environment.ts";
 import { checkChoices, checkWriting, describe, FlagValues, parseSwitch } from "../config/flag-values.ts";
 import { configError } from "../daemon-error.ts";
+import { readArchive } from "./archive-settings.ts";
 import { type AuditTarget, type ReadFile, readAuditTarget, readAuth } from "./auth-settings.ts";
 import { readConsul } from "./consul-settings.ts";
 import { dataDirOf } from "./data-directory.ts";
@@ -100,6 +101,7 @@ export function readSettings(
     },
     ...readGatedFeatures(values, notices),
     backups: readBackups(values),
+    ...readArchive(values, readFile),
     auth: readAuth(values, readFile),
     ...readRegistry(values),
     ...readEncryption(values),

@@ -41,6 +41,8 @@ export type EncryptionKey = {
   readonly needed: boolean;
   /** Whether the responding member has this key. */
   readonly here: boolean;
+  /** Whether it is needed only for restoring earlier moments from the archive. */
+  readonly archived: boolean;
 };
 
 /** Codec of {@link EncryptionKey}. */
@@ -50,6 +52,7 @@ export const EncryptionKey: MessageType<EncryptionKey> = {
     { name: "id", jsonName: "id", property: "id", number: 1, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "needed", jsonName: "needed", property: "needed", number: 2, kind: "bool", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "here", jsonName: "here", property: "here", number: 3, kind: "bool", repeated: false, oneof: null, long: null, values: null, message: null },
+    { name: "archived", jsonName: "archived", property: "archived", number: 4, kind: "bool", repeated: false, oneof: null, long: null, values: null, message: null },
   ],
   create: createEncryptionKey,
   size: sizeEncryptionKey,
@@ -64,12 +67,14 @@ export function createEncryptionKey(init?: Partial<EncryptionKey>): EncryptionKe
       id: "",
       needed: false,
       here: false,
+      archived: false,
     };
   }
   return {
     id: init.id ?? "",
     needed: init.needed ?? false,
     here: init.here ?? false,
+    archived: init.archived ?? false,
   };
 }
 
@@ -78,11 +83,16 @@ export function sizeEncryptionKey(message: EncryptionKey): number {
   if (message.id !== "") size += 1 + stringSize(message.id);
   if (message.needed) size += 1 + 1;
   if (message.here) size += 1 + 1;
+  if (message.archived) size += 1 + 1;
   return size;
 }
 
 export function writeEncryptionKey(message: EncryptionKey, target: Uint8Array, end: number): number {
   let at = end;
+  if (message.archived) {
+    target[--at] = 1;
+    target[--at] = 32;
+  }
   if (message.here) {
     target[--at] = 1;
     target[--at] = 24;
@@ -113,6 +123,10 @@ export function readEncryptionKey(reader: WireReader, message: EncryptionKey): v
       }
       case 24: {
         target.here = reader.bool();
+        break;
+      }
+      case 32: {
+        target.archived = reader.bool();
         break;
       }
       default:

@@ -3,6 +3,7 @@
 import type { MessageType } from "../message-type.ts";
 import type { Service } from "../service.ts";
 import { Any } from "./any.ts";
+import { WaitForArchiveRequest, WaitForArchiveResponse, archiveService } from "./archive.ts";
 import { AuthDisableRequest, AuthDisableResponse, AuthEnableRequest, AuthEnableResponse, AuthRoleAddRequest, AuthRoleAddResponse, AuthRoleDeleteRequest, AuthRoleDeleteResponse, AuthRoleGetRequest, AuthRoleGetResponse, AuthRoleGrantPermissionRequest, AuthRoleGrantPermissionResponse, AuthRoleListRequest, AuthRoleListResponse, AuthRoleRevokePermissionRequest, AuthRoleRevokePermissionResponse, AuthStatusRequest, AuthStatusResponse, AuthUserAddRequest, AuthUserAddResponse, AuthUserChangePasswordRequest, AuthUserChangePasswordResponse, AuthUserDeleteRequest, AuthUserDeleteResponse, AuthUserGetRequest, AuthUserGetResponse, AuthUserGrantRoleRequest, AuthUserGrantRoleResponse, AuthUserListRequest, AuthUserListResponse, AuthUserRevokeRoleRequest, AuthUserRevokeRoleResponse, AuthenticateRequest, AuthenticateResponse, authService } from "./auth.ts";
 import { Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse, MemberPromoteRequest, MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse, MemberUpdateRequest, MemberUpdateResponse, clusterService } from "./cluster.ts";
 import { CompareRequest, CompareResponse, DeregisterRequest, DeregisterResponse, DrainRequest, DrainResponse, FollowRequest, ListInstancesRequest, ListInstancesResponse, ListNamespacesRequest, ListNamespacesResponse, ListServicesRequest, ListServicesResponse, Pair, RecordDifference, RecordVersion, RegisterRequest, RegisterResponse, RegisteredInstance, Registration, RegistryCheck, RegistryNamespace, ReleaseRequest, ReleaseResponse, ReportRequest, ReportResponse, ServiceSummary, SetMaintenanceRequest, SetMaintenanceResponse, SetNamespaceRequest, SetNamespaceResponse, Standing, TaggedAddress, registryService } from "./discovery.ts";
@@ -22,6 +23,8 @@ import { WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequ
 /** Every message, in the order of the definitions. */
 export const messageTypes: readonly MessageType<object>[] = [
   Any,
+  WaitForArchiveRequest,
+  WaitForArchiveResponse,
   AuthEnableRequest,
   AuthEnableResponse,
   AuthDisableRequest,
@@ -187,6 +190,7 @@ export const messageTypes: readonly MessageType<object>[] = [
 
 /** Every service, in the order of the definitions. */
 export const services: readonly Service[] = [
+  archiveService,
   authService,
   clusterService,
   registryService,

@@ -93,7 +93,7 @@ async function becomesLeader(engine: Engine, stop: AbortSignal): Promise<Proven>
 
 /** Runs a read round. Success means that this member is the leader in its term and has applied all earlier entries. */
 function confirmRound(engine: Engine): Promise<unknown> {
-  return engine.read(() => undefined, "linearizable", engine.limits.requestTimeoutMs);
+  return engine.read(() => engine.checkFence(), "linearizable", engine.limits.requestTimeoutMs);
 }
 
 /** Resolves when this member is the leader; rejects when it stops or `stop` is aborted. */

@@ -66,6 +66,8 @@ export type NewBeginning = {
    * snapshot: it becomes durable together with the new cluster, and members that join receive it.
    */
   readonly amendState?: () => void;
+  /** The lowest term in which the new cluster may begin. Default: the one after the survivor's. */
+  readonly termMin?: number;
 };
 
 const pageBytes = 1024 * 1024;
@@ -119,7 +121,7 @@ export async function rescue<Result>(
   // from that state.
   await applyAll(replica, source, isInPlace ? Number.POSITIVE_INFINITY : bufferedBytesMax);
   beginning?.amendState?.();
-  const newTerm = found.term + 1;
+  const newTerm = Math.max(found.term + 1, beginning?.termMin ?? 0);
   // The new cluster also starts one entry later, so that an old state is recognizably behind it.
   const index = replica.applied + (isInPlace ? 1 : 0);
   const config: ConfState = {

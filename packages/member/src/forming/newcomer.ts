@@ -23,7 +23,7 @@ import {
   type Question,
   votersMax,
 } from "./messages.ts";
-import type { ReplicaRole } from "./settings.ts";
+import type { BootstrapGuard, ReplicaRole } from "./settings.ts";
 import { describeShortage, latestShortage } from "./shortage.ts";
 
 /** How a node became a member. */
@@ -34,6 +34,7 @@ export type NewcomerDeps = {
   /** The number of founders; 0 to join only; `all` for one per address that the names stand for. */
   readonly expect: number | "all";
   readonly replica: ReplicaRole | undefined;
+  readonly guard?: BootstrapGuard | undefined;
   readonly wallNow: () => number;
   readonly discovery: Discovery;
   readonly record: RecordFile;
@@ -218,7 +219,7 @@ export class Newcomer {
       this.quorumSinceMs = nowMs;
       this.leadAtMs = nowMs + stallMs + random.below(stallMs);
     }
-    const objection = this.objection(poll, peers);
+    const objection = this.deps.guard?.objection(null) ?? this.objection(poll, peers);
     const isPatient =
       nowMs - (poll.failures.length > 0 ? (this.quorumSinceMs ?? nowMs) : this.startedAtMs) < patienceMs;
     const isFirst = [...peers].every(([id, { expect }]) => expect === 0 || self.id < id);

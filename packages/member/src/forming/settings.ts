@@ -41,6 +41,14 @@ export type FormingSettings = {
   readonly replica?: ReplicaRole | undefined;
 };
 
+/** Keeps a member without data from beginning an empty cluster in place of one that has a backup. @internal */
+export type BootstrapGuard = {
+  /** Awaited when the member has found that it has no data, before it contacts others. May throw. */
+  enter(): Promise<void>;
+  /** Why the member must not be a founder of this cluster incarnation or, for null, of a new one. Null if it may. */
+  objection(incarnation: number | null): string | null;
+};
+
 /** What distinguishes a replica of an application from a server. @internal */
 export type ReplicaRole = {
   /** Whether its data ends with its process. */

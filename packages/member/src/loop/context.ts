@@ -55,6 +55,8 @@ export type EngineDeps = Environment & {
 export type LoopContext = Environment & {
   readonly node: RawNode;
   readonly isRunning: boolean;
+  /** The entries after this index are kept for a backup. */
+  readonly keptAfterIndex: number;
   /** @throws MemberError while the member cannot take requests */
   checkRunning(): void;
   emit(event: MemberEvent): void;

@@ -70,6 +70,9 @@ export class Engine implements LoopContext {
   receivedMessages = 0;
   /** Called after each iteration with the time of its start, while an execution trace is recorded. */
   onIteration: ((startMs: number) => void) | null = null;
+  keptAfterIndex = Number.POSITIVE_INFINITY;
+  /** Returns why this member must not serve now, or null; see `LogAccess.setFence`. */
+  fence: (() => string | null) | null = null;
   readonly replica: Replica<unknown>;
   readonly limits: MemberLimits;
   readonly timing: TickTiming;
@@ -224,6 +227,12 @@ export class Engine implements LoopContext {
     }
     const code: MemberErrorCode = this.endError?.code ?? "stopped";
     throw definiteError(code, this.endError?.message ?? "this member is not running yet");
+  }
+
+  /** Throws while the fence is closed. `definite` is false for a command that has already been applied. */
+  checkFence(definite = true): void {
+    const reason = this.fence?.() ?? null;
+    if (reason !== null) throw (definite ? definiteError : indeterminateError)("no-quorum", reason);
   }
 
   emit(event: MemberEvent): void {

@@ -3,8 +3,8 @@
  *
  * Every member keeps the last `catchUpEntries` and `catchUpBytes` for slightly lagging followers, because any member
  * may become the leader. A leader also keeps what a responsive follower still needs, and everything after a snapshot
- * that is being made or sent, so that its receiver can continue from it. Nothing is kept for an unresponsive follower,
- * and `laggardBytesMax` caps the total.
+ * that is being made or sent, so that its receiver can continue from it. Every member keeps what its archive lacks. Nothing
+ * is kept for an unresponsive follower, and `laggardBytesMax` caps the total.
  */
 
 import { type NodeId, ProgressState, type ProgressView, Role } from "@quorate/raft";
@@ -33,6 +33,7 @@ export class LogRetention {
       durable - limits.catchUpEntries,
       this.indexWithin(limits.catchUpBytes),
       keptFrom ?? Number.POSITIVE_INFINITY,
+      this.loop.keptAfterIndex,
     );
     // The usual case. The followers' needs are then irrelevant, and querying them would copy the core's whole status.
     if (wanted <= least) return Math.min(durable, least);

@@ -110,16 +110,25 @@ export async function readHead(log: MemberLog, snapshot: Snapshot): Promise<Head
  * Restores a replica from a snapshot and returns the snapshot's size in bytes. `rest` is called with the length of each
  * chunk, so that a running member can do other work, and with 0 where it must end the event-loop iteration.
  */
-export async function restoreReplica(
+export function restoreReplica(
   replica: Replica<unknown>,
   log: MemberLog,
   snapshot: Snapshot,
   rest: (bytes: number) => Promise<void> = () => Promise.resolve(),
 ): Promise<number> {
+  return loadChunks(replica, log.read(snapshot), rest);
+}
+
+/** Like {@link restoreReplica}, from the chunks of a snapshot. */
+export async function loadChunks(
+  replica: Replica<unknown>,
+  chunks: AsyncIterable<Uint8Array>,
+  rest: (bytes: number) => Promise<void>,
+): Promise<number> {
   const writer = replica.restore();
   let bytes = 0;
   try {
-    for await (const chunk of log.read(snapshot)) {
+    for await (const chunk of chunks) {
       bytes += chunk.length;
       let left = chunk;
       while (replica.durable === null && left.length >= pieceBytes) {

@@ -12,8 +12,8 @@ import { OperationError } from "../operation-error.ts";
 import { type HostOption, hostOf } from "../operation-host.ts";
 import { messageOf } from "../text.ts";
 import { encryptedPrefixes, encryptRecords } from "./encrypted-records.ts";
-import { type ExportLine, formatLine } from "./export-format.ts";
-import { readKeyPages } from "./key-pages.ts";
+import { type ExportLine, type ExportRecord, formatLine } from "./export-format.ts";
+import { type KeyPage, readKeyPages } from "./key-pages.ts";
 
 /** Options of {@link exportKeys}. Progress has the phase `export` and counts keys. */
 export type ExportOptions = OperationOptions & {
@@ -61,47 +61,73 @@ async function writeLines(
   write: WriteOutput,
   options: ExportOptions,
 ): Promise<ExportResult> {
-  const { serializable = false, signal, onProgress } = options;
+  const { serializable = false, revision = 0 } = options;
   const prefix = toBytes(options.prefix ?? "");
-  const hash = createHash("sha256");
-  const seenLeases = new Set<bigint>();
   const prefixes = options.plaintext === true ? [] : await encryptedPrefixes(client);
-  const hasEncrypted = prefixes.length > 0;
   const secondsOf = serializable ? staleLeaseSeconds(client) : (id: bigint) => grantedSeconds(client, id);
-  let keys = 0;
-  let revision: number | null = null;
+  async function* pages(): ExportSource["pages"] {
+    for await (const page of readKeyPages(client, toWireRange({ prefix }), revision, serializable))
+      yield { ...page, records: await encryptRecords(client, prefixes, page.kvs) };
+  }
   try {
-    for await (const page of readKeyPages(
-      client,
-      toWireRange({ prefix }),
-      options.revision ?? 0,
-      serializable,
-    )) {
-      signal?.throwIfAborted();
-      const lines: ExportLine[] = [];
-      if (revision === null) {
-        revision = page.revision;
-        lines.push({
-          kind: "header",
-          header: { revision, clusterId: page.clusterId, prefix, keys: page.count, hasEncrypted },
-        });
-      }
-      for (const record of await encryptRecords(client, prefixes, page.kvs)) {
-        if (record.lease !== 0n && !seenLeases.has(record.lease)) {
-          seenLeases.add(record.lease);
-          lines.push({ kind: "lease", id: record.lease, ttlSeconds: await secondsOf(record.lease) });
-        }
-        lines.push({ kind: "record", record });
-      }
-      keys += page.kvs.length;
-      const text = lines.map(formatLine).join("");
-      hash.update(text);
-      await write(text);
-      onProgress?.({ phase: "export", unit: "keys", done: keys, total: page.count });
-    }
+    return await writeExport(
+      { pages: pages(), hasEncrypted: prefixes.length > 0, secondsOf },
+      prefix,
+      write,
+      options,
+    );
   } catch (cause) {
     if (serializable || !isWithoutLeader(cause)) throw cause;
     throw new OperationError("no-leader", messageOf(cause), { cause });
+  }
+}
+
+/** The keys of one revision. */
+export type ExportSource = {
+  /** At least one, which may be empty. */
+  readonly pages: AsyncGenerator<
+    Omit<KeyPage, "kvs"> & { readonly records: readonly ExportRecord[] },
+    void,
+    undefined
+  >;
+  readonly hasEncrypted: boolean;
+  /** The granted TTL of a lease; 0 if it has expired. */
+  readonly secondsOf: (lease: bigint) => Promise<number>;
+};
+
+/** Writes a whole export. */
+export async function writeExport(
+  { pages, hasEncrypted, secondsOf }: ExportSource,
+  prefix: Uint8Array,
+  write: WriteOutput,
+  { signal, onProgress }: OperationOptions,
+): Promise<ExportResult> {
+  const hash = createHash("sha256");
+  const seenLeases = new Set<bigint>();
+  let keys = 0;
+  let revision: number | null = null;
+  for await (const page of pages) {
+    signal?.throwIfAborted();
+    const lines: ExportLine[] = [];
+    if (revision === null) {
+      revision = page.revision;
+      lines.push({
+        kind: "header",
+        header: { revision, clusterId: page.clusterId, prefix, keys: page.count, hasEncrypted },
+      });
+    }
+    for (const record of page.records) {
+      if (record.lease !== 0n && !seenLeases.has(record.lease)) {
+        seenLeases.add(record.lease);
+        lines.push({ kind: "lease", id: record.lease, ttlSeconds: await secondsOf(record.lease) });
+      }
+      lines.push({ kind: "record", record });
+    }
+    keys += page.records.length;
+    const text = lines.map(formatLine).join("");
+    hash.update(text);
+    await write(text);
+    onProgress?.({ phase: "export", unit: "keys", done: keys, total: page.count });
   }
   await write(formatLine({ kind: "end", keys, sha256: hash.digest("hex") }));
   return { keys, revision: revision ?? 0 };

@@ -32,6 +32,11 @@ export type JoinOptions = GivenClientOptions & {
    * it the replica is temporary: it leaves at the close, and its data is removed.
    */
   readonly dataDir?: string | undefined;
+  /**
+   * Continuous backup: `s3://BUCKET/PREFIX`, a directory, or that with further settings. With `autoRecover`, the data outlive even
+   * temporary replicas. See docs/archive.md. Default: none.
+   */
+  readonly archive?: StartServerSettings["archive"];
   /** A random text of at least 16 characters that authenticates and encrypts the links between replicas. Required beyond loopback. */
   readonly secret?: string | undefined;
   /** The port for the other replicas. Default 2380, or a free one without `peers`. */
@@ -72,6 +77,7 @@ const optionNames: OptionNames<JoinOptions> = {
     peers: true,
     expect: true,
     dataDir: true,
+    archive: true,
     secret: true,
     port: true,
     host: true,
@@ -120,6 +126,7 @@ export function serverSettingsOf(options: JoinOptions): StartServerSettings & { 
     ...(dataDir === undefined ? {} : { dataDir: resolve(dataDir) }),
     ...(peers === null ? {} : { join: peers, bootstrapExpect: expect ?? 0, zone: zone ?? "" }),
     ...(secret === undefined ? {} : { peerSecret: secret.trim() }),
+    ...(options.archive === undefined ? {} : { archive: options.archive }),
     listenPeerUrls: peerUrls,
     advertisePeerUrls: peerUrls,
     listenClientUrls: clientUrls,
@@ -228,13 +235,12 @@ function checkObjects(options: JoinOptions): void {
       reject(`${name} must be a function`);
   for (const name of ["server", "coordination", "credentials"] as const)
     if (options[name] !== undefined && !isRecord(options[name])) reject(`${name} must be an object`);
-  for (const [name, value] of Object.entries(server ?? {})) {
+  const passed = Object.entries(server ?? {}).map(([name, value]) => [`server.${name}`, value] as const);
+  for (const [name, value] of [...passed, ["archive", options.archive] as const]) {
     try {
       structuredClone(value);
     } catch {
-      reject(
-        `server.${name} cannot be passed to the member's thread, which takes only data and no functions`,
-      );
+      reject(`${name} cannot be passed to the member's thread, which takes only data and no functions`);
     }
   }
 }

@@ -7,6 +7,8 @@ const options: Readonly<Record<string, string>> = {
   "--bootstrap-expect": "expect",
   "--peer-secret-file": "secret",
   "--data-dir": "dataDir",
+  "--archive": "archive",
+  "--archive-secret-file": "archive.secret",
   "--zone": "zone",
   "--force-new-cluster": "server: { forceNewCluster: true }",
   "--force-new-cluster-bump-revision": "server.forceNewClusterBumpRevision",

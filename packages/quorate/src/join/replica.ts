@@ -1,10 +1,10 @@
 /**
  * The life of the replica that owns a data directory. It runs a server until it is stopped, and starts it again after damage, which a
- * start repairs, and after its removal from the cluster. While the cluster needs no further member, the start waits, and calls go
+ * start repairs, for a recovery from the archive, and after its removal from the cluster. While the cluster needs no further member, the start waits, and calls go
  * through another replica. Time and servers are passed in, so that the simulator runs this too.
  */
 
-import { RemovalWatch, untilCurrent } from "@quorate/daemon/embedded";
+import { RemovalWatch, RestartWatch, untilCurrent } from "@quorate/daemon/embedded";
 import { type Clock, pause } from "@quorate/foundation";
 import type { Member, PeerStatus, ReplicaRole, SourcedEvent } from "@quorate/member";
 import type { Server, ServerOptions } from "@quorate/server";
@@ -97,10 +97,10 @@ export class Replica {
       actAsClient: (members, openTunnel) => client.act(members, openTunnel),
       knownMembers: () => client.members,
     };
-    let needsRepair = false;
+    const restart = new RestartWatch();
     const onEvent = (sourced: SourcedEvent): void => {
       const { kind } = sourced.event;
-      if (kind === "repair-needed" || kind === "repair-started") needsRepair = kind === "repair-needed";
+      restart.take(sourced);
       if (sourced.source === "member" && /^(?:membership|leader-changed|peer-|quorum-|isolated)/.test(kind))
         this.refreshSoon();
       removal.take(sourced);
@@ -113,7 +113,7 @@ export class Replica {
       server = await this.deps.start({ signal, onEvent, onMember, replica });
     } catch (error) {
       client.end();
-      if (signal.aborted || needsRepair) return;
+      if (signal.aborted || restart.isNeeded) return;
       throw error;
     } finally {
       started.abort();
@@ -122,7 +122,7 @@ export class Replica {
     const failure = await this.serve(server, client, removal.removed);
     // A failed member releases its files and ports even if its database takes no last commit.
     await (failure === null ? server.stop() : server.stop().catch(() => undefined));
-    if (failure !== null && !needsRepair) throw failure;
+    if (failure !== null && !restart.isNeeded) throw failure;
   }
 
   /** A start waits for a leader for several elections. Meanwhile, this reports which members it needs. */

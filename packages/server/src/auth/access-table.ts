@@ -9,6 +9,7 @@
 import type * as etcd from "@quorate/etcd-api";
 import {
   AlarmAction,
+  archiveService,
   authService,
   clusterService,
   electionService,
@@ -251,6 +252,7 @@ const rules: ReadonlyMap<string, AccessRule> = new Map(
     ...authRows,
     ...registryRows,
     ...encryptionRows,
+    row(archiveService.methods.wait, "user"),
     ...healthRows,
     outsideRow,
   ].map((rule) => [rule.path, rule]),

@@ -10,6 +10,7 @@ import { BackupMetrics } from "../backups/backup-metrics.ts";
 import { Dashboard } from "../dashboard/dashboard.ts";
 import { HealthChecks } from "../health/health-checks.ts";
 import type { MemberHealth } from "../health/member-health.ts";
+import { exportArchive } from "../metrics/archive-metrics.ts";
 import { exportBudget } from "../metrics/budget-metrics.ts";
 import { CallMetrics } from "../metrics/call-metrics.ts";
 import type { Instruments } from "../metrics/instruments.ts";
@@ -22,6 +23,7 @@ import { ScheduleMetrics } from "../metrics/schedule-metrics.ts";
 import { type AdmittedRequest, OperatorRoutes } from "../operator/operator-routes.ts";
 import type { OperatorService } from "../operator/operator-service.ts";
 import { etcdError } from "../protocol/error-table.ts";
+import type { ServerArchive } from "../services/archive.ts";
 import type { Callers, OutsideRequest } from "../services/callers.ts";
 import { clusterVersion, serverVersion, storageVersion } from "../services/version.ts";
 import type { ServerSettings } from "../settings.ts";
@@ -37,6 +39,8 @@ export class ServerHttp {
   readonly dashboard: Dashboard;
   readonly backups: BackupMetrics;
   readonly schedules: ScheduleMetrics;
+  /** Set if the server has an archive. @internal */
+  archive: ServerArchive | null = null;
   private readonly instruments: Instruments;
   private readonly settings: ServerSettings;
   private readonly health: MemberHealth;
@@ -69,6 +73,7 @@ export class ServerHttp {
     this.registry = new RegistryMetrics(this.metricSet, instruments.clock);
     this.dashboard = new Dashboard(this.metricSet, instruments, credentialsOf);
     this.backups = new BackupMetrics(this.metricSet);
+    exportArchive(this.metricSet, () => this.archive);
     this.schedules = new ScheduleMetrics(this.metricSet);
     this.calls = new CallMetrics({
       metricSet: this.metricSet,

@@ -17,6 +17,7 @@ import type { PasswordThread } from "../auth/password-thread.ts";
 import type { FillRandom } from "../encryption/value-cipher.ts";
 import { etcdError, rejectionError } from "../protocol/error-table.ts";
 import { type BaseSettings, requestTimeoutMs, type ServerSettings } from "../settings.ts";
+import type { ServerArchive } from "./archive.ts";
 
 /** The dependencies of {@link ServerCore}. */
 export type ServerCoreDeps<Settings extends BaseSettings = ServerSettings> = {
@@ -58,6 +59,8 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
   readonly requestTimeoutMs: number;
   /** Streams the registry section of a snapshot. Set when the registry has started. */
   registryBackup: (() => AsyncIterable<Uint8Array>) | null = null;
+  /** Null if the server has no archive. @internal */
+  archive: ServerArchive | null = null;
 
   constructor(deps: ServerCoreDeps<Settings>) {
     this.storeMember = deps.storeMember;

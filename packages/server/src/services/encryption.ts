@@ -24,7 +24,10 @@ export function registerEncryption(router: Router, core: ServerCore): void {
     const { prefixes, keys, isSwept, resealed, obstacle } = status;
     return {
       prefixes,
-      keys: keys.map(({ id, isNeeded, isHere }) => ({ id, needed: isNeeded, here: isHere })),
+      keys: keys.map(({ id, isNeeded, isHere }) => {
+        const archived = !isNeeded && core.archive?.needsKey(id) === true;
+        return { id, needed: isNeeded || archived, here: isHere, archived };
+      }),
       complete: isSwept,
       resealed,
       obstacle: obstacle ?? "",

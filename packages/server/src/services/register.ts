@@ -3,6 +3,7 @@
  */
 
 import { Router } from "@quorate/rpc";
+import { registerArchive } from "./archive.ts";
 import { registerAuth } from "./auth.ts";
 import { registerCluster } from "./cluster.ts";
 import type { ServerCore } from "./core.ts";
@@ -42,4 +43,5 @@ function registerStoreServices(router: Router, core: ServerCore): void {
   registerElection(router, core, guard);
   registerHealth(router, core);
   registerEncryption(router, core);
+  registerArchive(router, core);
 }

@@ -56,8 +56,8 @@ function addStatus(group: Command, io: CommandIo): void {
     name: "status",
     usage: "",
     summary: "show what each member encrypts and which keys it needs",
-    details: `An old key is "not needed any more" once every member has confirmed that no stored value uses it. You can
-then remove it from the key files, but older snapshots and exports still need it.
+    details: `An old key is "not needed any more" once every member has confirmed that no stored value uses it, and no
+moment of the archive does. You can then remove it from the key files, but older snapshots and exports still need it.
 
 Exit codes: 1 an endpoint does not respond, 7 a member reports a problem.`,
     examples: ["quorate encryption status --cluster"],
@@ -100,7 +100,7 @@ function rowOf({ endpoint, value }: EndpointResponse): string[] {
   const names = (isNeeded: boolean): string =>
     keys
       .filter((key) => isOld(key) && key.needed === isNeeded)
-      .map(({ id }) => id)
+      .map(({ id, archived }) => (archived ? `${id} (by the archive)` : id))
       .join(" ");
   const all = complete ? "all" : "not yet all";
   return [endpoint, prefixes.map(quote).join(" "), last?.id ?? "", all, names(true), names(false)];
@@ -123,6 +123,11 @@ function linesOf(answer: EndpointResponse): readonly string[] {
 function responseJson({ endpoint, value }: EndpointResponse): GoJson {
   const { prefixes, keys, complete, resealed, obstacle } = value;
   const texts = prefixes.map((prefix) => Buffer.from(prefix).toString("base64"));
-  const plainKeys = keys.map(({ id, needed, here }) => ({ id, needed, here }));
+  const plainKeys = keys.map(({ id, needed, here, archived }) => ({
+    id,
+    needed,
+    here,
+    ...(archived && { archived }),
+  }));
   return { endpoint, prefixes: texts, keys: plainKeys, complete, resealed, obstacle };
 }

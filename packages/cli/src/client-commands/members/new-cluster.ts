@@ -2,13 +2,12 @@
  * What `rescue` and `member rescue` share: their flags, the confirmation and the report.
  */
 
-import { once } from "node:events";
 import { shellWord } from "@quorate/foundation";
 import type { RescueOptions } from "@quorate/operations";
 import type { NewClusterSettings, StoreRescueReport, StoreSurvey } from "@quorate/store-member/node";
 import { badArguments } from "../command-failure.ts";
 import { type CommandIo } from "../command-io.ts";
-import { confirm } from "../confirmation.ts";
+import { confirmUntilAborted } from "../confirmation.ts";
 import { type FlagValues, integer, text, toggle } from "../flags.ts";
 import { hex } from "../output/go-text.ts";
 import type { Output } from "../output/output.ts";
@@ -43,7 +42,7 @@ export function rescueOptions(
     signal,
     ignoreResponding: flags["despite-answers"],
     onWarning: (message) => io.stderr.write(`Warning: ${message}\n`),
-    ...(flags.yes ? {} : { confirm: () => confirmLoss(io, signal) }),
+    ...(flags.yes ? {} : { confirm: () => confirmUntilAborted(io, signal, confirmation) }),
     ...(flags["initial-cluster-token"] === "" ? {} : { newToken: flags["initial-cluster-token"] }),
     ...(flags.name === "" ? {} : { name: flags.name }),
     ...(addresses.length === 0 ? {} : { addresses }),
@@ -51,7 +50,7 @@ export function rescueOptions(
 }
 
 /** `host:port` of URLs. */
-function readAddresses(urls: string): string[] {
+export function readAddresses(urls: string): string[] {
   return urls.split(",").flatMap((url) => {
     if (url === "") return [];
     const address = /^https?:\/\/([^/\s]+:[0-9]+)\/?$/.exec(url)?.[1];
@@ -68,16 +67,6 @@ Is the majority of the old cluster permanently lost? Type yes to create the new 
   remedy: "add --yes if the old cluster's majority is permanently lost",
   refusal: "not confirmed; nothing was created",
 };
-
-/** Prompts for confirmation that the old cluster is lost. Throws on any other input than yes, or on Ctrl-C. */
-async function confirmLoss(io: CommandIo, signal: AbortSignal): Promise<void> {
-  signal.throwIfAborted();
-  const interrupted = once(signal, "abort").then(() => {
-    io.stdin.destroy();
-    signal.throwIfAborted();
-  });
-  await Promise.race([confirm(io, confirmation), interrupted]);
-}
 
 /** What happens to revisions, as a line of the plan and of the report. */
 export function revisionNote({ bumpRevision = 0 }: Pick<NewClusterSettings, "bumpRevision">): string {

@@ -1,0 +1,23 @@
+/**
+ * The Bucket seam: named objects with conditional writes. `test/bucket-contract.ts` is the contract of every implementation.
+ */
+
+/** An object, and the tag that identifies its content in a condition. */
+export type StoredObject = { readonly bytes: Uint8Array; readonly etag: string };
+
+/** Keys are `NAME` or `FOLDER/NAME`. Every method may throw ArchiveError; a write that throws may still take effect later. */
+export type Bucket = {
+  /** The location, for messages. */
+  readonly name: string;
+  /** Null if there is no such object. */
+  get(key: string): Promise<StoredObject | null>;
+  /**
+   * Stores an object atomically and durably, and returns its tag. With `expected`, only if the object has that tag or, for null, does
+   * not exist; otherwise nothing changes and the result is null.
+   */
+  put(key: string, bytes: Uint8Array, expected?: string | null): Promise<string | null>;
+  /** The keys in a folder, in ascending order. */
+  list(folder: string): Promise<readonly string[]>;
+  /** Does nothing if there is no such object. */
+  delete(key: string): Promise<void>;
+};

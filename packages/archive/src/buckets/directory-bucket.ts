@@ -1,0 +1,151 @@
+/**
+ * A bucket in a directory. A conditional write holds the directory's lock between its check and its rename.
+ */
+
+import { type Clock, errorMessage } from "@quorate/foundation";
+import type { Random } from "@quorate/raft";
+import { type Disk, DiskError, type DiskLock, joinPath, nodeSha256 } from "@quorate/storage";
+import { ArchiveError } from "../archive-error.ts";
+import type { Bucket, StoredObject } from "./bucket.ts";
+
+const lockRetryMs = 10;
+const lockWaitMs = 10_000;
+const draftSuffix = ".draft";
+
+type DirectoryHost = { readonly disk: Disk; readonly clock: Clock; readonly random: Random };
+
+/** The first write creates the directory, but not its parent, whose absence may mean that a volume is not mounted. */
+export class DirectoryBucket implements Bucket {
+  readonly name: string;
+  private readonly host: DirectoryHost;
+  /** One operation at a time, so that a hanging network volume cannot occupy the threads that write the member's log. */
+  private queue: Promise<unknown> = Promise.resolve();
+
+  constructor(host: DirectoryHost, directory: string) {
+    this.host = host;
+    this.name = directory;
+  }
+
+  get(key: string): Promise<StoredObject | null> {
+    return this.inTurn(async () => {
+      const bytes = await this.read(key);
+      if (bytes === null) await this.checkParent();
+      return bytes && { bytes, etag: etagOf(bytes) };
+    });
+  }
+
+  put(key: string, bytes: Uint8Array, expected?: string | null): Promise<string | null> {
+    return this.inTurn(async () => {
+      const { disk } = this.host;
+      await this.checkParent();
+      await disk.createDirectory(parentOf(joinPath(this.name, key)));
+      const lock = expected === undefined ? null : await this.lock();
+      try {
+        if (lock !== null) {
+          const current = await this.read(key);
+          if ((current && etagOf(current)) !== expected) return null;
+        }
+        await this.write(joinPath(this.name, key), bytes);
+        return etagOf(bytes);
+      } finally {
+        await lock?.release();
+      }
+    });
+  }
+
+  list(folder: string): Promise<readonly string[]> {
+    return this.inTurn(async () => {
+      const names = (await unlessMissing(this.host.disk.list(joinPath(this.name, folder)))) ?? [];
+      return names.filter((name) => !name.endsWith(draftSuffix)).map((name) => `${folder}/${name}`);
+    });
+  }
+
+  delete(key: string): Promise<void> {
+    return this.inTurn(async () => {
+      const { disk } = this.host;
+      const path = joinPath(this.name, key);
+      await unlessMissing(disk.remove(path).then(() => disk.syncDirectory(parentOf(path))));
+    });
+  }
+
+  private async read(key: string): Promise<Uint8Array | null> {
+    const file = await unlessMissing(this.host.disk.open(joinPath(this.name, key), "read"));
+    if (file === null) return null;
+    try {
+      const bytes = new Uint8Array(await file.size());
+      return bytes.subarray(0, await file.read(bytes, 0));
+    } finally {
+      await file.close();
+    }
+  }
+
+  private async write(path: string, bytes: Uint8Array): Promise<void> {
+    const { disk, random } = this.host;
+    const draft = `${path}.${random.below(2 ** 32).toString(16)}${draftSuffix}`;
+    const file = await disk.open(draft, "create");
+    try {
+      try {
+        await file.write(bytes, 0);
+        await file.datasync();
+      } finally {
+        await file.close();
+      }
+      await disk.rename(draft, path);
+    } catch (error) {
+      await disk.remove(draft).catch(() => undefined);
+      throw error;
+    }
+    await disk.syncDirectory(parentOf(path));
+  }
+
+  private async lock(): Promise<DiskLock> {
+    const { disk, clock } = this.host;
+    for (const endMs = clock.now() + lockWaitMs; ; ) {
+      try {
+        return await disk.lock(this.name);
+      } catch (error) {
+        if (!(error instanceof DiskError && error.code === "locked") || clock.now() > endMs) throw error;
+        await new Promise<void>((resolve) => clock.setTimer(resolve, lockRetryMs));
+      }
+    }
+  }
+
+  private async checkParent(): Promise<void> {
+    const { disk } = this.host;
+    const parent = parentOf(this.name);
+    if ((await unlessMissing(disk.list(this.name))) ?? (await unlessMissing(disk.list(parent)))) return;
+    throw new ArchiveError(
+      "no-bucket",
+      `${parent} does not exist; create or mount it, or correct the archive's path`,
+    );
+  }
+
+  private inTurn<Value>(work: () => Promise<Value>): Promise<Value> {
+    const result = this.queue.then(work).catch((cause: unknown) => {
+      if (!(cause instanceof DiskError)) throw cause;
+      const message = errorMessage(cause);
+      throw /\bE(?:ACCES|PERM|ROFS|NOTDIR|EXIST)\b/.test(message)
+        ? new ArchiveError("denied", `${message}; choose a directory that this user can write`, { cause })
+        : new ArchiveError("unreachable", `${message}; check the archive's volume`, { cause });
+    });
+    this.queue = result.catch(() => undefined);
+    return result;
+  }
+}
+
+function unlessMissing<Value>(operation: Promise<Value>): Promise<Value | null> {
+  return operation.catch((error: unknown) => {
+    if (error instanceof DiskError && error.code === "not-found") return null;
+    throw error;
+  });
+}
+
+function parentOf(path: string): string {
+  return /^(.+)[\\/][^\\/]+$/.exec(path)?.[1] ?? "/";
+}
+
+function etagOf(bytes: Uint8Array): string {
+  const hash = nodeSha256();
+  hash.update(bytes);
+  return Buffer.from(hash.digest()).toString("hex");
+}

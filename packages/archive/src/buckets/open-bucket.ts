@@ -1,0 +1,25 @@
+/**
+ * Chooses the bucket for a URL.
+ */
+
+import { resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+import type { StoreHost } from "@quorate/store-member/node";
+import { ArchiveError } from "../archive-error.ts";
+import type { CompleteSettings } from "../settings.ts";
+import type { Bucket } from "./bucket.ts";
+import { DirectoryBucket } from "./directory-bucket.ts";
+import { S3Bucket } from "./s3-bucket.ts";
+import { findCredentials } from "./s3-credentials.ts";
+
+/** Sends no request. @throws ArchiveError `invalid` */
+export function openBucket(host: StoreHost, { url, credentials }: CompleteSettings): Bucket {
+  const scheme = /^([a-z][\w+.-]+):\//i.exec(url)?.[1]?.toLowerCase();
+  if (scheme === "s3") return new S3Bucket(url, findCredentials(credentials, process.env), process.env);
+  if (scheme === undefined) return new DirectoryBucket(host, resolve(url));
+  if (url.startsWith("file:///")) return new DirectoryBucket(host, resolve(fileURLToPath(url)));
+  throw new ArchiveError(
+    "invalid",
+    `the archive's URL cannot begin with ${scheme}://; give s3://BUCKET/PREFIX, with ?endpoint=URL for another provider than Amazon, or the path of a directory`,
+  );
+}

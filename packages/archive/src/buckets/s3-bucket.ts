@@ -1,0 +1,237 @@
+/**
+ * A bucket behind Amazon's S3 API. Requests are signed with their bodies (Signature Version 4). A conditional write is never repeated
+ * here after an unknown outcome, because the repetition would fail against the first attempt.
+ */
+
+import { createHash } from "node:crypto";
+import { request as httpRequest, type IncomingHttpHeaders } from "node:http";
+import { request as httpsRequest } from "node:https";
+import { errorMessage } from "@quorate/foundation";
+import { AwsV4Signer } from "aws4fetch";
+import { ArchiveError } from "../archive-error.ts";
+import type { Bucket, StoredObject } from "./bucket.ts";
+import type { CredentialSource, Environment } from "./s3-credentials.ts";
+
+/** A request fails after this long without traffic, and after `requestMsMax` in any case. */
+const silenceMs = 10_000;
+const requestMsMax = 120_000;
+const responseBytesMax = 1024 * 1024 * 1024;
+
+type Request = {
+  readonly method: "GET" | "PUT" | "DELETE";
+  readonly url: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array;
+};
+
+type Response = { readonly status: number; readonly headers: IncomingHttpHeaders; readonly body: Buffer };
+
+export class S3Bucket implements Bucket {
+  readonly name: string;
+  private readonly bucketUrl: string;
+  /** Empty, or ends with a slash. */
+  private readonly prefix: string;
+  private readonly region: string;
+  private readonly credentials: CredentialSource;
+  /** Whether the server wants the tag in `If-Match` with its quotes; null until such a write has succeeded. */
+  private quotesTags: boolean | null = null;
+
+  /** @throws ArchiveError `invalid` */
+  constructor(text: string, credentials: CredentialSource, environment: Environment) {
+    const url = URL.parse(text);
+    // The text is not repeated in these errors, in case it has a password.
+    if (
+      url === null ||
+      url.username !== "" ||
+      url.port !== "" ||
+      url.hash !== "" ||
+      !/^[\w.-]+$/.test(url.host)
+    )
+      throw invalid(
+        "must be s3://BUCKET/PREFIX, without credentials; name a server with ?endpoint=http://HOST:PORT",
+      );
+    if ([...url.searchParams.keys()].some((name) => name !== "endpoint" && name !== "region"))
+      throw invalid("may have only the parameters endpoint and region");
+    const folders = url.pathname.split("/").filter((folder) => folder !== "");
+    if (!folders.every((folder) => /^[\w.=-]+$/.test(folder)) || url.pathname.length > 512)
+      throw invalid("may have a prefix of up to 512 letters, digits and the characters / . - _ =");
+    const { AWS_REGION, AWS_DEFAULT_REGION, AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL } = environment;
+    this.region = url.searchParams.get("region") || AWS_REGION || AWS_DEFAULT_REGION || "us-east-1";
+    if (!/^[\w-]+$/.test(this.region)) throw invalid("needs a region such as eu-west-1");
+    const endpoint = url.searchParams.get("endpoint") ?? (AWS_ENDPOINT_URL_S3 || AWS_ENDPOINT_URL || null);
+    this.bucketUrl = bucketUrlOf(url.host, this.region, endpoint);
+    this.prefix = folders.map((folder) => `${folder}/`).join("");
+    this.name = ["s3:/", url.host, ...folders].join("/");
+    this.credentials = credentials;
+  }
+
+  async get(key: string): Promise<StoredObject | null> {
+    const response = await this.send({ method: "GET", url: this.urlOf(key) });
+    // Any other 404 comes from a wrong address, and must not look like an empty archive.
+    if (codeOf(response) === "NoSuchKey") return null;
+    return { etag: this.etagOf(response), bytes: response.body };
+  }
+
+  async put(key: string, body: Uint8Array, expected?: string | null): Promise<string | null> {
+    const write = async (headers: Readonly<Record<string, string>>): Promise<string | null> => {
+      const response = await this.send({ method: "PUT", url: this.urlOf(key), headers, body });
+      const isRejected = response.status === 412 || codeOf(response) === "NoSuchKey";
+      return expected !== undefined && isRejected ? null : this.etagOf(response);
+    };
+    if (expected === undefined) return write({});
+    if (expected === null) return write({ "if-none-match": "*" });
+    // Some servers, such as DigitalOcean's, reject a matching tag in quotes.
+    for (const hasQuotes of this.quotesTags === null ? [true, false] : [this.quotesTags]) {
+      const etag = await write({ "if-match": hasQuotes ? `"${expected}"` : expected });
+      if (etag === null) continue;
+      this.quotesTags = hasQuotes;
+      return etag;
+    }
+    return null;
+  }
+
+  async list(folder: string): Promise<readonly string[]> {
+    const keys: string[] = [];
+    const query = new URLSearchParams({ "list-type": "2", prefix: `${this.prefix}${folder}/` });
+    for (;;) {
+      const response = await this.send({ method: "GET", url: `${this.bucketUrl}/?${query.toString()}` });
+      const xml = response.body.toString();
+      if (response.status !== 200 || !xml.includes("</ListBucketResult>")) throw this.errorOf(response);
+      for (const [, key = ""] of xml.matchAll(/<Key>([^<]*)<\/Key>/g))
+        keys.push(key.slice(this.prefix.length));
+      if (elementOf(xml, "IsTruncated") !== "true") return keys.sort();
+      const token = elementOf(xml, "NextContinuationToken");
+      if (token === "" || token === query.get("continuation-token"))
+        throw new ArchiveError("unsupported", `the server of ${this.name} cannot continue a listing`);
+      query.set("continuation-token", token);
+    }
+  }
+
+  async delete(key: string): Promise<void> {
+    const response = await this.send({ method: "DELETE", url: this.urlOf(key) });
+    if (response.status >= 300 && codeOf(response) !== "NoSuchKey") throw this.errorOf(response);
+  }
+
+  private urlOf(key: string): string {
+    return `${this.bucketUrl}/${this.prefix}${key}`;
+  }
+
+  private etagOf(response: Response): string {
+    const { etag } = response.headers;
+    if (response.status !== 200 || etag === undefined) throw this.errorOf(response);
+    return etag.replace(/^W\//, "").replaceAll('"', "");
+  }
+
+  /** A request that was denied has had no effect, so it can be repeated with fresh credentials. */
+  private async send(request: Request): Promise<Response> {
+    const response = await this.sendOnce(request, false);
+    const mayHaveExpired = response.status === 403 || /Token/.test(codeOf(response));
+    return mayHaveExpired ? this.sendOnce(request, true) : response;
+  }
+
+  private async sendOnce({ method, url, headers, body }: Request, wereRejected: boolean): Promise<Response> {
+    const { accessKeyId, secretAccessKey, sessionToken } = await this.credentials(wereRejected);
+    const hash = createHash("sha256")
+      .update(body ?? "")
+      .digest("hex");
+    const signed = await new AwsV4Signer({
+      ...{ method, url, accessKeyId, secretAccessKey, service: "s3", region: this.region },
+      ...(sessionToken === undefined ? {} : { sessionToken }),
+      headers: { ...headers, "x-amz-content-sha256": hash },
+    })
+      .sign()
+      .catch(() => {
+        // The signer's message would repeat the credentials.
+        throw new ArchiveError("denied", `the credentials for ${this.name} have invalid characters`);
+      });
+    const sent = { method, url: signed.url.href, headers: Object.fromEntries(signed.headers) };
+    return exchange(body === undefined ? sent : { ...sent, body }).catch((cause: unknown) => {
+      const reason = errorMessage(cause).trim() || String((cause as NodeJS.ErrnoException).code);
+      const text = `${this.name} cannot be reached at ${signed.url.host}: ${reason}; check the network and the endpoint`;
+      throw new ArchiveError("unreachable", text, { cause });
+    });
+  }
+
+  private errorOf(response: Response): ArchiveError {
+    const { status, headers } = response;
+    const code = codeOf(response);
+    const what = `${this.name} responded with HTTP ${status}${code === "" ? "" : ` (${code})`}`;
+    if (code === "NoSuchBucket")
+      return new ArchiveError(
+        "no-bucket",
+        `the bucket of ${this.name} does not exist; create it, or correct the URL`,
+      );
+    const region = headers["x-amz-bucket-region"] ?? elementOf(response.body.toString(), "Region");
+    if (typeof region === "string" && /^[\w-]+$/.test(region) && region !== this.region)
+      return new ArchiveError("invalid", `${what}; add region=${region} to the URL's parameters`);
+    if (code === "RequestTimeTooSkewed")
+      return new ArchiveError("denied", `${what}; correct this machine's clock`);
+    if (status === 401 || status === 403 || /Token/.test(code))
+      return new ArchiveError(
+        "denied",
+        `${what}; check the credentials, and that they may get, put, list and delete objects there`,
+      );
+    if (status === 501)
+      return new ArchiveError("unsupported", `${what}; use a server that supports conditional writes`);
+    if (
+      status >= 500 ||
+      [408, 409, 429].includes(status) ||
+      /^(?:RequestTimeout|SlowDown)$|Digest|SHA256/.test(code)
+    )
+      return new ArchiveError("unreachable", `${what}; it may be overloaded`);
+    return new ArchiveError("invalid", `${what}; check the URL's endpoint and region`);
+  }
+}
+
+function bucketUrlOf(bucket: string, region: string, endpoint: string | null): string {
+  if (endpoint === null) {
+    const host = `s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`;
+    // Amazon's certificate does not cover a bucket with a dot in its name.
+    return bucket.includes(".") ? `https://${host}/${bucket}` : `https://${bucket}.${host}`;
+  }
+  const url = URL.parse(endpoint);
+  if (url === null || !/^https?:$/.test(url.protocol) || url.username !== "" || url.search !== "")
+    throw invalid("needs an endpoint such as https://HOST or http://HOST:PORT, without credentials");
+  return `${url.origin}${url.pathname.replace(/\/$/, "")}/${bucket}`;
+}
+
+function exchange({ method, url, headers, body }: Request): Promise<Response> {
+  const request = url.startsWith("https:") ? httpsRequest : httpRequest;
+  return new Promise((resolve, reject) => {
+    const options = { method, headers, timeout: silenceMs, signal: AbortSignal.timeout(requestMsMax) };
+    const outgoing = request(url, options, (incoming) => {
+      const chunks: Buffer[] = [];
+      let bytes = 0;
+      incoming.on("data", (chunk: Buffer) => {
+        chunks.push(chunk);
+        bytes += chunk.length;
+        if (bytes > responseBytesMax) outgoing.destroy(new Error("the response is too large"));
+      });
+      incoming.on("error", reject);
+      incoming.on("end", () =>
+        resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: Buffer.concat(chunks) }),
+      );
+    });
+    outgoing.on("timeout", () => outgoing.destroy(new Error(`no response for ${silenceMs / 1000} s`)));
+    outgoing.on("error", reject);
+    outgoing.end(body);
+  });
+}
+
+/** S3's error code; empty if there is none. */
+function codeOf({ status, body }: Response): string {
+  return status < 300 ? "" : (/<Code>(\w{1,64})<\/Code>/.exec(body.toString("latin1", 0, 4096))?.[1] ?? "");
+}
+
+const entities: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
+
+function elementOf(xml: string, name: string): string {
+  const text = new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1] ?? "";
+  return text.replaceAll(/&(#?\w+);/g, (whole, entity: string) =>
+    entity.startsWith("#") ? String.fromCharCode(Number(`0${entity.slice(1)}`)) : (entities[entity] ?? whole),
+  );
+}
+
+function invalid(what: string): ArchiveError {
+  return new ArchiveError("invalid", `the archive's URL ${what}`);
+}

@@ -1,0 +1,97 @@
+/**
+ * The head, the only object that changes. It names the cluster that owns the archive and the last record. Its body is JSON.
+ */
+
+import type { Moment } from "./records.ts";
+
+export const headKey = "head";
+
+export type Head = {
+  /** New with every write, so that an earlier tag never becomes valid again. */
+  readonly writeId: string;
+  /** Rises with every restore. A generation is the history of one cluster, and begins with a snapshot. */
+  readonly generation: number;
+  /** The owner: see {@link clusterName}. */
+  readonly cluster: string;
+  /** The latest former owners. */
+  readonly former: readonly string[];
+  /** The peer addresses of the owner's members. */
+  readonly members: readonly string[];
+  /** The machine and directory of an owner that runs alone, whose address says nothing; otherwise empty. */
+  readonly place: string;
+  /** How long after the start of this write the owner may serve. 0: without limit, and no node takes over by itself. */
+  readonly leaseMs: number;
+  /** The owner has stopped in order, and will not serve again before it has written the head. */
+  readonly isReleased: boolean;
+  /** No owner so far reaches this revision or this term. The next one begins there. */
+  readonly revisionCeiling: number;
+  readonly termCeiling: number;
+  /** Revisions that restores have skipped, each range without its two ends. */
+  readonly skipped: readonly (readonly [number, number])[];
+  readonly last: { readonly sequence: number; readonly id: string };
+  /** The end of the archived log. It belongs to a former owner until the present one has uploaded a snapshot. */
+  readonly tip: Tip;
+  /** The latest snapshot, and the segments since. */
+  readonly snapshot: Moment & {
+    readonly id: string;
+    readonly bytes: number;
+    readonly release: string;
+    readonly logBytes: number;
+    readonly segments: number;
+  };
+  /** Whether the generation of the tip has a copy of the registry. */
+  readonly hasRegistry: boolean;
+  /** The time of the oldest snapshot. */
+  readonly fromMs: number;
+  /** The keys of encrypted values, each with the time since which no value needs it, or null. */
+  readonly valueKeys: readonly (readonly [string, number | null])[];
+};
+
+export type Tip = Moment & {
+  readonly cluster: string;
+  readonly index: number;
+  readonly term: number;
+  /** Tells this log from that of a copied cluster; null if it is unknown. */
+  readonly fingerprint: number | null;
+};
+
+/** The cluster ID in hexadecimal and the cluster incarnation. */
+export function clusterName(clusterId: bigint, incarnation: number): string {
+  return `${clusterId.toString(16)}-${incarnation}`;
+}
+
+export function clusterIdIn(cluster: string): bigint {
+  return BigInt(`0x${cluster.split("-")[0]}`);
+}
+
+/**
+ * Ceilings that are far above a revision and a term. A cluster under a lease cannot get far without a write of the head. Any other must
+ * not wait for the bucket, and gets a trillion revisions: 115 days at 100,000 writes a second.
+ */
+export function ceilingsAbove(
+  revision: number,
+  term: number,
+  leaseMs: number,
+): Pick<Head, "revisionCeiling" | "termCeiling"> {
+  return { revisionCeiling: revision + (leaseMs > 0 ? 1e9 : 1e12), termCeiling: term + 1e9 };
+}
+
+/** The head of an archive without records, which is never stored. */
+export function emptyHead(cluster: string): Head {
+  return {
+    ...{
+      writeId: "",
+      generation: 1,
+      cluster,
+      former: [],
+      members: [],
+      place: "",
+      leaseMs: 0,
+      isReleased: false,
+    },
+    ...{ revisionCeiling: 0, termCeiling: 0, skipped: [], last: { sequence: 0, id: "0" } },
+    tip: { cluster: "", index: 0, term: 0, fingerprint: null, revision: 0, atMs: 0 },
+    snapshot: { id: "", revision: 0, atMs: 0, bytes: 0, release: "", logBytes: 0, segments: 0 },
+    ...{ hasRegistry: false, fromMs: 0, valueKeys: [] },
+  };
+}

@@ -1,0 +1,155 @@
+/**
+ * The objects of an archive: versioned, checksummed and optionally encrypted.
+ *
+ * ```
+ * plain       "QARC" · version · 0 · body · CRC-32
+ * encrypted   "QARC" · version · 1 · key ID (8) · nonce (12) · body · tag (16) · CRC-32
+ * ```
+ *
+ * The cipher is AES-256-GCM, with a key and an ID from HKDF-SHA-256 of the secret. The checksum and the tag also cover the object's key
+ * in the bucket, so an object is valid only under its own name.
+ */
+
+import { createCipheriv, createDecipheriv, hkdfSync } from "node:crypto";
+import { crc32, encodeText, equalBytes } from "@quorate/bytes";
+import { pause } from "@quorate/foundation";
+import type { StoreHost } from "@quorate/store-member/node";
+import { ArchiveError, hasCode } from "../archive-error.ts";
+import type { Bucket } from "../buckets/bucket.ts";
+import { probeBucket } from "../buckets/probe.ts";
+
+const magic = encodeText("QARC");
+const version = 1;
+const plainHeadBytes = 6;
+const idBytes = 8;
+const nonceBytes = 12;
+const encryptedHeadBytes = plainHeadBytes + idBytes + nonceBytes;
+const tagBytes = 16;
+const crcBytes = 4;
+const retryDelaysMs = [200, 1000, 3000];
+
+type Key = { readonly id: Buffer; readonly key: Buffer };
+
+/** A bucket with the archive's format. */
+export class Objects {
+  readonly bucket: Bucket;
+  readonly host: Pick<StoreHost, "clock" | "wallNow" | "random">;
+  private readonly keys: readonly Key[];
+
+  constructor(host: Objects["host"], bucket: Bucket, secrets: readonly string[]) {
+    this.host = host;
+    this.bucket = bucket;
+    this.keys = secrets.map((secret) => {
+      const derived = Buffer.from(hkdfSync("sha256", secret, "", "quorate archive 1", idBytes + 32));
+      return { id: derived.subarray(0, idBytes), key: derived.subarray(idBytes) };
+    });
+  }
+
+  /** A name that no other writer chooses. */
+  newId(): string {
+    return this.randomBytes(8).toString("hex");
+  }
+
+  /** Reads an object that must exist. @throws ArchiveError */
+  async read(key: string, signal: AbortSignal): Promise<Uint8Array> {
+    const stored = await this.retrying(() => this.bucket.get(key), signal);
+    if (stored === null) throw this.damaged(key, "is missing");
+    return this.decode(key, stored.bytes);
+  }
+
+  /** Writes an immutable object. */
+  async write(key: string, body: readonly Uint8Array[]): Promise<void> {
+    await this.bucket.put(key, this.encode(key, body));
+  }
+
+  /** See {@link probeBucket}. */
+  probe(): Promise<void> {
+    const { clock, wallNow } = this.host;
+    const key = `notes/${Math.floor(wallNow())}-probe-${this.newId()}`;
+    return probeBucket(this.bucket, key, () => new Promise((resolve) => clock.setTimer(resolve, 1100)));
+  }
+
+  /** Repeats a request a few times while the bucket is unreachable. */
+  async retrying<Value>(request: () => Promise<Value>, signal: AbortSignal): Promise<Value> {
+    for (let attempt = 0; ; attempt++) {
+      signal.throwIfAborted();
+      try {
+        return await request();
+      } catch (error) {
+        const delayMs = retryDelaysMs[attempt];
+        if (delayMs === undefined || !hasCode(error, "unreachable")) throw error;
+        await pause(this.host.clock, delayMs, signal);
+      }
+    }
+  }
+
+  encode(key: string, body: readonly Uint8Array[]): Uint8Array {
+    const [first] = this.keys;
+    const start = Buffer.from([...magic, version, first === undefined ? 0 : 1]);
+    let pieces = [start, ...body];
+    if (first !== undefined) {
+      const nonce = this.randomBytes(nonceBytes);
+      const cipher = createCipheriv("aes-256-gcm", first.key, nonce).setAAD(encodeText(key));
+      const encrypted = [...body.map((piece) => cipher.update(piece)), cipher.final()];
+      pieces = [start, first.id, nonce, ...encrypted, cipher.getAuthTag()];
+    }
+    const bytes = Buffer.concat([...pieces, Buffer.alloc(crcBytes)]);
+    bytes.writeUInt32BE(checksum(key, bytes), bytes.length - crcBytes);
+    return bytes;
+  }
+
+  /** @throws ArchiveError `damaged`, `version`, `secret` */
+  decode(key: string, stored: Uint8Array): Uint8Array {
+    const bytes = Buffer.from(stored.buffer, stored.byteOffset, stored.length);
+    const end = bytes.length - crcBytes;
+    const place = `${this.bucket.name}/${key}`;
+    if (end < plainHeadBytes || !equalBytes(bytes.subarray(0, magic.length), magic))
+      throw this.damaged(key, "is not an object of a Quorate archive");
+    if (bytes.readUInt32BE(end) !== checksum(key, bytes)) throw this.damaged(key, "fails its checksum");
+    if (bytes[magic.length] !== version)
+      throw new ArchiveError(
+        "version",
+        `${place} has format ${bytes[magic.length]}, but this release supports only ${version}; upgrade it`,
+      );
+    if (bytes[magic.length + 1] === 0) {
+      if (this.keys.length === 0) return bytes.subarray(plainHeadBytes, end);
+      // Otherwise anybody who can write to the bucket could supply the data of a restore.
+      throw new ArchiveError(
+        "secret",
+        `${place} is not encrypted; leave the secret out, or begin an encrypted archive at another URL`,
+      );
+    }
+    const id = bytes.subarray(plainHeadBytes, plainHeadBytes + idBytes);
+    const found = this.keys.find((one) => one.id.equals(id));
+    if (found === undefined)
+      throw new ArchiveError(
+        "secret",
+        `${place} is encrypted with ${this.keys.length === 0 ? "a" : "another"} secret; give it with --archive-secret-file`,
+      );
+    try {
+      const nonce = bytes.subarray(plainHeadBytes + idBytes, encryptedHeadBytes);
+      const decipher = createDecipheriv("aes-256-gcm", found.key, nonce, { authTagLength: tagBytes });
+      decipher.setAAD(encodeText(key)).setAuthTag(bytes.subarray(end - tagBytes, end));
+      const body = decipher.update(bytes.subarray(encryptedHeadBytes, end - tagBytes));
+      decipher.final();
+      return body;
+    } catch {
+      throw this.damaged(key, "was altered");
+    }
+  }
+
+  damaged(key: string, what: string): ArchiveError {
+    return new ArchiveError("damaged", `${this.bucket.name}/${key} ${what}`);
+  }
+
+  private randomBytes(length: number): Buffer {
+    const bytes = Buffer.alloc(length);
+    for (let at = 0; at < length; at += 4) bytes.writeUInt32BE(this.host.random.below(2 ** 32), at);
+    return bytes;
+  }
+}
+
+/** Of the key, and of the object without its last four bytes. */
+function checksum(key: string, bytes: Uint8Array): number {
+  return crc32(bytes, crc32(encodeText(key)), 0, bytes.length - crcBytes) >>> 0;
+}

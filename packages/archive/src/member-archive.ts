@@ -1,0 +1,54 @@
+/**
+ * The archive of one server: it wraps the start of the member, and then runs beside it.
+ */
+
+import { resolve, sep } from "node:path";
+import type { StoreMember } from "@quorate/store-member";
+import type { StoreHost } from "@quorate/store-member/node";
+import { ArchiveError } from "./archive-error.ts";
+import type { Bucket } from "./buckets/bucket.ts";
+import { openBucket } from "./buckets/open-bucket.ts";
+import type { ArchiveContext, ArchiveMember } from "./context.ts";
+import { Objects } from "./format/objects.ts";
+import { type StartMember, startMember } from "./recovery/member-start.ts";
+import { type ArchiveSettings, completeSettings } from "./settings.ts";
+import { Archiver } from "./writer/archiver.ts";
+
+export class MemberArchive {
+  private readonly context: ArchiveContext;
+
+  /**
+   * Sends no request. `hasFixedPeers`: the member has a static list of other members. `bucket` replaces the one that the URL names.
+   * @throws ArchiveError `invalid`
+   */
+  constructor(
+    host: StoreHost,
+    given: string | ArchiveSettings,
+    member: ArchiveMember & { readonly hasFixedPeers: boolean },
+    bucket?: Bucket,
+  ) {
+    const settings = completeSettings(given);
+    if (settings.leaseMs > 0 && member.hasFixedPeers)
+      throw new ArchiveError(
+        "invalid",
+        "automatic recovery replaces the members, so it needs --join in place of a static member list, or a single member",
+      );
+    const objects = new Objects(host, bucket ?? openBucket(host, settings), settings.secrets);
+    if (`${objects.bucket.name}${sep}`.startsWith(`${resolve(member.dataDir)}${sep}`))
+      throw new ArchiveError(
+        "invalid",
+        `the archive ${objects.bucket.name} would be lost with the data directory; put it on another volume`,
+      );
+    this.context = { ...member, host, settings, objects };
+  }
+
+  /** Starts the member, after any recovery that is due. @throws ArchiveError; whatever `start` throws */
+  startMember<Started>(start: StartMember<Started>, signal: AbortSignal | undefined): Promise<Started> {
+    return startMember(this.context, start, signal);
+  }
+
+  /** Call before the member serves clients. */
+  attach(storeMember: StoreMember, clusterId: bigint): Archiver {
+    return new Archiver(this.context, storeMember, clusterId);
+  }
+}

@@ -1,0 +1,149 @@
+/**
+ * One process's side of the ownership protocol, whose rules are in the README. Every read and write of the head goes through here.
+ */
+
+import { decodeText, encodeText } from "@quorate/bytes";
+import { ArchiveError } from "./archive-error.ts";
+import { ceilingsAbove, type Head, headKey } from "./format/head.ts";
+import type { Objects } from "./format/objects.ts";
+import { parseKey } from "./format/records.ts";
+
+/** The number of former owners and of skipped ranges that the head remembers. */
+const rememberedMax = 32;
+/** A restore starts no higher, which leaves half of the safe integers for the writes that follow. */
+const revisionMax = 2 ** 52;
+/** The first write of the head follows a snapshot and a copy of the registry. */
+const recordsBeforeHeadMax = 2;
+
+/** A cluster that is about to take an archive over. */
+export type Successor = Pick<Head, "cluster" | "members" | "place" | "leaseMs"> & {
+  /** The revision up to which it has the former owner's writes. */
+  readonly keptRevision: number;
+};
+
+export class Ownership {
+  /** The head as last read or written; null if there is none; undefined if it must be read first. */
+  head: Head | null | undefined = undefined;
+  /** Until when this process's cluster may serve, on the monotonic clock. */
+  servesUntilMs = Number.NEGATIVE_INFINITY;
+  private readonly objects: Objects;
+  /** The condition of the next write. */
+  private etag: string | null = null;
+  /** The first and the latest of an unbroken series of reads that have returned the same head. */
+  private sameSinceMs = 0;
+  private readAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(objects: Objects) {
+    this.objects = objects;
+  }
+
+  /** For how long the head has been seen to stay the same. Time in which the bucket did not respond restarts the count. */
+  get unchangedMs(): number {
+    return this.head ? this.readAtMs - this.sameSinceMs : 0;
+  }
+
+  /** Whether the owner's lease is certainly over, and so is every lock that it has granted for less than the lease. */
+  get isExpired(): boolean {
+    const { head } = this;
+    return !!head && head.leaseMs > 0 && (head.isReleased || this.unchangedMs >= 2 * head.leaseMs);
+  }
+
+  /** @throws ArchiveError */
+  async read(): Promise<Head | null> {
+    const { objects, head: before } = this;
+    this.head = undefined;
+    let stored = await objects.bucket.get(headKey);
+    const isUsed = (key: string): boolean => (parseKey(key)?.sequence ?? 0) > recordsBeforeHeadMax;
+    if (stored === null && (await objects.bucket.list("log")).some(isUsed)) {
+      // It may have been created since the first request.
+      stored = await objects.bucket.get(headKey);
+      this.etag = null;
+      if (stored === null) throw objects.damaged(headKey, "is missing");
+    }
+    this.etag = stored?.etag ?? null;
+    const head = stored && (JSON.parse(decodeText(objects.decode(headKey, stored.bytes)) ?? "") as Head);
+    const nowMs = objects.host.clock.now();
+    // After a pause of this process, the owner may have been unable to write for most of the time.
+    if (head === null || head.writeId !== before?.writeId || nowMs - this.readAtMs > head.leaseMs)
+      this.sameSinceMs = nowMs;
+    this.readAtMs = nowMs;
+    this.head = head;
+    return head;
+  }
+
+  /**
+   * Reads the head, and lets `cluster` serve for `leaseMs` if no node may take the archive over by itself: the head is its own and has
+   * no lease, or there is no head and `mayServeWithoutHead` is set.
+   */
+  async readAsOwner(cluster: string, leaseMs: number, mayServeWithoutHead: boolean): Promise<Head | null> {
+    const startMs = this.objects.host.clock.now();
+    const head = await this.read();
+    if (head === null ? mayServeWithoutHead : head.cluster === cluster && head.leaseMs === 0)
+      this.extend(startMs + leaseMs);
+    return head;
+  }
+
+  /**
+   * Replaces the head if nobody else has since it was read. After a rejection or an error, it must be read again.
+   * @throws ArchiveError; the write may still take effect
+   */
+  async write(next: Head): Promise<boolean> {
+    const { objects } = this;
+    const head = { ...next, writeId: objects.newId() };
+    if (head.isReleased) this.servesUntilMs = Number.NEGATIVE_INFINITY;
+    this.head = undefined;
+    const body = objects.encode(headKey, [encodeText(JSON.stringify(head))]);
+    const etag = await objects.bucket.put(headKey, body, this.etag);
+    if (etag === null) return false;
+    this.etag = etag;
+    this.head = head;
+    this.readAtMs = objects.host.clock.now();
+    this.sameSinceMs = this.readAtMs;
+    return true;
+  }
+
+  /** Like {@link write}. If the archive holds the owner's data, the owner may then serve for `leaseMs` from the start of the call. */
+  async renew(next: Head, leaseMs: number): Promise<boolean> {
+    const startMs = this.objects.host.clock.now();
+    const isWritten = await this.write(next);
+    if (isWritten && !next.isReleased && next.tip.cluster === next.cluster) this.extend(startMs + leaseMs);
+    return isWritten;
+  }
+
+  /** Takes a lease that the leader has passed on. */
+  extend(untilMs: number): void {
+    this.servesUntilMs = Math.max(this.servesUntilMs, untilMs);
+  }
+
+  /**
+   * Begins the next generation, if `head` is still the head. The successor must start at its ceilings.
+   * @throws ArchiveError; the claim may still take effect
+   */
+  async claim(head: Head, { keptRevision, ...successor }: Successor): Promise<boolean> {
+    const { revisionCeiling, termCeiling } = head;
+    if (revisionCeiling > revisionMax)
+      throw new ArchiveError(
+        "out-of-span",
+        `${this.objects.bucket.name} has used up its revisions; restore it as an export, and import that into a new cluster`,
+      );
+    const earlier = head.skipped.filter(([, end]) => end <= keptRevision);
+    const isWritten = await this.write({
+      ...head,
+      ...successor,
+      ...ceilingsAbove(revisionCeiling, termCeiling, successor.leaseMs),
+      generation: head.generation + 1,
+      former: [...head.former, head.cluster].slice(-rememberedMax),
+      skipped: [...earlier, [keptRevision, revisionCeiling] as const].slice(-rememberedMax),
+      isReleased: false,
+    }).catch((error: unknown) => {
+      if (error instanceof ArchiveError && error.code === "unreachable") return error;
+      throw error;
+    });
+    if (isWritten === true) return true;
+    // The response may have been lost, or a proxy may have repeated the request.
+    const found = await this.objects.retrying(() => this.read(), new AbortController().signal);
+    if (found?.cluster === successor.cluster) return true;
+    if (isWritten instanceof ArchiveError && found?.writeId === head.writeId) throw isWritten;
+    return false;
+  }
+}

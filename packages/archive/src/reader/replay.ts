@@ -1,0 +1,254 @@
+/**
+ * Rebuilds the store at a moment of the archive: loads a snapshot and applies the segments after it. No member runs meanwhile, so no
+ * lease expires, and the result depends only on the archive.
+ */
+
+import { OfflineReplica } from "@quorate/member";
+import { nodeSha256 } from "@quorate/storage";
+import { Store, StoreMachine } from "@quorate/store";
+import type { StoreHost } from "@quorate/store-member/node";
+import { ArchiveError, hasCode } from "../archive-error.ts";
+import {
+  describeMoment,
+  keyOf,
+  type Mark,
+  type Moment,
+  partKey,
+  type RecordName,
+  readEntries,
+  type SegmentHeader,
+  type StreamHeader,
+  splitBody,
+} from "../format/records.ts";
+import { type Catalog, findSpan, type Span, type Target } from "./catalog.ts";
+
+/** Objects that are downloaded at once, so that thousands of small segments do not each cost a round trip. */
+const prefetched = 16;
+/** Entries between two rounds of compaction. */
+const batchEntries = 1000;
+
+export type ReplayOptions = {
+  readonly target: Target;
+  readonly signal: AbortSignal;
+  /** Counts the bytes of the snapshot, and then the entries of the log. */
+  readonly onProgress?: ((phase: "snapshot" | "log", done: number, total: number) => void) | undefined;
+  /** Told of a damaged snapshot, in place of which an earlier one is used. Without it, such damage is an error. */
+  readonly onDamage?: ((message: string) => void) | undefined;
+};
+
+/** A rebuilt store. */
+export type Replayed = Moment & {
+  readonly store: Store;
+  readonly replica: OfflineReplica;
+  readonly entries: number;
+  /** The number of digests that matched those of the cluster. */
+  readonly digests: number;
+  /** The registry's AP namespaces, as a section of a snapshot file. */
+  readonly registry: () => AsyncIterable<Uint8Array>;
+};
+
+/**
+ * Builds the database file at `path`, and calls `use` while it is open. The file is not synced.
+ * @throws ArchiveError; DiskError, StoreError; the signal's reason
+ */
+export async function replay<Value>(
+  host: StoreHost,
+  catalog: Catalog,
+  path: string,
+  options: ReplayOptions,
+  use: (replayed: Replayed) => Promise<Value>,
+): Promise<Value> {
+  const { target, onDamage } = options;
+  const span = findSpan(catalog, target);
+  const bases = span.snapshots.filter((snapshot) => isUpTo(snapshot, target));
+  for (;;) {
+    const base = bases.pop() as RecordName;
+    const backend = await host.openBackend({ path, isDraft: true });
+    try {
+      const store = new Store({ backend, sha256: nodeSha256, quotaBytes: 0 });
+      const run = new Replay(catalog, store, options);
+      const damage = await run.load(base).then(
+        () => null,
+        (error: unknown) => {
+          if (hasCode(error, "damaged") && bases.length > 0 && onDamage !== undefined) return error;
+          throw withRemedy(
+            error,
+            "restore a moment that does not need this snapshot; see quorate archive status",
+          );
+        },
+      );
+      if (damage === null) return await use(await run.follow(span, base));
+      onDamage?.(`${damage.message}; an earlier snapshot is used`);
+    } finally {
+      await backend.close();
+    }
+    await host.disk.removeTree(path);
+  }
+}
+
+class Replay {
+  private readonly catalog: Catalog;
+  private readonly store: Store;
+  private readonly replica: OfflineReplica;
+  private readonly options: ReplayOptions;
+  private digests = 0;
+  /** The last mark that was reached. */
+  private reached: Moment = { revision: 0, atMs: 0 };
+
+  constructor(catalog: Catalog, store: Store, options: ReplayOptions) {
+    this.catalog = catalog;
+    this.store = store;
+    this.replica = new OfflineReplica(new StoreMachine(store));
+    this.options = options;
+  }
+
+  async load(snapshot: RecordName): Promise<void> {
+    const { header, chunks } = await this.openStream(snapshot);
+    let done = 0;
+    await this.replica.load(chunks, (bytes) => {
+      done += bytes;
+      this.options.onProgress?.("snapshot", done, header.bytes);
+    });
+    this.check({ ...snapshot, digest: header.digest }, snapshot);
+  }
+
+  async follow(span: Span, base: RecordName): Promise<Replayed> {
+    const { store, replica } = this;
+    const { target } = this.options;
+    const after = span.segments.filter(({ index }) => index > base.index);
+    const beyond = after.findIndex((segment) =>
+      target !== null && "revision" in target
+        ? segment.revision >= target.revision
+        : !isUpTo(segment, target),
+    );
+    const segments = beyond < 0 ? after : after.slice(0, beyond + 1);
+    const revisionMax = target !== null && "revision" in target ? target.revision : Number.POSITIVE_INFINITY;
+    try {
+      const lastIndex =
+        target !== null && "atMs" in target
+          ? await this.indexAt(target.atMs, segments, base)
+          : (segments.at(-1)?.index ?? base.index);
+      const needed = store.revision < revisionMax ? segments.filter(({ first }) => first <= lastIndex) : [];
+      let at = 0;
+      for await (const body of this.readAll(needed.map(keyOf)))
+        await this.apply(needed[at++] as RecordName, body, lastIndex, revisionMax, base);
+    } catch (error) {
+      throw withRemedy(error, `the moments up to ${describeMoment(this.reached)} can be restored with --to`);
+    }
+    const { revision } = store;
+    const { atMs } = this.reached;
+    const registry = this.findRegistry(
+      span,
+      target === null ? span.to.atMs : "atMs" in target ? target.atMs : atMs,
+    );
+    const entries = replica.applied - base.index;
+    return { store, replica, revision, atMs, entries, digests: this.digests, registry };
+  }
+
+  private async apply(
+    segment: RecordName,
+    body: Uint8Array,
+    lastIndex: number,
+    revisionMax: number,
+    base: RecordName,
+  ): Promise<void> {
+    const { store, replica } = this;
+    const { header, contents } = splitBody<SegmentHeader>(body);
+    const entries = readEntries(contents, segment.first);
+    const marks = header.marks.filter(({ index }) => index > replica.applied);
+    const end = Math.min(lastIndex, segment.index);
+    while (replica.applied < end && store.revision < revisionMax) {
+      this.options.signal.throwIfAborted();
+      const [mark] = marks;
+      // An entry adds at most one revision.
+      const count = Math.min(
+        batchEntries,
+        revisionMax - store.revision,
+        Math.min(end, mark?.index ?? end) - replica.applied,
+      );
+      const from = replica.applied + 1 - segment.first;
+      await replica.apply(entries.slice(from, from + count));
+      while (!store.compactStep()) await replica.settle();
+      if (mark?.index === replica.applied) this.check(marks.shift() as Mark, segment);
+      else if (store.revision === revisionMax)
+        this.reached = { revision: revisionMax, atMs: (mark ?? segment).atMs };
+      this.options.onProgress?.("log", replica.applied - base.index, lastIndex - base.index);
+    }
+  }
+
+  /** The index of the last mark that is not later than a time. */
+  private async indexAt(atMs: number, segments: readonly RecordName[], base: RecordName): Promise<number> {
+    for (const segment of segments.toReversed()) {
+      const body = await this.catalog.objects.read(keyOf(segment), this.options.signal);
+      const mark = splitBody<SegmentHeader>(body).header.marks.findLast((one) => one.atMs <= atMs);
+      if (mark !== undefined) return Math.max(mark.index, base.index);
+    }
+    return base.index;
+  }
+
+  private check({ index, revision, digest, atMs }: Mark, record: RecordName): void {
+    const { store, replica } = this;
+    if (replica.applied !== index || store.revision !== revision || store.applyDigest !== digest)
+      throw this.catalog.objects.damaged(
+        keyOf(record),
+        `does not lead to the cluster's state at revision ${revision}`,
+      );
+    this.digests++;
+    this.reached = { revision, atMs };
+  }
+
+  /** The generation's last copy that is not later than a time. The first copy stands for the time before it. */
+  private findRegistry({ generation }: Span, atMs: number): Replayed["registry"] {
+    const copies = this.catalog.records.filter(
+      (one) => one.kind === "registry" && one.generation === generation,
+    );
+    const { snapshots } = this.catalog.spans.find((one) => one.generation === generation) as Span;
+    const first = copies.find(({ sequence }) => sequence < (snapshots[0] as RecordName).sequence);
+    const copy = copies.findLast((one) => one.atMs <= atMs) ?? first;
+    const open = (record: RecordName) => this.openStream(record);
+    return async function* () {
+      if (copy !== undefined) yield* (await open(copy)).chunks;
+    };
+  }
+
+  private async openStream(
+    record: RecordName,
+  ): Promise<{ readonly header: StreamHeader; readonly chunks: AsyncIterable<Uint8Array> }> {
+    const body = await this.catalog.objects.read(keyOf(record), this.options.signal);
+    const { header, contents } = splitBody<StreamHeader>(body);
+    const parts = this.readAll(
+      Array.from({ length: header.parts }, (_, at) => partKey(header.startedAtMs, record.id, at)),
+    );
+    async function* chunks(): AsyncGenerator<Uint8Array, void, void> {
+      for await (const part of parts) yield new Uint8Array(part.buffer, part.byteOffset, part.length);
+      if (contents.length > 0) yield contents;
+    }
+    return { header, chunks: chunks() };
+  }
+
+  private async *readAll(keys: readonly string[]): AsyncGenerator<Uint8Array, void, void> {
+    const reading: Promise<Uint8Array>[] = [];
+    for (let next = 0; next < keys.length || reading.length > 0; ) {
+      while (next < keys.length && reading.length < prefetched) {
+        const body = this.catalog.objects.read(keys[next++] as string, this.options.signal);
+        // An error is thrown when its turn comes.
+        body.catch(() => undefined);
+        reading.push(body);
+      }
+      yield await (reading.shift() as Promise<Uint8Array>);
+    }
+  }
+}
+
+function isUpTo(moment: Moment, target: Target): boolean {
+  return (
+    target === null ||
+    ("revision" in target ? moment.revision <= target.revision : moment.atMs <= target.atMs)
+  );
+}
+
+function withRemedy(error: unknown, remedy: string): unknown {
+  return hasCode(error, "damaged")
+    ? new ArchiveError("damaged", `${error.message}; ${remedy}`, { cause: error })
+    : error;
+}

@@ -1,0 +1,100 @@
+/**
+ * The settings of an archive, and their validation.
+ */
+
+import { formatDuration } from "@quorate/foundation";
+import { describeUnknownOptions } from "@quorate/foundation/options";
+import { ArchiveError } from "./archive-error.ts";
+
+/** The keys of an S3 account. */
+export type ArchiveCredentials = {
+  readonly accessKeyId: string;
+  readonly secretAccessKey: string;
+  readonly sessionToken?: string | undefined;
+};
+
+/** Where an archive is, and what opens it. */
+export type ArchiveAccess = {
+  /** `s3://BUCKET/PREFIX`, optionally followed by `?endpoint=URL&region=NAME`, or the path of a directory. */
+  readonly url: string;
+  /**
+   * A random text of at least 16 characters that encrypts the archive. Of several, the first encrypts and all decrypt. Default: none.
+   */
+  readonly secret?: string | readonly string[] | undefined;
+  /** Default: `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, or else `@aws-sdk/credential-provider-node` if it is installed. */
+  readonly credentials?: ArchiveCredentials | undefined;
+};
+
+/** A member's settings for continuous backup; see docs/archive.md. Give all members the same. */
+export type ArchiveSettings = ArchiveAccess & {
+  /** The longest time between a write and its upload while the bucket works, in milliseconds. Default 5 s. */
+  readonly lagMs?: number | undefined;
+  /** How far back a restore must be possible, in milliseconds. Default 7 days. */
+  readonly retentionMs?: number | undefined;
+  /** Whether nodes continue from the archive by themselves when their cluster is lost. Default false. */
+  readonly autoRecover?: boolean | undefined;
+  /**
+   * With `autoRecover`: a cluster that cannot write to the bucket for this many milliseconds stops serving, and a successor waits twice
+   * as long. Default 30 s.
+   */
+  readonly outageLimitMs?: number | undefined;
+};
+
+/** Validated settings. */
+export type CompleteSettings = {
+  readonly url: string;
+  readonly secrets: readonly string[];
+  readonly credentials: ArchiveCredentials | null;
+  readonly lagMs: number;
+  readonly retentionMs: number;
+  /** The outage limit; 0 without automatic recovery. */
+  readonly leaseMs: number;
+};
+
+const hourMs = 3_600_000;
+const secretLengthMin = 16;
+
+/** @throws ArchiveError `invalid` */
+export function completeSettings(given: string | ArchiveSettings): CompleteSettings {
+  const settings: ArchiveSettings = typeof given === "object" && given !== null ? given : { url: given };
+  const [unknown] = describeUnknownOptions<ArchiveSettings>(settings, {
+    ...{ url: true, secret: true, lagMs: true, retentionMs: true, autoRecover: true, outageLimitMs: true },
+    credentials: { accessKeyId: true, secretAccessKey: true, sessionToken: true },
+  });
+  if (unknown !== undefined) throw invalid(`the archive has no option ${unknown}`);
+  const { url, secret, credentials = null, autoRecover = false } = settings;
+  if (typeof url !== "string" || url === "")
+    throw invalid("the archive needs a URL, such as s3://bucket/prefix, or the path of a directory");
+  if (typeof autoRecover !== "boolean") throw invalid("archive.autoRecover must be true or false");
+  const secrets = secret === undefined ? [] : [secret].flat();
+  const isSecret = (text: unknown): boolean =>
+    typeof text === "string" && text.trim().length >= secretLengthMin;
+  if (secret !== undefined && (secrets.length === 0 || !secrets.every(isSecret)))
+    throw invalid(
+      `the archive's secret must have at least ${secretLengthMin} characters; create one with: openssl rand -hex 32`,
+    );
+  const isKey = (text: unknown): boolean => typeof text === "string" && text !== "";
+  if (credentials !== null && !(isKey(credentials.accessKeyId) && isKey(credentials.secretAccessKey)))
+    throw invalid("archive.credentials needs an accessKeyId and a secretAccessKey");
+  const outageLimitMs = duration("outage limit", settings.outageLimitMs ?? 30_000, 1000, hourMs);
+  return {
+    url,
+    credentials,
+    secrets: secrets.map((text) => text.trim()),
+    lagMs: duration("lag", settings.lagMs ?? 5000, 100, hourMs),
+    retentionMs: duration("retention", settings.retentionMs ?? 7 * 24 * hourMs, 1000, 876_000 * hourMs),
+    leaseMs: autoRecover ? outageLimitMs : 0,
+  };
+}
+
+function duration(name: string, valueMs: number, minMs: number, maxMs: number): number {
+  if (typeof valueMs === "number" && valueMs >= minMs && valueMs <= maxMs) return Math.round(valueMs);
+  const shown = typeof valueMs === "number" ? `${valueMs} ms` : JSON.stringify(valueMs);
+  throw invalid(
+    `the archive's ${name} must be from ${formatDuration(minMs)} to ${formatDuration(maxMs)}, not ${shown}`,
+  );
+}
+
+function invalid(message: string): ArchiveError {
+  return new ArchiveError("invalid", message);
+}

@@ -1,0 +1,356 @@
+/**
+ * Appends a member's committed entries, snapshots and registry to the archive: uploads records, and then replaces the head.
+ */
+
+import { ByteWriter } from "@quorate/bytes";
+import { pause, toError } from "@quorate/foundation";
+import type { StoreMember } from "@quorate/store-member";
+import { ceilingsAbove, type Head, type Tip } from "../format/head.ts";
+import type { Objects } from "../format/objects.ts";
+import { encodeHeader, keyOf, type Mark, type RecordName, writeEntry } from "../format/records.ts";
+import type { Ownership } from "../ownership.ts";
+import type { CompleteSettings } from "../settings.ts";
+import { fingerprintAt } from "./log-position.ts";
+import type { Marks } from "./marks.ts";
+import { deleteExpired } from "./retention.ts";
+import { type StreamSource, StreamUpload, type UploadedStream, uploadMsMax } from "./stream-upload.ts";
+
+/** The registry's AP namespaces, which are not in the log. */
+export type RegistrySource = {
+  /** Rises with every change. */
+  readonly version: () => number;
+  /** Streams them as a section of a snapshot file; nothing if they are empty. */
+  readonly read: () => AsyncIterable<Uint8Array>;
+};
+
+export type UploaderDeps = {
+  readonly objects: Objects;
+  readonly ownership: Ownership;
+  readonly settings: CompleteSettings;
+  readonly storeMember: StoreMember;
+  readonly marks: Marks;
+  /** Marks the present state. */
+  readonly mark: () => Mark;
+  readonly registry: RegistrySource;
+  /** The release of Quorate. Entries are replayed by later releases, so each begins with a snapshot of its own. */
+  readonly release: string;
+  readonly place: string;
+  /** Called when a background upload has ended. */
+  readonly wake: () => void;
+  readonly onSnapshot: (revision: number, bytes: number, isAfterGap: boolean) => void;
+};
+
+/** How an append changes the lease. */
+export type LeaseAction = "renew" | "keep" | "release";
+
+const segmentBytes = 2 * 1024 * 1024;
+/** A restore needs at most about this many segments, and this many bytes of them or twice the snapshot's. */
+const segmentsMax = 5000;
+const logBytesMin = 256 * 1024 * 1024;
+const dayMs = 24 * 3_600_000;
+/** A large registry is copied less often, to stay below this rate. */
+const registryBytesPerMs = 100;
+
+export class Uploader {
+  private readonly deps: UploaderDeps;
+  private snapshot: StreamUpload | null = null;
+  private registry: { readonly upload: StreamUpload; readonly version: number } | null = null;
+  /** The version of the registry that this process has archived. */
+  private registryVersion: number | null = null;
+  private registryAtMs = Number.NEGATIVE_INFINITY;
+  private snapshotAtMs = Number.NEGATIVE_INFINITY;
+  private cleanUpAtMs = Number.NEGATIVE_INFINITY;
+  private cleaning: AbortController | null = null;
+  private cleanUpError: Error | null = null;
+  private fromMs = 0;
+  /** Until then, a longer lease of an earlier writer may be in effect. */
+  private longerLeaseUntilMs: number | null = null;
+
+  constructor(deps: UploaderDeps) {
+    this.deps = deps;
+  }
+
+  /** Whether the head must be written for something else than entries. */
+  hasNews(head: Head): boolean {
+    const hasSnapshot = !!this.snapshot?.uploaded && this.registry?.upload.outcome !== null;
+    return hasSnapshot || (isOwn(head) && (!!this.registry?.upload.uploaded || this.fromMs > head.fromMs));
+  }
+
+  get isRegistryArchived(): boolean {
+    return this.registryVersion === this.deps.registry.version();
+  }
+
+  /** Begins the background work that is due. `isFinal`: only what the last upload before a stop needs. */
+  startUploads(head: Head, isFinal: boolean): void {
+    const { objects, registry, mark, storeMember, wake } = this.deps;
+    const nowMs = objects.host.clock.now();
+    // The response to the write that recorded it may have been lost.
+    if (this.snapshot?.id === head.snapshot.id) this.snapshot = null;
+    const isWanted = isFinal
+      ? !this.canContinue(head)
+      : nowMs >= this.snapshotAtMs && this.needsSnapshot(head);
+    if (this.snapshot === null && isWanted) {
+      this.snapshot = new StreamUpload(objects, (signal) => this.takeSnapshot(signal));
+      void this.snapshot.ended.then(wake);
+    }
+    if (this.registry === null && !this.isRegistryArchived && (isFinal || nowMs >= this.registryAtMs)) {
+      const source = { mark: mark(), term: storeMember.term, chunks: registry.read() };
+      const atMs = Math.max(source.mark.atMs, Math.ceil(objects.host.wallNow()));
+      const upload = new StreamUpload(objects, async () => ({ ...source, mark: { ...source.mark, atMs } }));
+      this.registry = { upload, version: registry.version() };
+      void upload.ended.then(wake);
+    }
+    if (!isFinal && isOwn(head)) this.cleanUp(head);
+  }
+
+  /** Resolves when the uploads have ended without which the archive cannot become current. */
+  async awaitUploads(head: Head): Promise<void> {
+    await this.registry?.upload.ended;
+    if (!this.canContinue(head)) await this.snapshot?.ended;
+  }
+
+  /** Forgets background work that has failed, so that it is repeated. @throws its error */
+  checkUploads(): void {
+    const { snapshot, registry, cleanUpError } = this;
+    const outcome = registry?.upload.outcome;
+    this.cleanUpError = null;
+    if (outcome instanceof Error) this.registry = null;
+    if (snapshot?.outcome instanceof Error) this.snapshot = null;
+    for (const error of [snapshot?.outcome, outcome, cleanUpError]) if (error instanceof Error) throw error;
+  }
+
+  /** Cancels the background work, for a member that is no longer the leader. */
+  reset(): void {
+    this.snapshot?.abort();
+    this.registry?.upload.abort();
+    this.cleaning?.abort();
+    this.snapshot = null;
+    this.registry = null;
+    this.registryVersion = null;
+  }
+
+  /**
+   * Uploads what is ready, and replaces the head. Returns false if another process has replaced it first.
+   * @throws ArchiveError
+   */
+  async append(head: Head, action: LeaseAction): Promise<boolean> {
+    const { objects, ownership, settings, marks } = this.deps;
+    const { clock } = objects.host;
+    const { snapshot, registry } = this;
+    const uploaded = registry?.upload.outcome === null ? null : (snapshot?.uploaded ?? null);
+    const copy = registry?.upload.uploaded ?? null;
+    const { index: lastIndex } = marks.latest;
+    // A long backlog must not delay the lease, or the progress that a restore can use.
+    const endMs = clock.now() + Math.min(settings.lagMs, settings.leaseMs / 8 || settings.lagMs);
+    let next = head;
+    while (this.canContinue(next) && next.tip.index < lastIndex && (next === head || clock.now() < endMs))
+      next = await this.appendSegment(next, lastIndex);
+    const isAfterGap = !this.canContinue(next);
+    const isSnapshotNext = uploaded !== null && (isAfterGap || uploaded.mark.index <= next.tip.index);
+    const isCopyNext = copy !== null && (isOwn(head) || isSnapshotNext);
+    if (!isOwn(head) && isSnapshotNext) next = { ...next, hasRegistry: false };
+    if (registry !== null && isCopyNext && (copy.bytes > 0 || next.hasRegistry))
+      next = { ...(await this.appendStream(next, "registry", registry.upload, copy)), hasRegistry: true };
+    if (snapshot !== null && isSnapshotNext) next = await this.appendSnapshot(next, snapshot, uploaded);
+    if (next.last.sequence === 0) return true;
+    const isNeeded =
+      next.last !== head.last ||
+      this.fromMs > head.fromMs ||
+      action !== "keep" ||
+      head.leaseMs > settings.leaseMs;
+    if (isNeeded) {
+      next = this.complete(next, action);
+      if (!(await (action === "keep" ? ownership.write(next) : ownership.renew(next, settings.leaseMs))))
+        return false;
+    }
+    if (isCopyNext && this.registry === registry && registry !== null) {
+      this.registry = null;
+      this.registryVersion = registry.version;
+      this.registryAtMs = clock.now() + Math.max(0.7 * settings.lagMs, copy.bytes / registryBytesPerMs);
+    }
+    if (isSnapshotNext && this.snapshot === snapshot) {
+      this.snapshot = null;
+      this.deps.onSnapshot(uploaded.mark.revision, uploaded.bytes, isAfterGap && isOwn(head));
+    }
+    return true;
+  }
+
+  /** Whether segments can continue the archived log. */
+  private canContinue(head: Head): boolean {
+    const { member } = this.deps.storeMember;
+    const { index } = head.tip;
+    return (
+      isOwn(head) &&
+      (member.appliedIndex <= index || member.logAccess.committedEntries(index + 1, 0).length > 0)
+    );
+  }
+
+  private needsSnapshot(head: Head): boolean {
+    const { settings, objects, release } = this.deps;
+    const { snapshot, tip } = head;
+    const ageMs = objects.host.wallNow() - snapshot.atMs;
+    return (
+      snapshot.release !== release ||
+      snapshot.segments >= segmentsMax ||
+      snapshot.logBytes >= Math.max(logBytesMin, 2 * snapshot.bytes) ||
+      (tip.revision > snapshot.revision && ageMs >= Math.min(dayMs, settings.retentionMs / 2)) ||
+      !this.canContinue(head)
+    );
+  }
+
+  /** The member writes the snapshot to its own disk first, so that a slow bucket does not pin a view of the store. */
+  private async takeSnapshot(signal: AbortSignal): Promise<StreamSource> {
+    const { objects, storeMember, settings } = this.deps;
+    const { clock } = objects.host;
+    const startMs = clock.now();
+    try {
+      for (;;) {
+        signal.throwIfAborted();
+        const mark = this.deps.mark();
+        const taken = await storeMember.member.logAccess.snapshot();
+        // One that was already in progress has another index than the mark.
+        if (taken?.index === mark.index) return { mark, term: taken.term, chunks: taken.chunks };
+        await pause(clock, settings.lagMs / 10, signal);
+      }
+    } finally {
+      // If the upload keeps failing, snapshots take a small share of the time.
+      this.snapshotAtMs = clock.now() + 10 * (clock.now() - startMs);
+    }
+  }
+
+  private async appendSegment(head: Head, lastIndex: number): Promise<Head> {
+    const { storeMember, marks } = this.deps;
+    const log = storeMember.member.logAccess;
+    const first = head.tip.index + 1;
+    const entries = log.committedEntries(first, segmentBytes).slice(0, lastIndex - head.tip.index);
+    const contents = new ByteWriter({
+      capacityBytes: entries.reduce((sum, { data }) => sum + data.length + 20, 0),
+    });
+    for (const entry of entries) writeEntry(contents, entry);
+    const { index, term } = entries.at(-1) ?? head.tip;
+    const dated = marks
+      .between(first, index)
+      .map((mark) => ({ ...mark, atMs: Math.max(mark.atMs, head.tip.atMs) }));
+    const { revision, atMs } = dated.at(-1) ?? head.tip;
+    const tip: Tip = {
+      cluster: head.cluster,
+      index,
+      term,
+      fingerprint: fingerprintAt(log, index),
+      revision,
+      atMs,
+    };
+    const name = { kind: "segment", first, index, revision, atMs, id: this.deps.objects.newId() } as const;
+    const next = await this.appendRecord(head, name, [encodeHeader({ marks: dated }), contents.view()]);
+    const { logBytes, segments } = head.snapshot;
+    return {
+      ...next,
+      tip,
+      snapshot: { ...head.snapshot, logBytes: logBytes + contents.length, segments: segments + 1 },
+    };
+  }
+
+  private async appendSnapshot(head: Head, upload: StreamUpload, uploaded: UploadedStream): Promise<Head> {
+    const { storeMember, release } = this.deps;
+    const { index, revision } = uploaded.mark;
+    const isAhead = !isOwn(head) || index > head.tip.index;
+    const atMs = Math.max(uploaded.mark.atMs, isAhead ? head.tip.atMs : head.snapshot.atMs);
+    const fingerprint = fingerprintAt(storeMember.member.logAccess, index);
+    return {
+      ...(await this.appendStream(head, "snapshot", upload, {
+        ...uploaded,
+        mark: { ...uploaded.mark, atMs },
+      })),
+      tip: isAhead
+        ? { cluster: head.cluster, index, term: uploaded.term, fingerprint, revision, atMs }
+        : head.tip,
+      snapshot: { id: upload.id, revision, atMs, bytes: uploaded.bytes, release, logBytes: 0, segments: 0 },
+      fromMs: head.fromMs || atMs,
+    };
+  }
+
+  private appendStream(
+    head: Head,
+    kind: "snapshot" | "registry",
+    upload: StreamUpload,
+    { mark: { index, revision, atMs, digest }, term, parts, bytes, end }: UploadedStream,
+  ): Promise<Head> {
+    const { id, startedAtMs } = upload;
+    if (parts > 0 && this.deps.objects.host.wallNow() - startedAtMs > uploadMsMax) {
+      upload.outcome = new Error(`the upload of a ${kind} has taken too long, and is repeated`);
+      this.checkUploads();
+    }
+    const header = encodeHeader({ startedAtMs, parts, bytes, cluster: head.cluster, term, digest });
+    return this.appendRecord(head, { kind, first: index, index, revision, atMs, id }, [header, end]);
+  }
+
+  private async appendRecord(
+    head: Head,
+    name: Omit<RecordName, "sequence" | "generation" | "previous">,
+    body: readonly Uint8Array[],
+  ): Promise<Head> {
+    const sequence = head.last.sequence + 1;
+    await this.deps.objects.write(
+      keyOf({ ...name, sequence, generation: head.generation, previous: head.last.id }),
+      body,
+    );
+    return { ...head, last: { sequence, id: name.id } };
+  }
+
+  /** Adds what every write of the head brings up to date. */
+  private complete(head: Head, action: LeaseAction): Head {
+    const { storeMember, settings, place, objects } = this.deps;
+    const { member, store } = storeMember;
+    const nowMs = objects.host.clock.now();
+    this.longerLeaseUntilMs ??= nowMs + head.leaseMs;
+    const ownLeaseMs =
+      settings.leaseMs > 0 && nowMs < this.longerLeaseUntilMs
+        ? Math.max(settings.leaseMs, head.leaseMs)
+        : settings.leaseMs;
+    const leaseMs = ownLeaseMs === 0 || (isOwn(head) && action !== "keep") ? ownLeaseMs : head.leaseMs;
+    const ceilings = ceilingsAbove(store.revision, member.term, leaseMs);
+    const valueKeys = new Map(head.valueKeys);
+    for (const { id, isNeeded } of store.encryption?.keys ?? []) {
+      const isFirst = head.writeId === "" && head.tip.index === member.appliedIndex;
+      valueKeys.set(
+        id,
+        isNeeded ? null : (valueKeys.get(id) ?? (isFirst ? 0 : Math.ceil(objects.host.wallNow()))),
+      );
+    }
+    const others = member.members().flatMap(({ id, addresses }) => (id === member.id ? [] : addresses));
+    return {
+      ...head,
+      ...{ place, leaseMs, members: [...member.addresses, ...others], valueKeys: [...valueKeys] },
+      revisionCeiling: Math.max(head.revisionCeiling, ceilings.revisionCeiling),
+      termCeiling: Math.max(head.termCeiling, ceilings.termCeiling),
+      fromMs: Math.max(head.fromMs, this.fromMs),
+      isReleased: action === "release" && isOwn(head) && head.tip.index >= this.deps.marks.latest.index,
+    };
+  }
+
+  /** Listing costs as much as writing, so it happens only if something may have expired, and a few times per day. */
+  private cleanUp(head: Head): void {
+    const { objects, settings, wake } = this.deps;
+    const { clock, wallNow } = objects.host;
+    const keptFromMs = wallNow() - settings.retentionMs;
+    const mayHaveExpired = head.fromMs < Math.min(keptFromMs, head.snapshot.atMs);
+    if (!mayHaveExpired || this.cleaning !== null || clock.now() < this.cleanUpAtMs) return;
+    this.cleanUpAtMs = clock.now() + Math.min(dayMs, settings.retentionMs) / 4;
+    const cleaning = new AbortController();
+    this.cleaning = cleaning;
+    void deleteExpired(objects, head, keptFromMs, cleaning.signal)
+      .then(
+        (fromMs) => (this.fromMs = fromMs),
+        (error: unknown) => (this.cleanUpError = cleaning.signal.aborted ? null : toError(error)),
+      )
+      .then(() => {
+        this.cleaning = null;
+        wake();
+      });
+  }
+}
+
+/** Whether the archive holds data of the head's owner. */
+export function isOwn({ cluster, tip }: Head): boolean {
+  return tip.cluster === cluster;
+}

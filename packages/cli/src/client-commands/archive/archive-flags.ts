@@ -1,0 +1,61 @@
+/**
+ * The arguments that the `archive` commands share: the archive, its secret and a moment.
+ */
+
+import { readFileSync } from "node:fs";
+import { decodeSavedText } from "@quorate/bytes";
+import { parseDurationMs } from "@quorate/foundation";
+import type { ArchiveAccess } from "@quorate/operations";
+import { badArguments, messageOf } from "../command-failure.ts";
+import { type FlagValues, text } from "../flags.ts";
+
+export const secretFlag = {
+  "archive-secret-file": text("file", "file with the secrets of an encrypted archive, one per line", {
+    isNeverEmpty: true,
+  }),
+} as const;
+
+export const momentFlag = {
+  to: text(
+    "moment",
+    "a revision, a time such as 2027-01-05T09:30:00Z, or an age such as 15m (default: the latest)",
+    {
+      isNeverEmpty: true,
+    },
+  ),
+} as const;
+
+/** @throws CommandFailure */
+export function accessOf(args: readonly string[], flags: FlagValues<typeof secretFlag>): ArchiveAccess {
+  const [url] = args;
+  if (url === undefined || url === "" || args.length > 1)
+    throw badArguments("give one archive: s3://BUCKET/PREFIX, or a directory");
+  const path = flags["archive-secret-file"];
+  if (path === "") return { url };
+  let contents: string | null;
+  try {
+    contents = decodeSavedText(readFileSync(path));
+  } catch (error) {
+    throw badArguments(`--archive-secret-file ${path} cannot be read: ${messageOf(error)}`);
+  }
+  if (contents === null)
+    throw badArguments(`--archive-secret-file ${path} must be text, with one secret per line`);
+  return { url, secret: contents.split(/[\r\n]+/).filter((line) => line.trim() !== "") };
+}
+
+/** A time needs its zone, because a wrong guess would restore another moment without an error. @throws CommandFailure */
+export function targetOf({ to }: FlagValues<typeof momentFlag>): { readonly to?: number | Date } {
+  if (to === "") return {};
+  if (/^[1-9]\d{0,15}$/.test(to)) return { to: Number(to) };
+  const ageMs = parseDurationMs(to);
+  if (ageMs !== null && ageMs > 0) return { to: new Date(Date.now() - ageMs) };
+  const [, day, time, zone] =
+    /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:?\d\d)$/i.exec(to) ?? [];
+  const date = new Date(`${day}T${time}${zone?.toUpperCase().replace(/(\d\d)(\d\d)/, "$1:$2")}`);
+  // `Date` turns February 30 into a day in March.
+  if (!Number.isNaN(date.getTime()) && new Date(`${day}Z`).toISOString().startsWith(`${day}`))
+    return { to: date };
+  throw badArguments(
+    `--to ${to}: give a revision, a time with its zone such as 2027-01-05T09:30:00Z or 2027-01-05T10:30+01:00, or an age such as 15m`,
+  );
+}

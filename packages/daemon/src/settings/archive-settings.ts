@@ -1,0 +1,54 @@
+/**
+ * The flags of continuous backup.
+ */
+
+import { decodeSavedText } from "@quorate/bytes";
+import type { ServerSettings } from "@quorate/server";
+import { flagNamed } from "../config/flag-table.ts";
+import type { FlagValues } from "../config/flag-values.ts";
+import { configError } from "../daemon-error.ts";
+import type { ReadFile } from "./auth-settings.ts";
+
+const dependentFlags = [
+  "archive-secret-file",
+  "archive-lag",
+  "archive-retention",
+  "archive-auto-recover",
+  "archive-outage-limit",
+] as const;
+
+/** Empty without `--archive`. The archive checks the values when it is opened. @throws DaemonError */
+export function readArchive(values: FlagValues, readFile: ReadFile): Pick<ServerSettings, "archive"> {
+  const url = values.text("archive");
+  if (url === "") {
+    const stray = dependentFlags.find(
+      (flag) => values.has(flag) && values.text(flag) !== flagNamed(flag).default,
+    );
+    if (stray === undefined) return {};
+    throw configError(`${values.shown(stray)} needs --archive with a bucket or a directory`);
+  }
+  const path = values.text("archive-secret-file");
+  let text: string | null = "";
+  try {
+    if (path !== "") text = decodeSavedText(readFile(path));
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    throw configError(
+      `${values.shown("archive-secret-file")}: the file cannot be read (${code}); create it with: openssl rand -hex 32 > FILE, and keep a copy elsewhere`,
+    );
+  }
+  if (text === null)
+    throw configError(
+      `${values.shown("archive-secret-file")}: the file must be text, with one secret per line`,
+    );
+  return {
+    archive: {
+      url,
+      ...(path === "" ? {} : { secret: text.split(/[\r\n]+/).filter((line) => line.trim() !== "") }),
+      lagMs: values.durationMs("archive-lag"),
+      retentionMs: values.durationMs("archive-retention"),
+      autoRecover: values.isOn("archive-auto-recover"),
+      outageLimitMs: values.durationMs("archive-outage-limit"),
+    },
+  };
+}
