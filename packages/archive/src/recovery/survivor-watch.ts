@@ -6,8 +6,8 @@
 import type { StoreMember } from "@quorate/store-member";
 import { ArchiveError } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
+import { reachesTip } from "../log-position.ts";
 import type { Ownership } from "../ownership.ts";
-import { reachesTip } from "../writer/log-position.ts";
 import { type RecoveryNote, writeNote } from "./recovery-note.ts";
 import { Succession } from "./succession.ts";
 

@@ -2,6 +2,7 @@
  * Assembles a server's HTTP handlers and metrics from its settings.
  */
 
+import type { Archiver } from "@quorate/archive";
 import type { Member } from "@quorate/member";
 import type { HttpContext, HttpHandlers, RpcEventSink, RpcServer } from "@quorate/rpc";
 import { Gateway, type HttpHandler, type HttpRequest, RpcCode, RpcError, respondText } from "@quorate/rpc";
@@ -23,7 +24,6 @@ import { ScheduleMetrics } from "../metrics/schedule-metrics.ts";
 import { type AdmittedRequest, OperatorRoutes } from "../operator/operator-routes.ts";
 import type { OperatorService } from "../operator/operator-service.ts";
 import { etcdError } from "../protocol/error-table.ts";
-import type { ServerArchive } from "../services/archive.ts";
 import type { Callers, OutsideRequest } from "../services/callers.ts";
 import { clusterVersion, serverVersion, storageVersion } from "../services/version.ts";
 import type { ServerSettings } from "../settings.ts";
@@ -40,7 +40,7 @@ export class ServerHttp {
   readonly backups: BackupMetrics;
   readonly schedules: ScheduleMetrics;
   /** Set if the server has an archive. @internal */
-  archive: ServerArchive | null = null;
+  archive: Archiver | null = null;
   private readonly instruments: Instruments;
   private readonly settings: ServerSettings;
   private readonly health: MemberHealth;

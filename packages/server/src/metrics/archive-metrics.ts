@@ -2,11 +2,11 @@
  * The metrics of a member that has an archive.
  */
 
-import type { ServerArchive } from "../services/archive.ts";
+import type { Archiver } from "@quorate/archive";
 import type { MetricSet } from "./metric-set.ts";
 
 /** They have no samples while `read` returns null. */
-export function exportArchive(metricSet: MetricSet, read: () => ServerArchive | null): void {
+export function exportArchive(metricSet: MetricSet, read: () => Archiver | null): void {
   const seconds = (ms: number | null | undefined): number | null =>
     typeof ms === "number" ? ms / 1000 : null;
   metricSet.gauge(

@@ -1,5 +1,5 @@
 /**
- * quorate.archive.Archive, and what the other services need to know about a server's archive.
+ * quorate.archive.Archive: waits until a revision is archived.
  */
 
 import { archiveService } from "@quorate/etcd-api";
@@ -7,20 +7,6 @@ import { MemberError } from "@quorate/member";
 import { type Router, RpcCode, RpcError } from "@quorate/rpc";
 import { etcdError } from "../protocol/error-table.ts";
 import type { ServerCore } from "./core.ts";
-
-/** A member's view of its cluster's archive. @internal */
-export type ServerArchive = {
-  /** The age of the oldest write that is not known to be archived, in milliseconds. */
-  readonly lagMs: number;
-  readonly revision: number;
-  readonly failures: number;
-  /** For how much longer the member may serve, in milliseconds; null without automatic recovery. */
-  readonly leaseMs: number | null;
-  /** Whether a restore may need this key of encrypted values. */
-  needsKey(id: string): boolean;
-  /** @throws MemberError */
-  waitFor(revision: number, signal: AbortSignal): Promise<void>;
-};
 
 /** Registers the service. */
 export function registerArchive(router: Router, core: ServerCore): void {

@@ -2,6 +2,7 @@
  * The context that all handlers share: the member, settings, clock, access control and response header.
  */
 
+import type { Archiver } from "@quorate/archive";
 import type { ResponseHeader } from "@quorate/etcd-api";
 import type { MemoryBudget } from "@quorate/foundation";
 import type { MemberClock, MemberSeams } from "@quorate/member";
@@ -17,7 +18,6 @@ import type { PasswordThread } from "../auth/password-thread.ts";
 import type { FillRandom } from "../encryption/value-cipher.ts";
 import { etcdError, rejectionError } from "../protocol/error-table.ts";
 import { type BaseSettings, requestTimeoutMs, type ServerSettings } from "../settings.ts";
-import type { ServerArchive } from "./archive.ts";
 
 /** The dependencies of {@link ServerCore}. */
 export type ServerCoreDeps<Settings extends BaseSettings = ServerSettings> = {
@@ -60,7 +60,7 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
   /** Streams the registry section of a snapshot. Set when the registry has started. */
   registryBackup: (() => AsyncIterable<Uint8Array>) | null = null;
   /** Null if the server has no archive. @internal */
-  archive: ServerArchive | null = null;
+  archive: Archiver | null = null;
 
   constructor(deps: ServerCoreDeps<Settings>) {
     this.storeMember = deps.storeMember;

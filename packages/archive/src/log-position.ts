@@ -4,7 +4,7 @@
 
 import { crc32 } from "@quorate/bytes";
 import type { LogAccess } from "@quorate/member";
-import type { Tip } from "../format/head.ts";
+import type { Tip } from "./format/head.ts";
 
 /** Empty entries, one per election, that are searched for one with data. */
 const emptyEntriesMax = 16;
