@@ -21,6 +21,14 @@ export type Successor = Pick<Head, "cluster" | "members" | "place" | "leaseMs"> 
   readonly keptRevision: number;
 };
 
+/**
+ * For how long a claimant must see a head unchanged. The owner's lease is then over, and so is every lock that it has granted for less
+ * than the lease.
+ */
+export function expiryMs({ isReleased, leaseMs }: Head): number {
+  return isReleased ? 0 : 2 * leaseMs;
+}
+
 export class Ownership {
   /** The head as last read or written; null if there is none; undefined if it must be read first. */
   head: Head | null | undefined = undefined;
@@ -42,10 +50,15 @@ export class Ownership {
     return this.head ? this.readAtMs - this.sameSinceMs : 0;
   }
 
-  /** Whether the owner's lease is certainly over, and so is every lock that it has granted for less than the lease. */
-  get isExpired(): boolean {
+  /** For how much longer this process's cluster may serve, in milliseconds. */
+  get remainingMs(): number {
+    return Math.max(0, this.servesUntilMs - this.objects.host.clock.now());
+  }
+
+  /** Whether a node may claim the head by itself, after giving way to others for `delayMs`. */
+  isExpired(delayMs = 0): boolean {
     const { head } = this;
-    return !!head && head.leaseMs > 0 && (head.isReleased || this.unchangedMs >= 2 * head.leaseMs);
+    return !!head && head.leaseMs > 0 && this.unchangedMs >= expiryMs(head) + delayMs;
   }
 
   /** @throws ArchiveError */

@@ -49,6 +49,8 @@ export type CompleteSettings = {
   readonly retentionMs: number;
   /** The outage limit; 0 without automatic recovery. */
   readonly leaseMs: number;
+  /** The period of a member's timer. */
+  readonly tickMs: number;
 };
 
 const hourMs = 3_600_000;
@@ -77,13 +79,16 @@ export function completeSettings(given: string | ArchiveSettings): CompleteSetti
   if (credentials !== null && !(isKey(credentials.accessKeyId) && isKey(credentials.secretAccessKey)))
     throw invalid("archive.credentials needs an accessKeyId and a secretAccessKey");
   const outageLimitMs = duration("outage limit", settings.outageLimitMs ?? 30_000, 1000, hourMs);
+  const lagMs = duration("lag", settings.lagMs ?? 5000, 100, hourMs);
+  const leaseMs = autoRecover ? outageLimitMs : 0;
   return {
     url,
     credentials,
     secrets: secrets.map((text) => text.trim()),
-    lagMs: duration("lag", settings.lagMs ?? 5000, 100, hourMs),
+    lagMs,
     retentionMs: duration("retention", settings.retentionMs ?? 7 * 24 * hourMs, 1000, 876_000 * hourMs),
-    leaseMs: autoRecover ? outageLimitMs : 0,
+    leaseMs,
+    tickMs: Math.min(500, lagMs / 10, leaseMs / 20 || 500),
   };
 }
 

@@ -11,6 +11,7 @@ import { openBucket } from "../buckets/open-bucket.ts";
 import { clusterIdIn } from "../format/head.ts";
 import { Objects } from "../format/objects.ts";
 import type { Moment } from "../format/records.ts";
+import { expiryMs } from "../ownership.ts";
 import { type ArchiveAccess, completeSettings } from "../settings.ts";
 import { type Catalog, findSpan, isComplete, readCatalog, type Target } from "./catalog.ts";
 import { type Replayed, type ReplayOptions, replay } from "./replay.ts";
@@ -125,7 +126,7 @@ export class ArchiveReader {
     const { head, ownership } = catalog;
     const { clock } = host;
     // The claim succeeds only if the head is unchanged, so the time of the download counts.
-    const waitMs = head.isReleased ? 0 : 2 * head.leaseMs;
+    const waitMs = expiryMs(head);
     const endMs = clock.now() + waitMs;
     const beforeClaim = async (): Promise<void> => {
       while (clock.now() < endMs && !options.signal.aborted) {

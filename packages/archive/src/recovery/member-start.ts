@@ -11,7 +11,7 @@ import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
 import { clusterIdIn, clusterName, type Head } from "../format/head.ts";
 import { describeMoment } from "../format/records.ts";
-import { Ownership } from "../ownership.ts";
+import { expiryMs, Ownership } from "../ownership.ts";
 import { readCatalog } from "../reader/catalog.ts";
 import { restoreCluster } from "../reader/restore.ts";
 import { type RecoveryNote, readNote, writeNote } from "./recovery-note.ts";
@@ -66,6 +66,8 @@ class EmptyNodeWatch implements BootstrapGuard {
   private readonly knownExpired: string | null;
   /** The head as last read, or why it could not be. */
   private found: Head | null | Error = new Error("it has not responded yet");
+  /** Whether that head was released, so that only the search for members delays the claim. */
+  private isReleased = false;
   private isAlone: boolean;
   private logged = "";
 
@@ -105,9 +107,9 @@ class EmptyNodeWatch implements BootstrapGuard {
     if (found === null || found.cluster.endsWith(`-${incarnation}`)) return null;
     // The search for members has found none.
     this.isAlone = true;
-    if (isAutomatic && found.isReleased) this.takeOver(found);
+    if (isAutomatic && this.isReleased) this.takeOver(found);
     if (isAutomatic && found.leaseMs > 0)
-      return `a cluster holds the lease on ${name}; this node recovers it when it has stopped, or has been silent for ${formatDuration(2 * found.leaseMs)}`;
+      return `a cluster holds the lease on ${name}; this node recovers it when it has stopped, or has been silent for ${formatDuration(expiryMs(found))}`;
     return `${name} holds the data of a cluster, so no empty one is bootstrapped. Start its members, restore it with quorate archive restore, or choose another archive`;
   }
 
@@ -135,6 +137,7 @@ class EmptyNodeWatch implements BootstrapGuard {
     try {
       const head = await ownership.read();
       this.found = head;
+      this.isReleased = head?.isReleased === true && ownership.isExpired();
       if (head === null && isFirst) await context.objects.probe();
       if (head === null || context.settings.leaseMs === 0) return;
       if (head.writeId === this.knownExpired || (await this.succession.isNext(null))) this.takeOver(head);

@@ -25,19 +25,20 @@ export class Succession {
   /** Call after each read of the head. `own` is null for a node that would restore from the archive. */
   async isNext(own: LogEnd | null): Promise<boolean> {
     const { bucket, host } = this.objects;
-    const { head, unchangedMs } = this.ownership;
+    const { ownership } = this;
+    const { head, unchangedMs } = ownership;
     if (!head || head.leaseMs === 0 || unchangedMs < head.leaseMs) return false;
     const claim = own === null ? "" : `survivor-${head.writeId}-${own.term}-${own.index}`;
     if (own !== null && claim !== this.announced) {
       await this.objects.write(`notes/${Math.floor(host.wallNow())}-${claim}`, []);
       this.announced = claim;
     }
-    if (unchangedMs < 2 * head.leaseMs) return false;
+    if (!ownership.isExpired()) return false;
     const ahead = (await bucket.list("notes")).flatMap((key) => {
       const [, kind, writeId, term, index] = key.split("-");
       const isAhead = own === null || (Number(term) - own.term || Number(index) - own.index) > 0;
       return kind === "survivor" && writeId === head.writeId && isAhead ? [`${term}-${index}`] : [];
     });
-    return unchangedMs >= (2 + Math.min(rankMax, new Set(ahead).size) / 4) * head.leaseMs;
+    return ownership.isExpired((Math.min(rankMax, new Set(ahead).size) / 4) * head.leaseMs);
   }
 }

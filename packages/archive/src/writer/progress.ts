@@ -2,8 +2,10 @@
  * What is archived, as every member knows it, and the callers that wait for more.
  */
 
-import { definiteError } from "@quorate/member";
+import { definiteError, type LogAccess } from "@quorate/member";
 import type { Head } from "../format/head.ts";
+import { keptAfter } from "../log-position.ts";
+import type { Marks } from "./marks.ts";
 import { isOwn } from "./uploader.ts";
 
 /** The leader derives it from the head, and passes it to the other members. */
@@ -29,6 +31,24 @@ export function archivedBy(head: Head): Archived {
 export class Progress {
   archived: Archived = { index: 0, revision: 0, atMs: 0, skipped: [], freeKeys: [] };
   private readonly waiters = new Set<Waiter>();
+  private readonly marks: Marks;
+  private readonly log: LogAccess;
+  /** What other members wait for. */
+  private requested = { revision: 0, index: 0 };
+
+  constructor(marks: Marks, log: LogAccess) {
+    this.marks = marks;
+    this.log = log;
+  }
+
+  /** Whether a caller, here or at another member, waits for more than is archived. */
+  get isAwaited(): boolean {
+    const { requested, archived } = this;
+    return (
+      Math.max(this.wantedRevision, requested.revision) > archived.revision ||
+      requested.index > archived.index
+    );
+  }
 
   /** The highest revision that a caller waits for; 0 if none does. */
   get wantedRevision(): number {
@@ -37,7 +57,18 @@ export class Progress {
     return wanted;
   }
 
+  request(revision: number, index: number): void {
+    const { requested } = this;
+    this.requested = {
+      revision: Math.max(requested.revision, revision),
+      index: Math.max(requested.index, index),
+    };
+  }
+
+  /** Lets the member forget what is archived, and settles the callers that waited for it. */
   note(archived: Archived): void {
+    this.marks.noteArchived(archived.index, archived.atMs);
+    this.log.keepAfter(keptAfter(this.marks.archivedIndex));
     // A former leader may report an earlier state.
     if (archived.index < this.archived.index) return;
     this.archived = archived;

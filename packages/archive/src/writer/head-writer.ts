@@ -1,0 +1,163 @@
+/**
+ * Decides whether a member may continue the archive, and when it does. The uploader decides what is written.
+ */
+
+import { formatDuration, toError } from "@quorate/foundation";
+import type { StoreMember } from "@quorate/store-member";
+import { ArchiveError, hasCode } from "../archive-error.ts";
+import type { ArchiveContext } from "../context.ts";
+import { emptyHead, type Head } from "../format/head.ts";
+import { reachesTip } from "../log-position.ts";
+import type { Ownership } from "../ownership.ts";
+import type { SurvivorWatch } from "../recovery/survivor-watch.ts";
+import { CopyGuard } from "./copy-guard.ts";
+import type { Marks } from "./marks.ts";
+import { archivedBy, type Progress } from "./progress.ts";
+import { isOwn, type LeaseAction, type Uploader } from "./uploader.ts";
+
+/** The share of the permitted lag after which an upload begins. The rest is for the timer and the requests. */
+const uploadShare = 0.7;
+
+type HeadWriterDeps = {
+  readonly context: ArchiveContext;
+  readonly storeMember: StoreMember;
+  readonly ownership: Ownership;
+  readonly uploader: Uploader;
+  readonly marks: Marks;
+  readonly progress: Progress;
+  readonly watch: SurvivorWatch;
+  /** The name of the member's cluster in the head. */
+  readonly cluster: () => string;
+};
+
+/** Calls must not overlap. Those that send requests may throw ArchiveError and MemberError. */
+export class HeadWriter {
+  /** Why the leader waits; null if it does not. */
+  waiting: { readonly reason: string; readonly untilMs: number } | null = null;
+  private readonly deps: HeadWriterDeps;
+  private readonly guard: CopyGuard;
+  /** The term in which this member has checked that its log continues the archived one. */
+  private checkedTerm = 0;
+  private probe: Promise<void> | null = null;
+  private probeError: Error | null = null;
+  private wroteAtMs = Number.NEGATIVE_INFINITY;
+  private renewedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(deps: HeadWriterDeps) {
+    this.deps = deps;
+    this.guard = new CopyGuard(deps.context, deps.storeMember.member);
+  }
+
+  /** Does the leader's work that is due. Resolves to whether the archive has advanced, or is current. */
+  async lead(): Promise<boolean> {
+    const { context, storeMember, ownership, uploader, marks, progress } = this.deps;
+    const { leaseMs, lagMs, tickMs } = context.settings;
+    if (this.waiting !== null && this.now() < this.waiting.untilMs) return false;
+    const isRenewalDue = leaseMs > 0 && this.now() - this.renewedAtMs >= leaseMs / 4;
+    const { head: cached } = ownership;
+    // Until the head has a lease, reading it is what lets this member serve.
+    const mustRead =
+      cached === undefined || this.checkedTerm !== storeMember.term || (isRenewalDue && !cached?.leaseMs);
+    const head = mustRead ? await this.load() : (cached ?? emptyHead(this.deps.cluster()));
+    if (head === null) return false;
+    if (mustRead && !isOwn(head) && head.leaseMs === 0) this.renewedAtMs = this.now();
+    uploader.startUploads(head, false);
+    const { latest, archivedIndex } = marks;
+    const hasEntries =
+      isOwn(head) &&
+      latest.index > head.tip.index &&
+      (progress.isAwaited || marks.lagMs(this.now()) >= uploadShare * lagMs);
+    const isDisarming = leaseMs === 0 && head.leaseMs > 0;
+    const mustRenew = isDisarming || (isRenewalDue && (isOwn(head) || head.leaseMs > 0));
+    // Some servers allow one write per key and second, and callers that wait must not raise the bill without limit.
+    const mayWrite = this.now() - this.wroteAtMs >= 2 * tickMs;
+    if ((hasEntries || mustRenew || uploader.hasNews(head)) && mayWrite)
+      await this.append(head, mustRenew || hasEntries || !isOwn(head) ? "renew" : "keep");
+    uploader.checkUploads();
+    return marks.archivedIndex > archivedIndex || marks.lagMs(this.now()) === 0;
+  }
+
+  /** For a member that is not the leader. */
+  resign(): void {
+    this.waiting = null;
+    if (this.checkedTerm === 0) return;
+    this.checkedTerm = 0;
+    this.deps.uploader.reset();
+  }
+
+  /** One attempt of a stopping member to archive all that it has. Resolves to false if it must leave that to others. */
+  async flush(action: "keep" | "release"): Promise<boolean> {
+    const { uploader } = this.deps;
+    const head = await this.load();
+    if (head === null) return false;
+    uploader.startUploads(head, true);
+    await uploader.awaitUploads(head);
+    uploader.checkUploads();
+    await this.append(head, action);
+    return true;
+  }
+
+  private now(): number {
+    return this.deps.context.host.clock.now();
+  }
+
+  private async append(head: Head, action: LeaseAction): Promise<void> {
+    const { context, ownership, uploader, progress } = this.deps;
+    const startMs = this.now();
+    const isWritten = await uploader.append(head, context.settings.leaseMs > 0 ? action : "keep");
+    if (!isWritten || !ownership.head || ownership.head === head) return;
+    this.wroteAtMs = this.now();
+    if (action === "renew") this.renewedAtMs = startMs;
+    progress.note(archivedBy(ownership.head));
+  }
+
+  /** Reads the head, and checks that this member may continue it. Returns null if it must wait. */
+  private async load(): Promise<Head | null> {
+    const { context, storeMember, ownership, progress, watch } = this.deps;
+    const { member, term } = storeMember;
+    const { leaseMs } = context.settings;
+    const { name } = context.objects.bucket;
+    const cluster = this.deps.cluster();
+    this.checkedTerm = 0;
+    this.waiting = null;
+    const head = await ownership.readAsOwner(cluster, leaseMs, ownership.remainingMs > 0);
+    if (head !== null && head.cluster !== cluster) {
+      if (leaseMs > 0) await watch.decide(cluster);
+      throw new ArchiveError(
+        "conflict",
+        head.former.includes(cluster)
+          ? `${name} was restored, and belongs to the restored cluster now; stop this cluster, or give it another archive`
+          : `${name} belongs to another cluster; restore that one with quorate archive restore, or give this cluster another archive`,
+      );
+    }
+    if (head !== null && isOwn(head)) {
+      // Everything in the head was committed before this read.
+      if (member.isLeader) await member.logAccess.confirm();
+      if (!member.isLeader && member.appliedIndex < head.tip.index) return null;
+      if (!reachesTip(member.logAccess, head.tip)) throw this.guard.conflict();
+      if (!(await this.guard.mayWrite(ownership, leaseMs > 0 && ownership.remainingMs > 0))) {
+        const reason = `this member has moved, and waits up to ${formatDuration(head.leaseMs)} in case it is a copy of a running one`;
+        this.waiting = { reason, untilMs: this.now() + head.leaseMs / 10 };
+        return null;
+      }
+    }
+    await this.checkBucket(head === null);
+    this.checkedTerm = term;
+    if (head !== null) progress.note(archivedBy(head));
+    return head ?? emptyHead(cluster);
+  }
+
+  /** Only the first write of a head waits for the probe. A head shows that the bucket has passed one before. */
+  private async checkBucket(mustWait: boolean): Promise<void> {
+    this.probe ??= this.deps.context.objects.probe().then(
+      () => void (this.probeError = null),
+      (error: unknown) => {
+        this.probe = null;
+        this.probeError = toError(error);
+        if (hasCode(error, "unsupported")) this.checkedTerm = 0;
+      },
+    );
+    if (mustWait || this.probeError !== null) await this.probe;
+    if (this.probeError !== null) throw this.probeError;
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * The request with which the other members learn from the leader what is archived, and take a share of its lease. Both messages are JSON.
+ */
+
+import { decodeText, encodeText } from "@quorate/bytes";
+import { definiteError, MemberError } from "@quorate/member";
+import type { StoreMember } from "@quorate/store-member";
+import type { ArchiveContext } from "../context.ts";
+import type { Ownership } from "../ownership.ts";
+import type { Archived, Progress } from "./progress.ts";
+
+/** A member asks the leader to upload up to this revision at once, or everything if it is about to stop. */
+type StatusRequest = { readonly revision: number; readonly isStopping: boolean };
+/** `leaseMs` is what remains of the leader's lease; null if it does not recover automatically. */
+type StatusResponse = {
+  readonly archived: Archived;
+  readonly leaseMs: number | null;
+  readonly problem: string | null;
+};
+
+type LeaderStatusDeps = {
+  readonly context: ArchiveContext;
+  readonly storeMember: StoreMember;
+  readonly ownership: Ownership;
+  readonly progress: Progress;
+  /** This member's own state, for its responses as the leader. */
+  readonly describe: () => Omit<StatusResponse, "archived">;
+  /** Called when another member waits for an upload. */
+  readonly wake: () => void;
+};
+
+export class LeaderStatus {
+  /** Whether the leader serves without a lease, because it lacks the option or the feature. */
+  isExempt = false;
+  /** Why the leader does not write the archive; null if nothing is known to be wrong. */
+  problem: string | null = null;
+  polledAtMs = Number.NEGATIVE_INFINITY;
+  private readonly deps: LeaderStatusDeps;
+
+  /** From here on the member responds. */
+  constructor(deps: LeaderStatusDeps) {
+    this.deps = deps;
+    deps.storeMember.serveNeighbours(async (_peer, bytes) => this.respond(bytes), "archive");
+  }
+
+  /** Resolves to whether the leader archives. Never rejects. */
+  async poll(isStopping: boolean): Promise<boolean> {
+    const { context, storeMember, ownership, progress } = this.deps;
+    const { lead, limits } = storeMember.member;
+    if (lead === 0) return false;
+    const startMs = context.host.clock.now();
+    this.polledAtMs = startMs;
+    const request: StatusRequest = { revision: progress.wantedRevision, isStopping };
+    try {
+      const timeoutMs = Math.min(limits.requestTimeoutMs, 4 * context.settings.tickMs + 200);
+      const bytes = await storeMember.askNeighbour(
+        lead,
+        encodeText(JSON.stringify(request)),
+        timeoutMs,
+        "archive",
+      );
+      const { archived, leaseMs, problem } = JSON.parse(decodeText(bytes) ?? "") as StatusResponse;
+      this.isExempt = leaseMs === null;
+      this.problem = problem;
+      // Counted from the request, so that a late response gives no more than the leader had.
+      if (leaseMs !== null && leaseMs > 0) ownership.extend(startMs + leaseMs);
+      progress.note(archived);
+      return true;
+    } catch (error) {
+      this.isExempt = error instanceof MemberError && error.code === "refused";
+      if (this.isExempt) this.problem = "the leader has no archive; give every member the same settings";
+      return false;
+    }
+  }
+
+  private respond(bytes: Uint8Array): Uint8Array {
+    const { storeMember, progress, describe, wake } = this.deps;
+    const { member, store } = storeMember;
+    if (!member.isLeader) throw definiteError("not-leader", "this member is not the leader");
+    const { revision, isStopping } = JSON.parse(decodeText(bytes) ?? "") as StatusRequest;
+    if (revision > progress.archived.revision || isStopping) {
+      progress.request(Math.min(revision, store.revision), isStopping ? member.appliedIndex : 0);
+      wake();
+    }
+    const response: StatusResponse = { archived: progress.archived, ...describe() };
+    return encodeText(JSON.stringify(response));
+  }
+}
