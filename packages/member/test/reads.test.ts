@@ -40,6 +40,27 @@ test("many reads share one round of heartbeats", async () => {
   }
 });
 
+for (const [delayMs, rounds] of [
+  [2, 2],
+  [20, 3],
+] as const) {
+  test(`with a latency of ${delayMs} ms, reads that arrive one by one need ${rounds} rounds`, async () => {
+    const cluster = await VirtualCluster.started();
+    const lead = await cluster.leader();
+    await cluster.propose(lead.name, "one");
+    cluster.delayMs = () => delayMs;
+    const before = cluster.events.countOfCore("read-released");
+    const reads: Promise<number>[] = [];
+    // Those within 5 ms of a request wait for its response, but no longer than that.
+    for (const pauseMs of [1, 1, 1, delayMs === 2 ? 0 : 12, 0]) {
+      reads.push(count(lead, "linearizable"));
+      await cluster.advance(pauseMs);
+    }
+    assert.deepEqual(await cluster.run(Promise.all(reads)), [1, 1, 1, 1, 1]);
+    assert.equal(cluster.events.countOfCore("read-released") - before, rounds);
+  });
+}
+
 test("a lease read at the leader contacts no peer", async () => {
   const cluster = await VirtualCluster.started({ settings: { leaseReads: true } });
   const lead = await cluster.leader();

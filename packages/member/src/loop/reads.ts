@@ -22,6 +22,8 @@ const modes: readonly ReadMode[] = ["round", "safe", "lease"];
 const sliceMs = 10;
 /** Most reads take less time than reading the clock does. */
 const readsPerClockCheck = 8;
+/** New reads wait this long for the response to an earlier request, so that under load more of them share a round of heartbeats. */
+const gatherMs = 5;
 
 type Batch = {
   readonly requestId: number;
@@ -42,6 +44,7 @@ export class Reads {
   /** Whether a request must be repeated, even if no other read is waiting. */
   private readonly isRepeatDue: Record<ReadMode, boolean> = { safe: false, lease: false, round: false };
   private requests = 0;
+  private isWakeDue = false;
 
   constructor(loop: LoopContext) {
     this.loop = loop;
@@ -78,6 +81,7 @@ export class Reads {
     for (const mode of modes) {
       const reads = this.waiting[mode];
       if ((reads.length === 0 && !this.isRepeatDue[mode]) || node.lead === none) continue;
+      if (mode === "safe" && this.waitsForRound(nowMs)) continue;
       this.waiting[mode] = [];
       this.isRepeatDue[mode] = false;
       const batch = {
@@ -96,6 +100,20 @@ export class Reads {
     }
   }
 
+  private waitsForRound(nowMs: number): boolean {
+    const last = this.batches.at(-1);
+    if (last?.mode !== "safe" || last.index !== 0 || this.isRepeatDue.safe) return false;
+    const leftMs = last.askedAtMs + gatherMs - nowMs;
+    if (leftMs <= 0) return false;
+    if (!this.isWakeDue)
+      this.loop.clock.setTimer(() => {
+        this.isWakeDue = false;
+        if (this.waiting.safe.length > 0) this.loop.wake();
+      }, leftMs);
+    this.isWakeDue = true;
+    return true;
+  }
+
   private refuse(batch: Batch, error: MemberError): void {
     this.noteFailed(batch.reads.length, error.code);
     for (const read of batch.reads) read.reject(error);
@@ -111,6 +129,7 @@ export class Reads {
     const mode = modes[requestId % modes.length];
     for (const batch of this.batches)
       if (batch.index === 0 && batch.mode === mode && batch.requestId <= requestId) batch.index = index;
+    if (this.waiting.safe.length > 0) this.loop.wake();
   }
 
   /** Runs the reads whose index is applied, for a slice of time. The rest run in the next iteration, on a state that is no older. */
