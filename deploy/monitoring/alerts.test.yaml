@@ -18,6 +18,11 @@ tests:
       - { series: 'grpc_server_handled_total{job="quorate-etcd",cluster="c",instance="a",grpc_code="Unavailable"}', values: "0x60" }
       - { series: 'quorate_event_loop_stall_seconds{job="quorate-etcd",cluster="c",instance="a"}', values: "0.01x60" }
       - { series: 'quorate_election_timeout_seconds{job="quorate-etcd",cluster="c",instance="a"}', values: "0.15x60" }
+      - { series: 'etcd_server_has_leader{job="quorate-etcd",cluster="c",instance="a"}', values: "1x60" }
+      - { series: 'quorate_archive_lag_seconds{job="quorate-etcd",cluster="c",instance="a"}', values: "420x60" }
+      - { series: 'quorate_archive_lag_limit_seconds{job="quorate-etcd",cluster="c",instance="a"}', values: "600x60" }
+      - { series: 'quorate_archive_lease_seconds{job="quorate-etcd",cluster="c",instance="a"}', values: "0 19x59" }
+      - { series: 'quorate_archive_outage_limit_seconds{job="quorate-etcd",cluster="c",instance="a"}', values: "30x60" }
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 14m, exp_samples: [] }
 
@@ -118,3 +123,26 @@ tests:
         eval_time: 65m
         exp_samples:
           - { labels: '{alertname="QuorateIsolated"}', value: 1 }
+
+  - name: an archive that is not written, at a member that takes part and at an isolated one
+    interval: 15s
+    input_series:
+      - { series: 'etcd_server_has_leader{job="quorate-etcd",cluster="c",instance="a"}', values: "1x60" }
+      - { series: 'quorate_isolated{job="quorate-etcd",cluster="c",instance="a"}', values: "0x60" }
+      - { series: 'quorate_archive_lag_seconds{job="quorate-etcd",cluster="c",instance="a"}', values: "3x20 15+15x39" }
+      - { series: 'quorate_archive_lag_limit_seconds{job="quorate-etcd",cluster="c",instance="a"}', values: "5x60" }
+      - { series: 'quorate_archive_lease_seconds{job="quorate-etcd",cluster="c",instance="a"}', values: "25x20 9 0x38" }
+      - { series: 'quorate_archive_outage_limit_seconds{job="quorate-etcd",cluster="c",instance="a"}', values: "30x60" }
+      - { series: 'etcd_server_has_leader{job="quorate-etcd",cluster="c",instance="b"}', values: "0x60" }
+      - { series: 'quorate_isolated{job="quorate-etcd",cluster="c",instance="b"}', values: "1x60" }
+      - { series: 'quorate_archive_lag_seconds{job="quorate-etcd",cluster="c",instance="b"}', values: "100+15x60" }
+      - { series: 'quorate_archive_lag_limit_seconds{job="quorate-etcd",cluster="c",instance="b"}', values: "5x60" }
+      - { series: 'quorate_archive_lease_seconds{job="quorate-etcd",cluster="c",instance="b"}', values: "0x60" }
+      - { series: 'quorate_archive_outage_limit_seconds{job="quorate-etcd",cluster="c",instance="b"}', values: "30x60" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 5m, exp_samples: [] }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="QuorateArchiveBehind"}', value: 1 }
+          - { labels: '{alertname="QuorateArchiveLeaseEnds"}', value: 1 }

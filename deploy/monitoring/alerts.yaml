@@ -55,6 +55,15 @@ groups:
           summary: "The database quota is exhausted: writes are rejected until space is freed."
           description: "In this order: etcdctl compact REVISION; etcdctl defrag, one member at a time; etcdctl alarm disarm."
 
+      - alert: QuorateArchiveLeaseEnds
+        # The leader renews the lease when a quarter of it has passed.
+        expr: quorate_archive_lease_seconds < quorate_archive_outage_limit_seconds / 3 unless on (job, instance) quorate_isolated == 1
+        for: 15s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} {{ if eq $value 0.0 }}does not serve{{ else }}stops serving in {{ $value | humanizeDuration }}{{ end }}: the lease on its archive is not renewed."
+          description: "The bucket is unreachable or denies access, or there is no leader. For the reason: quorate doctor --endpoints {{ $labels.instance }}"
+
       - alert: QuorateBudgetBurns
         expr: quorate:failed_calls:ratio_rate1h > 14.4 * 0.0005 and quorate:failed_calls:ratio_rate5m > 14.4 * 0.0005
         for: 2m
@@ -197,6 +206,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot save its backup."
           description: "Its log has the reason: most often the directory of --backup-dir is full or not writable. Until it works again: quorate snapshot save FILE --endpoints {{ $labels.instance }}"
+
+      - alert: QuorateArchiveBehind
+        # A member without a leader does not learn what is archived.
+        expr: |
+          max by (job, cluster) (quorate_archive_lag_seconds > quorate_archive_lag_limit_seconds + 5
+            and on (job, instance) etcd_server_has_leader == 1)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The oldest write that is not archived is {{ $value | humanizeDuration }} old: the loss of all disks would lose the writes since."
+          description: "The bucket is slow, unreachable or denies access, or belongs to another cluster. For the reason: quorate doctor --endpoints ADDRESS"
 
   - name: quorate-info
     rules:

@@ -9,6 +9,7 @@ import {
   checkReadings,
   countMajority,
   directionOf,
+  isArchiveLate,
   isLinkAlive,
   type Majority,
   type Reading,
@@ -25,6 +26,7 @@ import type {
   LimitView,
   LinkView,
   LossReason,
+  MemberView,
 } from "./view.ts";
 
 /** A severity. */
@@ -326,6 +328,22 @@ export function limitText(limit: LimitView): Headroom {
   const { level, share } = usageOf(limit);
   const amount = kind === "files" ? String(max - used) : sizeText(Math.max(0, max - used));
   return { level, share, text: `${limitNames[kind]}: ${amount} left, ${Math.round(share * 100)} % used` };
+}
+
+/** The archive as the leader sees it, or else the member that knows the latest state; null if no member has one. */
+export function archiveOf(
+  cluster: ClusterView,
+): (NonNullable<MemberView["archive"]> & { readonly level: Level }) | null {
+  const leader = leaderOf(cluster);
+  const [archive] = cluster.members
+    .filter((member) => takesPart(member))
+    .sort((one, other) => Number(other === leader) - Number(one === leader))
+    .flatMap(({ view }) => view?.archive ?? [])
+    .sort((one, other) => other.revision - one.revision);
+  if (archive === undefined) return null;
+  const { lagMs, lagLimitMs, leaseMs, problem } = archive;
+  const isFailing = problem !== null || isArchiveLate(lagMs, lagLimitMs);
+  return { ...archive, level: leaseMs === 0 ? "critical" : isFailing ? "warning" : "good" };
 }
 
 /** The predicted effect of an action on the cluster. */

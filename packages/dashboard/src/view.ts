@@ -86,6 +86,19 @@ export type MemberView = {
     readonly workPerSecond: number;
     readonly rejectionsPerSecond: number;
   }[];
+  /** Absent if it has no archive. */
+  readonly archive?: {
+    readonly name: string;
+    /** The last revision that is archived. */
+    readonly revision: number;
+    /** The age of the oldest unsaved write, or 0, and the age that is permitted. */
+    readonly lagMs: number;
+    readonly lagLimitMs: number;
+    /** For how much longer it may serve; null without automatic recovery. */
+    readonly leaseMs: number | null;
+    /** Why the archive is not written. */
+    readonly problem: string | null;
+  };
 };
 
 /** What the responding member knows about one member. */

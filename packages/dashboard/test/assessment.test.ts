@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import {
+  archiveOf,
   effectOf,
   judge,
   lastLoss,
@@ -263,4 +264,26 @@ describe("the timeline of the last hour", () => {
       [10_000, null],
     ]);
   });
+});
+
+test("the archive is shown as the leader sees it, with a level for its lag, its error and its lease", () => {
+  const healthy = {
+    name: "/archive",
+    revision: 3,
+    lagMs: 2000,
+    lagLimitMs: 5000,
+    leaseMs: null,
+    problem: null,
+  };
+  const levelOf = (changes: Partial<NonNullable<MemberView["archive"]>>): string | undefined => {
+    const [a, b] = [{ ...healthy, ...changes }, healthy].map((archive) => ({ view: { archive } }));
+    return archiveOf(clusterOf(3, { a: a ?? {}, b: b ?? {} }))?.level;
+  };
+  assert.equal(archiveOf(clusterOf(3)), null);
+  assert.deepEqual([{}, { lagMs: 60_000 }, { problem: "denied" }, { leaseMs: 0 }].map(levelOf), [
+    "good",
+    "warning",
+    "warning",
+    "critical",
+  ]);
 });

@@ -67,6 +67,8 @@ export type EventKind =
   | "damaged"
   /** A backup failed for the reason in `detail`. */
   | "backup-failed"
+  /** It wrote to its archive, or has its lease there again. */
+  | "archive-works"
   /** The voters changed: `detail` is a JSON array of their names, or of etcd's hexadecimal IDs. */
   | "config"
   /** `peer` was added to the cluster. */

@@ -6,6 +6,7 @@ export { type Diagnosis, diagnose, type Stretch, type TermRow } from "./diagnosi
 export type { EventKind, Level, LogEvent, Place, Product } from "./event.ts";
 export type { Confidence, Evidence, Finding, Severity } from "./finding.ts";
 export type { Judgement, Outcome } from "./judgement.ts";
+export { isArchiveLate } from "./live/archive.ts";
 export { isSameAddress } from "./live/availability.ts";
 export { countMajority, isLinkAlive, type Majority } from "./live/cluster.ts";
 export { usageOf } from "./live/data.ts";

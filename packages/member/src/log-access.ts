@@ -63,4 +63,9 @@ export class LogAccess {
   setFence(fence: () => string | null): void {
     this.engine.fence = fence;
   }
+
+  /** Why the fence is closed; null if it is open. */
+  fenceReason(): string | null {
+    return this.engine.fence?.() ?? null;
+  }
 }

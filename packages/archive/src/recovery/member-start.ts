@@ -81,6 +81,10 @@ class EmptyNodeWatch implements BootstrapGuard {
     attempt.signal.addEventListener("abort", () => this.stop());
   }
 
+  get recovers(): boolean {
+    return this.context.settings.leaseMs > 0;
+  }
+
   stop(): void {
     this.stopping.abort();
   }
@@ -178,7 +182,7 @@ async function restore(context: ArchiveContext, writeId: string, signal: AbortSi
       const loss = catalog.head.isReleased ? "" : "; writes that were not archived are lost";
       const { revision, newRevision } = restored;
       const text = `restored ${describeMoment(restored)} from ${archive}, and continues at revision ${newRevision}${loss}`;
-      log("archive-recovery", text, { archive, revision, newRevision });
+      log("archive-recovery", text, { archive, revision, newRevision, complete: loss === "" });
     }
   } catch (error) {
     await discard(context);

@@ -97,6 +97,17 @@ export class Archiver {
     return this.failureLog.total;
   }
 
+  /** The URL without its parameters, or the directory. */
+  get name(): string {
+    return this.context.objects.bucket.name;
+  }
+
+  /** The permitted lag, and the full length of a lease, which is 0 without automatic recovery. */
+  get limits(): { readonly lagMs: number; readonly leaseMs: number } {
+    const { lagMs, leaseMs } = this.context.settings;
+    return { lagMs, leaseMs };
+  }
+
   /** The age of the oldest entry that this member has applied and does not know to be archived, in milliseconds. */
   get lagMs(): number {
     return this.marks.lagMs(this.now());

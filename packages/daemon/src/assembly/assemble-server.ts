@@ -263,6 +263,7 @@ async function assemble(
     registerServices(router, core);
     registerAudited(router, core, (target) => registerRegistry(target, core, registry.api));
     await catchUp(storeMember, clock, electionsToWait * settings.electionMaxMs, log, options.signal);
+    if (archiver?.isServing === false) health.noteLeaseWait();
     if (archiver !== null) await untilLeased(archiver, storeMember, clock, log, options.signal);
     health.attach(storeMember, core.requestTimeoutMs);
     rpc.open(makeAdmissionCheck(core));

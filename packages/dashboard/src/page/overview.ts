@@ -4,6 +4,7 @@
 
 import { isLagging } from "@quorate/doctor";
 import {
+  archiveOf,
   type Headroom,
   isIsolated,
   judge,
@@ -53,6 +54,7 @@ export class Overview {
       !isStale && this.findings(cluster),
       this.members(cluster),
       !isStale && h("div", { class: "columns", key: "columns" }, links(cluster), limits(cluster)),
+      !isStale && archive(cluster),
       !isStale && heaviestClients(cluster),
       this.timelines.view(),
       this.moments(cluster),
@@ -442,6 +444,27 @@ function limits(cluster: ClusterView): View {
       clocks.length > 0 &&
         h("li", { key: "clocks" }, levelSign("warning"), h("span", {}, `${listText(clocks)}.`)),
     ),
+  );
+}
+
+/** What the loss of every disk would cost. A cluster without an archive has no such section. */
+function archive(cluster: ClusterView): Child {
+  const state = archiveOf(cluster);
+  if (state === null) return null;
+  const { name, level, revision, lagMs, leaseMs, problem } = state;
+  const lease = leaseMs === 0 ? "expired: not serving" : `${spanText(leaseMs ?? 0)} left`;
+  const cells = [
+    [levelSign(level), ` ${name}`],
+    lagMs === 0 ? "none" : `${spanText(lagMs)} old`,
+    revision === 0 ? "–" : String(revision),
+    leaseMs === null ? "off" : `lease ${lease}`,
+  ];
+  return h(
+    "section",
+    { key: "archive", class: "archive", "aria-labelledby": "archive-title" },
+    h("h2", { id: "archive-title" }, "Archive"),
+    table(["Location", "Oldest unsaved write", "Archived revision", "Automatic recovery"], [[name, cells]]),
+    problem !== null && h("p", {}, `Last error: ${problem}.`),
   );
 }
 

@@ -4,6 +4,7 @@
 
 import { type ConnectionError, connectionErrorOf, shellWord } from "@quorate/foundation";
 import { spanOf } from "../finding.ts";
+import { lacksLease } from "./archive.ts";
 import {
   type Cluster,
   connectedTo,
@@ -92,6 +93,7 @@ export function noQuorum(cluster: Cluster): readonly Draft[] {
         ],
       },
     ];
+  if (voters.every(lacksLease)) return [];
   const forMs = Math.min(...voters.map(({ leaderlessMs }) => leaderlessMs ?? Number.POSITIVE_INFINITY));
   if (forMs < thresholds.electionMs)
     return [

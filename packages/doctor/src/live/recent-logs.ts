@@ -18,6 +18,13 @@ const symptomRules: ReadonlySet<string> = new Set(["cut-off", "one-way-link", "r
 const causeRules: ReadonlySet<string> = new Set(["certificate", "wrong-cluster", "removed-member", "dns"]);
 /** A violation of safety does not end when the lines about it do. */
 const lastingRules: ReadonlySet<string> = new Set(["two-leaders", "double-vote", "lost-entries"]);
+/** Problems of the whole cluster, whichever member reports them. */
+const clusterRules: ReadonlySet<string> = new Set([
+  "no-quorum",
+  "no-space",
+  "leader-flips",
+  "failed-archive",
+]);
 /** Different names for one problem. */
 const synonyms: Readonly<Record<string, string>> = {
   "shared-disk": "slow-disk",
@@ -93,8 +100,7 @@ function isSameProblem(current: Finding, logged: Finding): boolean {
   const isAbsence = (rule: string): boolean => stateRules.has(rule) || absenceRules.has(rule);
   const rule = synonyms[logged.rule] ?? logged.rule;
   if (current.severity === "info" && logged.severity !== "info") return false;
-  if (current.rule === rule)
-    return overlap(current, logged) || ["no-quorum", "no-space", "leader-flips"].includes(rule);
+  if (current.rule === rule) return overlap(current, logged) || clusterRules.has(rule);
   return isAbsence(current.rule) && isAbsence(rule) && overlap(current, logged);
 }
 

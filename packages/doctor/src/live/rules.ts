@@ -3,6 +3,7 @@
  */
 
 import type { Evidence, Finding } from "../finding.ts";
+import { expiredLeases, lateArchive } from "./archive.ts";
 import {
   downMembers,
   isolatedMembers,
@@ -30,6 +31,7 @@ import type { Reading } from "./reading.ts";
 /** In the order in which findings of equal severity are shown. */
 const rules: readonly Rule[] = [
   noQuorum,
+  expiredLeases,
   twoLeaders,
   foreignMembers,
   differentData,
@@ -53,6 +55,7 @@ const rules: readonly Rule[] = [
   leaderFlips,
   laggingMembers,
   stalledProcesses,
+  lateArchive,
   failedBackups,
   splitVotes,
   incomparableHashes,
@@ -89,6 +92,9 @@ export const examinedMetrics: readonly string[] = [
   "process_open_fds",
   "process_resident_memory_bytes",
   "process_start_time_seconds",
+  "quorate_archive_lag_limit_seconds",
+  "quorate_archive_lag_seconds",
+  "quorate_archive_lease_seconds",
   "quorate_backups_total",
   "quorate_cert_expiry_timestamp_seconds",
   "quorate_client_memory_bytes",

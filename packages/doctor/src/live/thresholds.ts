@@ -28,6 +28,8 @@ export const thresholds = {
   /** Between clocks that members compare themselves, and between clocks read from HTTP's Date header, which has whole seconds. */
   clockMs: 50,
   coarseClockMs: 1000,
+  /** How far the oldest unsaved write may exceed the permitted lag of the archive. */
+  archiveGraceMs: 5000,
   certificateLeftMs: 30 * 86_400_000,
   /** The used share of the quota, the disk, memory or file descriptors. */
   usageHigh: 0.8,

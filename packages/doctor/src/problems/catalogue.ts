@@ -3,6 +3,7 @@
  */
 
 import { anyOf, bothEnds } from "../patterns.ts";
+import { archiveProblems } from "./archive.ts";
 import { etcdStartupProblems } from "./etcd-startup.ts";
 import { etcdStorageProblems } from "./etcd-storage.ts";
 import { limitProblems } from "./limits.ts";
@@ -18,6 +19,7 @@ export const catalogue: ReadonlyMap<string, Problem> = new Map(
     ...etcdStorageProblems,
     ...etcdStartupProblems,
     ...quorateProblems,
+    ...archiveProblems,
   }),
 );
 

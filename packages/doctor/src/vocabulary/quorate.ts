@@ -136,10 +136,16 @@ const meanings: Meanings = {
   repaired: () => as("damaged", {}, "repaired-from-peers"),
   "snapshot-failed": (field) => causeOrSymptom(field("error")),
   "backup-failed": (field) => as("backup-failed", { detail: field("error") }),
-  "archive-failed": (field) => as("backup-failed", { detail: field("error") }),
-  "archive-gap": () => as("backup-failed", { detail: "the archive has a gap" }),
-  "archive-lease-lost": () => as("backup-failed", { detail: "the lease on the archive was lost" }),
-  "archive-recovery": () => as("backup-failed", { detail: "the cluster was recovered" }),
+  "archive-snapshot": () => as("archive-works"),
+  "archive-resumed": () => as("archive-works"),
+  "archive-failed": (field) => problem("archive-failed", field("error")),
+  "archive-gap": () => problem("archive-gap"),
+  "archive-lease-lost": () => problem("archive-lease-lost"),
+  // A restore after an orderly stop loses nothing, and a step without a result is only an announcement.
+  "archive-recovery": (field) =>
+    field("complete?") === "true" || (field("newRevision?") === "" && field("paths?") === "")
+      ? routine()
+      : problem("archive-recovery"),
   // --- certificates and encryption
   "certificate-reload-failed": ownCertificate,
   "certificate-warning": ownCertificate,
@@ -252,8 +258,8 @@ const problemsByReason: Readonly<Record<FailureReason, string>> = {
   "address-space": "address-space",
   "encryption-key": "encryption-key",
   certificate: "",
-  archive: "",
-  "archive-recovery": "",
+  archive: "archive-unusable",
+  "archive-recovery": "archive-recovery",
   "other-incarnation": "other-cluster-data",
   removed: "removed",
   other: "",
@@ -262,6 +268,8 @@ const problemsByReason: Readonly<Record<FailureReason, string>> = {
 function failure(field: Field<"reason" | "error">): Meaning {
   const detail = field("error");
   const stated = field("reason");
+  // The member restarts inside its process.
+  if (stated === "archive-recovery") return problem(problemsByReason[stated]);
   const isKnown = stated !== "other" && Object.hasOwn(problemsByReason, stated);
   const reason = isKnown ? (stated as FailureReason) : legacyReasonOf(detail);
   return as("failed", { detail }, reason === "other" ? problemIn(detail, true) : problemsByReason[reason]);

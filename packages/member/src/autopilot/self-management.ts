@@ -112,7 +112,7 @@ export class SelfManagement implements Management {
     if (!engine.conditions.hasLostQuorum) return null;
     const own = { commit: engine.node.commit, shortage: findShortage(engine) };
     const shortage = latestShortage([own, ...(this.guard?.members ?? [])]);
-    return shortage && describeShortage(shortage);
+    return shortage && describeShortage(shortage, engine.fence !== null);
   }
 
   private async register(candidate: Candidate, asClient?: ClientWhen): Promise<Admitted> {

@@ -176,7 +176,7 @@ export class Newcomer {
     if (founding) return founding;
     const leading = members.filter(({ hasLeader }) => hasLeader);
     const shortage = leading.length === 0 ? latestShortage(members) : null;
-    if (shortage !== null) return describeShortage(shortage);
+    if (shortage !== null) return describeShortage(shortage, this.deps.guard?.recovers);
     // The first one might be partitioned from the leader.
     const asked = leading.length === 0 ? members : leading;
     return this.askToJoin((asked[random.below(asked.length)] as (typeof members)[number]).address);

@@ -47,6 +47,8 @@ export type BootstrapGuard = {
   enter(): Promise<void>;
   /** Why the member must not be a founder of this cluster incarnation or, for null, of a new one. Null if it may. */
   objection(incarnation: number | null): string | null;
+  /** Whether a cluster that has lost its majority recovers without an operator. */
+  readonly recovers?: boolean;
 };
 
 /** What distinguishes a replica of an application from a server. @internal */

@@ -34,8 +34,14 @@ export function latestShortage(
   return byCommit.find(({ shortage }) => shortage)?.shortage ?? null;
 }
 
-export function describeShortage({ needed, names, areTemporary, withDisk }: Shortage): string {
+export function describeShortage(
+  { needed, names, areTemporary, withDisk }: Shortage,
+  recovers = false,
+): string {
   const who = needed === names.length ? names.join(" and ") : `${needed} of ${names.join(", ")}`;
+  // A forced cluster would get no lease on the archive.
+  if (recovers)
+    return `the cluster has no quorum, and needs ${who}. Without them it recovers by itself, after twice the archive's outage limit`;
   const restart =
     withDisk === ""
       ? "stop all replicas and then start them, with an empty store"

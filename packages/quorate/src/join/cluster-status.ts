@@ -49,6 +49,8 @@ export function statusOf(member: Member<unknown>): ClusterStatus {
         member.describeOutage() ?? "the voters have not elected a leader; check that they reach each other";
       return { state: "unavailable", message: inJoinTerms(outage) };
     }
+    const fence = member.logAccess.fenceReason();
+    if (fence !== null) return { state: "unavailable", message: inJoinTerms(fence) };
     if (leader === undefined || failed.length === voters.length)
       return { state: "degraded", message: "there is no leader at the moment" };
     if (failed.length === 0) return { state: "healthy", message: "" };

@@ -72,6 +72,8 @@ export function makeAuth(base: AuthBase, requestTimeoutMs: number): AuthServices
     confirm,
     catchUp,
     role() {
+      // No login works without the lease on the archive, and operators need the diagnosis.
+      if (storeMember.auth.view.enabled && member.logAccess.fenceReason() !== null) return "leaderless";
       if (member.isLeader) return "leader";
       return member.health().healthyVoters.length > 0 ? "follower" : "leaderless";
     },

@@ -25,7 +25,7 @@ let collator: Intl.Collator | undefined;
 
 /** Returns this member's current state for the dashboard. */
 export function ownView(core: ServerCore, history: MemberHistory): MemberView {
-  const { storeMember } = core;
+  const { storeMember, archive } = core;
   const { member, store } = storeMember;
   const { role, term, commit, applied, isIsolated, isDiskStalled, hasLostQuorum } = member.status();
   const { dbSizeBytes, dbInUseBytes, revision, leases, watches, isLearner, lead } = storeMember.status();
@@ -56,6 +56,16 @@ export function ownView(core: ServerCore, history: MemberHistory): MemberView {
     links: linksOf(member),
     limits: ownLimits(core, history),
     clients: core.budget === null ? [] : heavyClients(core.budget),
+    ...(archive !== null && {
+      archive: {
+        name: archive.name,
+        revision: archive.revision,
+        lagMs: archive.lagMs,
+        lagLimitMs: archive.limits.lagMs,
+        leaseMs: archive.leaseMs,
+        problem: archive.problem,
+      },
+    }),
   };
 }
 

@@ -10,6 +10,9 @@ import type { HealthSource } from "./health-checks.ts";
 const starting = "the server is starting";
 const alarmNames = ["NONE", "NOSPACE", "CORRUPT"];
 
+/** Health checks need no login, so this names neither the archive nor its error. */
+export const noLeaseText = "this member does not serve without a lease on its archive";
+
 /** The health of one member. */
 export class MemberHealth implements HealthSource {
   private storeMember: StoreMember | null = null;
@@ -28,6 +31,11 @@ export class MemberHealth implements HealthSource {
   note({ event }: SourcedEvent): void {
     if (event.kind === "repair-started") this.refusal = `${starting}: it is repairing its data`;
     else if (event.kind === "repaired") this.refusal = starting;
+  }
+
+  /** The last step of a start with automatic recovery. */
+  noteLeaseWait(): void {
+    this.refusal = `${starting}: it is waiting for a lease on its archive`;
   }
 
   get isStoppingForRepair(): boolean {
@@ -61,6 +69,8 @@ export class MemberHealth implements HealthSource {
   }
 
   async readLinearizable(): Promise<void> {
+    if (this.hasLeader && this.needMember().member.logAccess.fenceReason() !== null)
+      throw new Error(noLeaseText);
     await asClientsSeeIt(() => this.needMember().confirm({ timeoutMs: this.timeoutMs }));
   }
 

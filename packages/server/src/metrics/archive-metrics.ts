@@ -14,6 +14,9 @@ export function exportArchive(metricSet: MetricSet, read: () => Archiver | null)
     "Age of the oldest write that this member does not know to be archived; 0 if there is none.",
     () => seconds(read()?.lagMs),
   );
+  metricSet.gauge("quorate_archive_lag_limit_seconds", "The value of --archive-lag.", () =>
+    seconds(read()?.limits.lagMs),
+  );
   metricSet.gauge(
     "quorate_archive_revision",
     "The last revision that is archived.",
@@ -28,5 +31,10 @@ export function exportArchive(metricSet: MetricSet, read: () => Archiver | null)
     "quorate_archive_lease_seconds",
     "With automatic recovery, how much longer this member serves unless the lease on the archive is renewed.",
     () => seconds(read()?.leaseMs),
+  );
+  metricSet.gauge(
+    "quorate_archive_outage_limit_seconds",
+    "With automatic recovery, the value of --archive-outage-limit, which is the length of a full lease.",
+    () => seconds(read()?.limits.leaseMs || null),
   );
 }

@@ -141,9 +141,9 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
     }
   }
 
-  /** Whether a leader is known. */
+  /** Whether a leader is known. Without its lease on the archive, a member treats clients as if it knew none. */
   get hasLeader(): boolean {
-    return this.storeMember.member.lead !== 0;
+    return this.storeMember.member.lead !== 0 && this.archive?.isServing !== false;
   }
 
   /** Whether this member is a permanent learner. A member added as a voter serves from the start, through the leader. */

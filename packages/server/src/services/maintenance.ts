@@ -7,6 +7,7 @@ import { AlarmType, DowngradeAction, maintenanceService } from "@quorate/etcd-ap
 import type { CallContext, ResponseSink, Router } from "@quorate/rpc";
 import type { Alarm } from "@quorate/store";
 import { snapshotBlobs } from "@quorate/store-member/node";
+import { noLeaseText } from "../health/member-health.ts";
 import { etcdError, rejectionError } from "../protocol/error-table.ts";
 import { effectiveQuotaBytes } from "../settings.ts";
 import { type BaseCore, ofKind } from "./core.ts";
@@ -101,7 +102,20 @@ export function registerMaintenance(router: Router, core: BaseCore, guard: Leade
 export function statusErrorsOf(core: BaseCore): string[] {
   const { hasLeader, alarms } = core.storeMember.status();
   const errors = hasLeader ? [] : [etcdError("noLeader").message, ...notFound(core)];
-  return [...isolated(core), ...errors, ...alarms.map(describeAlarm), ...clocksOff(core)];
+  return [
+    ...isolated(core),
+    ...errors,
+    ...alarms.map(describeAlarm),
+    ...clocksOff(core),
+    ...archiveTrouble(core),
+  ];
+}
+
+/** The doctor takes the reason from the text after `archive: `. */
+function archiveTrouble({ archive }: BaseCore): readonly string[] {
+  if (archive === null) return [];
+  const { isServing, problem } = archive;
+  return [...(isServing ? [] : [noLeaseText]), ...(problem === null ? [] : [`archive: ${problem}`])];
 }
 
 /** Lists the unreachable members and their addresses, the first thing to check when there is no leader. */
