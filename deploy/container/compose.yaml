@@ -13,6 +13,8 @@ x-member: &member
     - --listen-client-urls=http://0.0.0.0:2379
     - --cors=none
   restart: unless-stopped
+  # For the handover, and the last upload to an archive.
+  stop_grace_period: 30s
   secrets: [peer-secret]
   # The name "quorate" stands for all members.
   networks: { default: { aliases: [quorate] } }

@@ -40,7 +40,8 @@ test("the reference page is up to date", () => {
 test("the schema names no option of startServer that does not exist", () => {
   const paths = flagTable
     .flatMap(({ option, feeds }) => option ?? feeds ?? [])
-    .map((path) => path.split("."));
+    // The archive checks the names of its own options, and rejects unknown ones.
+    .map((path) => path.replace(/^archive\..*/, "archive").split("."));
   const known = new Map<string, unknown>(Object.entries(serverSettingNames));
   for (const [name = "", inner] of paths)
     assert.ok(inner === undefined || Object.keys(known.get(name) ?? {}).includes(inner), `${name}.${inner}`);

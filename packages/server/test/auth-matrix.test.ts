@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import {
   AlarmAction,
+  archiveService,
   authService,
   clusterService,
   electionService,
@@ -108,6 +109,7 @@ const rows: readonly Row[] = [
   [encryption.status, everyUser, () => ({})],
   [encryption.seal, everyUser, () => ({ values: [{ key, value: bytes("v") }] })],
   [encryption.open, keys, () => ({ values: [{ key, value: bytes("v") }] })],
+  [archiveService.methods.wait, everyUser, () => ({})],
   [cluster.memberAdd, root, () => ({ peerURLs: ["nonsense"] })],
   [cluster.memberRemove, root, () => ({ id: 1n })],
   [cluster.memberUpdate, root, () => ({ id: 1n, peerURLs: ["http://x:1"] })],

@@ -6,6 +6,7 @@ import { type Client, ClientError } from "@quorate/client";
 import {
   AlarmAction,
   AlarmType,
+  archiveService,
   authService,
   clusterService,
   electionService,
@@ -53,6 +54,7 @@ export function forbiddenProbes(random: RandomStream, administrator: Administrat
     ...[call(registry.release, root), call(registry.setNamespace, root)],
     ...[call(registry.listNamespaces, {}), call(lease.leaseTimeToLive, {}), call(lease.leaseLeases, {})],
     ...[call(encryptionService.methods.status, {}), call(encryptionService.methods.seal, {})],
+    call(archiveService.methods.wait, {}),
     ...[
       call(lockService.methods.lock, { write: [0] }, { name }),
       call(election.leader, { read: [0] }, { name }),
