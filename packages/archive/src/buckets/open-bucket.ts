@@ -12,10 +12,15 @@ import { DirectoryBucket } from "./directory-bucket.ts";
 import { S3Bucket } from "./s3-bucket.ts";
 import { findCredentials } from "./s3-credentials.ts";
 
-/** Sends no request. @throws ArchiveError `invalid` */
-export function openBucket(host: StoreHost, { url, credentials }: CompleteSettings): Bucket {
+/** Sends no request. `signal` cancels reads from S3. @throws ArchiveError `invalid` */
+export function openBucket(
+  host: StoreHost,
+  { url, credentials }: CompleteSettings,
+  signal?: AbortSignal,
+): Bucket {
   const scheme = /^([a-z][\w+.-]+):\//i.exec(url)?.[1]?.toLowerCase();
-  if (scheme === "s3") return new S3Bucket(url, findCredentials(credentials, process.env), process.env);
+  if (scheme === "s3")
+    return new S3Bucket(url, findCredentials(credentials, process.env), process.env, signal);
   if (scheme === undefined) return new DirectoryBucket(host, resolve(url));
   if (url.startsWith("file:///")) return new DirectoryBucket(host, resolve(fileURLToPath(url)));
   throw new ArchiveError(

@@ -1,6 +1,7 @@
 /**
- * A bucket behind Amazon's S3 API. Requests are signed with their bodies (Signature Version 4). A conditional write is never repeated
- * here after an unknown outcome, because the repetition would fail against the first attempt.
+ * A bucket behind Amazon's S3 API. Requests are signed (Signature Version 4), and cover a body through `Content-MD5`, because some servers,
+ * such as SeaweedFS, do not check a signed SHA-256. A conditional write is never repeated here
+ * after an unknown outcome, because the repetition would fail against the first attempt.
  */
 
 import { createHash } from "node:crypto";
@@ -33,11 +34,12 @@ export class S3Bucket implements Bucket {
   private readonly prefix: string;
   private readonly region: string;
   private readonly credentials: CredentialSource;
+  private readonly signal: AbortSignal | undefined;
   /** Whether the server wants the tag in `If-Match` with its quotes; null until such a write has succeeded. */
   private quotesTags: boolean | null = null;
 
-  /** @throws ArchiveError `invalid` */
-  constructor(text: string, credentials: CredentialSource, environment: Environment) {
+  /** `signal` cancels reads. A write always waits for its outcome. @throws ArchiveError `invalid` */
+  constructor(text: string, credentials: CredentialSource, environment: Environment, signal?: AbortSignal) {
     const url = URL.parse(text);
     // The text is not repeated in these errors, in case it has a password.
     if (
@@ -63,6 +65,7 @@ export class S3Bucket implements Bucket {
     this.prefix = folders.map((folder) => `${folder}/`).join("");
     this.name = ["s3:/", url.host, ...folders].join("/");
     this.credentials = credentials;
+    this.signal = signal;
   }
 
   async get(key: string): Promise<StoredObject | null> {
@@ -131,13 +134,13 @@ export class S3Bucket implements Bucket {
 
   private async sendOnce({ method, url, headers, body }: Request, wereRejected: boolean): Promise<Response> {
     const { accessKeyId, secretAccessKey, sessionToken } = await this.credentials(wereRejected);
-    const hash = createHash("sha256")
-      .update(body ?? "")
-      .digest("hex");
     const signed = await new AwsV4Signer({
       ...{ method, url, accessKeyId, secretAccessKey, service: "s3", region: this.region },
       ...(sessionToken === undefined ? {} : { sessionToken }),
-      headers: { ...headers, "x-amz-content-sha256": hash },
+      headers: {
+        ...headers,
+        ...(body && { "content-md5": createHash("md5").update(body).digest("base64") }),
+      },
     })
       .sign()
       .catch(() => {
@@ -145,7 +148,8 @@ export class S3Bucket implements Bucket {
         throw new ArchiveError("denied", `the credentials for ${this.name} have invalid characters`);
       });
     const sent = { method, url: signed.url.href, headers: Object.fromEntries(signed.headers) };
-    return exchange(body === undefined ? sent : { ...sent, body }).catch((cause: unknown) => {
+    const signal = method === "GET" ? this.signal : undefined;
+    return exchange(body === undefined ? sent : { ...sent, body }, signal).catch((cause: unknown) => {
       const reason = errorMessage(cause).trim() || String((cause as NodeJS.ErrnoException).code);
       const text = `${this.name} cannot be reached at ${signed.url.host}: ${reason}; check the network and the endpoint`;
       throw new ArchiveError("unreachable", text, { cause });
@@ -176,7 +180,7 @@ export class S3Bucket implements Bucket {
     if (
       status >= 500 ||
       [408, 409, 429].includes(status) ||
-      /^(?:RequestTimeout|SlowDown)$|Digest|SHA256/.test(code)
+      /^(?:RequestTimeout|SlowDown)$|Digest/.test(code)
     )
       return new ArchiveError("unreachable", `${what}; it may be overloaded`);
     return new ArchiveError("invalid", `${what}; check the URL's endpoint and region`);
@@ -195,11 +199,13 @@ function bucketUrlOf(bucket: string, region: string, endpoint: string | null): s
   return `${url.origin}${url.pathname.replace(/\/$/, "")}/${bucket}`;
 }
 
-function exchange({ method, url, headers, body }: Request): Promise<Response> {
+function exchange(
+  { method, url, headers, body }: Request,
+  signal: AbortSignal | undefined,
+): Promise<Response> {
   const request = url.startsWith("https:") ? httpsRequest : httpRequest;
   return new Promise((resolve, reject) => {
-    const options = { method, headers, timeout: silenceMs, signal: AbortSignal.timeout(requestMsMax) };
-    const outgoing = request(url, options, (incoming) => {
+    const outgoing = request(url, { method, headers, timeout: silenceMs, signal }, (incoming) => {
       const chunks: Buffer[] = [];
       let bytes = 0;
       incoming.on("data", (chunk: Buffer) => {
@@ -213,6 +219,11 @@ function exchange({ method, url, headers, body }: Request): Promise<Response> {
       );
     });
     outgoing.on("timeout", () => outgoing.destroy(new Error(`no response for ${silenceMs / 1000} s`)));
+    const timer = setTimeout(
+      () => outgoing.destroy(new Error(`no complete response in ${requestMsMax / 1000} s`)),
+      requestMsMax,
+    );
+    outgoing.on("close", () => clearTimeout(timer));
     outgoing.on("error", reject);
     outgoing.end(body);
   });

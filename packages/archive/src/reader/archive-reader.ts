@@ -55,7 +55,7 @@ export class ArchiveReader {
     bucket?: Bucket,
   ): Promise<ArchiveReader> {
     const settings = completeSettings(access);
-    const objects = new Objects(host, bucket ?? openBucket(host, settings), settings.secrets);
+    const objects = new Objects(host, bucket ?? openBucket(host, settings, signal), settings.secrets);
     return new ArchiveReader(host, await readCatalog(objects, signal));
   }
 
