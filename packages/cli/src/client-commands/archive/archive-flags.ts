@@ -18,7 +18,7 @@ export const secretFlag = {
 export const momentFlag = {
   to: text(
     "moment",
-    "a revision, a time such as 2027-01-05T09:30:00Z, or an age such as 15m (default: the latest)",
+    "a revision, a time such as 2027-01-05T09:30:00Z, or an age such as 15m or 2d (default: the latest)",
     {
       isNeverEmpty: true,
     },
@@ -46,16 +46,15 @@ export function accessOf(args: readonly string[], flags: FlagValues<typeof secre
 /** A time needs its zone, because a wrong guess would restore another moment without an error. @throws CommandFailure */
 export function targetOf({ to }: FlagValues<typeof momentFlag>): { readonly to?: number | Date } {
   if (to === "") return {};
-  if (/^[1-9]\d{0,15}$/.test(to)) return { to: Number(to) };
-  const ageMs = parseDurationMs(to);
-  if (ageMs !== null && ageMs > 0) return { to: new Date(Date.now() - ageMs) };
+  if (/^[1-9]\d*$/.test(to) && Number.isSafeInteger(Number(to))) return { to: Number(to) };
+  const ageMs = parseDurationMs(to.replace(/^(\d+)d/, (_, days: string) => `${24 * Number(days)}h`));
+  if (ageMs !== null && ageMs > 0 && ageMs < Date.now()) return { to: new Date(Date.now() - ageMs) };
   const [, day, time, zone] =
     /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:?\d\d)$/i.exec(to) ?? [];
   const date = new Date(`${day}T${time}${zone?.toUpperCase().replace(/(\d\d)(\d\d)/, "$1:$2")}`);
   // `Date` turns February 30 into a day in March.
-  if (!Number.isNaN(date.getTime()) && new Date(`${day}Z`).toISOString().startsWith(`${day}`))
-    return { to: date };
+  if (date.getTime() > 0 && new Date(`${day}Z`).toISOString().startsWith(`${day}`)) return { to: date };
   throw badArguments(
-    `--to ${to}: give a revision, a time with its zone such as 2027-01-05T09:30:00Z or 2027-01-05T10:30+01:00, or an age such as 15m`,
+    `--to ${to}: give a revision, a time with its zone such as 2027-01-05T09:30:00Z or 2027-01-05T10:30+01:00, or an age such as 15m or 2d`,
   );
 }
