@@ -15,12 +15,12 @@ import { findCredentials } from "./s3-credentials.ts";
 /** Sends no request. `signal` cancels reads from S3. @throws ArchiveError `invalid` */
 export function openBucket(
   host: StoreHost,
-  { url, credentials }: CompleteSettings,
+  { url, credentials, leaseMs }: CompleteSettings,
   signal?: AbortSignal,
 ): Bucket {
   const scheme = /^([a-z][\w+.-]+):\//i.exec(url)?.[1]?.toLowerCase();
   if (scheme === "s3")
-    return new S3Bucket(url, findCredentials(credentials, process.env), process.env, signal);
+    return new S3Bucket(url, findCredentials(credentials, process.env), process.env, { signal, leaseMs });
   if (scheme === undefined) return new DirectoryBucket(host, resolve(url));
   if (url.startsWith("file:///")) return new DirectoryBucket(host, resolve(fileURLToPath(url)));
   throw new ArchiveError(

@@ -13,8 +13,8 @@ import { ArchiveError } from "../archive-error.ts";
 import type { Bucket, StoredObject } from "./bucket.ts";
 import type { CredentialSource, Environment } from "./s3-credentials.ts";
 
-/** A request fails after this long without traffic, and after `requestMsMax` in any case. */
-const silenceMs = 10_000;
+const silenceMsMin = 2000;
+const silenceMsMax = 10_000;
 const requestMsMax = 120_000;
 const responseBytesMax = 1024 * 1024 * 1024;
 
@@ -27,6 +27,13 @@ type Request = {
 
 type Response = { readonly status: number; readonly headers: IncomingHttpHeaders; readonly body: Buffer };
 
+export type S3Options = {
+  /** Cancels reads. A write always waits for its outcome. */
+  readonly signal?: AbortSignal | undefined;
+  /** The owner's lease; 0 if it has none. A request that stalls must fail in time for a renewal, or a follower takes the archive over. */
+  readonly leaseMs?: number;
+};
+
 export class S3Bucket implements Bucket {
   readonly name: string;
   private readonly bucketUrl: string;
@@ -35,11 +42,18 @@ export class S3Bucket implements Bucket {
   private readonly region: string;
   private readonly credentials: CredentialSource;
   private readonly signal: AbortSignal | undefined;
+  /** A request fails after this long without traffic, and after `requestMsMax` in any case. */
+  private readonly silenceMs: number;
   /** Whether the server wants the tag in `If-Match` with its quotes; null until such a write has succeeded. */
   private quotesTags: boolean | null = null;
 
-  /** `signal` cancels reads. A write always waits for its outcome. @throws ArchiveError `invalid` */
-  constructor(text: string, credentials: CredentialSource, environment: Environment, signal?: AbortSignal) {
+  /** @throws ArchiveError `invalid` */
+  constructor(
+    text: string,
+    credentials: CredentialSource,
+    environment: Environment,
+    options: S3Options = {},
+  ) {
     const url = URL.parse(text);
     // The text is not repeated in these errors, in case it has a password.
     if (
@@ -65,7 +79,11 @@ export class S3Bucket implements Bucket {
     this.prefix = folders.map((folder) => `${folder}/`).join("");
     this.name = ["s3:/", url.host, ...folders].join("/");
     this.credentials = credentials;
-    this.signal = signal;
+    this.signal = options.signal;
+    this.silenceMs = Math.min(
+      silenceMsMax,
+      Math.max(silenceMsMin, (options.leaseMs ?? 0) / 2 || silenceMsMax),
+    );
   }
 
   async get(key: string): Promise<StoredObject | null> {
@@ -149,11 +167,13 @@ export class S3Bucket implements Bucket {
       });
     const sent = { method, url: signed.url.href, headers: Object.fromEntries(signed.headers) };
     const signal = method === "GET" ? this.signal : undefined;
-    return exchange(body === undefined ? sent : { ...sent, body }, signal).catch((cause: unknown) => {
-      const reason = errorMessage(cause).trim() || String((cause as NodeJS.ErrnoException).code);
-      const text = `${this.name} cannot be reached at ${signed.url.host}: ${reason}; check the network and the endpoint`;
-      throw new ArchiveError("unreachable", text, { cause });
-    });
+    return exchange(body === undefined ? sent : { ...sent, body }, this.silenceMs, signal).catch(
+      (cause: unknown) => {
+        const reason = errorMessage(cause).trim() || String((cause as NodeJS.ErrnoException).code);
+        const text = `${this.name} cannot be reached at ${signed.url.host}: ${reason}; check the network and the endpoint`;
+        throw new ArchiveError("unreachable", text, { cause });
+      },
+    );
   }
 
   private errorOf(response: Response): ArchiveError {
@@ -201,6 +221,7 @@ function bucketUrlOf(bucket: string, region: string, endpoint: string | null): s
 
 function exchange(
   { method, url, headers, body }: Request,
+  silenceMs: number,
   signal: AbortSignal | undefined,
 ): Promise<Response> {
   const request = url.startsWith("https:") ? httpsRequest : httpRequest;
