@@ -12,6 +12,7 @@ const { values } = parseArgs({
     coordination: { type: "boolean" },
     only: { type: "string" },
     with: { type: "string" },
+    having: { type: "string" },
     auth: { type: "string" },
     encryption: { type: "string" },
     "no-faults": { type: "boolean" },
@@ -40,12 +41,15 @@ const trace = (atMs: number, source: string, text: string): void =>
 const [first = 1, last = first] = values.seeds.split("-").map(Number);
 const marks = new Map<string, number>();
 let seed = first;
+let runs = 0;
 process.on("unhandledRejection", (reason) => {
   process.exitCode = 1;
   print(`seed ${seed}: unhandled rejection: ${reason instanceof Error ? reason.stack : String(reason)}`);
 });
 for (; seed <= last; seed++) {
   const plan = planOf(seed);
+  if (values.having !== undefined && plan.workload.parameters[values.having] !== true) continue;
+  runs++;
   if (values.trace === true) print(JSON.stringify(plan));
   const { verdict, hash, coverage } = await new StackSimulation(
     plan,
@@ -59,4 +63,4 @@ for (; seed <= last; seed++) {
 }
 const { user, system } = process.cpuUsage();
 print([...marks].map(([mark, count]) => `${mark} ${count}`).join(", "));
-print(`${last - first + 1} seeds, ${((user + system) / 1e6).toFixed(1)} s of CPU time`);
+print(`${runs} seeds, ${((user + system) / 1e6).toFixed(1)} s of CPU time`);

@@ -2,6 +2,9 @@
  * Every workload and operator, and the titles of their invariants.
  */
 
+import { archiveOperator } from "./operators/archive/archive.ts";
+import { archiveRecoveryOperator } from "./operators/archive/archive-recovery.ts";
+import { archiveRestoreOperator } from "./operators/archive/archive-restore.ts";
 import { authOperator } from "./operators/auth/auth.ts";
 import { damageOperator } from "./operators/damage/damage.ts";
 import { encryptionOperator } from "./operators/encryption/encryption.ts";
@@ -53,6 +56,9 @@ export const allWorkloads: readonly Workload[] = [
   writesWorkload,
   overloadWorkload,
   orchestratorOperator,
+  archiveOperator,
+  archiveRestoreOperator,
+  archiveRecoveryOperator,
 ];
 
 /** Titles by invariant ID. */

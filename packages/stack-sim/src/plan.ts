@@ -16,7 +16,7 @@ import {
 } from "@quorate/sim";
 import { allWorkloads } from "./all-workloads.ts";
 import type { FeatureMode, Features, Workload } from "./run/round.ts";
-import { companions, mixedRun, runKinds } from "./run-kinds.ts";
+import { archivePercent, companions, mixedRun, runKinds } from "./run-kinds.ts";
 
 /** Options of {@link stackPlan}. */
 export type StackPlanOptions = {
@@ -77,6 +77,11 @@ const faultKinds: readonly ((random: RandomStream) => FaultKind)[] = [
   () => custom("connection-reset"),
 ];
 
+/** A run with an archive has these too. */
+const bucketFaultKinds = ["bucket-delay", "bucket-loss", "bucket-loss", "bucket-outage"].map(
+  (name) => () => custom(name),
+);
+
 const selectors: readonly Selector[] = [
   { mode: "one" },
   { mode: "one" },
@@ -105,7 +110,11 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
   for (const { name, percent, excludedBy = [] } of allWorkloads)
     if (isDrawn(name, percent) && !excludedBy.some((other) => drawn.includes(other))) drawn.push(name);
   const companion = isDrawn("companion", 15) ? [pick("companion", companions)] : [];
-  const workloads = options.workloads ?? kind.workloads?.concat(companion) ?? drawn;
+  const archive = kind.hasOwnArchive !== true && isDrawn("archive", archivePercent) ? ["archive"] : [];
+  const workloads = options.workloads ?? kind.workloads?.concat(companion, archive) ?? drawn;
+  const faults = drawFaults(streams.stream("stack faults"), safetyMs);
+  if (workloads.some((name) => name.startsWith("archive")))
+    faults.push(...drawFaults(streams.stream("bucket faults"), safetyMs, bucketFaultKinds, "b"));
   // Only the feature's own operator can enable it later.
   const modeOf = (feature: string, percent: number): FeatureMode => {
     if (kind === mixedRun) return pick(feature, featureModes);
@@ -139,7 +148,7 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
     safetyMs,
     livenessMs: 60_000,
     contract: "safe",
-    faults: hasFaults ? drawFaults(streams.stream("stack faults"), safetyMs) : [],
+    faults: hasFaults ? faults.sort((one, other) => one.atMs - other.atMs) : [],
   };
 }
 
@@ -161,8 +170,8 @@ export function coordinationPlan(seed: number, options: Omit<StackPlanOptions, "
 }
 
 /** Like the core's plans, each uses only some kinds of faults (swarm testing, Groce et al. 2012). */
-function drawFaults(random: RandomStream, safetyMs: number): readonly Fault[] {
-  const kinds = random.sample(faultKinds, random.between(2, 8));
+function drawFaults(random: RandomStream, safetyMs: number, allKinds = faultKinds, idPrefix = "f"): Fault[] {
+  const kinds = random.sample(allKinds, random.between(2, 8));
   const everyMs = Math.ceil(safetyMs / random.pick([1.5, 3, 6]));
   const faults: Fault[] = [];
   for (
@@ -172,7 +181,7 @@ function drawFaults(random: RandomStream, safetyMs: number): readonly Fault[] {
   ) {
     const durationMs = 20 + random.below(Math.ceil(safetyMs / random.pick([1.5, 3, 6, 20])));
     faults.push({
-      id: `f${faults.length + 1}`,
+      id: `${idPrefix}${faults.length + 1}`,
       atMs,
       durationMs,
       selector: random.pick(selectors),

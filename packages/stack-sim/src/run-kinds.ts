@@ -16,6 +16,8 @@ export type RunKind = {
   readonly authPercent?: number;
   /** Flags that matter to its workloads, and are drawn more often. */
   readonly flags?: readonly string[];
+  /** Whether its operator sets up an archive, so that the workload `archive` must not. */
+  readonly hasOwnArchive?: boolean;
 };
 
 /** For features whose logic is mostly in the client or in one server. */
@@ -26,6 +28,9 @@ const three = [3];
 
 /** Users that join some short runs, so that features also meet in pairs. */
 export const companions = ["keys", "keys", "locks", "leases", "registry", "consul-kv"];
+
+/** The share of short runs that the workload `archive` joins, in percent. */
+export const archivePercent = 10;
 
 export const mixedRun: RunKind = { workloads: null, weight: 1, activeMs: 8000, members: mostlyThree };
 
@@ -77,5 +82,7 @@ export const runKinds: readonly RunKind[] = [
   { workloads: ["damage", "writes"], weight: 5, activeMs: 1500, members: three },
   { workloads: ["self-forming", "writes"], weight: 7, activeMs: 1500, members: [1, 3, 3, 3] },
   { workloads: ["self-forming", "neighbours"], weight: 4, activeMs: 300, members: three },
-  { workloads: ["orchestrator"], weight: 6, activeMs: 200, members: [1] },
+  { workloads: ["orchestrator"], hasOwnArchive: true, weight: 6, activeMs: 200, members: [1] },
+  { workloads: ["archive-restore"], hasOwnArchive: true, weight: 3, activeMs: 1500, members: oneOrThree },
+  { workloads: ["archive-recovery"], hasOwnArchive: true, weight: 4, activeMs: 4000, members: [1, 3, 3, 3] },
 ];

@@ -2,6 +2,7 @@
  * The machines on which workloads and operators run. The simulator implements this in virtual time, and `ProcessTestbed` with real processes.
  */
 
+import type { Bucket } from "@quorate/archive";
 import type { ClientOptions } from "@quorate/client";
 import type { Clock, MemoryBudget } from "@quorate/foundation";
 import type { Member, MemberEvent } from "@quorate/member";
@@ -109,6 +110,16 @@ export type Infrastructure = {
   damageCount(machine: ServerMachine): number;
   /** Passes on the events of a machine's members until the returned function is called. */
   followEvents(machine: ServerMachine, read: (event: MemberEvent) => void): () => void;
+  /** Pauses a server's process, until the returned function is called. */
+  pause(machine: ServerMachine): () => void;
+  /** The bucket that an archive's URL names, as the process with this host reaches it. */
+  bucketFor(host: StoreHost, url: string): Bucket;
+  /** A copy of that bucket as of this instant, which no fault affects. */
+  copyBucket(url: string): Bucket;
+  /** Makes the buckets unreachable from these machines, or from everywhere, until the returned function is called. */
+  blockBuckets(machines?: readonly ServerMachine[]): () => void;
+  /** The true wall time, and the largest error of any time that a server has read so far. */
+  wallTime(): { readonly nowMs: number; readonly errorMs: number };
 };
 
 export type Testbed = {

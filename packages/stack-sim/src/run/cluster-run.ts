@@ -109,7 +109,7 @@ export class ClusterRun {
     else await starter.bootstrap?.(round, founders);
     await this.untilServing(round);
     if (round.features.auth === "off") return;
-    const { auth } = round.client(round.startApplication("setup"), "root");
+    const { auth, maintenance } = round.client(round.startApplication("setup"), "root");
     const ensure = async (call: () => Promise<void>): Promise<void> => {
       for (;;) {
         const outcome = await round.attempt(call());
@@ -125,6 +125,9 @@ export class ClusterRun {
     }
     await ensure(() => auth.grantPermission("app", "readwrite", { prefix: "" }));
     if (round.features.auth === "on") await ensure(() => auth.enable());
+    // Any fault may lead to a recovery, which must not lose the users.
+    if (founders.some(({ flags }) => flags.has("archive-auto-recover")))
+      await round.insist(() => maintenance.waitForArchive());
   }
 
   private async untilServing(round: Round): Promise<void> {

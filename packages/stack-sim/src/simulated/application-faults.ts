@@ -1,8 +1,9 @@
 /**
- * Faults of users' processes and of connections. Plans name them as `x-custom` faults.
+ * Faults of users' processes, of connections and of buckets. Plans name them as `x-custom` faults.
  */
 
-import { type CustomFault, type CustomFaults, type RandomStream } from "@quorate/sim";
+import { type CustomFault, type CustomFaults, type Machine, type RandomStream } from "@quorate/sim";
+import type { BucketFault } from "./simulated-buckets.ts";
 import type { SimulatedApplication, SimulatedTestbed } from "./simulated-testbed.ts";
 
 /** Clients of leases assume that clocks differ in rate by less than this, in parts per million. */
@@ -28,12 +29,23 @@ export function applicationFaults(testbed: SimulatedTestbed): CustomFaults {
       for (const clock of clocks) clock.setDrift(0);
     };
   };
+  const ipsOf = (machines: readonly Machine[]): readonly string[] =>
+    testbed.machines.filter(({ machine }) => machines.includes(machine)).map(({ ip }) => ip);
   const reset: CustomFault = ({ machines, random }) => {
-    const ips = new Set(
-      testbed.machines.filter(({ machine }) => machines.includes(machine)).map(({ ip }) => ip),
-    );
+    const ips = new Set(ipsOf(machines));
     testbed.tcp.reset((localIp) => ips.has(localIp) && random.chance(500_000));
     return () => undefined;
   };
-  return { "client-pause": pause, "client-drift": drift, "connection-reset": reset };
+  const ofBuckets =
+    (fault: BucketFault): CustomFault =>
+    ({ machines, random }) =>
+      testbed.buckets.begin(fault, random.chance(500_000) ? null : ipsOf(machines));
+  return {
+    "client-pause": pause,
+    "client-drift": drift,
+    "connection-reset": reset,
+    "bucket-delay": ofBuckets("delay"),
+    "bucket-loss": ofBuckets("loss"),
+    "bucket-outage": ofBuckets("outage"),
+  };
 }

@@ -3,9 +3,10 @@
  * simulator's faults apply to them unchanged.
  */
 
+import type { Bucket } from "@quorate/archive";
 import { ChannelConnection } from "@quorate/client/channel";
 import { readSettings } from "@quorate/daemon";
-import { RemovalWatch, type Server, startSimulatedServer } from "@quorate/daemon/assembly";
+import { RemovalWatch, RestartWatch, type Server, startSimulatedServer } from "@quorate/daemon/assembly";
 import { readArguments } from "@quorate/daemon/config";
 import type { Clock, MemoryBudget } from "@quorate/foundation";
 import type { Member, MemberEvent } from "@quorate/member";
@@ -40,6 +41,7 @@ import {
 } from "@quorate/testkit/testbed";
 import type { Recorder } from "../run/round.ts";
 import { GrpcChannel } from "./grpc-channel.ts";
+import { type BucketUser, SimulatedBuckets } from "./simulated-buckets.ts";
 import { retransmitUs, TcpNetwork } from "./tcp.ts";
 import { drawThresholds } from "./thresholds.ts";
 
@@ -59,6 +61,7 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
   readonly infrastructure: Infrastructure = this;
   readonly world: World;
   readonly tcp: TcpNetwork;
+  readonly buckets: SimulatedBuckets;
   readonly clock: Clock;
   readonly machines: readonly SimulatedMachine[];
   /** The applications that are running. */
@@ -71,6 +74,10 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
   private readonly byIp = new Map<string, Machine>();
   private readonly disconnectedIps = new Set<string>();
   private readonly random: RandomStream;
+  /** Each process, by its clock. */
+  private readonly bucketUsers = new WeakMap<object, BucketUser>();
+  private readonly trueClock: MachineClock;
+  private wallErrorMs = 0;
   private processes = 0;
   private lookUpMs = 0;
 
@@ -91,6 +98,8 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
         return () => time.cancel(entry);
       },
     };
+    this.buckets = new SimulatedBuckets(this.clock, streams.stream("buckets"));
+    this.trueClock = new MachineClock(time, this.random, 0);
     for (let spare = 0; spare < spareMachines; spare++)
       world.add(memberName(plan.members + spare), spare % plan.members, true);
     this.machines = [...world.machines.values()].map(
@@ -187,8 +196,12 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
   }
 
   disconnect({ ip }: Application): () => void {
+    const unblock = this.buckets.begin("outage", [ip]);
     this.disconnectedIps.add(ip);
-    return () => void this.disconnectedIps.delete(ip);
+    return () => {
+      this.disconnectedIps.delete(ip);
+      unblock();
+    };
   }
 
   setDrift({ machineClock }: SimulatedApplication, ppm: number): void {
@@ -239,10 +252,38 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     return () => void eventReaders.delete(read);
   }
 
+  pause({ machine }: SimulatedMachine): () => void {
+    machine.pause();
+    return () => machine.resume();
+  }
+
+  bucketFor({ clock }: StoreHost, url: string): Bucket {
+    return this.buckets.client(url, this.bucketUsers.get(clock) as BucketUser);
+  }
+
+  copyBucket(url: string): Bucket {
+    return this.buckets.copy(url);
+  }
+
+  blockBuckets(machines?: readonly SimulatedMachine[]): () => void {
+    return this.buckets.begin("outage", machines?.map(({ ip }) => ip) ?? null);
+  }
+
+  wallTime(): { readonly nowMs: number; readonly errorMs: number } {
+    return { nowMs: this.trueClock.servedNowMs(), errorMs: this.wallErrorMs };
+  }
+
+  /** Records a time that a server has read, and returns it. */
+  noteWallTime(nowMs: number): number {
+    this.wallErrorMs = Math.max(this.wallErrorMs, Math.abs(nowMs - this.trueClock.servedNowMs()));
+    return nowMs;
+  }
+
   /** The seams of a new process. */
   makeHost(ip: string, gate: ProcessGate, machineClock: MachineClock, disk: MachineDisk): StoreHost {
     const clock = machineClock.attach(gate);
     const random = this.world.streams.stream(`process ${ip} ${++this.processes}`);
+    this.bucketUsers.set(clock, { ip, gate });
     const respond = (addresses: readonly string[]): Promise<readonly string[]> =>
       new Promise((resolve) => {
         if (this.lookUpMs === 0) resolve(addresses);
@@ -420,7 +461,9 @@ class SimulatedMachine implements ServerMachine {
       const line = auditLine(record, new Date(host.wallNow()));
       if (gate.isAlive) for (const read of this.auditReaders) read(line);
     };
-    let needsRepair = false;
+    const archiveUrl = (this.outsiderFlags ?? this.flags).get("archive");
+    const bucket = archiveUrl === undefined ? undefined : testbed.bucketFor(host, archiveUrl);
+    let restartWatch = new RestartWatch();
     const removal = new RemovalWatch();
     // Operators stop a static member that they have removed, and check first that it serves nothing.
     if (this.flags.has("join")) void removal.removed.then(() => this.exit(gate));
@@ -437,7 +480,7 @@ class SimulatedMachine implements ServerMachine {
         if (!gate.isAlive) return;
         const { kind } = sourced.event;
         if (sourced.source !== "storage") testbed.recorder.note("", `${name} ${kind}`);
-        if (kind === "repair-needed" || kind === "repair-started") needsRepair = kind === "repair-needed";
+        restartWatch.take(sourced);
         if (sourced.source === "member" && this.outsiderFlags === null) this.noteEvent(sourced.event);
         removal.take(sourced);
         listener?.event(sourced);
@@ -447,22 +490,29 @@ class SimulatedMachine implements ServerMachine {
       },
       ...(audit === null ? {} : { onAudit }),
     };
-    // Like the daemon, the process starts a new server after one that has stopped for a repair.
+    // Like the daemon, the process starts a new server after one that has stopped for a repair or a recovery.
     const run = async (former: Server | null): Promise<Running> => {
       if (gate.isAlive) this.server = null;
       await former?.stop().catch(() => undefined);
-      needsRepair = false;
+      restartWatch = new RestartWatch();
       let server: Server;
       try {
-        server = await startSimulatedServer(host, { ...settings, consul }, options, this.thresholds.member);
+        server = await startSimulatedServer(
+          host,
+          { ...settings, consul },
+          options,
+          this.thresholds.member,
+          bucket,
+        );
       } catch (error) {
-        if (needsRepair) return run(null);
+        if (restartWatch.isNeeded) return run(null);
         throw error;
       }
       if (gate.isAlive) this.server = server;
       const { storeMember } = server;
       removal.identify(storeMember.member.id);
-      const restart = (): Promise<Running> | null => (needsRepair && this.isEnabled ? run(server) : null);
+      const restart = (): Promise<Running> | null =>
+        restartWatch.isNeeded && this.isEnabled ? run(server) : null;
       return { member: storeMember.member, storeMember, restart };
     };
     return run(null);
@@ -517,7 +567,12 @@ class SimulatedMachine implements ServerMachine {
       return version === undefined ? host.disk.open(path, mode) : provisioned.open(version, mode);
     };
     const storageTuning = this.thresholds.storage;
-    return { ...host, disk: { ...host.disk, open }, observeSeams: (seams) => ({ ...seams, storageTuning }) };
+    return {
+      ...host,
+      disk: { ...host.disk, open },
+      wallNow: () => this.testbed.noteWallTime(host.wallNow()),
+      observeSeams: (seams) => ({ ...seams, storageTuning }),
+    };
   }
 
   hasData(dataDir: string): boolean {

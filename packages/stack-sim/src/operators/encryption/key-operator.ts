@@ -75,6 +75,8 @@ export class KeyOperator {
   async retireOldKeys(): Promise<void> {
     const { round, files } = this;
     const newest = files.current[0]?.name;
+    // An archive needs old keys for its retention time, or longer after a jump of a clock.
+    const endMs = round.testbed.machines[0]?.flags.has("archive") === true ? round.nowMs + 4000 : Infinity;
     await this.until(`only ${newest} is needed`, async ({ keys, complete }) => {
       const kept = files.current.filter(({ name }) => !keys.some(({ id, needed }) => id === name && !needed));
       // A backup that is being restored may need the old keys.
@@ -82,7 +84,8 @@ export class KeyOperator {
         round.mark("key retired");
         await this.distribute(kept);
       }
-      return complete && keys.length > 0 && keys.every(({ id, needed }) => needed === (id === newest));
+      const isSettled = round.nowMs > endMs || keys.every(({ id, needed }) => needed === (id === newest));
+      return complete && keys.at(-1)?.id === newest && isSettled;
     });
   }
 

@@ -17,6 +17,8 @@ export class Deployment {
   expect: number;
   /** How long DNS takes to follow the pods. */
   dnsLagMs = 0;
+  /** Whether the pods recover from an archive. Set it before the first one starts. */
+  hasArchive = false;
   /** The longest time that a write has taken without a fault. */
   longestWriteMs = 0;
   private count = 0;
@@ -53,7 +55,7 @@ export class Deployment {
   }
 
   launch(): Pod {
-    const pod = new Pod(this.round, `pod-${++this.count}`, this.expect);
+    const pod = new Pod(this.round, `pod-${++this.count}`, this.expect, this.hasArchive);
     this.round.note(`starting ${pod.name}`);
     this.pods.push(pod);
     this.publish();
@@ -96,10 +98,10 @@ export class Deployment {
     end();
   }
 
-  /** Stops all pods, which loses the data. */
+  /** Stops all pods, which loses the data unless they have an archive. */
   async stopAll(): Promise<void> {
     await this.stop([...this.pods]);
-    this.acknowledged = [];
+    if (!this.hasArchive) this.acknowledged = [];
   }
 
   /** Waits until every vote is with a running pod, and there are as many as possible. */

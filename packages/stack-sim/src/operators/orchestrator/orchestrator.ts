@@ -103,7 +103,7 @@ export const orchestratorOperator: Workload = {
   percent: 0,
   needsInfrastructure: true,
   invariants: {
-    XO1: "orderly steps that leave a ready replica running fail no write, and lose none",
+    XO1: "orderly steps that leave a ready replica running fail no write, and lose none; with an archive, none is lost when all stop",
     XO2: "a closing replica completes its handover",
     XO3: "the members and the voters follow the replicas",
     XO4: "one replica runs the singleton, and its fencing token rises, also after all have stopped",
@@ -113,15 +113,15 @@ export const orchestratorOperator: Workload = {
     await round.healed;
     const deployment = new Deployment(round, random.pick([1, 1, 3, 3, 3, 3, 3, 5]));
     deployment.dnsLagMs = random.pick([0, 0, 300, 3000]);
+    deployment.hasArchive = random.chance(250_000);
     await deployment.start(deployment.expect);
-    for (const [name, step] of [
-      round.nextOf("step", Object.entries(steps)),
-      random.pick(Object.entries(steps)),
-    ]) {
+    const all = Object.entries(steps);
+    const last = deployment.hasArchive ? all.filter(([name]) => name === "recreate") : all;
+    for (const [name, step] of [round.nextOf("step", all), random.pick(last)]) {
       round.note(`step: ${name}`);
       await step(deployment);
       await deployment.verify();
-      round.mark(name);
+      round.mark(deployment.hasArchive ? `${name}, with an archive` : name);
     }
     await deployment.untilHeld();
     if (random.chance(200_000)) await deployment.settle();

@@ -14,11 +14,14 @@ import {
   serverSettingsOf,
   ThreadChannel,
 } from "@quorate/quorate/simulation";
-import type { Application } from "@quorate/testkit/testbed";
+import { type Application, infrastructureOf } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
 
 /** The DNS name that stands for all pods. */
 export const serviceName = "app";
+
+/** Short enough that a recovery ends within the time that a pod has to become ready. */
+export const podArchive = { url: "s3://memory/pods", autoRecover: true, outageLimitMs: 15_000 };
 
 export class Pod {
   readonly name: string;
@@ -33,7 +36,7 @@ export class Pod {
   private readonly replica: Replica;
   private readonly running: Promise<string | null>;
 
-  constructor(round: Round, name: string, expect: number) {
+  constructor(round: Round, name: string, expect: number, hasArchive: boolean) {
     const application = round.startApplication(name);
     const { host, clock, ip } = application;
     this.name = name;
@@ -46,11 +49,16 @@ export class Pod {
       name,
       host: ip,
       secret: "-".repeat(16),
+      archive: hasArchive ? podArchive : undefined,
     });
+    const bucket = infrastructureOf(round.testbed).bucketFor(host, podArchive.url);
     const settings = completeSettings({ ...given, dataDir: application.directory });
     const log = {
       write(level: string, text: string): void {
-        if (application.isAlive() && (level === "warn" || /^(?:autopilot|waiting|the leader)/.test(text)))
+        if (
+          application.isAlive() &&
+          (level === "warn" || /^(?:autopilot|waiting|the leader|restor)/.test(text))
+        )
           round.note(`${name}: ${text}`);
       },
     };
@@ -75,12 +83,13 @@ export class Pod {
           if (event.kind === "autopilot" || event.kind === "join-waiting") log.write("warn", event.reason);
           own.onEvent(sourced);
         };
-        const server = await startSimulatedServer(host, settings, {
-          ...own,
-          onEvent,
-          log,
-          exitOnFailure: false,
-        });
+        const server = await startSimulatedServer(
+          host,
+          settings,
+          { ...own, onEvent, log, exitOnFailure: false },
+          {},
+          bucket,
+        );
         this.member = server.storeMember.member;
         return server;
       },

@@ -16,7 +16,7 @@ import {
   type SnapshotContents,
   writeBytes,
 } from "./snapshot-contents.ts";
-import { readKeys, WriteLedger, writeKeys } from "./write-ledger.ts";
+import { differenceToCluster, WriteLedger, writeKeys } from "./write-ledger.ts";
 
 export const backupsOperator: Workload = {
   name: "backups",
@@ -128,23 +128,9 @@ async function checkSnapshot(
   if (difference !== null)
     round.failUnlessRolledBack("XB1", `in the snapshot of revision ${revision}, ${difference}`);
   const client = round.client(application, "root");
-  const read = await round.attempt(readKeys(client, "", revision));
+  const other = await differenceToCluster(round, client, keys, revision);
   await client.close();
-  if (read.kind !== "ok") return;
-  const live = read.value.keys;
-  const other = live.find((one, at) => {
-    const saved = keys[at];
-    return (
-      saved?.key !== one.key ||
-      saved.modRevision !== one.modRevision ||
-      (saved.value ?? one.value) !== one.value
-    );
-  });
-  if (other !== undefined || live.length !== keys.length)
-    round.failUnlessRolledBack(
-      "XB1",
-      `the snapshot of revision ${revision} differs from the cluster at ${other?.key ?? "its end"}`,
-    );
+  if (other !== null) round.failUnlessRolledBack("XB1", `the snapshot of revision ${revision} ${other}`);
 }
 
 /** Converts a snapshot to etcd's format and restores that, as a snapshot or as a copy of etcd's `db`, which has no checksum. */

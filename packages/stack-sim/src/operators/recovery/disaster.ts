@@ -5,6 +5,7 @@
 import type { Client } from "@quorate/client";
 import type { Application, ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
+import { changeArchive } from "../archive/archive-flags.ts";
 import { provideAllKeys } from "../encryption/key-files.ts";
 import { addMember, memberOn, readMembership, retire, spareMachines } from "../provisioning.ts";
 import type { Recovery, Scene } from "./new-cluster.ts";
@@ -73,6 +74,7 @@ async function loseAndRecover(
   round.mark(way);
   await lose(round, survivor, others);
   await stopWriting();
+  changeArchive(round);
 
   let recovery: Recovery;
   if (backup !== null) recovery = await restore(scene, backup);
@@ -157,7 +159,7 @@ async function bringBack(round: Round, application: Application, machine: Server
 }
 
 /** Adds voters, one at a time, and wipes the machines that stay unused. */
-async function grow(round: Round, client: Client, size: number): Promise<void> {
+export async function grow(round: Round, client: Client, size: number): Promise<void> {
   for (;;) {
     const { members } = await readMembership(round, client);
     const machines = round.enabledMachines;

@@ -46,7 +46,7 @@ function peerUrlOf({ flags }: ServerMachine): string {
 
 /** Deletes a machine's old data, and starts it from a rescued or restored directory. */
 export async function startFounder(
-  { round, token }: Scene,
+  { round, token }: Pick<Scene, "round" | "token">,
   machine: ServerMachine,
   dataDir: string,
   founders: readonly ServerMachine[],

@@ -106,3 +106,25 @@ export async function readKeys(
   }));
   return { keys, revision: result.revision };
 }
+
+/** Describes how all keys of a backup differ from the cluster's at its revision; null if they do not, or if that cannot be read. */
+export async function differenceToCluster(
+  round: Round,
+  client: Client,
+  keys: readonly StoredKey[],
+  revision: number,
+): Promise<string | null> {
+  const read = await round.attempt(readKeys(client, "", revision));
+  if (read.kind !== "ok") return null;
+  const live = read.value.keys;
+  const other = live.find((one, at) => {
+    const saved = keys[at];
+    return (
+      saved?.key !== one.key ||
+      saved.modRevision !== one.modRevision ||
+      (saved.value ?? one.value) !== one.value
+    );
+  });
+  if (other === undefined && live.length === keys.length) return null;
+  return `differs from the cluster at ${other?.key ?? "its end"}`;
+}

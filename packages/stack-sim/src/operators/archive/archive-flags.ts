@@ -1,0 +1,46 @@
+/**
+ * The archive of a run, as the flags of its machines describe it.
+ */
+
+import type { ArchiveAccess } from "@quorate/archive";
+import type { Round, RunContext } from "../../run/round.ts";
+
+const secret = "the secret of the archive";
+export const weekMs = 7 * 86_400_000;
+
+/** Gives all machines the same archive, which is encrypted at times. */
+export async function setArchiveFlags(
+  { testbed, streams }: Pick<RunContext, "testbed" | "streams">,
+  retentionsMs: readonly number[],
+): Promise<void> {
+  const random = streams.stream("archive flags");
+  const [lagMs, retentionMs] = [random.pick([400, 1000, 1000]), random.pick(retentionsMs)];
+  const isEncrypted = random.chance(300_000);
+  for (const machine of testbed.machines) {
+    const { flags, directory } = machine;
+    flags.set("archive", "s3://memory/first");
+    flags.set("archive-lag", `${lagMs}ms`).set("archive-retention", `${retentionMs}ms`);
+    if (!isEncrypted) continue;
+    await machine.writeFile(`${directory}/archive-secret`, `${secret}\n`);
+    flags.set("archive-secret-file", `${directory}/archive-secret`);
+  }
+}
+
+/** A cluster that was rescued, forced or restored from a file needs another archive. */
+export function changeArchive({ testbed, number }: Round): void {
+  for (const { flags } of testbed.machines)
+    if (flags.has("archive")) flags.set("archive", `s3://memory/after-${number}`);
+}
+
+export function archiveOf(round: Round): ArchiveAccess {
+  const isEncrypted = flagOf(round, "archive-secret-file") !== "";
+  return { url: flagOf(round, "archive"), secret: isEncrypted ? secret : undefined };
+}
+
+export function archiveMs(round: Round, flag: "lag" | "retention" | "outage-limit"): number {
+  return Number.parseInt(flagOf(round, `archive-${flag}`), 10);
+}
+
+function flagOf({ testbed }: Round, flag: string): string {
+  return testbed.machines[0]?.flags.get(flag) ?? "";
+}
