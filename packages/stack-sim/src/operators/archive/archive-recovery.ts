@@ -19,7 +19,7 @@ export const archiveRecoveryOperator = {
   invariants: archiveInvariants,
   async prepare(context) {
     await setArchiveFlags(context, [1000, 3000, weekMs]);
-    const limit = context.streams.stream("outage limit").pick(["1000ms", "2000ms"]);
+    const limit = context.streams.stream("outage limit").pick(["1500ms", "2000ms"]);
     for (const { flags, expectedExits } of context.testbed.machines) {
       flags.set("archive-auto-recover", "true").set("archive-outage-limit", limit);
       expectedExits.add(removedExit);

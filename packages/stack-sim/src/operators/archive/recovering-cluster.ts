@@ -156,12 +156,13 @@ export class RecoveringCluster {
     publish(round, round.enabledMachines);
   }
 
-  /** Waits until one of these nodes serves, or only until about the time when it takes over. Without any, a new node starts. */
+  /** Waits until one of these nodes serves or, at times among other faults, until about the time when it takes over. Without any, a new node starts. */
   async awaitSuccessor(given: readonly ServerMachine[]): Promise<void> {
     const { round, limitMs } = this;
     const nodes = given.length > 0 ? given : this.spares.splice(0, 1);
     if (given.length === 0) this.start(nodes);
-    if (round.random.chance(300_000)) await round.sleep(2 * limitMs + round.random.below(limitMs));
+    if (round.isActive && round.random.chance(500_000))
+      await round.sleep(2 * limitMs + round.random.below(limitMs));
     else await this.record.untilServing(nodes);
   }
 

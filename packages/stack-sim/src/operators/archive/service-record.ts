@@ -73,16 +73,19 @@ export class ServiceRecord {
     const { round } = this;
     const writes = [...this.writes];
     const stored = await round.insist(() => client.getAll(round.prefix));
-    const revisions = new Map(stored.map((one) => [one.keyText(), one.modRevision]));
-    const lost = writes.filter(({ key }) => !revisions.has(key));
+    const keys = new Set(stored.map((one) => one.keyText()));
+    const lost = writes.filter(({ key }) => !keys.has(key));
     for (const { key, revision, isArchived } of lost) {
       if (isArchived)
         round.fail("XV3", `${key} at revision ${revision} was reported as archived, and is lost`);
-      const later = [...revisions.values()].find(
-        (one) => one >= revision && incarnationOf(one) === incarnationOf(revision),
+      const later = writes.find(
+        (one) =>
+          keys.has(one.key) &&
+          one.revision >= revision &&
+          incarnationOf(one.revision) === incarnationOf(revision),
       );
       if (later !== undefined)
-        round.fail("XV7", `${key} at revision ${revision} is lost, but revision ${later} is not`);
+        round.fail("XV7", `${key} at revision ${revision} is lost, but revision ${later.revision} is not`);
     }
     this.writes = this.writes.filter((write) => !lost.includes(write));
     return lost;

@@ -21,7 +21,7 @@ import type { Round } from "../../run/round.ts";
 export const serviceName = "app";
 
 /** Short enough that a recovery ends within the time that a pod has to become ready. */
-export const podArchive = { url: "s3://memory/pods", autoRecover: true, outageLimitMs: 15_000 };
+const podArchive = { url: "s3://memory/pods", autoRecover: true, outageLimitMs: 15_000 };
 
 export class Pod {
   readonly name: string;

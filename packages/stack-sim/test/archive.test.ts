@@ -1,0 +1,147 @@
+/** The archive and automatic recovery in virtual time, without other faults. `SEEDS=A-B` runs the scenarios with other seeds. */
+
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { infrastructureOf } from "@quorate/testkit/testbed";
+import { ArchiveCopy } from "../src/operators/archive/archive-copy.ts";
+import { setArchiveFlags, weekMs } from "../src/operators/archive/archive-flags.ts";
+import { archiveRecoveryOperator } from "../src/operators/archive/archive-recovery.ts";
+import { type DisasterName, RecoveringCluster } from "../src/operators/archive/recovering-cluster.ts";
+import { Deployment } from "../src/operators/orchestrator/deployment.ts";
+import { featuresOf, stackPlan } from "../src/plan.ts";
+import { ClusterRun } from "../src/run/cluster-run.ts";
+import type { Recorder, Round, Workload } from "../src/run/round.ts";
+import { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
+import { StackSimulation } from "../src/simulated/stack-simulation.ts";
+
+const [firstSeed = 1, lastSeed = firstSeed] = (process.env["SEEDS"] ?? "1").split("-").map(Number);
+const options = { timeout: 60_000 };
+const ignore = (): void => undefined;
+
+type Setup = Pick<Workload, "prepare" | "bootstrap"> & { readonly members: number };
+/** `log` has the servers' lines. */
+type Scenario = (round: Round, log: readonly string[]) => Promise<void>;
+
+function scenario(title: string, { members, ...setup }: Setup, run: Scenario): void {
+  for (let seed = firstSeed; seed <= lastSeed; seed++)
+    it(`${title} (seed ${seed})`, options, async () => {
+      const drawn = stackPlan(seed, { members, workloads: [], hasFaults: false });
+      const plan = { ...drawn, settings: {}, workload: { ...drawn.workload, parameters: {} } };
+      const log: string[] = [];
+      const violations: string[] = [];
+      const recorder: Recorder = {
+        violation: (invariant, text) => void violations.push(`${invariant}: ${text}`),
+        ...{ note: ignore, mark: ignore, call: ignore },
+      };
+      const testbed = new SimulatedTestbed(
+        plan,
+        recorder,
+        (name, text) => log.push(`${name}: ${text}`),
+        null,
+      );
+      const { time, streams } = testbed.world;
+      const context = { testbed, recorder, features: featuresOf(plan), streams, memory: new Map() };
+      const work = (round: Round): Promise<void> =>
+        round.operate(() => round.think(1).then(() => run(round, log)));
+      const cluster = new ClusterRun(context, [
+        { ...setup, name: "test", percent: 0, invariants: {}, run: work },
+      ]);
+      let isOver = false;
+      const done = cluster
+        .start(testbed.machines.slice(0, members))
+        .then(() => cluster.round(0, { begin: ignore, end: ignore }));
+      done.catch(ignore).finally(() => (isOver = true));
+      await time.run(600_000_000, () => isOver || violations.length > 0);
+      time.end();
+      testbed.tcp.end();
+      assert.deepEqual(violations, [], `${violations.join("\n")}\n${log.slice(-40).join("\n")}`);
+      await done;
+    });
+}
+
+describe("an archive without automatic recovery", () => {
+  const setup: Setup = { members: 3, prepare: (context) => setArchiveFlags(context, [weekMs]) };
+
+  scenario("delays no write while the bucket is down, and then has every revision", setup, async (round) => {
+    const application = round.startApplication("user");
+    const client = round.client(application, "app", { endpoints: [round.enabledMachines[0]?.clientUrl ?? ""] });
+    await client.maintenance.waitForArchive();
+    const unblock = infrastructureOf(round.testbed).blockBuckets();
+    const revisions: number[] = [];
+    for (let count = 0; count < 20; count++, await round.sleep(250))
+      revisions.push((await client.put(`k/${count}`, "", { once: true, timeoutMs: 300 })).revision);
+    await assert.rejects(client.maintenance.waitForArchive(revisions[0], { timeoutMs: 1000 }), {
+      code: "timeout",
+    });
+    unblock();
+    await round.insist(() => client.maintenance.waitForArchive());
+    const copy = new ArchiveCopy(round, application);
+    for (const [at, revision] of revisions.entries())
+      assert.equal(
+        (await copy.export(revision)).keys.filter(({ key }) => key.startsWith("k/")).length,
+        at + 1,
+      );
+  });
+});
+
+describe("automatic recovery", () => {
+  const { prepare, bootstrap } = archiveRecoveryOperator;
+  const restored = /restored revision/;
+  const continued = /data were ahead/;
+  const renamed = /were renamed/;
+  /** The log lines that each disaster must cause, and one that it must not. */
+  const cases: readonly [DisasterName, members: number, readonly RegExp[], RegExp][] = [
+    ["all disks are lost", 3, [restored], continued],
+    ["the majority's disks are lost", 3, [continued], restored],
+    ["the majority is down, and returns", 3, [continued, renamed], restored],
+    ["the majority is partitioned from the bucket and the rest", 3, [continued, renamed], restored],
+    ["the cluster is paused", 3, [restored, renamed], continued],
+    ["all stop in order, and lose their disks", 3, [restored], continued],
+    ["all stop in order, and lose their disks", 1, [restored], /are lost/],
+    ["the bucket is down", 3, [/does not serve without a lease/], /restor|ahead|renamed/],
+  ];
+  for (const [name, members, expected, unexpected] of cases)
+    scenario(`${name}, with ${members} members`, { members, prepare, bootstrap }, async (round, log) => {
+      const cluster = new RecoveringCluster(round);
+      await cluster.survive(name);
+      await cluster.record.stop();
+      for (const line of expected) assert.match(log.join("\n"), line);
+      assert.doesNotMatch(log.join("\n"), unexpected);
+    });
+
+  for (const name of ["all disks are lost", "the majority's disks are lost"] as const)
+    scenario(`${name}, and the successor crashes`, { members: 3, prepare, bootstrap }, async (round, log) => {
+      const cluster = new RecoveringCluster(round);
+      await cluster.survive(name, { crashesInRecovery: true });
+      await cluster.record.stop();
+      assert.equal(
+        log.filter((line) => /: (?:killed|crashed)/.test(line)).length,
+        name === "all disks are lost" ? 4 : 3,
+      );
+    });
+
+  scenario("temporary replicas scale to zero and back, and lose nothing", { members: 1 }, async (round) => {
+    const deployment = new Deployment(round, 3);
+    deployment.hasArchive = true;
+    await deployment.start(3);
+    await deployment.untilHeld();
+    await round.sleep(1000);
+    await deployment.stopAll();
+    const stoppedAtMs = round.nowMs;
+    await deployment.start(3);
+    assert.ok(round.nowMs - stoppedAtMs < 15_000, "the replicas have waited for the end of the lease");
+    await deployment.verify();
+    await deployment.untilHeld();
+    await deployment.stopAll();
+  });
+});
+
+describe("the campaign", () => {
+  for (const workloads of [["archive", "leases"], ["archive-restore"], ["archive-recovery"]])
+    it(`passes a run of ${workloads.join(" and ")} with faults, which repeats exactly`, options, async () => {
+      const plan = { ...stackPlan(3, { members: 3, workloads }), safetyMs: 3000 };
+      const { verdict, hash } = await new StackSimulation(plan).run();
+      assert.deepEqual(verdict, { kind: "pass" });
+      assert.equal((await new StackSimulation(plan).run()).hash, hash);
+    });
+});
