@@ -5,7 +5,7 @@
  *     log/SEQUENCE-KIND-GENERATION-FIRST-INDEX-REVISION-TIME-ID-PREVIOUS
  *
  * The body is a JSON header, prefixed with its length, and then the contents. Those of a segment are entries: term, type and data. Those
- * of the other kinds are the end of a stream whose beginning is in the objects `parts/TIME-ID-NUMBER`.
+ * of the other kinds are the end of a stream whose beginning is in the objects `parts/TIME-STREAM-NUMBER`.
  */
 
 import { ByteReader, ByteWriter, decodeText, encodeText } from "@quorate/bytes";
@@ -26,6 +26,7 @@ export type RecordName = Moment & {
   /** The first and the last index of a segment. A snapshot has its index in both. */
   readonly first: number;
   readonly index: number;
+  /** Unique. That of a snapshot or a copy begins with the ID of its stream, which several attempts to record it share. */
   readonly id: string;
   /** The ID of the preceding record; `0` for the first. */
   readonly previous: string;
@@ -77,6 +78,11 @@ export function parseKey(key: string): RecordName | null {
       previous,
     },
   };
+}
+
+/** The ID of the stream in a record whose own ID is `STREAM_ATTEMPT`. */
+export function streamIdOf({ id }: RecordName): string {
+  return id.split("_")[0] as string;
 }
 
 export function partKey(startedAtMs: number, id: string, number: number): string {

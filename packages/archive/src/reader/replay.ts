@@ -19,6 +19,7 @@ import {
   type SegmentHeader,
   type StreamHeader,
   splitBody,
+  streamIdOf,
 } from "../format/records.ts";
 import { type Catalog, findSpan, type Span, type Target } from "./catalog.ts";
 
@@ -217,7 +218,7 @@ class Replay {
     const body = await this.catalog.objects.read(keyOf(record), this.options.signal);
     const { header, contents } = splitBody<StreamHeader>(body);
     const parts = this.readAll(
-      Array.from({ length: header.parts }, (_, at) => partKey(header.startedAtMs, record.id, at)),
+      Array.from({ length: header.parts }, (_, at) => partKey(header.startedAtMs, streamIdOf(record), at)),
     );
     async function* chunks(): AsyncGenerator<Uint8Array, void, void> {
       for await (const part of parts) yield new Uint8Array(part.buffer, part.byteOffset, part.length);

@@ -5,7 +5,7 @@
 
 import type { Head } from "../format/head.ts";
 import type { Objects } from "../format/objects.ts";
-import { keyOf, type RecordName } from "../format/records.ts";
+import { keyOf, type RecordName, streamIdOf } from "../format/records.ts";
 import { chainOf, listRecords } from "../reader/catalog.ts";
 import { uploadMsMax } from "./stream-upload.ts";
 
@@ -36,8 +36,8 @@ export async function deleteExpired(
   const settled = listed.filter(({ sequence }) => sequence <= head.last.sequence);
   const expired = chain.filter((record) => !isNeeded(record));
   const gone = new Set([...settled.filter((record) => !linked.has(record)), ...expired]);
-  const keptIds = new Set(listed.filter((record) => !gone.has(record)).map(({ id }) => id));
-  const expiredIds = new Set(expired.map(({ id }) => id));
+  const keptIds = new Set(listed.filter((record) => !gone.has(record)).map(streamIdOf));
+  const expiredIds = new Set(expired.map(streamIdOf));
   const isAbandoned = (key: string): boolean =>
     Number(/\/(\d+)-/.exec(key)?.[1]) < host.wallNow() - 2 * uploadMsMax;
   const parts = (await bucket.list("parts")).filter((key) => {

@@ -275,7 +275,9 @@ export class Uploader {
     upload: StreamUpload,
     { mark: { index, revision, atMs, digest }, term, parts, bytes, end }: UploadedStream,
   ): Promise<Head> {
-    const { id, startedAtMs } = upload;
+    const { startedAtMs } = upload;
+    // An earlier attempt may have stored this stream after other records, and a link must not lead to that one.
+    const id = `${upload.id}_${this.deps.objects.newId()}`;
     if (parts > 0 && this.deps.objects.host.wallNow() - startedAtMs > uploadMsMax) {
       upload.outcome = new Error(`the upload of a ${kind} has taken too long, and is repeated`);
       this.checkUploads();
