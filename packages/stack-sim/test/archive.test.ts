@@ -64,7 +64,9 @@ describe("an archive without automatic recovery", () => {
 
   scenario("delays no write while the bucket is down, and then has every revision", setup, async (round) => {
     const application = round.startApplication("user");
-    const client = round.client(application, "app", { endpoints: [round.enabledMachines[0]?.clientUrl ?? ""] });
+    const client = round.client(application, "app", {
+      endpoints: [round.enabledMachines[0]?.clientUrl ?? ""],
+    });
     await client.maintenance.waitForArchive();
     const unblock = infrastructureOf(round.testbed).blockBuckets();
     const revisions: number[] = [];
@@ -82,10 +84,27 @@ describe("an archive without automatic recovery", () => {
         at + 1,
       );
   });
+
+  const withSnapshots: Setup = { members: 1, prepare: (context) => setArchiveFlags(context, [1000]) };
+  scenario(
+    "has no gap after uploads of the same snapshot have failed halfway",
+    withSnapshots,
+    async (round) => {
+      const application = round.startApplication("user");
+      const client = round.client(application);
+      await client.maintenance.waitForArchive();
+      const heal = (round.testbed as SimulatedTestbed).buckets.begin("loss", null);
+      for (let count = 0; count < 300; count++, await round.sleep(200)) {
+        await client.put("key", "");
+        const status = await new ArchiveCopy(round, application).status();
+        assert.deepEqual([status?.spans.length, status?.damage], [1, []]);
+      }
+      heal();
+    },
+  );
 });
 
 describe("automatic recovery", () => {
-  const { prepare, bootstrap } = archiveRecoveryOperator;
   const restored = /restored revision/;
   const continued = /data were ahead/;
   const renamed = /were renamed/;
@@ -101,24 +120,32 @@ describe("automatic recovery", () => {
     ["the bucket is down", 3, [/does not serve without a lease/], /restor|ahead|renamed/],
   ];
   for (const [name, members, expected, unexpected] of cases)
-    scenario(`${name}, with ${members} members`, { members, prepare, bootstrap }, async (round, log) => {
-      const cluster = new RecoveringCluster(round);
-      await cluster.survive(name);
-      await cluster.record.stop();
-      for (const line of expected) assert.match(log.join("\n"), line);
-      assert.doesNotMatch(log.join("\n"), unexpected);
-    });
+    scenario(
+      `${name}, with ${members} members`,
+      { ...archiveRecoveryOperator, members },
+      async (round, log) => {
+        const cluster = new RecoveringCluster(round);
+        await cluster.survive(name);
+        await cluster.record.stop();
+        for (const line of expected) assert.match(log.join("\n"), line);
+        assert.doesNotMatch(log.join("\n"), unexpected);
+      },
+    );
 
   for (const name of ["all disks are lost", "the majority's disks are lost"] as const)
-    scenario(`${name}, and the successor crashes`, { members: 3, prepare, bootstrap }, async (round, log) => {
-      const cluster = new RecoveringCluster(round);
-      await cluster.survive(name, { crashesInRecovery: true });
-      await cluster.record.stop();
-      assert.equal(
-        log.filter((line) => /: (?:killed|crashed)/.test(line)).length,
-        name === "all disks are lost" ? 4 : 3,
-      );
-    });
+    scenario(
+      `${name}, and the successor crashes`,
+      { ...archiveRecoveryOperator, members: 3 },
+      async (round, log) => {
+        const cluster = new RecoveringCluster(round);
+        await cluster.survive(name, { crashesInRecovery: true });
+        await cluster.record.stop();
+        assert.equal(
+          log.filter((line) => /: (?:killed|crashed)/.test(line)).length,
+          name === "all disks are lost" ? 4 : 3,
+        );
+      },
+    );
 
   scenario("temporary replicas scale to zero and back, and lose nothing", { members: 1 }, async (round) => {
     const deployment = new Deployment(round, 3);

@@ -26,12 +26,6 @@ export async function setArchiveFlags(
   }
 }
 
-/** A cluster that was rescued, forced or restored from a file needs another archive. */
-export function changeArchive({ testbed, number }: Round): void {
-  for (const { flags } of testbed.machines)
-    if (flags.has("archive")) flags.set("archive", `s3://memory/after-${number}`);
-}
-
 export function archiveOf(round: Round): ArchiveAccess {
   const isEncrypted = flagOf(round, "archive-secret-file") !== "";
   return { url: flagOf(round, "archive"), secret: isEncrypted ? secret : undefined };

@@ -12,7 +12,7 @@ import { type DisasterName, disasters, RecoveringCluster } from "./recovering-cl
 
 const names = Object.keys(disasters) as DisasterName[];
 
-export const archiveRecoveryOperator = {
+export const archiveRecoveryOperator: Workload = {
   name: "archive-recovery",
   percent: 0,
   needsInfrastructure: true,
@@ -57,7 +57,7 @@ export const archiveRecoveryOperator = {
     if ((await new ArchiveCopy(round, application).verify()) < revision)
       round.fail("XV3", `the archive lacks revision ${revision}`);
   },
-} satisfies Workload;
+};
 
 /** No recovery may be pending when the next round begins, which checks every invariant. */
 async function untilStable(round: Round, { session }: RecoveringCluster): Promise<void> {

@@ -147,8 +147,8 @@ export class RecoveringCluster {
   /** Starts stopped machines, at times at new addresses. */
   start(machines: readonly ServerMachine[]): void {
     const { round } = this;
-    const taken = round.enabledMachines.map(peerUrlOf);
-    if (round.random.chance(300_000) || machines.some((one) => taken.includes(peerUrlOf(one))))
+    const taken = new Set(round.enabledMachines.map(peerUrlOf));
+    if (round.random.chance(300_000) || machines.some((one) => taken.has(peerUrlOf(one))))
       assignAddresses(round, machines);
     for (const one of machines)
       infrastructureOf(round.testbed).assignIp(one, new URL(peerUrlOf(one)).hostname);

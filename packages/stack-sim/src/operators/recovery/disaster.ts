@@ -5,7 +5,6 @@
 import type { Client } from "@quorate/client";
 import type { Application, ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
-import { changeArchive } from "../archive/archive-flags.ts";
 import { provideAllKeys } from "../encryption/key-files.ts";
 import { addMember, memberOn, readMembership, retire, spareMachines } from "../provisioning.ts";
 import type { Recovery, Scene } from "./new-cluster.ts";
@@ -74,7 +73,9 @@ async function loseAndRecover(
   round.mark(way);
   await lose(round, survivor, others);
   await stopWriting();
-  changeArchive(round);
+  // The new cluster needs another archive.
+  for (const { flags } of round.testbed.machines)
+    if (flags.has("archive")) flags.set("archive", `s3://memory/after-${round.number}`);
 
   let recovery: Recovery;
   if (backup !== null) recovery = await restore(scene, backup);
