@@ -85,6 +85,7 @@ describe("an archive without automatic recovery", () => {
       );
   });
 
+  // A seed that shrinks the bound of the log can cause a real gap.
   const withSnapshots: Setup = { members: 1, prepare: (context) => setArchiveFlags(context, [1000]) };
   scenario(
     "has no gap after uploads of the same snapshot have failed halfway",
