@@ -57,8 +57,8 @@ export class Ownership {
 
   /** Whether a node may claim the head by itself, after giving way to others for `delayMs`. */
   isExpired(delayMs = 0): boolean {
-    const { head } = this;
-    return !!head && head.leaseMs > 0 && this.unchangedMs >= expiryMs(head) + delayMs;
+    const head = this.head ?? null;
+    return head !== null && head.leaseMs > 0 && this.unchangedMs >= expiryMs(head) + delayMs;
   }
 
   /** @throws ArchiveError */
@@ -102,7 +102,9 @@ export class Ownership {
    */
   async write(next: Head): Promise<boolean> {
     const { objects } = this;
-    const head = { ...next, writeId: objects.newId() };
+    // Reading a head without a lease gives one to the owner's next process, and a release that arrived late would not end it.
+    const isReleased = next.isReleased && (this.head?.leaseMs ?? 0) > 0;
+    const head = { ...next, isReleased, writeId: objects.newId() };
     if (head.isReleased) this.servesUntilMs = Number.NEGATIVE_INFINITY;
     this.head = undefined;
     const body = objects.encode(headKey, [encodeText(JSON.stringify(head))]);

@@ -6,6 +6,7 @@ import { randomBytes } from "node:crypto";
 import { tmpdir } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ArchiveAccess, ArchiveReader } from "@quorate/archive";
+import { systemClock } from "@quorate/foundation/system-clock";
 import type * as StoreNode from "@quorate/store-member/node";
 import { openInput, withRegularFile } from "./files/input-file.ts";
 import { writeOutput } from "./files/output-file.ts";
@@ -32,7 +33,9 @@ const nodeHost: OperationHost = {
   },
   async openArchive(access, signal) {
     const { ArchiveReader } = await import("@quorate/archive");
-    return ArchiveReader.open((await nodeHost.loadStore()).host, access, signal);
+    const { host } = await nodeHost.loadStore();
+    // The host's timers would let the process exit while it waits for a lease or a retry.
+    return ArchiveReader.open({ ...host, clock: systemClock }, access, signal);
   },
   temporaryDir: tmpdir,
   sleep: (delayMs, signal) => sleep(delayMs, undefined, { signal }),

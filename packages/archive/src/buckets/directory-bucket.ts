@@ -55,8 +55,9 @@ export class DirectoryBucket implements Bucket {
 
   list(folder: string): Promise<readonly string[]> {
     return this.inTurn(async () => {
-      const names = (await unlessMissing(this.host.disk.list(joinPath(this.name, folder)))) ?? [];
-      return names.filter((name) => !name.endsWith(draftSuffix)).map((name) => `${folder}/${name}`);
+      const names = await unlessMissing(this.host.disk.list(joinPath(this.name, folder)));
+      if (names === null) await this.checkParent();
+      return (names ?? []).filter((name) => !name.endsWith(draftSuffix)).map((name) => `${folder}/${name}`);
     });
   }
 

@@ -22,9 +22,21 @@ export function openBucket(
   if (scheme === "s3")
     return new S3Bucket(url, findCredentials(credentials, process.env), process.env, { signal, leaseMs });
   if (scheme === undefined) return new DirectoryBucket(host, resolve(url));
-  if (url.startsWith("file:///")) return new DirectoryBucket(host, resolve(fileURLToPath(url)));
+  if (url.startsWith("file:///")) return new DirectoryBucket(host, pathOf(url));
   throw new ArchiveError(
     "invalid",
     `the archive's URL cannot begin with ${scheme}://; give s3://BUCKET/PREFIX, with ?endpoint=URL for another provider than Amazon, or the path of a directory`,
   );
+}
+
+function pathOf(url: string): string {
+  try {
+    return resolve(fileURLToPath(url));
+  } catch (cause) {
+    throw new ArchiveError(
+      "invalid",
+      "the archive's URL is not a valid file URL; give the path of the directory",
+      { cause },
+    );
+  }
 }

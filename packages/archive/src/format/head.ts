@@ -31,13 +31,14 @@ export type Head = {
   readonly last: { readonly sequence: number; readonly id: string };
   /** The end of the archived log. It belongs to a former owner until the present one has uploaded a snapshot. */
   readonly tip: Tip;
-  /** The latest snapshot, and the segments since. */
+  /** The latest snapshot, and the segments and copies of the registry since. */
   readonly snapshot: Moment & {
     readonly id: string;
     readonly bytes: number;
     readonly release: string;
     readonly logBytes: number;
     readonly segments: number;
+    readonly copies: number;
   };
   /** Whether the generation of the tip has a copy of the registry. */
   readonly hasRegistry: boolean;
@@ -91,7 +92,7 @@ export function emptyHead(cluster: string): Head {
     },
     ...{ revisionCeiling: 0, termCeiling: 0, skipped: [], last: { sequence: 0, id: "0" } },
     tip: { cluster: "", index: 0, term: 0, fingerprint: null, revision: 0, atMs: 0 },
-    snapshot: { id: "", revision: 0, atMs: 0, bytes: 0, release: "", logBytes: 0, segments: 0 },
+    snapshot: { id: "", revision: 0, atMs: 0, bytes: 0, release: "", logBytes: 0, segments: 0, copies: 0 },
     ...{ hasRegistry: false, fromMs: 0, valueKeys: [] },
   };
 }

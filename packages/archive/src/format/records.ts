@@ -18,7 +18,7 @@ export type Moment = { readonly revision: number; readonly atMs: number };
 /** The store had this revision and running digest after the entry at `index`, which was applied no later than `atMs`. */
 export type Mark = Moment & { readonly index: number; readonly digest: number };
 
-/** The contents of a record's name. The moment is that of the last mark up to `index`. */
+/** The contents of a record's name. The moment of a segment is that of the last mark up to `index`; the others have the time when they were taken. */
 export type RecordName = Moment & {
   readonly sequence: number;
   readonly kind: "segment" | "snapshot" | "registry";
@@ -94,6 +94,7 @@ export function encodeHeader(header: SegmentHeader | StreamHeader): Uint8Array {
 }
 
 /** The body has passed its checksum, so the header is taken as written. */
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the record's kind determines the header
 export function splitBody<Header>(body: Uint8Array): {
   readonly header: Header;
   readonly contents: Uint8Array;

@@ -122,7 +122,10 @@ class Replay {
         ? segment.revision >= target.revision
         : !isUpTo(segment, target),
     );
-    const segments = beyond < 0 ? after : after.slice(0, beyond + 1);
+    // The moment before a damaged segment must not depend on it.
+    const isAtBoundary =
+      target !== null && "atMs" in target && (after[beyond - 1] ?? base).atMs === target.atMs;
+    const segments = beyond < 0 ? after : after.slice(0, isAtBoundary ? beyond : beyond + 1);
     const revisionMax = target !== null && "revision" in target ? target.revision : Number.POSITIVE_INFINITY;
     try {
       const lastIndex =

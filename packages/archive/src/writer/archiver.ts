@@ -229,7 +229,11 @@ export class Archiver {
     // Another member may reach the bucket.
     const mayPassOn =
       member.isLeader && !this.isStopping && member.members().length > 1 && !hasCode(error, "conflict");
-    if (mayPassOn && leaseMs > 0 && failingMs >= leaseMs / 3) member.stepDown().catch(() => undefined);
+    if (mayPassOn && leaseMs > 0 && failingMs >= leaseMs / 3) this.stepDown();
+  }
+
+  private stepDown(): void {
+    this.storeMember.member.stepDown().catch(() => undefined);
   }
 
   // --- a member that is not the leader

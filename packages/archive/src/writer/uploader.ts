@@ -72,8 +72,10 @@ export class Uploader {
 
   /** Whether the head must be written for something else than entries. */
   hasNews(head: Head): boolean {
-    const hasSnapshot = !!this.snapshot?.uploaded && this.registry?.upload.outcome !== null;
-    return hasSnapshot || (isOwn(head) && (!!this.registry?.upload.uploaded || this.fromMs > head.fromMs));
+    const isUploaded = (upload: StreamUpload | null = null): boolean =>
+      upload !== null && upload.uploaded !== null;
+    const hasSnapshot = isUploaded(this.snapshot) && this.registry?.upload.outcome !== null;
+    return hasSnapshot || (isOwn(head) && (isUploaded(this.registry?.upload) || this.fromMs > head.fromMs));
   }
 
   get isRegistryArchived(): boolean {
@@ -82,7 +84,7 @@ export class Uploader {
 
   /** Begins the background work that is due. `isFinal`: only what the last upload before a stop needs. */
   startUploads(head: Head, isFinal: boolean): void {
-    const { objects, registry, mark, storeMember, wake } = this.deps;
+    const { objects, registry, storeMember, wake } = this.deps;
     const nowMs = objects.host.clock.now();
     // The response to the write that recorded it may have been lost.
     if (this.snapshot?.id === head.snapshot.id) this.snapshot = null;
@@ -94,9 +96,8 @@ export class Uploader {
       void this.snapshot.ended.then(wake);
     }
     if (this.registry === null && !this.isRegistryArchived && (isFinal || nowMs >= this.registryAtMs)) {
-      const source = { mark: mark(), term: storeMember.term, chunks: registry.read() };
-      const atMs = Math.max(source.mark.atMs, Math.ceil(objects.host.wallNow()));
-      const upload = new StreamUpload(objects, async () => ({ ...source, mark: { ...source.mark, atMs } }));
+      const source = { mark: this.markNow(), term: storeMember.term, chunks: registry.read() };
+      const upload = new StreamUpload(objects, async () => source);
       this.registry = { upload, version: registry.version() };
       void upload.ended.then(wake);
     }
@@ -150,7 +151,11 @@ export class Uploader {
     const isCopyNext = copy !== null && (isOwn(head) || isSnapshotNext);
     if (!isOwn(head) && isSnapshotNext) next = { ...next, hasRegistry: false };
     if (registry !== null && isCopyNext && (copy.bytes > 0 || next.hasRegistry))
-      next = { ...(await this.appendStream(next, "registry", registry.upload, copy)), hasRegistry: true };
+      next = {
+        ...(await this.appendStream(next, "registry", registry.upload, copy)),
+        hasRegistry: true,
+        snapshot: { ...next.snapshot, copies: next.snapshot.copies + 1 },
+      };
     if (snapshot !== null && isSnapshotNext) next = await this.appendSnapshot(next, snapshot, uploaded);
     if (next.last.sequence === 0) return true;
     const isNeeded =
@@ -175,6 +180,12 @@ export class Uploader {
     return true;
   }
 
+  /** The present state, with the present time even if its last entry is older. */
+  private markNow(): Mark {
+    const mark = this.deps.mark();
+    return { ...mark, atMs: Math.max(mark.atMs, Math.ceil(this.deps.objects.host.wallNow())) };
+  }
+
   /** Whether segments can continue the archived log. */
   private canContinue(head: Head): boolean {
     const { member } = this.deps.storeMember;
@@ -189,11 +200,16 @@ export class Uploader {
     const { settings, objects, release } = this.deps;
     const { snapshot, tip } = head;
     const ageMs = objects.host.wallNow() - snapshot.atMs;
+    // Only a later snapshot lets these expire.
+    const hasChanged =
+      tip.revision > snapshot.revision ||
+      snapshot.copies > 0 ||
+      head.valueKeys.some(([, untilMs]) => untilMs !== null && untilMs >= snapshot.atMs);
     return (
       snapshot.release !== release ||
       snapshot.segments >= segmentsMax ||
       snapshot.logBytes >= Math.max(logBytesMin, 2 * snapshot.bytes) ||
-      (tip.revision > snapshot.revision && ageMs >= Math.min(dayMs, settings.retentionMs / 2)) ||
+      (hasChanged && ageMs >= Math.min(dayMs, settings.retentionMs / 2)) ||
       !this.canContinue(head)
     );
   }
@@ -206,7 +222,7 @@ export class Uploader {
     try {
       for (;;) {
         signal.throwIfAborted();
-        const mark = this.deps.mark();
+        const mark = this.markNow();
         const taken = await storeMember.member.logAccess.snapshot();
         // One that was already in progress has another index than the mark.
         if (taken?.index === mark.index) return { mark, term: taken.term, chunks: taken.chunks };
@@ -264,7 +280,16 @@ export class Uploader {
       tip: isAhead
         ? { cluster: head.cluster, index, term: uploaded.term, fingerprint, revision, atMs }
         : head.tip,
-      snapshot: { id: upload.id, revision, atMs, bytes: uploaded.bytes, release, logBytes: 0, segments: 0 },
+      snapshot: {
+        id: upload.id,
+        revision,
+        atMs,
+        bytes: uploaded.bytes,
+        release,
+        logBytes: 0,
+        segments: 0,
+        copies: 0,
+      },
       fromMs: head.fromMs || atMs,
     };
   }
@@ -312,13 +337,11 @@ export class Uploader {
     const leaseMs = ownLeaseMs === 0 || (isOwn(head) && action !== "keep") ? ownLeaseMs : head.leaseMs;
     const ceilings = ceilingsAbove(store.revision, member.term, leaseMs);
     const valueKeys = new Map(head.valueKeys);
-    for (const { id, isNeeded } of store.encryption?.keys ?? []) {
-      const isFirst = head.writeId === "" && head.tip.index === member.appliedIndex;
-      valueKeys.set(
-        id,
-        isNeeded ? null : (valueKeys.get(id) ?? (isFirst ? 0 : Math.ceil(objects.host.wallNow()))),
-      );
-    }
+    const isFirst = head.writeId === "" && head.tip.index === member.appliedIndex;
+    // A snapshot that a member with a faster clock has taken may still need the key.
+    const untilMs = isFirst ? 0 : Math.max(Math.ceil(objects.host.wallNow()), head.snapshot.atMs);
+    for (const { id, isNeeded } of store.encryption?.keys ?? [])
+      valueKeys.set(id, isNeeded ? null : (valueKeys.get(id) ?? untilMs));
     const others = member.members().flatMap(({ id, addresses }) => (id === member.id ? [] : addresses));
     return {
       ...head,

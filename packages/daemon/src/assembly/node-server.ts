@@ -6,6 +6,7 @@ import { randomFillSync } from "node:crypto";
 import { hostname } from "node:os";
 import type { ConsulSettings } from "@quorate/consul";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
+import { systemClock } from "@quorate/foundation/system-clock";
 import { clusterIdOf } from "@quorate/member";
 import type { EarlyPorts } from "@quorate/rpc/early-ports";
 import {
@@ -75,7 +76,8 @@ export async function startNodeServer(
     async openArchive(resolved, log) {
       const { MemberArchive } = await import("@quorate/archive");
       const seams = { hostName: hostname(), interfaceAddresses: nodeInterfaceAddresses };
-      return openArchiveOn(MemberArchive, host, seams, resolved, log);
+      // No port may be open during a recovery, and the host's timers would then let the process exit.
+      return openArchiveOn(MemberArchive, { ...host, clock: systemClock }, seams, resolved, log);
     },
     measuresProcess: true,
     startMember: (resolved, wiring) => startMemberOn(host, resolved, wiring, options),
