@@ -35,7 +35,9 @@ const libraries = {
   member: layer("bytes raft storage transport", { testImports: ["store"], isSeamed: true }),
   "store-member": layer("bytes raft storage transport member store registry", { isSeamed: true }),
   "registry-server": layer("storage member store registry store-member etcd-api", { isSeamed: true }),
-  archive: layer("bytes raft storage transport member store store-member"),
+  archive: layer("bytes raft storage transport member store store-member", {
+    testImports: ["etcd-api", "daemon", "client", "operations", "sim", "stack-sim"],
+  }),
   doctor: layer("", { isPure: true }),
   dashboard: layer("doctor client"),
   rpc: layer("bytes transport etcd-api"),

@@ -7,4 +7,5 @@ export { withWholeStack } from "./experiment.ts";
 export { coordinationPlan, stackPlan } from "./plan.ts";
 export { ClusterRun, RunAborted } from "./run/cluster-run.ts";
 export { type FeatureMode, type Features, type Recorder, users, type Workload } from "./run/round.ts";
+export { SimulatedTestbed } from "./simulated/simulated-testbed.ts";
 export { StackSimulation, type Trace } from "./simulated/stack-simulation.ts";

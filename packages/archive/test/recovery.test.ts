@@ -1,0 +1,327 @@
+/** Which cluster may write to an archive, and automatic recovery. */
+
+import assert from "node:assert/strict";
+import { keyOf } from "../src/format/records.ts";
+import { automatic, hanging, type Machine, type Site, scenario, unreachable } from "./site.ts";
+
+const leaseMs = automatic.outageLimitMs;
+const recovering = { lagMs: 1000, ...automatic };
+
+async function archiveKey({ client }: Machine, key: string): Promise<number> {
+  return client.maintenance.waitForArchive((await client.put(key, "v")).revision);
+}
+
+/** Starts a member, and a stopped copy of its disk on another machine. */
+async function withCopy(site: Site): Promise<readonly [Machine, Machine]> {
+  const original = await site.startAlone();
+  await archiveKey(original, "a");
+  original.kill();
+  const copy = site.add("a");
+  await copy.copyFrom(original);
+  return [original, copy];
+}
+
+scenario(
+  "one writer: of two new clusters on one prefix, one gets the archive and the other is told",
+  async (site) => {
+    const machines = [site.add("a"), site.add("b")];
+    await Promise.all(machines.map((machine) => machine.start()));
+    for (const { client, name } of machines) await client.put(name, "v");
+    await site.sleep(3000);
+    const owner = machines.find(({ ip }) => site.head.members.includes(`${ip}:2380`)) ?? assert.fail();
+    assert.deepEqual((await site.replay()).keys, owner.keys);
+    assert.deepEqual(
+      [site.logged(/belongs to another cluster/), site.logged(new RegExp(`${owner.name}: .*another`))],
+      [1, 0],
+    );
+  },
+);
+
+scenario("one writer: a node without data begins no cluster over an archive", async (site) => {
+  (await site.startAlone()).kill();
+  const { writeId } = site.head;
+  const empty = site.add("b");
+  await assert.rejects(empty.start(), /holds the data of a cluster, so no empty one is bootstrapped/);
+  const group = site.addGroup("cde");
+  for (const machine of group) void machine.start();
+  await site.sleep(5000);
+  assert.deepEqual(
+    [empty, ...group].filter(({ hasData }) => hasData),
+    [],
+  );
+  assert.equal(site.head.writeId, writeId);
+});
+
+scenario("one writer: a cluster that returns after a restore cannot write to the archive", async (site) => {
+  const first = await site.startAlone();
+  first.kill();
+  const second = site.add("b");
+  await second.restore();
+  await first.start();
+  await first.client.put("former", "v");
+  await site.until(() => site.logged(/a: .*was restored, and belongs to the restored cluster/) > 0);
+  await first.stop();
+  await second.start();
+  await archiveKey(second, "restored");
+  assert.deepEqual((await site.replay()).keys, ["restored=v"]);
+});
+
+scenario(
+  "copy: a copied disk does not write beside its original, before or after their logs differ",
+  async (site) => {
+    const [original, copy] = await withCopy(site);
+    original.link = unreachable;
+    await original.start();
+    await copy.start();
+    await copy.client.put("copy", "v");
+    await site.until(
+      () => site.logged(/another copy of this cluster: a server responds at 10\.2\.0\.1:2380/) > 0,
+    );
+    original.link = site.direct;
+    await archiveKey(original, "original");
+    await original.stop();
+    await copy.client.put("copy", "w");
+    await copy.stop();
+    assert.equal(site.logged(/stops before .*it holds entries that this member's log does not/), 1);
+    assert.deepEqual((await site.replay()).keys, ["a=v", "original=v"]);
+  },
+);
+
+scenario("copy: a disk that has moved to another machine continues the archive", async (site) => {
+  const [, moved] = await withCopy(site);
+  await moved.start();
+  await archiveKey(moved, "b");
+  assert.deepEqual([(await site.replay()).keys, site.head.generation], [["a=v", "b=v"], 1]);
+});
+
+scenario("copy: with automatic recovery, a copied disk never serves beside its original", async (site) => {
+  site.archive = recovering;
+  const [original, copy] = await withCopy(site);
+  await original.start();
+  void copy.start();
+  for (const endMs = site.nowMs + 4 * leaseMs; site.nowMs < endMs; await site.sleep(300))
+    assert.deepEqual([await original.accepts("original"), await copy.accepts("copy")], [true, false]);
+  assert.deepEqual((await site.replay()).keys, ["a=v", "original=v"]);
+});
+
+scenario(
+  "copy: with automatic recovery, a disk that has moved serves after the lease, and its original no longer",
+  async (site) => {
+    site.archive = recovering;
+    const [original, moved] = await withCopy(site);
+    const startMs = site.nowMs;
+    await moved.start();
+    await archiveKey(moved, "b");
+    assert.ok(site.nowMs - startMs >= leaseMs);
+    void original.start();
+    await site.sleep(3 * leaseMs);
+    assert.deepEqual([await original.accepts("original"), await moved.accepts("c")], [false, true]);
+  },
+);
+
+scenario(
+  "recovery: a member with intact data continues from them, however long it was down",
+  async (site) => {
+    site.archive = { ...recovering, lagMs: 3_600_000 };
+    const machine = await site.startAlone();
+    await machine.client.put("never archived", "v");
+    machine.kill();
+    await site.sleep(10 * leaseMs);
+    await machine.start();
+    assert.deepEqual([machine.keys, site.head.generation], [["never archived=v"], 1]);
+  },
+);
+
+scenario("recovery: three members that restart serve again at once, with their data", async (site) => {
+  site.archive = { autoRecover: true };
+  const machines = await site.startThree();
+  await machines[0].client.put("never archived", "v");
+  for (const machine of machines) machine.kill();
+  await site.sleep(100_000);
+  const starting = Promise.all(machines.map((machine) => machine.start()));
+  const startMs = site.nowMs;
+  await starting;
+  await machines[1].client.get("never archived");
+  assert.ok(site.nowMs - startMs < 2900, "less than the pause between a follower's reads of the head");
+  assert.deepEqual([machines[1].keys, site.head.generation], [["never archived=v"], 1]);
+});
+
+scenario(
+  "recovery: after an orderly stop, an empty node continues at once and loses nothing",
+  async (site) => {
+    site.archive = { autoRecover: true };
+    const first = await site.startAlone();
+    const { revision } = await first.client.put("last", "v");
+    await first.stop();
+    const startMs = site.nowMs;
+    const second = await site.startAlone("b");
+    assert.ok(site.nowMs - startMs < 5000);
+    assert.deepEqual(second.keys, ["last=v"]);
+    assert.ok((await second.client.put("next", "v")).revision > revision);
+  },
+);
+
+scenario(
+  "recovery: a cluster without the bucket stops serving a lease before its successor begins, and never returns",
+  async (site) => {
+    site.archive = recovering;
+    const first = await site.startAlone();
+    await archiveKey(first, "a");
+    first.link = hanging;
+    const second = site.add("b");
+    void second.start();
+    let servedAtMs = 0;
+    for (const endMs = site.nowMs + 5 * leaseMs; second.server === null; await site.sleep(100)) {
+      assert.ok(site.nowMs < endMs);
+      if (await first.accepts("unsaved")) servedAtMs = site.nowMs;
+    }
+    assert.ok(servedAtMs > 0 && site.nowMs - servedAtMs >= leaseMs);
+    await assert.rejects(first.client.get("a", { timeoutMs: 1000 }));
+    first.kill();
+    first.link = site.direct;
+    void first.start();
+    await site.until(() => site.logged(/a: this member's data are outdated, and were renamed/) > 0);
+    await site.sleep(3 * leaseMs);
+    assert.deepEqual([first.server, second.keys], [null, ["a=v"]]);
+  },
+);
+
+scenario(
+  "recovery: an outage of the bucket stops the cluster, which then continues without a recovery",
+  async (site) => {
+    site.archive = recovering;
+    const machines = await site.startThree();
+    for (const machine of machines) machine.link = unreachable;
+    await site.sleep(leaseMs);
+    for (const machine of machines) assert.equal(await machine.accepts("during"), false);
+    await site.sleep(2 * leaseMs);
+    for (const machine of machines) machine.link = site.direct;
+    await site.sleep(leaseMs / 2);
+    for (const machine of machines) assert.ok(await machine.accepts("after"));
+    assert.equal(site.head.generation, 1);
+  },
+);
+
+scenario(
+  "recovery: a leader whose requests time out passes leadership on before the lease ends",
+  async (site) => {
+    site.archive = { autoRecover: true };
+    const [leader, follower] = await site.startThree();
+    leader.link = (request, apply) => site.sleep(10_000).then(() => unreachable(request, apply));
+    for (const endMs = site.nowMs + 32_000; site.nowMs < endMs; await site.sleep(1000))
+      assert.ok(await follower.accepts("key"));
+    assert.deepEqual(
+      [leader.running.storeMember.member.isLeader, site.logged(/without a lease/)],
+      [false, 0],
+    );
+  },
+);
+
+scenario(
+  "recovery: a survivor that is ahead of the archive goes before empty nodes, and former members join it",
+  async (site) => {
+    site.archive = { ...recovering, lagMs: 3_600_000 };
+    const [leader, survivor, third] = await site.startThree();
+    leader.link = hanging;
+    await survivor.client.put("never archived", "v");
+    leader.kill();
+    third.kill();
+    await third.wipe();
+    void third.start();
+    await site.until(() => site.head.tip.cluster === site.head.cluster && site.head.generation === 2);
+    leader.link = site.direct;
+    void leader.start();
+    await site.until(() =>
+      [leader, survivor, third].every(({ server }) => server?.storeMember.member.members().length === 3),
+    );
+    for (const { client } of [leader, survivor, third]) assert.ok(await client.get("never archived"));
+    assert.equal(site.head.generation, 2);
+  },
+);
+
+scenario(
+  "recovery: a survivor that is behind the archive sets its data aside, and restores",
+  async (site) => {
+    site.archive = recovering;
+    const [leader, survivor, third] = await site.startThree();
+    survivor.kill();
+    await archiveKey(leader, "missed");
+    leader.kill();
+    third.kill();
+    void survivor.start();
+    await site.until(() => site.head.generation === 2 && survivor.server !== null);
+    assert.deepEqual(survivor.keys, ["missed=v"]);
+    assert.ok((await survivor.names(survivor.dataDir)).some((name) => name.startsWith("removed-")));
+  },
+);
+
+scenario("recovery: a failed or damaged download never starts an empty cluster", async (site) => {
+  site.archive = recovering;
+  const first = await site.startAlone();
+  await archiveKey(first, "a");
+  await first.stop();
+  const before = new Map(site.bucket.objects);
+  const second = site.add("b");
+  for (const isLost of [(): boolean => true, (key: string): boolean => key.includes("segment")]) {
+    second.link = (request, apply) => (isLost(request.key) ? unreachable : site.direct)(request, apply);
+    void second.start();
+    await site.sleep(5 * leaseMs);
+    assert.deepEqual([second.server, site.bucket.objects], [null, before]);
+    second.kill();
+  }
+  assert.ok(site.logged(/the restore failed, and is repeated/) > 1);
+  second.link = site.direct;
+  const key = keyOf(site.records("segment").at(-1) ?? assert.fail());
+  site.bucket.objects.set(key, { bytes: new Uint8Array(20), etag: "" });
+  await assert.rejects(second.start(), /is not an object/);
+  assert.equal(second.hasData, false);
+  second.kill();
+  site.bucket.objects.set(key, before.get(key) ?? assert.fail());
+  await second.start();
+  assert.deepEqual(second.keys, ["a=v"]);
+});
+
+scenario(
+  "recovery: a restore by an operator waits until the lease of an unreachable cluster is over",
+  async (site) => {
+    site.archive = recovering;
+    const first = await site.startAlone();
+    first.link = hanging;
+    const startMs = site.nowMs;
+    await site.add("b").restore({ ignoreResponding: true });
+    assert.ok(site.nowMs - startMs >= 2 * leaseMs);
+    assert.equal(await first.accepts("key"), false);
+  },
+);
+
+for (const [title, other] of Object.entries({ "an archive": { lagMs: 1000 }, "no archive": null })) {
+  scenario(
+    `rolling restart: a cluster with ${title} turns automatic recovery on and off, and keeps serving`,
+    async (site) => {
+      const machines = site.addGroup("abc");
+      for (const machine of machines) machine.archive = other;
+      await Promise.all(machines.map((machine) => machine.start()));
+      const acknowledged: string[] = [];
+      for (const archive of [recovering, other]) {
+        for (const restarted of machines) {
+          await restarted.stop();
+          restarted.archive = archive;
+          await restarted.start();
+          for (const endMs = site.nowMs + 1.2 * leaseMs; site.nowMs < endMs; await site.sleep(800))
+            for (const machine of machines) {
+              const key = `${acknowledged.length}`.padStart(3, "0");
+              assert.ok(await machine.accepts(key), `${machine.name} after the restart of ${restarted.name}`);
+              acknowledged.push(`${key}=v`);
+            }
+        }
+        assert.deepEqual(
+          [site.head.leaseMs, site.head.generation],
+          [archive === recovering ? leaseMs : 0, 1],
+        );
+        if (archive === null) continue;
+        await machines[0]?.client.maintenance.waitForArchive();
+        assert.deepEqual((await site.replay()).keys, acknowledged);
+      }
+    },
+  );
+}

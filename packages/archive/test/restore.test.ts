@@ -1,0 +1,379 @@
+/** What a restore brings back, and what it does about damage. */
+
+import assert from "node:assert/strict";
+import { crc32 } from "@quorate/bytes";
+import { RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
+import { bytesOf } from "@quorate/testkit/text";
+import { keyOf, type RecordName } from "../src/format/records.ts";
+import { ArchiveReader } from "../src/index.ts";
+import { type Machine, type Site, scenario, signal, url } from "./site.ts";
+
+const secret = "the first secret of the tests";
+const otherSecret = "the second secret of the tests";
+
+/** Puts each key in a segment of its own. */
+async function archiveKeys({ client }: Machine, ...keys: readonly string[]): Promise<void> {
+  for (const key of keys) await client.maintenance.waitForArchive((await client.put(key, "v")).revision);
+}
+
+/** An archive with the keys `a`, `b` and `c` at revisions 2 to 4, whose cluster is gone. */
+async function lostCluster(site: Site): Promise<readonly [RecordName, RecordName, RecordName]> {
+  const machine = await site.startAlone();
+  await archiveKeys(machine, "a", "b", "c");
+  machine.kill();
+  return site.records("segment").slice(-3) as [RecordName, RecordName, RecordName];
+}
+
+function change(site: Site, key: string, edit: (bytes: Buffer) => void): void {
+  const bytes = Buffer.from(site.bucket.objects.get(key)?.bytes ?? assert.fail(key));
+  edit(bytes);
+  site.bucket.objects.set(key, { bytes, etag: "changed" });
+}
+
+function flipBit(bytes: Buffer): void {
+  bytes.writeUInt8(bytes.readUInt8(bytes.length - 5) ^ 1, bytes.length - 5);
+}
+
+function fixChecksum(key: string, bytes: Buffer): void {
+  bytes.writeUInt32BE(crc32(bytes.subarray(0, -4), crc32(bytesOf(key))) >>> 0, bytes.length - 4);
+}
+
+/** Asserts that a restore fails, and changes neither the bucket nor the data directory. */
+async function assertRestoreFails(site: Site, message: RegExp, machine = site.add("z")): Promise<void> {
+  const before = new Map(site.bucket.objects);
+  await assert.rejects(machine.restore(), { message });
+  assert.deepEqual(site.bucket.objects, before);
+  assert.deepEqual(await machine.names(`/${machine.ip}`), []);
+}
+
+scenario("restore: every revision has the keys that the cluster had then", async (site) => {
+  site.archive = { lagMs: 200 };
+  const { client, running } = await site.startAlone();
+  const lease = await client.lease({ ttlSeconds: 60 });
+  const changes = new Map<number, (keys: Map<string, string>) => unknown>();
+  const write = async (name: string): Promise<void> => {
+    for (let at = 0; at < 8; at++) {
+      const key = `${name}${at % 3}`;
+      const { revision } = await client.put(key, `${at}`, name === "z" ? { lease } : {});
+      changes.set(revision, (keys) => keys.set(key, `${at}`));
+      await site.sleep(30);
+    }
+  };
+  await Promise.all(["x", "y", "z"].map(write));
+  const deleteAll = (name: string) => (keys: Map<string, string>) =>
+    [0, 1, 2].map((at) => keys.delete(`${name}${at}`));
+  changes.set((await client.delete({ prefix: "x" })).revision, deleteAll("x"));
+  await client.compact(20);
+  await lease.revoke();
+  changes.set(running.storeMember.store.revision, deleteAll("z"));
+  const last = await client.maintenance.waitForArchive();
+  assert.ok(last === 27 && site.records("segment").length > 1);
+  const model = new Map<string, string>();
+  for (let revision = 1; revision <= last; revision++) {
+    changes.get(revision)?.(model);
+    const restored = await site.replay({ revision });
+    assert.deepEqual(
+      [restored.revision, restored.keys],
+      [revision, [...model].map((pair) => pair.join("=")).sort()],
+    );
+  }
+  await assert.rejects(site.replay({ revision: last + 1 }), {
+    code: "out-of-span",
+    message: /ends at revision 27 /,
+  });
+});
+
+scenario(
+  "restore: a time has no later write, and all that are half a second older, across a change of leader",
+  async (site) => {
+    site.archive = {};
+    const [leader, follower] = await site.startThree();
+    const writes: { readonly startMs: number; readonly endMs: number; readonly revision: number }[] = [];
+    for (let at = 0; at < 24; at++) {
+      const startMs = site.host.wallNow();
+      const { revision } = await follower.client.put("key", `${at}`);
+      writes.push({ startMs, endMs: site.host.wallNow(), revision });
+      if (at === 17) await leader.running.storeMember.member.stepDown();
+      await site.sleep(290);
+    }
+    await follower.client.maintenance.waitForArchive();
+    const [{ from, to } = assert.fail()] = (await site.open()).status().spans;
+    for (let atMs = from.atMs; atMs <= to.atMs; atMs += 310) {
+      const { revision } = await site.replay({ atMs });
+      for (const write of writes) {
+        if (write.startMs > atMs) assert.ok(revision < write.revision);
+        if (write.endMs < atMs - 510) assert.ok(revision >= write.revision);
+      }
+    }
+    await assert.rejects(site.replay({ atMs: from.atMs - 1 }), { code: "out-of-span", message: /begins at/ });
+    await assert.rejects(site.replay({ atMs: to.atMs + 1 }), { code: "out-of-span", message: /ends at/ });
+  },
+);
+
+scenario(
+  "restore: a lease that would expire during a slow replay keeps its keys, and then runs out",
+  async (site) => {
+    const first = await site.startAlone();
+    const lease = await first.client.lease({ ttlSeconds: 2 });
+    await first.client.maintenance.waitForArchive();
+    await first.client.put("leased", "v", { lease });
+    await archiveKeys(first, "later");
+    first.kill();
+    const second = site.add("b");
+    second.link = async (request, apply) => {
+      await site.sleep(request.key.includes("segment") ? 10_000 : 0);
+      return site.direct(request, apply);
+    };
+    await second.restore();
+    await second.start();
+    assert.deepEqual(second.keys, ["later=v", "leased=v"]);
+    await site.until(() => second.keys.length === 1, 5000);
+  },
+);
+
+scenario("restore: users, permissions and the registry come back", async (site) => {
+  const first = await site.startAlone();
+  const { auth } = first.client;
+  const registration = Registration.create({ service: "db", id: "one", address: "10.9.9.9", port: 1 });
+  await first.client.rpc(registryService.methods.register, RegisterRequest.create({ registration }));
+  for (const name of ["root", "reader"]) await auth.addUser(name, "password");
+  await auth.addRole("root");
+  await auth.grantRole("root", "root");
+  await auth.enable();
+  await site.sleep(2000);
+  first.kill();
+  const second = site.add("b");
+  await second.restore();
+  await second.start();
+  const as = (username: string) => second.connect({ credentials: { username, password: "password" } });
+  await as("root").put("key", "v");
+  await assert.rejects(as("reader").get("key"), /permission denied/);
+  assert.deepEqual(
+    second.running.registry.directory.instances("default", "db").map(({ id }) => id),
+    ["one"],
+  );
+});
+
+scenario(
+  "restore: revisions and terms never repeat, whichever moment is restored and however often",
+  async (site) => {
+    let machine = await site.startAlone();
+    await archiveKeys(machine, "a", "b");
+    for (const [name, options] of Object.entries({ b: { to: 2 }, c: { to: 2 }, d: {}, e: { to: 3 } })) {
+      const issued = (await machine.client.put("never archived", "v")).revision;
+      const { term } = machine.running.storeMember;
+      machine.kill();
+      machine = site.add(name);
+      await machine.restore(options);
+      // Its successor cannot tell from the archive that it has run.
+      if (name === "c") machine.link = () => new Promise(() => undefined);
+      await machine.start();
+      assert.ok((await machine.client.put(name, "v")).revision > issued);
+      assert.ok(machine.running.storeMember.term > term);
+      if (name !== "c") await machine.client.maintenance.waitForArchive();
+    }
+    assert.deepEqual(machine.keys, ["a=v", "b=v", "e=v"]);
+  },
+);
+
+scenario(
+  "restore: the latest moment is that of the last generation, and the abandoned ones remain",
+  async (site) => {
+    await lostCluster(site);
+    const second = site.add("b");
+    const { newRevision } = await second.restore({ to: 2 });
+    await second.start();
+    await archiveKeys(second, "x");
+    assert.deepEqual((await site.replay()).keys, ["a=v", "x=v"]);
+    assert.deepEqual((await site.replay({ revision: 4 })).keys, ["a=v", "b=v", "c=v"]);
+    assert.deepEqual(
+      (await site.open()).status().spans.map(({ generation }) => generation),
+      [1, 2],
+    );
+    await assert.rejects(site.replay({ revision: newRevision - 1 }), {
+      code: "out-of-span",
+      message: /has a gap/,
+    });
+  },
+);
+
+scenario("restore: many small segments are downloaded in parallel, after one listing", async (site) => {
+  site.archive = { lagMs: 100 };
+  const machine = await site.startAlone();
+  await archiveKeys(machine, ...Array.from({ length: 64 }, (_, at) => `${at}`));
+  const { list } = site.bucket.counts;
+  const slow = site.bucket.client((_request, apply) => site.sleep(1000).then(apply));
+  const startMs = site.nowMs;
+  assert.equal((await site.replay(null, undefined, slow)).keys.length, 64);
+  assert.ok(site.nowMs - startMs < 10_000, "fewer than ten round trips");
+  assert.equal(site.bucket.counts.list, list + 1);
+});
+
+scenario(
+  "restore: an export only reads the archive, and a restore beside a running cluster is rejected",
+  async (site) => {
+    const machine = await site.startAlone();
+    await archiveKeys(machine, "a");
+    const { put, delete: deleted } = site.bucket.counts;
+    const second = site.add("b");
+    assert.equal((await second.export()).keys, 1);
+    await assertRestoreFails(site, /a server responds at 10\.2\.0\.1:2380/, second);
+    assert.deepEqual([site.bucket.counts.put, site.bucket.counts.delete], [put, deleted]);
+    const confirm = (): Promise<void> => archiveKeys(machine, "b");
+    await assert.rejects(second.restore({ ignoreResponding: true, confirm }), /still writing/);
+    assert.deepEqual([site.head.generation, second.hasData], [1, false]);
+  },
+);
+
+scenario(
+  "damage: a restore stops at an altered, swapped or missing segment, and names the moment before it",
+  async (site) => {
+    const [first, second, third] = await lostCluster(site);
+    const { objects } = site.bucket;
+    const key = keyOf(second);
+    const intact = objects.get(key) ?? assert.fail();
+    change(site, key, flipBit);
+    await assertRestoreFails(site, /fails its checksum; the moments up to revision 2 /);
+    objects.set(key, objects.get(keyOf(first)) ?? assert.fail());
+    await assertRestoreFails(site, /fails its checksum; the moments up to revision 2 /);
+    objects.set(key, { bytes: new Uint8Array(), etag: "" });
+    await assertRestoreFails(site, /is not an object of a Quorate archive/);
+    assert.deepEqual((await site.replay({ revision: 2 })).keys, ["a=v"]);
+    assert.deepEqual((await site.replay({ atMs: first.atMs })).keys, ["a=v"]);
+    objects.delete(key);
+    await assertRestoreFails(site, /records are missing after revision 2 .*--to 2 /);
+    objects.set(key, intact);
+    objects.delete(keyOf(third));
+    await assertRestoreFails(site, /records are missing after revision 3 /);
+    assert.match((await site.open()).status().damage.join(), /missing at the end/);
+  },
+);
+
+scenario(
+  "damage: a segment with a valid checksum but other entries fails the comparison of digests",
+  async (site) => {
+    const [, second] = await lostCluster(site);
+    const key = keyOf(second);
+    change(site, key, (bytes) => {
+      bytes.write("w", bytes.lastIndexOf("v", -5));
+      fixChecksum(key, bytes);
+    });
+    await assertRestoreFails(site, /does not lead to the cluster's state at revision 3/);
+  },
+);
+
+scenario("damage: an earlier snapshot replaces one with a missing part", async (site) => {
+  site.archive = { lagMs: 1000, retentionMs: 20_000 };
+  const machine = await site.startAlone();
+  for (const key of ["a", "b", "c"]) await machine.client.put(key, key.repeat(800_000));
+  await site.until(() => site.records("snapshot").length === 2);
+  await archiveKeys(machine, "d");
+  const lengths = ({ keys }: { readonly keys: readonly string[] }) => keys.map(({ length }) => length);
+  assert.deepEqual(lengths(await site.replay()), lengths(machine));
+  site.bucket.objects.delete(
+    [...site.bucket.objects.keys()].find((key) => key.startsWith("parts/")) ?? assert.fail(),
+  );
+  await assert.rejects(site.replay(), { code: "damaged", message: /parts\/.* is missing/ });
+  const warnings: string[] = [];
+  assert.deepEqual(lengths(await site.replay(null, (text) => warnings.push(text))), lengths(machine));
+  assert.match(warnings.join(), /an earlier snapshot is used/);
+});
+
+for (const fault of ["damaged", "missing"]) {
+  scenario(
+    `damage: with a ${fault} head, no cluster writes or begins, and a restore repairs the archive`,
+    async (site) => {
+      const first = await site.startAlone();
+      await archiveKeys(first, "a", "b");
+      const { revisionCeiling, termCeiling } = site.head;
+      if (fault === "missing") site.bucket.objects.delete("head");
+      else change(site, "head", flipBit);
+      await first.client.put("c", "v");
+      await site.until(() => site.logged(/cannot be written: s3:\/\/memory\/head/) > 0);
+      first.kill();
+      const second = site.add("b");
+      await assert.rejects(second.start(), /s3:\/\/memory\/head/);
+      assert.match((await site.open()).status().damage.join(), /until it is restored/);
+      const third = site.add("c");
+      await third.restore();
+      await third.start();
+      await archiveKeys(third, "x");
+      const { store, term } = third.running.storeMember;
+      assert.ok(store.revision > revisionCeiling && term > termCeiling);
+      assert.deepEqual(
+        (await site.replay()).keys.filter((key) => key !== "c=v"),
+        ["a=v", "b=v", "x=v"],
+      );
+      assert.deepEqual((await site.open()).status().damage, []);
+    },
+  );
+}
+
+scenario("format: an archive of a later format is neither restored nor replaced", async (site) => {
+  await lostCluster(site);
+  change(site, "head", (bytes) => {
+    bytes[4] = 2;
+    fixChecksum("head", bytes);
+  });
+  await assertRestoreFails(site, /has format 2, but this release supports only 1/);
+  await assert.rejects(site.add("b").start(), /has format 2/);
+});
+
+scenario(
+  "secret: objects are encrypted and authenticated, and a wrong or missing secret changes nothing",
+  async (site) => {
+    site.archive = { lagMs: 1000, secret };
+    const first = await site.startAlone();
+    await archiveKeys(first, "a visible key");
+    await first.stop();
+    for (const { bytes } of site.bucket.objects.values())
+      assert.ok(!/visible|cluster/.test(Buffer.from(bytes).toString("latin1")));
+    for (const [wrong, message] of [
+      [otherSecret, /encrypted with another secret/],
+      [undefined, /encrypted with a secret/],
+    ] as const) {
+      const machine = site.add("b");
+      machine.archive = { secret: wrong };
+      await assertRestoreFails(site, message, machine);
+      await assert.rejects(machine.start(), { message });
+    }
+    const before = new Map(site.bucket.objects);
+    first.archive = { secret: otherSecret };
+    await first.start();
+    await site.until(() => site.logged(/cannot be written: .* another secret/) > 0);
+    assert.ok(await first.accepts("key"));
+    await first.stop();
+    assert.deepEqual(site.bucket.objects, before);
+    const key = keyOf(site.records("segment").at(-1) ?? assert.fail());
+    change(site, key, (bytes) => {
+      flipBit(bytes);
+      fixChecksum(key, bytes);
+    });
+    await assertRestoreFails(site, /was altered/);
+  },
+);
+
+scenario("secret: a plain archive is not accepted in place of an encrypted one", async (site) => {
+  await lostCluster(site);
+  await assert.rejects(ArchiveReader.open(site.host, { url, secret }, signal, site.bucket.client()), {
+    code: "secret",
+    message: /is not encrypted/,
+  });
+});
+
+scenario(
+  "secret: after a change, the old one is needed only for the moments that depend on older objects",
+  async (site) => {
+    site.archive = { lagMs: 200, retentionMs: 4000, secret };
+    const machine = await site.startAlone();
+    await archiveKeys(machine, "a");
+    await machine.stop();
+    machine.archive = { ...site.archive, secret: [otherSecret, secret] };
+    await machine.start();
+    await archiveKeys(machine, "b");
+    site.archive = { secret: otherSecret };
+    await assert.rejects(site.replay(), { code: "secret" });
+    await site.until(() => site.head.snapshot.revision === 3);
+    assert.deepEqual((await site.replay()).keys, ["a=v", "b=v"]);
+  },
+);

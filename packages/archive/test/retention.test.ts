@@ -1,0 +1,173 @@
+/** What retention deletes, and what it must keep. */
+
+import assert from "node:assert/strict";
+import {
+  EncryptionStatusRequest,
+  encryptionService,
+  RegisterRequest,
+  Registration,
+  registryService,
+} from "@quorate/etcd-api";
+import { bytesOf } from "@quorate/testkit/text";
+import { keyOf } from "../src/format/records.ts";
+import { deleteExpired } from "../src/writer/retention.ts";
+import { type Machine, type Site, scenario, signal } from "./site.ts";
+
+const retentionMs = 4000;
+const short = { lagMs: 500, retentionMs };
+
+async function writeFor(site: Site, machine: Machine, durationMs: number): Promise<void> {
+  for (const endMs = site.nowMs + durationMs; site.nowMs < endMs; await site.sleep(200))
+    await machine.client.put("key", "v");
+  await machine.client.maintenance.waitForArchive();
+}
+
+scenario("retention: every moment within the time stays, and older ones go", async (site) => {
+  site.archive = short;
+  const machine = await site.startAlone();
+  await writeFor(site, machine, retentionMs);
+  for (let round = 0; round < 12; round++) {
+    await writeFor(site, machine, 700);
+    const atMs = site.host.wallNow() - retentionMs;
+    await site.replay({ atMs });
+    const [{ from } = assert.fail(), ...later] = (await site.open()).status().spans;
+    assert.deepEqual(later, []);
+    assert.ok(from.atMs > atMs - retentionMs);
+  }
+  await assert.rejects(site.replay({ revision: 2 }), { code: "out-of-span" });
+  assert.ok(site.records().length < 30);
+});
+
+scenario(
+  "retention: a cluster that has become idle keeps its last state, and then makes no request",
+  async (site) => {
+    site.archive = short;
+    const machine = await site.startAlone();
+    await writeFor(site, machine, 1000);
+    await site.sleep(3 * retentionMs);
+    const counts = { ...site.bucket.counts };
+    await site.sleep(5 * retentionMs);
+    assert.deepEqual(site.bucket.counts, counts);
+    assert.deepEqual([...site.bucket.objects.keys()].sort(), [
+      "head",
+      ...site.records("snapshot").slice(-1).map(keyOf),
+    ]);
+    assert.deepEqual((await site.replay()).keys, ["key=v"]);
+  },
+);
+
+scenario("retention: copies of the registry expire although no key changes", async (site) => {
+  site.archive = short;
+  const machine = await site.startAlone();
+  for (let port = 1; port <= 60; port++) {
+    const registration = Registration.create({ service: "db", id: "one", address: "10.9.9.9", port });
+    await machine.client.rpc(registryService.methods.register, RegisterRequest.create({ registration }));
+    await site.sleep(500);
+  }
+  const copies = site.records("registry");
+  assert.ok(copies.length < 20, `${copies.length} copies`);
+  machine.kill();
+  const second = site.add("b");
+  await second.restore({ to: new Date(site.host.wallNow() - retentionMs + 250) });
+  await second.start();
+  const [{ port } = assert.fail()] = second.running.registry.directory.instances("default", "db");
+  assert.ok(port === 52 || port === 53, `port ${port}`);
+});
+
+scenario("retention: deletes what members with other names and addresses have written", async (site) => {
+  site.archive = short;
+  const first = await site.startAlone("old-host");
+  await writeFor(site, first, 1000);
+  first.kill();
+  const second = site.add("new-host");
+  await second.restore();
+  await second.start();
+  await site.until(() => site.records().every(({ generation }) => generation === 2));
+  assert.deepEqual((await site.replay()).keys, ["key=v"]);
+});
+
+scenario(
+  "retention: keeps the head, so a writer that was paused for longer than the retention time still fails",
+  async (site) => {
+    site.archive = short;
+    const first = site.add("a");
+    let resume = null as (() => void) | null;
+    // Its creation of the head arrives after the other cluster's clean-up.
+    first.link = async (request, apply) => {
+      if (request.method === "put" && request.key === "head")
+        await new Promise<void>((resolve) => (resume = resolve));
+      return site.direct(request, apply);
+    };
+    await first.start();
+    await site.until(() => resume !== null);
+    const second = await site.startAlone("b");
+    await writeFor(site, second, 1000);
+    await site.until(() => site.records().length === 1);
+    await site.sleep(retentionMs);
+    const { writeId } = site.head;
+    resume?.();
+    await site.until(() => site.logged(/a: .*belongs to another cluster/) > 0);
+    assert.equal(site.head.writeId, writeId);
+    assert.deepEqual((await site.replay()).keys, ["key=v"]);
+  },
+);
+
+scenario(
+  "retention: a clean-up with an outdated head keeps later records and recent parts, but not abandoned ones",
+  async (site) => {
+    const machine = await site.startAlone();
+    const { head } = site;
+    await writeFor(site, machine, 2000);
+    const nowMs = site.host.wallNow();
+    await site.objects.write(`parts/${nowMs}-recent-0`, []);
+    const kept = [...site.bucket.objects.keys()];
+    for (const folder of ["parts", "notes"])
+      await site.objects.write(`${folder}/${nowMs - 25 * 3_600_000}-abandoned-0`, []);
+    await deleteExpired(site.objects, head, nowMs, signal);
+    assert.deepEqual([...site.bucket.objects.keys()], kept);
+  },
+);
+
+scenario(
+  "retention: a key of encrypted values is reported as needed for as long as the archive needs it",
+  async (site) => {
+    site.archive = short;
+    const machine = site.add("a");
+    const [oldKey, newKey] = [`old ${"ab".repeat(32)}\n`, `new ${"cd".repeat(32)}\n`];
+    await machine.writeFile("/keys/file", bytesOf(oldKey));
+    machine.flags.set("encryption-keys-file", "/keys/file").set("encrypted-prefixes", "key");
+    await machine.start();
+    await writeFor(site, machine, 500);
+    await machine.writeFile("/keys/file", bytesOf(`${newKey}${oldKey}`));
+    await machine.running.reloadEncryptionKeys();
+    const { store } = machine.running.storeMember;
+    await site.until(() => store.encryption?.keys.find(({ id }) => id === "old")?.isNeeded === false);
+    const isNeeded = async (): Promise<boolean> => {
+      const { keys } = await machine.client.rpc(
+        encryptionService.methods.status,
+        EncryptionStatusRequest.create(),
+      );
+      return keys.some(({ id, needed }) => id === "old" && needed);
+    };
+    assert.ok(await isNeeded());
+    assert.deepEqual((await site.open()).status().valueKeys.toSorted().slice(-1), ["old"]);
+    const startMs = site.nowMs;
+    while (await isNeeded()) {
+      assert.ok(site.nowMs - startMs < 4 * retentionMs, "an idle cluster frees the key too");
+      await site.sleep(200);
+    }
+    assert.ok(site.nowMs - startMs >= retentionMs);
+    assert.deepEqual((await site.open()).status().valueKeys, ["new"]);
+    const [{ from } = assert.fail()] = (await site.open()).status().spans;
+    const options = { target: { atMs: from.atMs }, signal };
+    const keys = await (await site.open()).withStore(
+      "oldest",
+      options,
+      async (oldest) => oldest.store.encryption?.keys ?? [],
+    );
+    assert.deepEqual(
+      keys.flatMap((key) => (key.isNeeded ? [key.id] : [])),
+      ["new"],
+    );
+  },
+);

@@ -1,0 +1,62 @@
+/** Settings that are rejected before any request. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { makeNodeStoreHost } from "@quorate/store-member/node";
+import { type ArchiveSettings, MemberArchive } from "../src/index.ts";
+import { credentials } from "./s3-stand-in.ts";
+
+const host = makeNodeStoreHost();
+const member = {
+  ...{ name: "a", dataDir: "/data", logDir: "/data/log", addresses: [], place: "", release: "test" },
+  ...{ interfaceAddresses: () => [], log: () => undefined, hasFixedPeers: false },
+};
+const url = "/archive";
+const s3 = (text: string) => ({ url: text, credentials });
+
+const invalid: readonly (readonly [unknown, RegExp])[] = [
+  ["", /needs a URL/],
+  [null, /needs a URL/],
+  [{}, /needs a URL/],
+  [{ url, lag: 5 }, /has no option .*lag/],
+  [{ url, lagMs: 99 }, /lag must be from/],
+  [{ url, lagMs: "5s" }, /lag must be from .* not "5s"/],
+  [{ url, lagMs: Number.NaN }, /lag must be from/],
+  [{ url, retentionMs: 0 }, /retention must be from/],
+  [{ url, retentionMs: Number.POSITIVE_INFINITY }, /retention must be from/],
+  [{ url, outageLimitMs: 999 }, /outage limit must be from/],
+  [{ url, autoRecover: "yes" }, /true or false/],
+  [{ url, secret: "hunter2" }, /at least 16 characters/],
+  [{ url, secret: " ".repeat(20) }, /at least 16 characters/],
+  [{ url, secret: [] }, /at least 16 characters/],
+  [{ url, secret: null }, /at least 16 characters/],
+  [{ url, credentials: { accessKeyId: "hunter2" } }, /needs an accessKeyId and a secretAccessKey/],
+  [{ url, credentials: "hunter2" }, /needs an accessKeyId and a secretAccessKey/],
+  ["/data", /would be lost with the data directory/],
+  ["/data/log/../archive", /would be lost with the data directory/],
+  ["gs://bucket", /cannot begin with gs:\/\//],
+  ["file:///a%2Fb", /archive's URL/],
+  [s3("s3://"), /must be s3:\/\/BUCKET\/PREFIX/],
+  [s3("s3:/bucket"), /must be s3:\/\/BUCKET\/PREFIX/],
+  [s3("s3://key:hunter2@bucket"), /without credentials/],
+  [s3("s3://bucket:9000"), /name a server with \?endpoint/],
+  [s3("s3://bucket/a b"), /may have a prefix/],
+  [s3("s3://bucket?acl=private"), /only the parameters endpoint and region/],
+  [s3("s3://bucket?region=a/b"), /needs a region/],
+  [s3("s3://bucket?endpoint=127.0.0.1:1"), /needs an endpoint/],
+  [s3("s3://bucket?endpoint=http://key:hunter2@127.0.0.1:1"), /needs an endpoint/],
+];
+
+test("settings: each invalid one has a message that names it, and repeats no secret", () => {
+  for (const [given, message] of invalid) {
+    const open = (): MemberArchive => new MemberArchive(host, given as ArchiveSettings, member);
+    assert.throws(open, { code: "invalid", message }, JSON.stringify(given));
+    assert.throws(open, { message: /^(?!.*hunter2)/ });
+  }
+});
+
+test("settings: automatic recovery is rejected with a static member list, and an archive beside the data is not", () => {
+  const fixed = { ...member, hasFixedPeers: true };
+  assert.throws(() => new MemberArchive(host, { url, autoRecover: true }, fixed), /needs --join/);
+  assert.doesNotThrow(() => new MemberArchive(host, "/data-archive", fixed));
+});

@@ -1,0 +1,399 @@
+/** Whole servers in virtual time that share a bucket in memory. `SEEDS=A-B` runs every scenario with other seeds. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type Client, type ClientOptions, createClient } from "@quorate/client";
+import { readSettings } from "@quorate/daemon";
+import { RestartWatch, type Server, startSimulatedServer } from "@quorate/daemon/assembly";
+import { readArguments } from "@quorate/daemon/config";
+import { toError } from "@quorate/foundation";
+import { exportArchive, type RestoreArchiveOptions, restoreArchive } from "@quorate/operations";
+import { operationHostOn } from "@quorate/operations/on-host";
+import { MachineClock, MachineDisk, ProcessGate } from "@quorate/sim";
+import { SimulatedTestbed, stackPlan } from "@quorate/stack-sim";
+import { rangeRequest, type Store } from "@quorate/store";
+import type { StoreHost } from "@quorate/store-member/node";
+import { type BucketLink, lostRequest, MemoryBucket } from "@quorate/testkit/memory-bucket";
+import { bytesOf, textOf } from "@quorate/testkit/text";
+import type { Head } from "../src/format/head.ts";
+import { Objects } from "../src/format/objects.ts";
+import { parseKey, type RecordName } from "../src/format/records.ts";
+import {
+  ArchiveReader,
+  type ArchiveSettings,
+  type Bucket,
+  type ReplayOptions,
+  type Target,
+} from "../src/index.ts";
+
+export const url = "s3://memory";
+/** A signal that is never aborted. */
+export const { signal } = new AbortController();
+/** Settings with automatic recovery. */
+export const automatic = { autoRecover: true, outageLimitMs: 4000 };
+
+/** A bucket that rejects every request, and one that never responds. */
+export const unreachable: BucketLink = () => Promise.reject(lostRequest());
+export const hanging: BucketLink = () => new Promise(() => undefined);
+
+const [firstSeed = 1, lastSeed = firstSeed] = (process.env["SEEDS"] ?? "1").split("-").map(Number);
+
+export function scenario(title: string, run: (site: Site) => Promise<void>): void {
+  for (let seed = firstSeed; seed <= lastSeed; seed++)
+    test(`${title} (seed ${seed})`, { timeout: 60_000 }, () => new Site(seed).run(run));
+}
+
+/** All keys of a store, as `key=value`. */
+export function keysOf(store: Store): readonly string[] {
+  const result = store.range(rangeRequest({ key: bytesOf("\0"), rangeEnd: bytesOf("\0") }));
+  assert.ok(result.ok);
+  return result.response.kvs.map(({ key, value }) => `${textOf(key)}=${textOf(value)}`);
+}
+
+export class Site {
+  readonly testbed: SimulatedTestbed;
+  readonly bucket = new MemoryBucket();
+  readonly lines: string[] = [];
+  /** The operator's machine. */
+  readonly host: StoreHost;
+  /** The settings of machines that are added from now on. */
+  archive: Omit<ArchiveSettings, "url"> = { lagMs: 1000 };
+  private machines = 0;
+  private scratchDirs = 0;
+
+  constructor(seed: number) {
+    const plan = stackPlan(seed, { members: 1, workloads: [], hasFaults: false });
+    const ignore = (): undefined => undefined;
+    const recorder = { violation: ignore, note: ignore, mark: ignore, call: ignore };
+    const speeds = { latency: { minUs: 200, meanUs: 500 }, diskUs: { minUs: 100, meanUs: 500 } };
+    this.testbed = new SimulatedTestbed({ ...plan, ...speeds, settings: {} }, recorder, null, null);
+    this.host = this.testbed.startApplication("operator").host;
+  }
+
+  get nowMs(): number {
+    return this.testbed.clock.now();
+  }
+
+  /** The archive's format, on a client without faults. */
+  get objects(): Objects {
+    return new Objects(this.host, this.bucket.client(), [this.archive.secret ?? []].flat());
+  }
+
+  get head(): Head {
+    const { bytes } = this.bucket.objects.get("head") ?? assert.fail("there is no head");
+    return JSON.parse(textOf(this.objects.decode("head", bytes))) as Head;
+  }
+
+  /** The records in the bucket, whether or not the head leads to them. */
+  records(kind?: RecordName["kind"]): readonly RecordName[] {
+    const all = [...this.bucket.objects.keys()].sort().flatMap((key) => parseKey(key) ?? []);
+    return all.filter((record) => kind === undefined || record.kind === kind);
+  }
+
+  /** A machine whose server runs alone, unless its flags are changed. */
+  add(name: string): Machine {
+    return new Machine(this, name, `10.2.0.${++this.machines}`);
+  }
+
+  /** Machines whose servers find each other by name. */
+  addGroup(names: string): readonly Machine[] {
+    const machines = Array.from(names, (name) => this.add(name));
+    const addresses = machines.map(({ ip }) => `${ip}:2380`);
+    this.testbed.publish(names, addresses);
+    for (const { flags } of machines) {
+      for (const flag of ["initial-cluster", "initial-advertise-peer-urls"]) flags.delete(flag);
+      flags.set("join", names).set("bootstrap-expect", "3").set("autopilot-stable-time", "1s");
+    }
+    return machines;
+  }
+
+  /** Starts a single member, and waits for its first snapshot. */
+  async startAlone(name = "a"): Promise<Machine> {
+    const machine = this.add(name);
+    await machine.start();
+    await machine.client.maintenance.waitForArchive();
+    return machine;
+  }
+
+  /** Starts three members, and waits for their first snapshot. The leader comes first. */
+  async startThree(names = "abc"): Promise<readonly [Machine, Machine, Machine]> {
+    const machines = this.addGroup(names);
+    await Promise.all(machines.map((machine) => machine.start()));
+    const leader = await this.leaderOf(machines);
+    if (leader.archive !== null) await leader.client.maintenance.waitForArchive();
+    return [leader, ...machines.filter((one) => one !== leader)] as [Machine, Machine, Machine];
+  }
+
+  async leaderOf(machines: readonly Machine[]): Promise<Machine> {
+    const find = (): Machine | undefined =>
+      machines.find(({ server }) => server?.storeMember.member.isLeader);
+    await this.until(() => find() !== undefined);
+    return find() as Machine;
+  }
+
+  open(bucket: Bucket = this.bucket.client()): Promise<ArchiveReader> {
+    return ArchiveReader.open(this.host, { url, secret: this.archive.secret }, signal, bucket);
+  }
+
+  /** Rebuilds a moment. */
+  async replay(target: Target = null, onDamage?: ReplayOptions["onDamage"], bucket?: Bucket) {
+    const reader = await this.open(bucket);
+    return reader.withStore(
+      `scratch-${++this.scratchDirs}`,
+      { target, signal, onDamage },
+      async ({ store, revision, digests }) => ({
+        revision,
+        digests,
+        keys: keysOf(store),
+      }),
+    );
+  }
+
+  /** A link on which every request takes a few milliseconds. */
+  readonly direct: BucketLink = async (_request, apply) => {
+    await this.sleep(3);
+    const value = apply();
+    await this.sleep(2);
+    return value;
+  };
+
+  sleep(delayMs: number): Promise<void> {
+    return new Promise((resolve) => void this.testbed.clock.setTimer(resolve, delayMs));
+  }
+
+  async until(holds: () => boolean, limitMs = 30_000): Promise<void> {
+    for (const endMs = this.nowMs + limitMs; !holds(); await this.sleep(20))
+      assert.ok(this.nowMs < endMs, `not within ${limitMs} ms: ${holds.toString()}`);
+  }
+
+  /** The number of log lines that match. */
+  logged(pattern: RegExp): number {
+    return this.lines.filter((line) => pattern.test(line)).length;
+  }
+
+  async run(scenario: (site: Site) => Promise<void>): Promise<void> {
+    const { time } = this.testbed.world;
+    let outcome = null as { error?: unknown } | null;
+    this.testbed.clock.setTimer(() => {
+      scenario(this).then(
+        () => (outcome = {}),
+        (error: unknown) => (outcome = { error }),
+      );
+    }, 0);
+    try {
+      await time.run(600_000_000, () => outcome !== null);
+    } finally {
+      time.end();
+      this.testbed.tcp.end();
+    }
+    if (outcome !== null && !("error" in outcome)) return;
+    throw new Error(`the scenario failed after:\n${this.lines.slice(-30).join("\n")}`, {
+      cause: outcome?.error ?? "it hangs",
+    });
+  }
+}
+
+export class Machine {
+  readonly name: string;
+  readonly ip: string;
+  /** The flags of the next start. */
+  readonly flags: Map<string, string>;
+  /** Null turns the archive off. */
+  archive: Omit<ArchiveSettings, "url"> | null;
+  tuning: Parameters<typeof startSimulatedServer>[3] = {};
+  /** Carries this machine's requests to the bucket. */
+  link: BucketLink;
+  /** Null unless it has started. */
+  server: Server | null = null;
+  private readonly site: Site;
+  private readonly clock: MachineClock;
+  private readonly disk: MachineDisk;
+  private gate = new ProcessGate();
+  private ownClient: Client | null = null;
+
+  constructor(site: Site, name: string, ip: string) {
+    const { time, streams, plan } = site.testbed.world;
+    const random = streams.stream(`machine ${ip}`);
+    this.site = site;
+    this.name = name;
+    this.ip = ip;
+    this.archive = site.archive;
+    this.link = site.direct;
+    this.clock = new MachineClock(time, random, random.below(1_000_000));
+    this.disk = new MachineDisk(time, random, plan.diskUs);
+    const [peerUrl, clientUrl] = [`http://${ip}:2380`, `http://${ip}:2379`];
+    this.flags = new Map(
+      Object.entries({
+        ...{ name, "data-dir": `/${ip}/data`, "bcrypt-cost": "4", "initial-cluster": `${name}=${peerUrl}` },
+        ...{ "listen-peer-urls": peerUrl, "initial-advertise-peer-urls": peerUrl },
+        ...{ "listen-client-urls": clientUrl, "advertise-client-urls": clientUrl },
+      }),
+    );
+  }
+
+  get dataDir(): string {
+    return this.flags.get("data-dir") as string;
+  }
+
+  get running(): Server {
+    return this.server ?? assert.fail(`${this.name} is not running`);
+  }
+
+  get keys(): readonly string[] {
+    return keysOf(this.running.storeMember.store);
+  }
+
+  /** A client of this machine's server only. */
+  get client(): Client {
+    this.ownClient ??= this.connect();
+    return this.ownClient;
+  }
+
+  /** Whether the log directory belongs to a member. */
+  get hasData(): boolean {
+    try {
+      return this.disk.memory.names(`${this.dataDir}/log`).includes("identity");
+    } catch {
+      return false;
+    }
+  }
+
+  connect(options: Partial<ClientOptions> = {}): Client {
+    const seams = this.site.testbed.startApplication("client").clientSeams({});
+    return createClient({ endpoints: [`http://${this.ip}:2379`], dialTimeoutMs: 500, ...seams, ...options });
+  }
+
+  /** Whether the server acknowledges a write. */
+  accepts(key: string): Promise<boolean> {
+    return this.client.put(key, "v", { timeoutMs: 1000 }).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  /** Resolves when the server serves. Like the daemon, the process starts another one for a recovery. */
+  async start(): Promise<void> {
+    this.gate = new ProcessGate();
+    this.ownClient = null;
+    await this.serve(this.gate);
+  }
+
+  async stop(): Promise<void> {
+    await this.running.stop();
+    this.kill();
+  }
+
+  kill(): void {
+    this.server = null;
+    this.gate.die();
+    this.disk.kill(() => false);
+  }
+
+  /** Stalls the process until the returned function is called. */
+  pause(): () => void {
+    const { gate } = this;
+    gate.pause();
+    return () => {
+      for (const callback of gate.resume())
+        this.site.testbed.clock.setTimer(() => gate.enter("timers", callback), 0);
+    };
+  }
+
+  /** Restores the archive into this machine's data directory. */
+  restore(options: Partial<RestoreArchiveOptions> = {}) {
+    const { name, dataDir, ip } = this;
+    const host = this.toolHost();
+    return restoreArchive(
+      { url, secret: this.archive?.secret },
+      { name, dataDir, addresses: [`${ip}:2380`], host, ...options },
+    );
+  }
+
+  /** Writes the latest moment to a file on this machine. */
+  async export() {
+    await this.writeFile("/tmp/export", new Uint8Array());
+    return exportArchive(url, "/tmp/export", { host: this.toolHost() });
+  }
+
+  wipe(): Promise<void> {
+    return this.hostOf(new ProcessGate()).disk.removeTree(this.dataDir);
+  }
+
+  /** The names in a directory; none if there is no such directory. */
+  names(directory: string): Promise<readonly string[]> {
+    return this.hostOf(new ProcessGate())
+      .disk.list(directory)
+      .catch(() => []);
+  }
+
+  async writeFile(path: string, bytes: Uint8Array): Promise<void> {
+    const { disk } = this.hostOf(new ProcessGate());
+    await disk.createDirectory(path.slice(0, path.lastIndexOf("/")));
+    await disk.removeTree(path);
+    const file = await disk.open(path, "create");
+    await file.write(bytes, 0);
+    await file.close();
+  }
+
+  /** Copies the data directory of a stopped server. */
+  async copyFrom(source: Machine, path = ""): Promise<void> {
+    const from = `${source.dataDir}${path}`;
+    const names = await source.names(from);
+    for (const name of names) await this.copyFrom(source, `${path}/${name}`);
+    if (names.length === 0) await this.writeFile(`${this.dataDir}${path}`, source.disk.memory.contents(from));
+  }
+
+  private toolHost() {
+    const gate = new ProcessGate();
+    return operationHostOn(this.hostOf(gate), this.bucketOf(gate));
+  }
+
+  private hostOf(gate: ProcessGate): StoreHost {
+    return this.site.testbed.makeHost(this.ip, gate, this.clock, this.disk);
+  }
+
+  /** Responses wait while the process is paused, and never reach a dead one. */
+  private bucketOf(gate: ProcessGate): Bucket {
+    return this.site.bucket.client(async (request, apply) => {
+      const response = this.link(request, apply);
+      await response.catch(() => undefined);
+      await new Promise<void>((resolve) => gate.enter("arrivals", resolve));
+      return response;
+    });
+  }
+
+  private async serve(gate: ProcessGate, host = this.hostOf(gate)): Promise<void> {
+    const { site, name, archive } = this;
+    const { assignments } = readArguments([...this.flags].map(([flag, value]) => `--${flag}=${value}`));
+    const readFile = (path: string): Buffer => Buffer.from(this.disk.memory.contents(path));
+    const { server: settings } = readSettings({ assignments, notices: [] }, () => this.hasData, readFile);
+    const write = (level: string, text: string): void => {
+      if (gate.isAlive && level !== "debug")
+        site.lines.push(`${(site.nowMs / 1000).toFixed(3)} ${name}: ${text}`);
+    };
+    const watch = new RestartWatch();
+    let server: Server;
+    try {
+      server = await startSimulatedServer(
+        host,
+        archive === null ? settings : { ...settings, archive: { url, ...archive } },
+        { log: { write }, onEvent: (event) => watch.take(event), messageEvents: false },
+        this.tuning,
+        this.bucketOf(gate),
+      );
+    } catch (error) {
+      if (watch.isNeeded) return this.serve(gate, host);
+      throw error;
+    }
+    this.server = server;
+    void server.failed
+      .then(async (error) => {
+        if (!gate.isAlive) return;
+        this.server = null;
+        await server.stop().catch(() => undefined);
+        if (!watch.isNeeded) throw error;
+        await this.serve(gate, host);
+      })
+      .catch((error: unknown) => write("error", `exited: ${toError(error).message}`));
+  }
+}

@@ -1,0 +1,255 @@
+/** What a running cluster uploads, and when. */
+
+import assert from "node:assert/strict";
+import { lostRequest } from "@quorate/testkit/memory-bucket";
+import { keyOf } from "../src/format/records.ts";
+import { automatic, hanging, type Machine, type Site, scenario, unreachable } from "./site.ts";
+
+/** Makes members compact their log as soon as they may. */
+function keepLittle(machine: Machine, laggardBytesMax: number): void {
+  machine.flags.set("snapshot-catchup-entries", "1").set("snapshot-count", "5");
+  machine.tuning = { flushEntriesMax: 5, limits: { catchUpBytes: 0, laggardBytesMax, flushIntervalMs: 100 } };
+}
+
+async function writeMany(site: Site, machine: Machine, count: number): Promise<void> {
+  for (let at = 0; at < count; at++) {
+    await machine.client.put(`many/${at}`, "x".repeat(4000));
+    await site.sleep(25);
+  }
+}
+
+scenario("upload: every write is in the archive within the lag, also with default settings", async (site) => {
+  site.archive = {};
+  const [, follower] = await site.startThree();
+  for (const pauseMs of [0, 130, 2700]) {
+    await site.sleep(pauseMs);
+    const { revision } = await follower.client.put("key", `${pauseMs}`);
+    await site.until(() => site.head.tip.revision >= revision, 5000);
+  }
+  assert.deepEqual((await site.replay()).keys, ["key=2700"]);
+});
+
+scenario("upload: an idle cluster makes no request", async (site) => {
+  const [leader] = await site.startThree();
+  await leader.client.put("key", "v");
+  await site.sleep(3000);
+  const counts = { ...site.bucket.counts };
+  await site.sleep(20_000);
+  assert.deepEqual(site.bucket.counts, counts);
+});
+
+scenario("upload: an idle cluster with automatic recovery only rewrites the head", async (site) => {
+  site.archive = { ...site.archive, ...automatic };
+  await site.startThree();
+  await site.sleep(3000);
+  const { counts, objects } = site.bucket;
+  const before = { ...counts, keys: [...objects.keys()] };
+  await site.sleep(3 * automatic.outageLimitMs);
+  assert.deepEqual({ ...counts, keys: [...objects.keys()], put: before.put }, before);
+  assert.ok(counts.put - before.put <= 12, "four renewals per lease");
+});
+
+scenario("upload: a single member archives everything when it stops", async (site) => {
+  site.archive = { lagMs: 3_600_000 };
+  const machine = await site.startAlone();
+  await machine.client.put("last", "v");
+  await machine.stop();
+  assert.deepEqual((await site.replay()).keys, ["last=v"]);
+});
+
+scenario("upload: three members that stop at once archive everything", async (site) => {
+  site.archive = { lagMs: 3_600_000 };
+  const machines = await site.startThree();
+  await machines[0].client.put("last", "v");
+  await Promise.all(machines.map((machine) => machine.stop()));
+  assert.deepEqual((await site.replay()).keys, ["last=v"]);
+  assert.equal(site.logged(/stops before/), 0);
+});
+
+scenario("upload: the last member archives its entries without a quorum when it stops", async (site) => {
+  site.archive = { lagMs: 3_600_000 };
+  const [leader, ...others] = await site.startThree();
+  await leader.client.put("last", "v");
+  for (const other of others) other.kill();
+  await leader.stop();
+  assert.deepEqual((await site.replay()).keys, ["last=v"]);
+});
+
+scenario("upload: a hanging bucket delays no write, and a stop for at most 10 s", async (site) => {
+  const machine = await site.startAlone();
+  machine.link = hanging;
+  for (let at = 0; at < 10; at++) {
+    await machine.client.put("key", `${at}`, { timeoutMs: 100 });
+    await site.sleep(500);
+  }
+  const startMs = site.nowMs;
+  await machine.stop();
+  assert.ok(site.nowMs - startMs < 10_500);
+  assert.equal(site.logged(/stops before the writes after revision 1 are archived/), 1);
+  await machine.start();
+  assert.ok(await machine.accepts("after the restart"));
+});
+
+scenario(
+  "upload: an outage is logged once, and leaves no gap while the log is within its bound",
+  async (site) => {
+    const machine = site.add("a");
+    keepLittle(machine, 10_000_000);
+    await machine.start();
+    await machine.client.maintenance.waitForArchive();
+    machine.link = unreachable;
+    await writeMany(site, machine, 100);
+    await site.sleep(5000);
+    machine.link = site.direct;
+    await machine.client.maintenance.waitForArchive();
+    assert.deepEqual([site.logged(/cannot be written/), site.logged(/works again/)], [1, 1]);
+    assert.equal((await site.open()).status().spans.length, 1);
+    assert.equal((await site.replay({ revision: 51 })).keys.length, 50);
+  },
+);
+
+scenario(
+  "upload: after the log was compacted, the archive continues from a snapshot and reports the gap",
+  async (site) => {
+    const machine = site.add("a");
+    keepLittle(machine, 20_000);
+    await machine.start();
+    await machine.client.put("before", "v");
+    await machine.client.maintenance.waitForArchive();
+    machine.link = unreachable;
+    await writeMany(site, machine, 100);
+    machine.link = site.direct;
+    await machine.client.maintenance.waitForArchive();
+    await machine.client.put("after", "v");
+    await machine.client.maintenance.waitForArchive();
+    assert.ok(site.logged(/after a gap/) > 0);
+    const spans = (await site.open()).status().spans.map(({ from, to }) => [from.revision, to.revision]);
+    assert.deepEqual([spans[0]?.[1], spans.at(-1)], [2, [102, 103]]);
+    assert.deepEqual((await site.replay({ revision: 2 })).keys, ["before=v"]);
+    await assert.rejects(site.replay({ revision: 3 }), {
+      code: "out-of-span",
+      message: /has a gap from revision 2 /,
+    });
+    assert.deepEqual((await site.replay()).keys, machine.keys);
+  },
+);
+
+scenario(
+  "upload: the segment of a former leader that overlaps its successor's is not part of the archive",
+  async (site) => {
+    const [former, ...others] = await site.startThree();
+    const { promise: released, resolve: release } = Promise.withResolvers<void>();
+    let isHeld = false;
+    former.link = async (request, apply) => {
+      isHeld ||= request.key === "head";
+      if (request.key === "head") await released;
+      return apply();
+    };
+    await former.client.put("a", "1");
+    await site.until(() => isHeld);
+    const resume = former.pause();
+    const leader = await site.leaderOf(others);
+    await leader.client.put("b", "2");
+    await leader.client.maintenance.waitForArchive();
+    const { writeId, last } = site.head;
+    release();
+    resume();
+    await site.sleep(2000);
+    const rivals = site.records("segment").filter(({ sequence }) => sequence === last.sequence);
+    assert.deepEqual([rivals.length, rivals[0]?.first], [2, rivals[1]?.first]);
+    assert.equal(site.head.writeId, writeId);
+    for (const rival of rivals)
+      if (rival.id !== last.id) site.bucket.objects.set(keyOf(rival), { bytes: new Uint8Array(), etag: "" });
+    assert.deepEqual((await site.replay()).keys, ["a=1", "b=2"]);
+  },
+);
+
+scenario(
+  "upload: a write of the head whose response is lost is neither repeated nor taken for a conflict",
+  async (site) => {
+    const machine = site.add("a");
+    await machine.start();
+    let lost = 0;
+    machine.link = async (request, apply) => {
+      const value = await site.direct(request, apply);
+      if (request.method !== "put" || request.key !== "head") return value;
+      lost++;
+      throw lostRequest();
+    };
+    for (let at = 0; at < 3; at++) {
+      await machine.client.maintenance.waitForArchive();
+      await machine.client.put(`${at}`, "v");
+    }
+    await machine.client.maintenance.waitForArchive();
+    assert.ok(lost >= 3);
+    assert.deepEqual([site.records("snapshot").length, site.records().length], [1, site.head.last.sequence]);
+    assert.equal(site.logged(/another/), 0);
+    assert.deepEqual((await site.replay()).keys, machine.keys);
+  },
+);
+
+scenario(
+  "upload: a snapshot that is taken during writes holds exactly the revision in its name",
+  async (site) => {
+    site.archive = { lagMs: 200, retentionMs: 2000 };
+    const machine = await site.startAlone();
+    machine.link = (request, apply) => (request.method === "delete" ? hanging : site.direct)(request, apply);
+    const writers = ["x", "y", "z"].map(async (name) => {
+      for (let at = 0; site.records("snapshot").length < 3; at++) {
+        await machine.client.put(`${name}${at}`, "v");
+        await site.sleep(5);
+      }
+    });
+    await Promise.all(writers);
+    await machine.client.maintenance.waitForArchive();
+    for (const { revision } of site.records("snapshot")) {
+      const { keys, digests } = await site.replay({ revision });
+      assert.deepEqual([keys.length, digests], [revision - 1, 1]);
+    }
+  },
+);
+
+scenario("upload: a busy cluster lists nothing, and writes two objects per upload", async (site) => {
+  const machine = await site.startAlone();
+  await site.sleep(1000);
+  const before = { ...site.bucket.counts };
+  for (const endMs = site.nowMs + 7000; site.nowMs < endMs; await site.sleep(20))
+    await machine.client.put("key", "v");
+  assert.deepEqual({ ...site.bucket.counts, put: before.put }, before);
+  assert.ok(site.bucket.counts.put - before.put <= 22);
+});
+
+scenario(
+  "waitForArchive: on a follower, it uploads at once and resolves only when the head has the write",
+  async (site) => {
+    site.archive = { lagMs: 3_600_000 };
+    const [leader, follower] = await site.startThree();
+    const { revision } = await follower.client.put("key", "v");
+    leader.link = unreachable;
+    await assert.rejects(follower.client.maintenance.waitForArchive(revision, { timeoutMs: 2000 }));
+    leader.link = site.direct;
+    assert.equal(await follower.client.maintenance.waitForArchive(revision, { timeoutMs: 5000 }), revision);
+    assert.equal(site.head.tip.revision, revision);
+    await assert.rejects(follower.client.maintenance.waitForArchive(revision + 1), /future revision/);
+  },
+);
+
+scenario(
+  "waitForArchive: rejects a revision that a restore has skipped, and a member without an archive",
+  async (site) => {
+    const first = await site.startAlone();
+    const kept = await first.client.put("kept", "v");
+    await first.client.maintenance.waitForArchive();
+    const lost = await first.client.put("lost", "v");
+    first.kill();
+    const second = site.add("b");
+    await second.restore();
+    await second.start();
+    await second.client.maintenance.waitForArchive(kept.revision);
+    await assert.rejects(second.client.maintenance.waitForArchive(lost.revision), /revision 3 may be lost/);
+    await second.stop();
+    second.archive = null;
+    await second.start();
+    await assert.rejects(second.client.maintenance.waitForArchive(), /has no archive/);
+  },
+);
