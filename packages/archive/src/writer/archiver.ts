@@ -44,6 +44,8 @@ export class Archiver {
   /** When a member that is not the leader may read the head again. */
   private watchAtMs = 0;
   private isStopping = false;
+  /** When this member last was not the leader. */
+  private followedAtMs = Number.NEGATIVE_INFINITY;
   private hasServed = false;
   private isFenced = false;
 
@@ -207,6 +209,7 @@ export class Archiver {
     this.logFence();
     if (member.isLeader) this.leader.problem = null;
     else {
+      this.followedAtMs = this.now();
       if (this.working === null) parts.writer.resign();
       this.pollIfDue();
     }
@@ -229,11 +232,17 @@ export class Archiver {
     // Another member may reach the bucket.
     const mayPassOn =
       member.isLeader && !this.isStopping && member.members().length > 1 && !hasCode(error, "conflict");
-    if (mayPassOn && leaseMs > 0 && failingMs >= leaseMs / 3) this.stepDown();
+    const hasTried = this.now() - this.followedAtMs >= leaseMs / 6;
+    if (mayPassOn && leaseMs > 0 && failingMs >= leaseMs / 3 && hasTried) this.passOn();
   }
 
-  private stepDown(): void {
-    this.storeMember.member.stepDown().catch(() => undefined);
+  /** The voters take turns by ID, so that each of them gets to try. */
+  private passOn(): void {
+    const { member } = this.storeMember;
+    const others = member.health().healthyVoters.filter((id) => id !== member.id);
+    others.sort((one, other) => one - other);
+    const next = others.find((id) => id > member.id) ?? others[0];
+    if (next !== undefined) member.transferLeadership(next).catch(() => undefined);
   }
 
   // --- a member that is not the leader
