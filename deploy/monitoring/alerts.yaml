@@ -198,7 +198,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has found a copy of a member, or a second cluster."
-          description: "Clients of the two sides may see different data. Its log has the details: quorate doctor --endpoints {{ $labels.instance }}"
+          description: "Clients of the two sides may see different data. It is harmless when a former member returns after an automatic recovery. Its log has the details: quorate doctor --endpoints {{ $labels.instance }}"
 
       - alert: QuorateBackupFailed
         expr: increase(quorate_backups_total{result="failed"}[30m]) > 0

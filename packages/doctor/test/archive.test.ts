@@ -36,6 +36,13 @@ test("logs: a restart for a recovery is no crash, and a restore without loss is 
   assert.deepEqual(foundIn([71, 1, "", { ...restored, complete: true }]), []);
 });
 
+test("logs: the conflict with a returning member is part of a recovery, but a later one is not", () => {
+  const restored = { level: "warn", event: "archive-recovery", newRevision: 1e9 };
+  const conflict = { level: "warn", event: "identity-conflict", error: "another cluster" };
+  assert.deepEqual(foundIn([70, 1, "", restored], [75, 1, "", conflict]), ["warning archive-recovery: a"]);
+  assert.match(foundIn([70, 1, "", restored], [900, 1, "", conflict]).join(), /critical wrong-cluster/);
+});
+
 test("logs: a start that fails for its archive is critical", () => {
   const lines = [
     ...quorate("a", [[0, 0, "starting"]]),

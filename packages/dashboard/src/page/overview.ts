@@ -452,7 +452,7 @@ function archive(cluster: ClusterView): Child {
   const state = archiveOf(cluster);
   if (state === null) return null;
   const { name, level, revision, lagMs, leaseMs, problem } = state;
-  const lease = leaseMs === 0 ? "expired: not serving" : `${spanText(leaseMs ?? 0)} left`;
+  const lease = leaseMs === 0 ? "expired" : `${spanText(leaseMs ?? 0)} left`;
   const cells = [
     [levelSign(level), ` ${name}`],
     lagMs === 0 ? "none" : `${spanText(lagMs)} old`,

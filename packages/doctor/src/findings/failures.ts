@@ -5,6 +5,8 @@
 import type { EventKind, LogEvent } from "../event.ts";
 import { countOf, type LogFinding, makeFinding, type Severity } from "../finding.ts";
 import type { History } from "../history/history.ts";
+import { endOf } from "../history/spans.ts";
+import { archiveProblems } from "../problems/archive.ts";
 import { catalogue } from "../problems/catalogue.ts";
 import type { Problem } from "../problems/problem.ts";
 import { clusterSizeOf } from "./data.ts";
@@ -14,6 +16,8 @@ import { isRejection } from "./rejections.ts";
 const quotedMax = 160;
 /** The lines that a process writes as it exits are at most this far apart. */
 const exitMsMax = 5000;
+/** A member that returns after an automatic recovery notices it within this time. */
+const recoveryMsMax = 60_000;
 /** These findings are made from all members' events together, in data.ts. */
 const clusterRules: ReadonlySet<string> = new Set(["no-space", "different-data"]);
 /** Events that show that a member takes part in the cluster. */
@@ -48,11 +52,12 @@ type Report = { readonly problem: Problem; readonly event: LogEvent; readonly ec
 /** One finding for each member and rule of the catalogue. An exit of etcd on an unknown error yields none. */
 export function failedMember(history: History): readonly (LogFinding | null)[] {
   const size = clusterSizeOf(history);
+  const recoveries = history.of("problem").filter(({ problem }) => problem === "archive-recovery");
   return history.members.flatMap(({ name, product }) => {
     const events = history.by(name);
-    const reports = reportsIn(events, product === "quorate").filter(
-      ({ problem }) => !clusterRules.has(problem.rule),
-    );
+    const reports = reportsIn(events, product === "quorate")
+      .filter(({ problem }) => !clusterRules.has(problem.rule))
+      .map((report) => asPartOfRecovery(report, recoveries));
     return Array.from(Map.groupBy(reports, ({ problem }) => problem.rule).values(), (alike) => {
       const { problem, event } = decisiveOf(alike);
       const evidence = alike.flatMap((report) => [report.event, ...report.echoes]);
@@ -77,6 +82,15 @@ export function failedMember(history: History): readonly (LogFinding | null)[] {
       });
     });
   });
+}
+
+/** A former member and its successor take each other for a second cluster, until that member has given its data up. */
+function asPartOfRecovery(report: Report, recoveries: readonly LogEvent[]): Report {
+  const { event, echoes } = report;
+  if (event.problem !== "identity-conflict") return report;
+  const recovery = recoveries.find(({ atMs }) => Math.abs(atMs - endOf(event)) <= recoveryMsMax);
+  if (recovery === undefined) return report;
+  return { problem: archiveProblems["archive-recovery"], event: recovery, echoes: [event, ...echoes] };
 }
 
 /** etcd logs a fatal error up to three times, and Go's `panic:` line repeats the message without the error. */

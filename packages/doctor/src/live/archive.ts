@@ -57,7 +57,7 @@ export function expiredLeases({ responding }: Cluster): readonly Draft[] {
       title: `${subjectOf(members, "does", "do")} not serve: the lease on the archive has expired`,
       members,
       cause: reason ?? cause,
-      remedy: remedy(),
+      remedy: reason === null ? [readLogsStep(members), ...remedy()] : remedy(),
       evidence: [...members.map((member) => [member, leaseMetric, "no time left"] as const), ...evidence],
     },
   ];

@@ -4,7 +4,7 @@
 
 import type { Problem } from "./problem.ts";
 
-const status = "quorate archive status URL   # on its machine, with its credentials and secret";
+const status = "quorate archive status ARCHIVE   # on its machine, with its credentials and secret";
 
 /** The archive's errors state their own remedies. */
 const correct = "do what the error says; the members retry by themselves";
@@ -34,7 +34,7 @@ export const archiveProblems = {
     title: "left a gap in its archive",
     cause:
       "the unsaved log outgrew its limit, or no leader had kept it. The moments in the gap cannot be restored; earlier and later ones can",
-    remedy: () => ["quorate archive status URL   # the moments that can be restored"],
+    remedy: () => ["quorate archive status ARCHIVE   # the moments that can be restored"],
   },
   "archive-lease-lost": {
     rule: "archive-lease",
@@ -46,7 +46,7 @@ export const archiveProblems = {
     remedy: () => [
       "make the archive writable again, or start the missing members; the cluster then resumes by itself",
       status,
-      "to serve without the archive: restart all members without --archive-auto-recover",
+      "to serve meanwhile, if no other node can have taken over: restart all members without --archive-auto-recover",
     ],
   },
   "archive-recovery": {
@@ -56,7 +56,7 @@ export const archiveProblems = {
     cause:
       "the majority was down, had lost its data or could not reach the archive, so a new cluster took over. The last writes before that may be lost",
     remedy: () => [
-      "quorate archive status URL   # the last moment before the recovery",
+      "quorate archive status ARCHIVE   # the last moment before the recovery",
       "look for removed-ID.* in the members' data directories: they may hold the lost writes",
     ],
   },
