@@ -28,7 +28,15 @@ export function writeTracedFiles(root: string, folder: string): void {
     "./member-thread.js",
     "./password-worker.js",
     "./serve.cjs",
-    ...["bcryptjs", "lmdb", "prom-client", "./library-re2js.cjs", "ws"],
+    ...[
+      "@aws-sdk/credential-provider-node",
+      "aws4fetch",
+      "bcryptjs",
+      "lmdb",
+      "prom-client",
+      "./library-re2js.cjs",
+      "ws",
+    ],
     ...binaries,
   ];
   const lines = files.map((file) => `try { require("${file}"); } catch {}\n`);

@@ -39,7 +39,7 @@ export function readDependencies(
   );
 }
 
-/** The names of the published package's optional peers: the adapters' hosts. */
+/** The names of the published package's optional peers: the adapters' hosts, and AWS's credential provider. */
 export function readPeers(root: string): readonly string[] {
   const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
     readonly peerDependencies: object;

@@ -374,9 +374,27 @@ describe("commands on a dedicated member", () => {
     assert.equal(await shell.ok("alarm list"), "");
   });
 
-  effect("doctor", "every command that it can suggest runs", async (context) => {
-    const { shell, members } = await startCluster(["a"], { pprof: true });
+  effect("archive status, archive verify, archive restore", "bring a deleted key back", async (context) => {
     const dir = scratch(context);
+    const [archive, file] = [join(dir, "archive"), join(dir, "export")];
+    const { shell, members } = await startCluster(["a"], { archive });
+    await shell.eventually(`archive status ${archive}`, /can restore/);
+    const revision = revisionIn(await shell.ok("put k v -w fields"));
+    await shell.ok("del k");
+    await members[0].server.stop();
+    assert.match(await shell.ok(`archive status ${archive}`), /to +revision 3 /);
+    assert.match(await shell.ok(`archive verify ${archive}`), /^Verified revision 3 .*: 0 keys/);
+    await shell.ok(`archive restore ${archive} --to ${revision} --export ${file}`);
+    const { shell: other } = await startCluster(["b"]);
+    await other.ok(`import --file ${file}`);
+    assert.equal(await other.ok("get k"), "k\nv\n");
+  });
+
+  effect("doctor", "every command that it can suggest runs", async (context) => {
+    const dir = scratch(context);
+    const archive = join(scratch(), "archive");
+    const { shell, members } = await startCluster(["a"], { pprof: true, archive });
+    await shell.eventually(`archive status ${archive}`, /can restore/);
     const sources = globSync(join(import.meta.dirname, "../../packages/doctor/src/**/*.ts"))
       // The remedies of why-slow have their own test.
       .filter((file) => !file.endsWith("latency.ts"));
@@ -405,6 +423,7 @@ describe("commands on a dedicated member", () => {
         .replace("update ID", `update ${/Member +(\w+)/.exec(learner)?.[1]}`)
         .replace(/ ID$/, ` ${members[0].id}`)
         .replace(/BACKUP|DATA_DIR\S+/, backup)
+        .replace("ARCHIVE", archive)
         .replace("NEW_DIR", join(dir, randomBytes(4).toString("hex")))
         .replace("REVISION", revisionIn(await shell.ok("put k v -w fields")))
         .replace("FILE…", join(dir, "log"))

@@ -123,6 +123,9 @@ const fileCommands: Readonly<Record<string, string>> = {
   "snapshot status": "DIR/absent",
   "snapshot restore": "DIR/absent --data-dir DIR/new",
   "snapshot convert": "DIR/absent DIR/new",
+  "archive status": "DIR/absent",
+  "archive verify": "DIR/absent",
+  "archive restore": "DIR/absent --data-dir DIR/new --yes",
   "encryption new-key": "k --file DIR/absent/keys",
 };
 

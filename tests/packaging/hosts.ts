@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage } from "node:http";
 import { createServer as createHttp2Server } from "node:http2";
 import type { AddressInfo } from "node:net";
@@ -126,7 +126,8 @@ export function describeHosts(context: PackageTestContext): void {
         cwd = await install("commonjs", [], { "program.js": program });
       });
 
-      test("the installation takes at most 70 MB", async () => {
+      test("the installation takes at most 70 MB, and has no optional peer", async () => {
+        assert.deepEqual(globSync("node_modules/@aws-sdk/*", { cwd }), []);
         const { stdout } = await exec("du", ["-sk", "node_modules"], { cwd });
         assert.ok(Number.parseInt(stdout, 10) * 1024 <= installedBytesMax, stdout);
       });

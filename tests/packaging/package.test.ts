@@ -26,6 +26,7 @@ import { packageTypes, readApiList } from "../../scripts/package/api-list.ts";
 import { inlinedLibraries } from "../../scripts/package/inlined-libraries.ts";
 import { readDependencies, readPeers } from "../../scripts/package/workspace.ts";
 import { rows } from "../compatibility/released.ts";
+import { describeArchive } from "./archive.ts";
 import { describeClientPackage } from "./client-package.ts";
 import { describeHosts } from "./hosts.ts";
 import { describeReplicatedApp } from "./replicated-app.ts";
@@ -430,6 +431,7 @@ describe("installed from the packed file", () => {
 const context = { project, env, isShort, freePorts, fullTarball: () => tarball };
 describeClientPackage(context);
 describeHosts(context);
+describeArchive(context, unpack);
 describeReplicatedApp(context, unpack);
 
 function importOfEveryName(): string {

@@ -14,6 +14,7 @@ const protoFolder = resolve(import.meta.dirname, "../proto");
 const runs = 60;
 
 const files = [
+  "archive",
   "auth",
   "cluster",
   "discovery",

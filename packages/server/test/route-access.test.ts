@@ -28,7 +28,7 @@ const isOriginError = (text: string): boolean => /--cors|--host-whitelist/.test(
 
 /** What `*` lets every page call. Any other method needs an origin that is allowed by name. */
 const openToPages =
-  /^\/(?:etcdserverpb\.(?:KV\/(?!Compact)|Watch\/|Lease\/|Cluster\/MemberList|Maintenance\/Status|Auth\/(?:Authenticate|AuthStatus))|v3lockpb\.|v3electionpb\.|grpc\.health\.|.*Registry\/(?:List|Follow|Compare)|.*Encryption\/Status)/;
+  /^\/(?:etcdserverpb\.(?:KV\/(?!Compact)|Watch\/|Lease\/|Cluster\/MemberList|Maintenance\/Status|Auth\/(?:Authenticate|AuthStatus))|v3lockpb\.|v3electionpb\.|grpc\.health\.|.*Registry\/(?:List|Follow|Compare)|.*Encryption\/Status|.*Archive\/Wait)/;
 
 /** The methods that reject a page. They must be the same by gRPC, by POST and by WebSocket. */
 async function rejectedMethods(

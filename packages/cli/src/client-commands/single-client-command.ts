@@ -35,6 +35,7 @@ const clientCommands: ReadonlyMap<string, () => Promise<AddCommands>> = new Map(
   ["alarm", loadMaintenance],
   ["move-leader", loadMaintenance],
   ["snapshot", async () => (await import("./snapshots/snapshot-commands.ts")).addSnapshotCommands],
+  ["archive", async () => (await import("./archive/archive-commands.ts")).addArchiveCommands],
   ["user", async () => (await import("./users/user-commands.ts")).addUserCommands],
   ["role", async () => (await import("./users/role-commands.ts")).addRoleCommands],
   ["auth", async () => (await import("./users/auth-commands.ts")).addAuthCommands],
