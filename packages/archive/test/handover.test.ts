@@ -1,0 +1,28 @@
+/** With automatic recovery, a leader that cannot renew the lease lets the other voters try. */
+
+import assert from "node:assert/strict";
+import { automatic, scenario, unreachable } from "./site.ts";
+
+for (const at of [1, 2] as const)
+  scenario(
+    `handover: the only voter that reaches the bucket becomes the leader (follower ${at})`,
+    async (site) => {
+      site.archive = { ...site.archive, ...automatic };
+      const machines = await site.startThree();
+      const { generation } = site.head;
+      for (const machine of machines) if (machine !== machines[at]) machine.link = unreachable;
+      await site.sleep(3 * automatic.outageLimitMs);
+      assert.equal((await site.leaderOf(machines)).name, machines[at].name);
+      assert.equal(site.head.generation, generation);
+    },
+  );
+
+scenario("handover: an outage of the bucket causes no storm of elections", async (site) => {
+  site.archive = { ...site.archive, ...automatic };
+  const machines = await site.startThree();
+  const { storeMember } = machines[0].running;
+  const { term } = storeMember;
+  for (const machine of machines) machine.link = unreachable;
+  await site.sleep(3 * automatic.outageLimitMs);
+  assert.ok(storeMember.term - term <= 3 * 6, `${storeMember.term - term} elections`);
+});
