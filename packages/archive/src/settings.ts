@@ -96,7 +96,7 @@ function duration(name: string, valueMs: number, minMs: number, maxMs: number): 
   if (typeof valueMs === "number" && valueMs >= minMs && valueMs <= maxMs) return Math.round(valueMs);
   const shown = typeof valueMs === "number" ? `${valueMs} ms` : JSON.stringify(valueMs);
   throw invalid(
-    `the archive's ${name} must be from ${formatDuration(minMs)} to ${formatDuration(maxMs)}, not ${shown}`,
+    `the archive's ${name} must be from ${formatDuration(minMs * 1e6)} to ${formatDuration(maxMs * 1e6)}, not ${shown}`,
   );
 }
 

@@ -8,6 +8,7 @@ import { setArchiveFlags, weekMs } from "../src/operators/archive/archive-flags.
 import { archiveRecoveryOperator } from "../src/operators/archive/archive-recovery.ts";
 import { type DisasterName, RecoveringCluster } from "../src/operators/archive/recovering-cluster.ts";
 import { Deployment } from "../src/operators/orchestrator/deployment.ts";
+import { steps } from "../src/operators/orchestrator/orchestrator.ts";
 import { featuresOf, stackPlan } from "../src/plan.ts";
 import { ClusterRun } from "../src/run/cluster-run.ts";
 import type { Recorder, Round, Workload } from "../src/run/round.ts";
@@ -160,6 +161,18 @@ describe("automatic recovery", () => {
     assert.ok(round.nowMs - stoppedAtMs < 15_000, "the replicas have waited for the end of the lease");
     await deployment.verify();
     await deployment.untilHeld();
+    await deployment.stopAll();
+  });
+
+  scenario("replicas that lead before the head lists them serve at once", { members: 1 }, async (round) => {
+    const deployment = new Deployment(round, 3);
+    deployment.hasArchive = true;
+    await deployment.start(3);
+    for (let count = 0; count < 4; count++) {
+      await steps["scale up and down to clients"]?.(deployment);
+      await deployment.settle();
+    }
+    assert.ok(deployment.longestWriteMs < 3000, `a write took ${deployment.longestWriteMs} ms`);
     await deployment.stopAll();
   });
 });

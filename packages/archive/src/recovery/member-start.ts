@@ -113,7 +113,7 @@ class EmptyNodeWatch implements BootstrapGuard {
     this.isAlone = true;
     if (isAutomatic && this.isReleased) this.takeOver(found);
     if (isAutomatic && found.leaseMs > 0)
-      return `a cluster holds the lease on ${name}; this node recovers it when it has stopped, or has been silent for ${formatDuration(expiryMs(found))}`;
+      return `a cluster holds the lease on ${name}; this node recovers it when it has stopped, or has been silent for ${formatDuration(expiryMs(found) * 1e6)}`;
     return `${name} holds the data of a cluster, so no empty one is bootstrapped. Start its members, restore it with quorate archive restore, or choose another archive`;
   }
 

@@ -90,7 +90,8 @@ export class Archiver {
       },
     });
     const deps = { context, storeMember, ownership, uploader, marks, progress, watch };
-    this.parts = { uploader, writer: new HeadWriter({ ...deps, cluster: () => this.cluster }) };
+    const hasLease = (): boolean => (this.leaseMs ?? 0) > 0 || this.leader.hasFollowerWithLease;
+    this.parts = { uploader, writer: new HeadWriter({ ...deps, hasLease, cluster: () => this.cluster }) };
     this.tick();
   }
 
@@ -253,7 +254,8 @@ export class Archiver {
     const isUrgent = isAwaited || (this.leaseMs ?? leaseMs) < leaseMs / 2;
     const everyMs = isUrgent ? tickMs / 5 : Math.min(lagMs / 2, leaseMs / 8 || lagMs);
     if (isAwaited || (isUrgent && !this.hasServed)) this.tickIn(everyMs);
-    if (this.polling !== null || this.now() - this.leader.polledAtMs < everyMs) return;
+    const isNewLeader = this.storeMember.member.lead !== this.leader.polledId;
+    if (this.polling !== null || (!isNewLeader && this.now() - this.leader.polledAtMs < everyMs)) return;
     this.polling = this.leader.poll(false).then(() => void (this.polling = null));
   }
 

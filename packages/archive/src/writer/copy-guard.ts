@@ -22,7 +22,7 @@ export class CopyGuard {
 
   /**
    * Whether this member may continue the head that it has just read. One that the head does not list waits for the end of the lease or,
-   * if there is none, checks that nothing responds at the listed addresses. `hasLease`: it has one from the listed members.
+   * if there is none, checks that nothing responds at the listed addresses. `hasLease`: it or a follower has one from the listed members.
    * @throws ArchiveError `conflict`
    */
   async mayWrite({ head, unchangedMs }: Ownership, hasLease: boolean): Promise<boolean> {

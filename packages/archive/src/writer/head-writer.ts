@@ -28,6 +28,8 @@ type HeadWriterDeps = {
   readonly watch: SurvivorWatch;
   /** The name of the member's cluster in the head. */
   readonly cluster: () => string;
+  /** Whether this member, or one that follows it, has a lease. */
+  readonly hasLease: () => boolean;
 };
 
 /** Calls must not overlap. Those that send requests may throw ArchiveError and MemberError. */
@@ -52,7 +54,7 @@ export class HeadWriter {
   async lead(): Promise<boolean> {
     const { context, storeMember, ownership, uploader, marks, progress } = this.deps;
     const { leaseMs, lagMs, tickMs } = context.settings;
-    if (this.waiting !== null && this.now() < this.waiting.untilMs) return false;
+    if (this.waiting !== null && this.now() < this.waiting.untilMs && !this.deps.hasLease()) return false;
     const isRenewalDue = leaseMs > 0 && this.now() - this.renewedAtMs >= leaseMs / 4;
     const { head: cached } = ownership;
     // Until the head has a lease, reading it is what lets this member serve.
@@ -135,8 +137,8 @@ export class HeadWriter {
       if (member.isLeader) await member.logAccess.confirm();
       if (!member.isLeader && member.appliedIndex < head.tip.index) return null;
       if (!reachesTip(member.logAccess, head.tip)) throw this.guard.conflict();
-      if (!(await this.guard.mayWrite(ownership, leaseMs > 0 && ownership.remainingMs > 0))) {
-        const reason = `this member has moved, and waits up to ${formatDuration(head.leaseMs)} in case it is a copy of a running one`;
+      if (!(await this.guard.mayWrite(ownership, this.deps.hasLease()))) {
+        const reason = `this member has moved, and waits up to ${formatDuration(head.leaseMs * 1e6)} in case it is a copy of a running one`;
         this.waiting = { reason, untilMs: this.now() + head.leaseMs / 10 };
         return null;
       }

@@ -10,7 +10,12 @@ import type { Ownership } from "../ownership.ts";
 import type { Archived, Progress } from "./progress.ts";
 
 /** A member asks the leader to upload up to this revision at once, or everything if it is about to stop. */
-type StatusRequest = { readonly revision: number; readonly isStopping: boolean };
+type StatusRequest = {
+  readonly revision: number;
+  readonly isStopping: boolean;
+  /** Shows a leader that has only just joined that its cluster is the owner, and not a copy. */
+  readonly hasLease: boolean;
+};
 /** `leaseMs` is what remains of the leader's lease; null if it does not recover automatically. */
 type StatusResponse = {
   readonly archived: Archived;
@@ -35,12 +40,21 @@ export class LeaderStatus {
   /** Why the leader does not write the archive; null if nothing is known to be wrong. */
   problem: string | null = null;
   polledAtMs = Number.NEGATIVE_INFINITY;
+  /** The leader to which the last request went. */
+  polledId = 0;
   private readonly deps: LeaderStatusDeps;
+  private followerLeaseAtMs = Number.NEGATIVE_INFINITY;
 
   /** From here on the member responds. */
   constructor(deps: LeaderStatusDeps) {
     this.deps = deps;
     deps.storeMember.serveNeighbours(async (_peer, bytes) => this.respond(bytes), "archive");
+  }
+
+  /** Whether a follower has lately reported a lease. That gives none to this member, because the report may have been delayed. */
+  get hasFollowerWithLease(): boolean {
+    const { host, settings } = this.deps.context;
+    return host.clock.now() - this.followerLeaseAtMs < settings.leaseMs;
   }
 
   /** Resolves to whether the leader archives. Never rejects. */
@@ -50,7 +64,9 @@ export class LeaderStatus {
     if (lead === 0) return false;
     const startMs = context.host.clock.now();
     this.polledAtMs = startMs;
-    const request: StatusRequest = { revision: progress.wantedRevision, isStopping };
+    this.polledId = lead;
+    const hasLease = ownership.remainingMs > 0;
+    const request: StatusRequest = { revision: progress.wantedRevision, isStopping, hasLease };
     try {
       const timeoutMs = Math.min(limits.requestTimeoutMs, 4 * context.settings.tickMs + 200);
       const bytes = await storeMember.askNeighbour(
@@ -74,10 +90,14 @@ export class LeaderStatus {
   }
 
   private respond(bytes: Uint8Array): Uint8Array {
-    const { storeMember, progress, describe, wake } = this.deps;
+    const { context, storeMember, progress, describe, wake } = this.deps;
     const { member, store } = storeMember;
     if (!member.isLeader) throw definiteError("not-leader", "this member is not the leader");
-    const { revision, isStopping } = JSON.parse(decodeText(bytes) ?? "") as StatusRequest;
+    const { revision, isStopping, hasLease } = JSON.parse(decodeText(bytes) ?? "") as StatusRequest;
+    if (hasLease) {
+      if (!this.hasFollowerWithLease) wake();
+      this.followerLeaseAtMs = context.host.clock.now();
+    }
     if (revision > progress.archived.revision || isStopping) {
       progress.request(Math.min(revision, store.revision), isStopping ? member.appliedIndex : 0);
       wake();
