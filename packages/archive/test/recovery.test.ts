@@ -325,3 +325,51 @@ for (const [title, other] of Object.entries({ "an archive": { lagMs: 1000 }, "no
     },
   );
 }
+
+scenario(
+  "static members: a founder that starts after the first upload, and an added member, join their cluster",
+  async (site) => {
+    const [first, second, late, added] = [site.add("a"), site.add("b"), site.add("c"), site.add("d")];
+    const listOf = (...machines: readonly Machine[]): string =>
+      machines.map(({ name, ip }) => `${name}=http://${ip}:2380`).join();
+    for (const { flags } of [first, second, late]) flags.set("initial-cluster", listOf(first, second, late));
+    await Promise.all([first.start(), second.start()]);
+    await archiveKey(first, "a");
+    await late.start();
+    await archiveKey(late, "b");
+    await site.sleep(6000);
+    await first.client.cluster.add([`http://${added.ip}:2380`], { isLearner: true });
+    added.flags
+      .set("initial-cluster", listOf(first, second, late, added))
+      .set("initial-cluster-state", "existing");
+    await added.start();
+    assert.deepEqual(
+      [late.keys, added.keys],
+      [
+        ["a=v", "b=v"],
+        ["a=v", "b=v"],
+      ],
+    );
+  },
+);
+
+scenario(
+  "static members: three that have lost their disks begin no cluster over their archive",
+  async (site) => {
+    const machines = [site.add("a"), site.add("b"), site.add("c")] as const;
+    const list = machines.map(({ name, ip }) => `${name}=http://${ip}:2380`).join();
+    for (const { flags } of machines) flags.set("initial-cluster", list);
+    await Promise.all(machines.map((machine) => machine.start()));
+    await archiveKey(machines[0], "a");
+    for (const machine of machines) machine.kill();
+    for (const machine of machines) await machine.wipe();
+    const errors: string[] = [];
+    for (const machine of machines) machine.start().catch((error: unknown) => errors.push(String(error)));
+    await site.sleep(10_000);
+    assert.match(errors.join(), /holds the data of a cluster/);
+    assert.deepEqual(
+      machines.filter(({ hasData }) => hasData),
+      [],
+    );
+  },
+);

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { lostRequest } from "@quorate/testkit/memory-bucket";
 import { keyOf } from "../src/format/records.ts";
+import { ArchiveError } from "../src/index.ts";
 import { automatic, hanging, type Machine, type Site, scenario, unreachable } from "./site.ts";
 
 /** Makes members compact their log as soon as they may. */
@@ -148,18 +149,18 @@ scenario(
     await former.client.put("a", "1");
     await site.until(() => isHeld);
     const resume = former.pause();
+    const stale = site.records("segment").at(-1) ?? assert.fail();
     const leader = await site.leaderOf(others);
     await leader.client.put("b", "2");
     await leader.client.maintenance.waitForArchive();
-    const { writeId, last } = site.head;
+    const { writeId } = site.head;
     release();
     resume();
     await site.sleep(2000);
-    const rivals = site.records("segment").filter(({ sequence }) => sequence === last.sequence);
+    const rivals = site.records("segment").filter(({ sequence }) => sequence === stale.sequence);
     assert.deepEqual([rivals.length, rivals[0]?.first], [2, rivals[1]?.first]);
     assert.equal(site.head.writeId, writeId);
-    for (const rival of rivals)
-      if (rival.id !== last.id) site.bucket.objects.set(keyOf(rival), { bytes: new Uint8Array(), etag: "" });
+    site.bucket.objects.set(keyOf(stale), { bytes: new Uint8Array(), etag: "" });
     assert.deepEqual((await site.replay()).keys, ["a=1", "b=2"]);
   },
 );
@@ -206,6 +207,26 @@ scenario(
       const { keys, digests } = await site.replay({ revision });
       assert.deepEqual([keys.length, digests], [revision - 1, 1]);
     }
+  },
+);
+
+scenario(
+  "upload: a snapshot that keeps failing is repeated rarely, while segments continue",
+  async (site) => {
+    site.archive = { lagMs: 200, retentionMs: 10_000 };
+    const machine = await site.startAlone();
+    for (const key of ["a", "b", "c"]) await machine.client.put(key, key.repeat(800_000));
+    let attempts = 0;
+    machine.link = async (request, apply) => {
+      if (!request.key.startsWith("parts/")) return site.direct(request, apply);
+      attempts++;
+      throw new ArchiveError("denied", "the quota is exceeded");
+    };
+    await site.sleep(14_000);
+    await machine.client.maintenance.waitForArchive((await machine.client.put("d", "v")).revision);
+    assert.deepEqual([attempts, site.logged(/the quota is exceeded/)], [2, 2]);
+    machine.link = site.direct;
+    await site.until(() => site.records("snapshot").length === 2);
   },
 );
 

@@ -48,6 +48,8 @@ const segmentBytes = 2 * 1024 * 1024;
 const segmentsMax = 5000;
 const logBytesMin = 256 * 1024 * 1024;
 const dayMs = 24 * 3_600_000;
+/** The pause after a failed snapshot, if segments can continue without it. */
+const snapshotRetryMs = 300_000;
 /** A large registry is copied less often, to stay below this rate. */
 const registryBytesPerMs = 100;
 
@@ -59,6 +61,7 @@ export class Uploader {
   private registryVersion: number | null = null;
   private registryAtMs = Number.NEGATIVE_INFINITY;
   private snapshotAtMs = Number.NEGATIVE_INFINITY;
+  private snapshotFailedAtMs = Number.NEGATIVE_INFINITY;
   private cleanUpAtMs = Number.NEGATIVE_INFINITY;
   private cleaning: AbortController | null = null;
   private cleanUpError: Error | null = null;
@@ -116,7 +119,10 @@ export class Uploader {
     const outcome = registry?.upload.outcome;
     this.cleanUpError = null;
     if (outcome instanceof Error) this.registry = null;
-    if (snapshot?.outcome instanceof Error) this.snapshot = null;
+    if (snapshot?.outcome instanceof Error) {
+      this.snapshot = null;
+      this.snapshotFailedAtMs = this.deps.objects.host.clock.now();
+    }
     for (const error of [snapshot?.outcome, outcome, cleanUpError]) if (error instanceof Error) throw error;
   }
 
@@ -199,6 +205,8 @@ export class Uploader {
   private needsSnapshot(head: Head): boolean {
     const { settings, objects, release } = this.deps;
     const { snapshot, tip } = head;
+    const sinceFailureMs = objects.host.clock.now() - this.snapshotFailedAtMs;
+    if (sinceFailureMs < Math.min(snapshotRetryMs, settings.retentionMs / 2)) return !this.canContinue(head);
     const ageMs = objects.host.wallNow() - snapshot.atMs;
     // Only a later snapshot lets these expire.
     const hasChanged =
