@@ -70,7 +70,7 @@ class Auditor {
         this.writes.push({ revision, sentAtMs });
         if (random.below(100) < waitPercent) {
           const waited = await round.attempt(client.maintenance.waitForArchive(revision, { signal }));
-          if (waited.kind === "ok") this.confirm(Math.max(revision, waited.value));
+          if (waited.kind === "ok") await this.confirm(Math.max(revision, waited.value));
         }
       }
       await round.pace(1500);
@@ -82,11 +82,10 @@ class Auditor {
     const { round, client } = this;
     const { revision } = await round.insist(() => client.put(`${round.prefix}end`, ""));
     await untilHealed(round, "XV4", async () => {
-      const status = await new ArchiveCopy(round, this.application).status();
-      const reached = status?.spans.at(-1)?.to.revision ?? 0;
+      const reached = await this.lastRevision();
       return reached >= revision ? null : `the archive ends at revision ${reached}, before ${revision}`;
     });
-    this.confirm(await round.insist(() => client.maintenance.waitForArchive(revision)));
+    await this.confirm(await round.insist(() => client.maintenance.waitForArchive(revision)));
   }
 
   /** Checks the archive as if every disk were lost at this instant. */
@@ -148,9 +147,16 @@ class Auditor {
     if (difference !== null) fail(`and ${difference}`);
   }
 
-  private confirm(revision: number): void {
+  private async confirm(revision: number): Promise<void> {
     this.confirmed = Math.max(this.confirmed, revision);
     this.firstConfirmedAtMs = Math.min(this.firstConfirmedAtMs, this.wallTime().nowMs);
+    if ((await this.lastRevision()) < revision)
+      this.round.failUnlessRolledBack("XV3", `revision ${revision} was reported as archived before it was`);
+  }
+
+  private async lastRevision(): Promise<number> {
+    const status = await new ArchiveCopy(this.round, this.application).status();
+    return status?.spans.at(-1)?.to.revision ?? 0;
   }
 
   private wallTime(): { readonly nowMs: number; readonly errorMs: number } {
