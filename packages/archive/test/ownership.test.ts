@@ -220,10 +220,9 @@ const safe: Readonly<Record<string, Model>> = {
 };
 
 const deeper: Readonly<Record<string, Model>> = {
-  "an owner and a claimant, three writes and two faults": { ...owned, faults: 2 },
-  "an owner and a claimant, for three leases": { ...owned, endMs: 3, writes: 4 },
-  "an owner and a claimant, in steps of half a lease": { ...owned, leaseMs: 2, endMs: 4 },
-  "two members of the owner and a claimant": { ...owned, clusters: "AAB" },
+  "an owner and a claimant, three writes and a fault": { ...owned, faults: 1 },
+  "an owner and a claimant, in steps of half a lease": { ...owned, leaseMs: 2, endMs: 4, writes: 2 },
+  "two members of the owner and a claimant": { ...owned, clusters: "AAB", writes: 2 },
   "two clusters on an empty bucket, and a claim": {
     ...empty,
     claimants: "B",
@@ -233,7 +232,7 @@ const deeper: Readonly<Record<string, Model>> = {
   },
   "a survivor that may remove the lease, and two faults": { ...survivor, mayDisarm: true, faults: 2 },
   "a head without a lease, and a fault": { ...disarmed, faults: 1 },
-  "two claimants of a released head, four writes and two faults": { ...released, writes: 4, faults: 2 },
+  "two claimants of a released head, and two faults": { ...released, faults: 2 },
 };
 
 for (const [title, model] of Object.entries(

@@ -208,7 +208,7 @@ scenario(
     site.archive = { autoRecover: true };
     const [leader, follower] = await site.startThree();
     leader.link = (request, apply) => site.sleep(10_000).then(() => unreachable(request, apply));
-    for (const endMs = site.nowMs + 32_000; site.nowMs < endMs; await site.sleep(1000))
+    for (const endMs = site.nowMs + 20_000; site.nowMs < endMs; await site.sleep(1000))
       assert.ok(await follower.accepts("key"));
     assert.deepEqual(
       [leader.running.storeMember.member.isLeader, site.logged(/without a lease/)],

@@ -138,6 +138,7 @@ scenario(
     machine.flags.set("encryption-keys-file", "/keys/file").set("encrypted-prefixes", "key");
     await machine.start();
     await writeFor(site, machine, 500);
+    await site.sleep(2 * retentionMs);
     await machine.writeFile("/keys/file", bytesOf(`${newKey}${oldKey}`));
     await machine.running.reloadEncryptionKeys();
     const { store } = machine.running.storeMember;
