@@ -19,7 +19,7 @@ const recovering = { autoRecover: true, outageLimitMs: 2000 };
 /** An archive on a volume that can be taken away. */
 function volume(context: TestContext): { url: string; unmount(): void; mount(): void } {
   const path = join(scratch(context), "volume");
-  mkdirSync(path);
+  mkdirSync(join(path, "archive"), { recursive: true });
   return {
     url: join(path, "archive"),
     unmount: () => renameSync(path, `${path}.gone`),

@@ -19,6 +19,7 @@ const { connect, join, startServer } = require("quorate");
 const { verifyArchive } = require("quorate/operations");
 
 (async () => {
+  require("node:fs").mkdirSync("embedded");
   const archive = { url: "embedded", autoRecover: true };
   const cluster = await join({ archive });
   await cluster.put("by", "join");

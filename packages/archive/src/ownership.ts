@@ -71,7 +71,11 @@ export class Ownership {
       // It may have been created since the first request.
       stored = await objects.bucket.get(headKey);
       this.etag = null;
-      if (stored === null) throw objects.damaged(headKey, "is missing");
+      if (stored === null)
+        throw objects.damaged(
+          headKey,
+          "is missing; put its last version back, run quorate archive restore, or choose another prefix",
+        );
     }
     this.etag = stored?.etag ?? null;
     const head = stored && (JSON.parse(decodeText(objects.decode(headKey, stored.bytes)) ?? "") as Head);

@@ -6,17 +6,19 @@ import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
+import { inspect, promisify } from "node:util";
 import { makeNodeStoreHost } from "@quorate/store-member/node";
 import { scratch } from "@quorate/testkit";
 import { lostRequest, MemoryBucket } from "@quorate/testkit/memory-bucket";
 import { bytesOf, textOf } from "@quorate/testkit/text";
 import { DirectoryBucket } from "../src/buckets/directory-bucket.ts";
+import { openBucket } from "../src/buckets/open-bucket.ts";
 import { probeBucket } from "../src/buckets/probe.ts";
 import { S3Bucket } from "../src/buckets/s3-bucket.ts";
 import { type CredentialSource, findCredentials } from "../src/buckets/s3-credentials.ts";
 import { Objects } from "../src/format/objects.ts";
 import type { Bucket } from "../src/index.ts";
+import { completeSettings } from "../src/settings.ts";
 import { bucketContract } from "./bucket-contract.ts";
 import { credentials, failure, S3StandIn } from "./s3-stand-in.ts";
 import { scenario } from "./site.ts";
@@ -211,3 +213,34 @@ scenario(
     assert.deepEqual([...site.bucket.objects.keys()], []);
   },
 );
+
+test(
+  "directory: with automatic recovery it must exist, because an empty mount point may be its parent",
+  options,
+  async (context) => {
+    const url = join(scratch(context), "archive");
+    const bucket = openBucket(makeNodeStoreHost(), completeSettings({ url, autoRecover: true }));
+    await assert.rejects(bucket.get("head"), { code: "no-bucket" });
+    await assert.rejects(bucket.put("head", bytesOf("a")), { code: "no-bucket" });
+  },
+);
+
+test("S3: a listing leaves out an archive whose prefix lies in the folder", options, async (context) => {
+  const [, bucket] = await startS3(context);
+  for (const key of ["parts/own", "parts/log/other"]) await bucket.put(key, bytesOf("a"));
+  assert.deepEqual(await bucket.list("parts"), ["parts/own"]);
+});
+
+test("S3: an invalid session token does not appear in the error", options, async (context) => {
+  const [server] = await startS3(context);
+  const credentials = async () => ({
+    accessKeyId: "a",
+    secretAccessKey: "b",
+    sessionToken: "private\ntoken",
+  });
+  const error = await new S3Bucket(server.url("bucket"), credentials, {})
+    .get("head")
+    .catch((cause: unknown) => cause);
+  assert.match(inspect(error), /invalid characters/);
+  assert.doesNotMatch(inspect(error), /private/);
+});

@@ -373,3 +373,17 @@ scenario(
     );
   },
 );
+
+scenario(
+  "automatic recovery: a single member on an older copy of its disk continues from the archive",
+  async (site) => {
+    site.archive = recovering;
+    const [original, copy] = await withCopy(site);
+    await original.start();
+    await archiveKey(original, "b");
+    original.kill();
+    void copy.start();
+    await site.until(() => site.head.generation === 2 && copy.server !== null);
+    assert.deepEqual(copy.keys, ["a=v", "b=v"]);
+  },
+);

@@ -6,7 +6,7 @@ import { RegisterRequest, Registration, registryService } from "@quorate/etcd-ap
 import { bytesOf } from "@quorate/testkit/text";
 import { keyOf, type RecordName } from "../src/format/records.ts";
 import { ArchiveReader } from "../src/index.ts";
-import { type Machine, type Site, scenario, signal, url } from "./site.ts";
+import { type Machine, type Site, scenario, signal, unreachable, url } from "./site.ts";
 
 const secret = "the first secret of the tests";
 const otherSecret = "the second secret of the tests";
@@ -245,7 +245,7 @@ scenario(
     objects.set(key, intact);
     objects.delete(keyOf(third));
     await assertRestoreFails(site, /records are missing after revision 3 /);
-    assert.match((await site.open()).status().damage.join(), /missing at the end/);
+    assert.match((await site.open()).status().damage.join(), /records are missing/);
   },
 );
 
@@ -377,3 +377,36 @@ scenario(
     assert.deepEqual((await site.replay()).keys, ["a=v", "b=v"]);
   },
 );
+
+scenario("restore: after a clock was briefly ahead, a time still gives its own moment", async (site) => {
+  const machine = await site.startAlone();
+  const put = async (key: string): Promise<void> => {
+    await machine.client.maintenance.waitForArchive((await machine.client.put(key, "v")).revision);
+    await site.sleep(1000);
+  };
+  await put("a");
+  machine.clock.wallOffsetMs += 600_000;
+  await put("b");
+  machine.clock.wallOffsetMs -= 600_000;
+  await put("c");
+  const atMs = site.head.tip.atMs + 500;
+  await site.sleep(200);
+  await put("d");
+  const warnings: string[] = [];
+  assert.deepEqual((await site.replay({ atMs }, (text) => warnings.push(text))).keys, ["a=v", "b=v", "c=v"]);
+  assert.match(warnings.join(), /clock was wrong: the result includes revision 3/);
+  assert.ok(atMs < (site.records("snapshot")[0]?.atMs ?? 0) + 10_000);
+});
+
+scenario("restore: a claim whose request is lost once is repeated", async (site) => {
+  (await site.startAlone()).kill();
+  const second = site.add("b");
+  let claims = 0;
+  second.link = (request, apply) =>
+    (request.method === "put" && request.key === "head" && ++claims === 1 ? unreachable : site.direct)(
+      request,
+      apply,
+    );
+  await second.restore();
+  assert.deepEqual([claims, site.head.generation], [2, 2]);
+});

@@ -123,7 +123,8 @@ scenario(
     const kept = [...site.bucket.objects.keys()];
     for (const folder of ["parts", "notes"])
       await site.objects.write(`${folder}/${nowMs - 25 * 3_600_000}-abandoned-0`, []);
-    await deleteExpired(site.objects, head, nowMs, signal);
+    const listing = { listed: site.records(), parts: await site.objects.bucket.list("parts") };
+    await deleteExpired(site.objects, head, listing, nowMs, signal);
     assert.deepEqual([...site.bucket.objects.keys()], kept);
   },
 );
@@ -170,5 +171,33 @@ scenario(
       keys.flatMap((key) => (key.isNeeded ? [key.id] : [])),
       ["new"],
     );
+  },
+);
+
+scenario("retention: a clock that is briefly far ahead expires nothing", async (site) => {
+  site.archive = { lagMs: 500, retentionMs: 3_600_000 };
+  const machine = await site.startAlone();
+  await writeFor(site, machine, 1000);
+  for (const jumpMs of [2_000_000, 8_000_000, -10_000_000]) {
+    machine.clock.wallOffsetMs += jumpMs;
+    await writeFor(site, machine, 1000);
+  }
+  assert.ok(site.records("snapshot").length > 1);
+  assert.equal((await site.replay({ revision: 2 })).revision, 2);
+});
+
+scenario(
+  "maintenance: reports objects that somebody else has deleted, and uploads a new snapshot",
+  async (site) => {
+    const machine = await site.startAlone();
+    await writeFor(site, machine, 1000);
+    await machine.stop();
+    for (const record of site.records("snapshot")) site.bucket.objects.delete(keyOf(record));
+    await assert.rejects(site.replay(), { code: "damaged" });
+    await machine.start();
+    await site.until(() => site.records("snapshot").length > 0);
+    await site.sleep(100);
+    assert.equal(site.logged(/objects are missing/), 1);
+    assert.deepEqual((await site.replay()).keys, ["key=v"]);
   },
 );

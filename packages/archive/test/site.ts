@@ -205,8 +205,8 @@ export class Machine {
   link: BucketLink;
   /** Null unless it has started. */
   server: Server | null = null;
+  readonly clock: MachineClock;
   private readonly site: Site;
-  private readonly clock: MachineClock;
   private readonly disk: MachineDisk;
   private gate = new ProcessGate();
   private ownClient: Client | null = null;

@@ -14,14 +14,16 @@ const draftSuffix = ".draft";
 
 type DirectoryHost = { readonly disk: Disk; readonly clock: Clock; readonly random: Random };
 
-/** The first write creates the directory, but not its parent, whose absence may mean that a volume is not mounted. */
+/** The first write creates the directory unless it `mustExist`, but never its parent: a missing one may mean that a volume is not mounted. */
 export class DirectoryBucket implements Bucket {
   readonly name: string;
   private readonly host: DirectoryHost;
+  private readonly required: string;
   /** One operation at a time, so that a hanging network volume cannot occupy the threads that write the member's log. */
   private queue: Promise<unknown> = Promise.resolve();
 
-  constructor(host: DirectoryHost, directory: string) {
+  constructor(host: DirectoryHost, directory: string, mustExist = false) {
+    this.required = mustExist ? directory : parentOf(directory);
     this.host = host;
     this.name = directory;
   }
@@ -113,7 +115,7 @@ export class DirectoryBucket implements Bucket {
 
   private async checkParent(): Promise<void> {
     const { disk } = this.host;
-    const parent = parentOf(this.name);
+    const parent = this.required;
     if ((await unlessMissing(disk.list(this.name))) ?? (await unlessMissing(disk.list(parent)))) return;
     throw new ArchiveError(
       "no-bucket",

@@ -21,8 +21,8 @@ export function openBucket(
   const scheme = /^([a-z][\w+.-]+):\//i.exec(url)?.[1]?.toLowerCase();
   if (scheme === "s3")
     return new S3Bucket(url, findCredentials(credentials, process.env), process.env, { signal, leaseMs });
-  if (scheme === undefined) return new DirectoryBucket(host, resolve(url));
-  if (url.startsWith("file:///")) return new DirectoryBucket(host, pathOf(url));
+  if (scheme === undefined) return new DirectoryBucket(host, resolve(url), leaseMs > 0);
+  if (url.startsWith("file:///")) return new DirectoryBucket(host, pathOf(url), leaseMs > 0);
   throw new ArchiveError(
     "invalid",
     `the archive's URL cannot begin with ${scheme}://; give s3://BUCKET/PREFIX, with ?endpoint=URL for another provider than Amazon, or the path of a directory`,

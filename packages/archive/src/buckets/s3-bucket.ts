@@ -120,7 +120,8 @@ export class S3Bucket implements Bucket {
       if (response.status !== 200 || !xml.includes("</ListBucketResult>")) throw this.errorOf(response);
       for (const [, key = ""] of xml.matchAll(/<Key>([^<]*)<\/Key>/g))
         keys.push(key.slice(this.prefix.length));
-      if (elementOf(xml, "IsTruncated") !== "true") return keys.sort();
+      if (elementOf(xml, "IsTruncated") !== "true")
+        return keys.filter((key) => !key.includes("/", folder.length + 1)).sort();
       const token = elementOf(xml, "NextContinuationToken");
       if (token === "" || token === query.get("continuation-token"))
         throw new ArchiveError("unsupported", `the server of ${this.name} cannot continue a listing`);
@@ -152,19 +153,19 @@ export class S3Bucket implements Bucket {
 
   private async sendOnce({ method, url, headers, body }: Request, wereRejected: boolean): Promise<Response> {
     const { accessKeyId, secretAccessKey, sessionToken } = await this.credentials(wereRejected);
-    const signed = await new AwsV4Signer({
-      ...{ method, url, accessKeyId, secretAccessKey, service: "s3", region: this.region },
-      ...(sessionToken === undefined ? {} : { sessionToken }),
-      headers: {
-        ...headers,
-        ...(body && { "content-md5": createHash("md5").update(body).digest("base64") }),
-      },
-    })
-      .sign()
-      .catch(() => {
-        // The signer's message would repeat the credentials.
-        throw new ArchiveError("denied", `the credentials for ${this.name} have invalid characters`);
-      });
+    const sign = async () =>
+      new AwsV4Signer({
+        ...{ method, url, accessKeyId, secretAccessKey, service: "s3", region: this.region },
+        ...(sessionToken === undefined ? {} : { sessionToken }),
+        headers: {
+          ...headers,
+          ...(body && { "content-md5": createHash("md5").update(body).digest("base64") }),
+        },
+      }).sign();
+    const signed = await sign().catch(() => {
+      // The signer's message would repeat the credentials.
+      throw new ArchiveError("denied", `the credentials for ${this.name} have invalid characters`);
+    });
     const sent = { method, url: signed.url.href, headers: Object.fromEntries(signed.headers) };
     const signal = method === "GET" ? this.signal : undefined;
     return exchange(body === undefined ? sent : { ...sent, body }, this.silenceMs, signal).catch(
@@ -194,6 +195,11 @@ export class S3Bucket implements Bucket {
       return new ArchiveError(
         "denied",
         `${what}; check the credentials, and that they may get, put, list and delete objects there`,
+      );
+    if (status === 413)
+      return new ArchiveError(
+        "unsupported",
+        `${what}; let the server and its proxies accept bodies of at least 4 MiB`,
       );
     if (status === 501)
       return new ArchiveError("unsupported", `${what}; use a server that supports conditional writes`);

@@ -15,6 +15,17 @@ import { ArchiveError } from "../archive-error.ts";
 /** A point in a cluster's history. `atMs` is in milliseconds since 1970, by a member's clock. */
 export type Moment = { readonly revision: number; readonly atMs: number };
 
+/** A clock that is further behind an earlier time has been set back. */
+const skewMsMax = 60_000;
+
+/**
+ * A time that does not precede an earlier one, so that skew between members never puts a write before a moment that lacked it. After a
+ * clock was set back, it is that clock's time; otherwise one wrong reading would date every later write.
+ */
+export function notBefore(atMs: number, earlierMs: number): number {
+  return earlierMs - atMs > skewMsMax ? atMs : Math.max(atMs, earlierMs);
+}
+
 /** The store had this revision and running digest after the entry at `index`, which was applied no later than `atMs`. */
 export type Mark = Moment & { readonly index: number; readonly digest: number };
 

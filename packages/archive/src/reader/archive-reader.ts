@@ -78,7 +78,7 @@ export class ArchiveReader {
           : [`${headDamage}; no cluster can write to the archive until it is restored`]),
         ...(isComplete(catalog)
           ? []
-          : [`records up to revision ${head.tip.revision} are missing at the end`]),
+          : [`records are missing, so revision ${head.tip.revision} cannot be restored`]),
       ],
     };
   }

@@ -9,6 +9,7 @@ import {
   describeMoment,
   keyOf,
   type Moment,
+  notBefore,
   parseKey,
   type RecordName,
   type StreamHeader,
@@ -76,7 +77,7 @@ export async function listRecords(objects: Objects): Promise<readonly RecordName
 export function chainOf(listed: readonly RecordName[], { last }: Head): readonly RecordName[] {
   const chain: RecordName[] = [];
   let wanted = last;
-  for (const [sequence, rivals] of [...Map.groupBy(listed, (record) => record.sequence)].reverse()) {
+  for (const [sequence, rivals] of [...Map.groupBy(listed, (record) => record.sequence)].toReversed()) {
     if (sequence > wanted.sequence) continue;
     // Behind a deleted record there is no link. The digests still reveal a record of another history.
     const record = sequence === wanted.sequence ? rivals.find(({ id }) => id === wanted.id) : rivals.at(-1);
@@ -84,10 +85,10 @@ export function chainOf(listed: readonly RecordName[], { last }: Head): readonly
     chain.push(record);
     wanted = { sequence: sequence - 1, id: record.previous };
   }
-  return chain.reverse();
+  return chain.toReversed();
 }
 
-function spansOf(records: readonly RecordName[]): readonly Span[] {
+export function spansOf(records: readonly RecordName[]): readonly Span[] {
   const spans: Span[] = [];
   // A segment's place is before its first entry, and after a snapshot with that index.
   const placeOf = ({ kind, first }: RecordName): number => (kind === "segment" ? first - 0.5 : first);
@@ -109,10 +110,10 @@ function spansOf(records: readonly RecordName[]): readonly Span[] {
         if (unplaced !== null) extend(span, unplaced);
       }
       span.snapshots.push(record);
-      span.to = { revision: span.to.revision, atMs: Math.max(span.to.atMs, record.atMs) };
+      span.to = { revision: span.to.revision, atMs: notBefore(record.atMs, span.to.atMs) };
     }
     const registry = ofGeneration.findLast(({ kind }) => kind === "registry");
-    if (span !== null && registry !== undefined && registry.index <= span.index)
+    if (span !== null && registry !== undefined && registry.index === span.index)
       span.to = { revision: span.to.revision, atMs: Math.max(span.to.atMs, registry.atMs) };
   }
   return spans;
@@ -124,7 +125,7 @@ function extend(span: Span, segment: RecordName): void {
   span.index = segment.index;
   span.to = {
     revision: Math.max(span.to.revision, segment.revision),
-    atMs: Math.max(span.to.atMs, segment.atMs),
+    atMs: notBefore(segment.atMs, span.to.atMs),
   };
 }
 
@@ -133,7 +134,7 @@ function momentOf({ revision, atMs }: Moment): Moment {
 }
 
 /** Whether the last span reaches the end of the archived log. */
-export function isComplete({ spans, head: { tip } }: Catalog): boolean {
+export function isComplete({ spans, head: { tip } }: Pick<Catalog, "spans" | "head">): boolean {
   const last = spans.at(-1);
   return last?.index === tip.index && last.to.revision >= tip.revision;
 }

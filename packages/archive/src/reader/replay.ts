@@ -33,7 +33,7 @@ export type ReplayOptions = {
   readonly signal: AbortSignal;
   /** Counts the bytes of the snapshot, and then the entries of the log. */
   readonly onProgress?: ((phase: "snapshot" | "log", done: number, total: number) => void) | undefined;
-  /** Told of a damaged snapshot, in place of which an earlier one is used. Without it, such damage is an error. */
+  /** Told of wrong times, and of a damaged snapshot, in place of which an earlier one is used. Without it, the latter is an error. */
   readonly onDamage?: ((message: string) => void) | undefined;
 };
 
@@ -93,6 +93,7 @@ class Replay {
   private readonly replica: OfflineReplica;
   private readonly options: ReplayOptions;
   private digests = 0;
+  private hasLaterTimes = false;
   /** The last mark that was reached. */
   private reached: Moment = { revision: 0, atMs: 0 };
 
@@ -117,11 +118,11 @@ class Replay {
     const { store, replica } = this;
     const { target } = this.options;
     const after = span.segments.filter(({ index }) => index > base.index);
-    const beyond = after.findIndex((segment) =>
+    // From the end, because earlier times may be too late if a clock was set back.
+    const beyond =
       target !== null && "revision" in target
-        ? segment.revision >= target.revision
-        : !isUpTo(segment, target),
-    );
+        ? after.findIndex(({ revision }) => revision >= target.revision)
+        : after.findLastIndex((segment) => isUpTo(segment, target)) + 1;
     // The moment before a damaged segment must not depend on it.
     const isAtBoundary =
       target !== null && "atMs" in target && (after[beyond - 1] ?? base).atMs === target.atMs;
@@ -197,6 +198,13 @@ class Replay {
         keyOf(record),
         `does not lead to the cluster's state at revision ${revision}`,
       );
+    const { target, onDamage } = this.options;
+    if (target !== null && "atMs" in target && atMs > target.atMs && !this.hasLaterTimes) {
+      this.hasLaterTimes = true;
+      onDamage?.(
+        `a member's clock was wrong: the result includes ${describeMoment({ revision, atMs })}, after which the clock was set back. Check it, or restore a revision`,
+      );
+    }
     this.digests++;
     this.reached = { revision, atMs };
   }

@@ -75,14 +75,18 @@ export async function restoreCluster(
     },
   );
   const file = await disk.open(path, "write");
-  await file.datasync().finally(() => file.close());
+  try {
+    await file.datasync();
+  } finally {
+    await file.close();
+  }
   for (const directory of [stateDir, dataDir]) await disk.syncDirectory(directory);
   await objects.retrying(() => objects.probe(), signal);
   await options.beforeClaim?.();
   signal.throwIfAborted();
   const cluster = clusterName(identity.clusterId, incarnation);
-  if (!(await ownership.claim(head, { cluster, members: [], place, leaseMs, keptRevision: moment.revision })))
-    throw stillWritten(catalog);
+  const successor = { cluster, members: [], place, leaseMs, keptRevision: moment.revision };
+  if (!(await objects.retrying(() => ownership.claim(head, successor), signal))) throw stillWritten(catalog);
   return { ...moment, ...identity, newRevision: head.revisionCeiling };
 }
 

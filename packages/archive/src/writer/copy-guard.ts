@@ -46,7 +46,7 @@ export class CopyGuard {
   conflict(evidence = "it holds entries that this member's log does not"): ArchiveError {
     return new ArchiveError(
       "conflict",
-      `${this.context.objects.bucket.name} belongs to another copy of this cluster: ${evidence}. Give each copy its own archive`,
+      `${this.context.objects.bucket.name} belongs to another copy of this cluster: ${evidence}. Give each running copy its own archive; if this is an older copy of a lost disk, restore the archive instead`,
     );
   }
 

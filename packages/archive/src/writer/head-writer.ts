@@ -136,7 +136,10 @@ export class HeadWriter {
       // Everything in the head was committed before this read.
       if (member.isLeader) await member.logAccess.confirm();
       if (!member.isLeader && member.appliedIndex < head.tip.index) return null;
-      if (!reachesTip(member.logAccess, head.tip)) throw this.guard.conflict();
+      if (!reachesTip(member.logAccess, head.tip)) {
+        if (leaseMs > 0 && member.isLeader) await watch.decide(cluster);
+        throw this.guard.conflict();
+      }
       if (!(await this.guard.mayWrite(ownership, this.deps.hasLease()))) {
         const reason = `this member has moved, and waits up to ${formatDuration(head.leaseMs * 1e6)} in case it is a copy of a running one`;
         this.waiting = { reason, untilMs: this.now() + head.leaseMs / 10 };

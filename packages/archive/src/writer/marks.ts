@@ -2,7 +2,7 @@
  * When a member applied the entries that are not archived yet. The log holds no times, so the uploader adds these to its segments.
  */
 
-import type { Mark } from "../format/records.ts";
+import { type Mark, notBefore } from "../format/records.ts";
 
 /** During a long outage, every second mark is dropped whenever there are this many. */
 const marksMax = 8192;
@@ -21,10 +21,13 @@ export class Marks {
     this.notedAtMs = nowMs;
   }
 
-  /** Records the applied state. Times never decrease, so that a restore to a time cannot include later writes. */
+  /** Records the applied state. */
   note(mark: Mark, nowMs: number): void {
     if (mark.index > this.latest.index) {
-      this.latest = { ...mark, atMs: Math.max(Math.ceil(mark.atMs), this.latest.atMs, this.archivedAtMs) };
+      this.latest = {
+        ...mark,
+        atMs: notBefore(notBefore(Math.ceil(mark.atMs), this.latest.atMs), this.archivedAtMs),
+      };
       if (mark.index > this.archivedIndex) this.unsaved.push({ mark: this.latest, sinceMs: this.notedAtMs });
       if (this.unsaved.length > marksMax) this.unsaved = this.unsaved.filter((_mark, at) => at % 2 === 0);
     }
@@ -32,8 +35,8 @@ export class Marks {
   }
 
   noteArchived(index: number, atMs: number): void {
+    if (index >= this.archivedIndex) this.archivedAtMs = atMs;
     this.archivedIndex = Math.max(this.archivedIndex, index);
-    this.archivedAtMs = Math.max(this.archivedAtMs, atMs);
     this.unsaved = this.unsaved.filter(({ mark }) => mark.index > this.archivedIndex);
   }
 

@@ -6,18 +6,18 @@
 import type { Head } from "../format/head.ts";
 import type { Objects } from "../format/objects.ts";
 import { keyOf, type RecordName, streamIdOf } from "../format/records.ts";
-import { chainOf, listRecords } from "../reader/catalog.ts";
+import { chainOf } from "../reader/catalog.ts";
 import { uploadMsMax } from "./stream-upload.ts";
 
 /** Keeps the last snapshot that is not later than `keptFromMs`, and all that follows it. Returns the time of the oldest that remains. */
 export async function deleteExpired(
   objects: Objects,
   head: Head,
+  { listed, parts: partKeys }: { readonly listed: readonly RecordName[]; readonly parts: readonly string[] },
   keptFromMs: number,
   signal: AbortSignal,
 ): Promise<number> {
   const { bucket, host } = objects;
-  const listed = await listRecords(objects);
   const chain = chainOf(listed, head);
   const snapshots = chain.filter(({ kind }) => kind === "snapshot");
   const oldest = snapshots.findLast(({ atMs }) => atMs <= keptFromMs) ?? snapshots[0];
@@ -40,7 +40,7 @@ export async function deleteExpired(
   const expiredIds = new Set(expired.map(streamIdOf));
   const isAbandoned = (key: string): boolean =>
     Number(/\/(\d+)-/.exec(key)?.[1]) < host.wallNow() - 2 * uploadMsMax;
-  const parts = (await bucket.list("parts")).filter((key) => {
+  const parts = partKeys.filter((key) => {
     const id = key.split("-")[1] ?? "";
     return !keptIds.has(id) && (expiredIds.has(id) || isAbandoned(key));
   });

@@ -7,7 +7,7 @@ import { toError } from "@quorate/foundation";
 import type { Objects } from "../format/objects.ts";
 import { type Mark, partKey } from "../format/records.ts";
 
-const partBytes = 2 * 1024 * 1024;
+export const partBytes = 2 * 1024 * 1024;
 /** Parts that no record refers to are deleted at twice this age, so no upload may take longer. */
 export const uploadMsMax = 12 * 3_600_000;
 

@@ -3,16 +3,16 @@
  */
 
 import { ByteWriter } from "@quorate/bytes";
-import { pause, toError } from "@quorate/foundation";
+import { pause } from "@quorate/foundation";
 import type { StoreMember } from "@quorate/store-member";
 import { ceilingsAbove, type Head, type Tip } from "../format/head.ts";
 import type { Objects } from "../format/objects.ts";
-import { encodeHeader, keyOf, type Mark, type RecordName, writeEntry } from "../format/records.ts";
+import { encodeHeader, keyOf, type Mark, notBefore, type RecordName, writeEntry } from "../format/records.ts";
 import { fingerprintAt } from "../log-position.ts";
 import type { Ownership } from "../ownership.ts";
 import type { CompleteSettings } from "../settings.ts";
+import { Maintenance } from "./maintenance.ts";
 import type { Marks } from "./marks.ts";
-import { deleteExpired } from "./retention.ts";
 import { type StreamSource, StreamUpload, type UploadedStream, uploadMsMax } from "./stream-upload.ts";
 
 /** The registry's AP namespaces, which are not in the log. */
@@ -62,15 +62,16 @@ export class Uploader {
   private registryAtMs = Number.NEGATIVE_INFINITY;
   private snapshotAtMs = Number.NEGATIVE_INFINITY;
   private snapshotFailedAtMs = Number.NEGATIVE_INFINITY;
-  private cleanUpAtMs = Number.NEGATIVE_INFINITY;
-  private cleaning: AbortController | null = null;
-  private cleanUpError: Error | null = null;
-  private fromMs = 0;
+  private readonly maintenance: Maintenance;
   /** Until then, a longer lease of an earlier writer may be in effect. */
   private longerLeaseUntilMs: number | null = null;
 
   constructor(deps: UploaderDeps) {
     this.deps = deps;
+    this.maintenance = new Maintenance(deps.objects, deps.settings.retentionMs, (hasLoss) => {
+      if (hasLoss) this.registryVersion = null;
+      deps.wake();
+    });
   }
 
   /** Whether the head must be written for something else than entries. */
@@ -78,7 +79,10 @@ export class Uploader {
     const isUploaded = (upload: StreamUpload | null = null): boolean =>
       upload !== null && upload.uploaded !== null;
     const hasSnapshot = isUploaded(this.snapshot) && this.registry?.upload.outcome !== null;
-    return hasSnapshot || (isOwn(head) && (isUploaded(this.registry?.upload) || this.fromMs > head.fromMs));
+    return (
+      hasSnapshot ||
+      (isOwn(head) && (isUploaded(this.registry?.upload) || this.maintenance.fromMs > head.fromMs))
+    );
   }
 
   get isRegistryArchived(): boolean {
@@ -104,7 +108,7 @@ export class Uploader {
       this.registry = { upload, version: registry.version() };
       void upload.ended.then(wake);
     }
-    if (!isFinal && isOwn(head)) this.cleanUp(head);
+    if (!isFinal && isOwn(head)) this.maintenance.startIfDue(head);
   }
 
   /** Resolves when the uploads have ended without which the archive cannot become current. */
@@ -115,22 +119,22 @@ export class Uploader {
 
   /** Forgets background work that has failed, so that it is repeated. @throws its error */
   checkUploads(): void {
-    const { snapshot, registry, cleanUpError } = this;
+    const { snapshot, registry } = this;
     const outcome = registry?.upload.outcome;
-    this.cleanUpError = null;
     if (outcome instanceof Error) this.registry = null;
     if (snapshot?.outcome instanceof Error) {
       this.snapshot = null;
       this.snapshotFailedAtMs = this.deps.objects.host.clock.now();
     }
-    for (const error of [snapshot?.outcome, outcome, cleanUpError]) if (error instanceof Error) throw error;
+    for (const error of [snapshot?.outcome, outcome, this.maintenance.takeError()])
+      if (error instanceof Error) throw error;
   }
 
   /** Cancels the background work, for a member that is no longer the leader. */
   reset(): void {
     this.snapshot?.abort();
     this.registry?.upload.abort();
-    this.cleaning?.abort();
+    this.maintenance.abort();
     this.snapshot = null;
     this.registry = null;
     this.registryVersion = null;
@@ -166,7 +170,7 @@ export class Uploader {
     if (next.last.sequence === 0) return true;
     const isNeeded =
       next.last !== head.last ||
-      this.fromMs > head.fromMs ||
+      this.maintenance.fromMs > head.fromMs ||
       action !== "keep" ||
       head.leaseMs > settings.leaseMs;
     if (isNeeded) {
@@ -189,7 +193,7 @@ export class Uploader {
   /** The present state, with the present time even if its last entry is older. */
   private markNow(): Mark {
     const mark = this.deps.mark();
-    return { ...mark, atMs: Math.max(mark.atMs, Math.ceil(this.deps.objects.host.wallNow())) };
+    return { ...mark, atMs: notBefore(Math.ceil(this.deps.objects.host.wallNow()), mark.atMs) };
   }
 
   /** Whether segments can continue the archived log. */
@@ -207,7 +211,7 @@ export class Uploader {
     const { snapshot, tip } = head;
     const sinceFailureMs = objects.host.clock.now() - this.snapshotFailedAtMs;
     if (sinceFailureMs < Math.min(snapshotRetryMs, settings.retentionMs / 2)) return !this.canContinue(head);
-    const ageMs = objects.host.wallNow() - snapshot.atMs;
+    const ageMs = Math.abs(objects.host.wallNow() - snapshot.atMs);
     // Only a later snapshot lets these expire.
     const hasChanged =
       tip.revision > snapshot.revision ||
@@ -215,6 +219,7 @@ export class Uploader {
       head.valueKeys.some(([, untilMs]) => untilMs !== null && untilMs >= snapshot.atMs);
     return (
       snapshot.release !== release ||
+      snapshot.id === this.maintenance.brokenAfter ||
       snapshot.segments >= segmentsMax ||
       snapshot.logBytes >= Math.max(logBytesMin, 2 * snapshot.bytes) ||
       (hasChanged && ageMs >= Math.min(dayMs, settings.retentionMs / 2)) ||
@@ -254,7 +259,7 @@ export class Uploader {
     const { index, term } = entries.at(-1) ?? head.tip;
     const dated = marks
       .between(first, index)
-      .map((mark) => ({ ...mark, atMs: Math.max(mark.atMs, head.tip.atMs) }));
+      .map((mark) => ({ ...mark, atMs: notBefore(mark.atMs, head.tip.atMs) }));
     const { revision, atMs } = dated.at(-1) ?? head.tip;
     const tip: Tip = {
       cluster: head.cluster,
@@ -278,7 +283,7 @@ export class Uploader {
     const { storeMember, release } = this.deps;
     const { index, revision } = uploaded.mark;
     const isAhead = !isOwn(head) || index > head.tip.index;
-    const atMs = Math.max(uploaded.mark.atMs, isAhead ? head.tip.atMs : head.snapshot.atMs);
+    const atMs = notBefore(uploaded.mark.atMs, isAhead ? head.tip.atMs : head.snapshot.atMs);
     const fingerprint = fingerprintAt(storeMember.member.logAccess, index);
     return {
       ...(await this.appendStream(head, "snapshot", upload, {
@@ -298,7 +303,7 @@ export class Uploader {
         segments: 0,
         copies: 0,
       },
-      fromMs: head.fromMs || atMs,
+      fromMs: Math.min(head.fromMs || atMs, atMs),
     };
   }
 
@@ -356,30 +361,9 @@ export class Uploader {
       ...{ place, leaseMs, members: [...member.addresses, ...others], valueKeys: [...valueKeys] },
       revisionCeiling: Math.max(head.revisionCeiling, ceilings.revisionCeiling),
       termCeiling: Math.max(head.termCeiling, ceilings.termCeiling),
-      fromMs: Math.max(head.fromMs, this.fromMs),
+      fromMs: Math.max(head.fromMs, this.maintenance.fromMs),
       isReleased: action === "release" && isOwn(head) && head.tip.index >= this.deps.marks.latest.index,
     };
-  }
-
-  /** Listing costs as much as writing, so it happens only if something may have expired, and a few times per day. */
-  private cleanUp(head: Head): void {
-    const { objects, settings, wake } = this.deps;
-    const { clock, wallNow } = objects.host;
-    const keptFromMs = wallNow() - settings.retentionMs;
-    const mayHaveExpired = head.fromMs < Math.min(keptFromMs, head.snapshot.atMs);
-    if (!mayHaveExpired || this.cleaning !== null || clock.now() < this.cleanUpAtMs) return;
-    this.cleanUpAtMs = clock.now() + Math.min(dayMs, settings.retentionMs) / 4;
-    const cleaning = new AbortController();
-    this.cleaning = cleaning;
-    void deleteExpired(objects, head, keptFromMs, cleaning.signal)
-      .then(
-        (fromMs) => (this.fromMs = fromMs),
-        (error: unknown) => (this.cleanUpError = cleaning.signal.aborted ? null : toError(error)),
-      )
-      .then(() => {
-        this.cleaning = null;
-        wake();
-      });
   }
 }
 

@@ -1,0 +1,91 @@
+/**
+ * The leader's periodic listing of the archive, which deletes what has expired and notices what somebody else has deleted.
+ */
+
+import { toError } from "@quorate/foundation";
+import { ArchiveError, hasCode } from "../archive-error.ts";
+import type { Head } from "../format/head.ts";
+import type { Objects } from "../format/objects.ts";
+import { chainOf, isComplete, listRecords, spansOf } from "../reader/catalog.ts";
+import { deleteExpired } from "./retention.ts";
+import { partBytes } from "./stream-upload.ts";
+
+/** A listing costs as much as a write. */
+const everyMs = 6 * 3_600_000;
+const retryMs = 60_000;
+
+export class Maintenance {
+  /** The time of the oldest snapshot after the last deletion; 0 before it. */
+  fromMs = 0;
+  /** The ID of a latest snapshot from which the end of the archive cannot be reached. */
+  brokenAfter: string | null = null;
+  private readonly objects: Objects;
+  private readonly retentionMs: number;
+  private readonly onEnd: (hasLoss: boolean) => void;
+  private running: AbortController | null = null;
+  private error: Error | null = null;
+  private startedAtMs = Number.NEGATIVE_INFINITY;
+  /** The wall clock minus the monotonic clock, at the previous start. */
+  private offsetMs: number;
+
+  constructor(objects: Objects, retentionMs: number, onEnd: (hasLoss: boolean) => void) {
+    this.objects = objects;
+    this.retentionMs = retentionMs;
+    this.onEnd = onEnd;
+    this.offsetMs = objects.host.wallNow() - objects.host.clock.now();
+  }
+
+  startIfDue(head: Head): void {
+    const { clock, wallNow } = this.objects.host;
+    const nowMs = clock.now();
+    const offsetMs = wallNow() - nowMs;
+    // A clock that has jumped ahead since the previous start must not expire anything yet.
+    const keptFromMs = nowMs + Math.min(offsetMs, this.offsetMs) - this.retentionMs;
+    const mayHaveExpired = head.fromMs < Math.min(keptFromMs, head.snapshot.atMs);
+    const pauseMs = mayHaveExpired ? Math.min(everyMs, this.retentionMs / 4) : everyMs;
+    if (this.running !== null || nowMs - this.startedAtMs < pauseMs) return;
+    const running = new AbortController();
+    this.running = running;
+    this.startedAtMs = nowMs;
+    this.offsetMs = offsetMs;
+    void this.run(head, mayHaveExpired ? keptFromMs : null, running.signal)
+      .catch((error: unknown) => {
+        // The uploads report an outage.
+        if (running.signal.aborted || hasCode(error, "unreachable"))
+          this.startedAtMs -= Math.max(0, pauseMs - retryMs);
+        else this.error = toError(error);
+      })
+      .then(() => {
+        this.running = null;
+        this.onEnd(this.brokenAfter === head.snapshot.id);
+      });
+  }
+
+  /** The error of the last run, once. */
+  takeError(): Error | null {
+    const { error } = this;
+    this.error = null;
+    return error;
+  }
+
+  abort(): void {
+    this.running?.abort();
+  }
+
+  private async run(head: Head, keptFromMs: number | null, signal: AbortSignal): Promise<void> {
+    const { objects } = this;
+    const { id, bytes } = head.snapshot;
+    const listed = await objects.retrying(() => listRecords(objects), signal);
+    const parts = await objects.retrying(() => objects.bucket.list("parts"), signal);
+    const hasParts = parts.filter((key) => key.includes(`-${id}-`)).length >= Math.floor(bytes / partBytes);
+    if (!hasParts || !isComplete({ head, spans: spansOf(chainOf(listed, head)) })) {
+      this.brokenAfter = id;
+      throw new ArchiveError(
+        "damaged",
+        `objects are missing from ${objects.bucket.name}, so a new snapshot is uploaded; remove whatever has deleted them, such as a lifecycle rule`,
+      );
+    }
+    if (keptFromMs !== null)
+      this.fromMs = await deleteExpired(objects, head, { listed, parts }, keptFromMs, signal);
+  }
+}
