@@ -44,6 +44,8 @@ export class S3Bucket implements Bucket {
   private readonly signal: AbortSignal | undefined;
   /** A request fails after this long without traffic, and after `requestMsMax` in any case. */
   private readonly silenceMs: number;
+  /** The signer's derived keys, one per day and secret. */
+  private readonly signingKeys = new Map<string, ArrayBuffer>();
   /** Whether the server wants the tag in `If-Match` with its quotes; null until such a write has succeeded. */
   private quotesTags: boolean | null = null;
 
@@ -153,8 +155,10 @@ export class S3Bucket implements Bucket {
 
   private async sendOnce({ method, url, headers, body }: Request, wereRejected: boolean): Promise<Response> {
     const { accessKeyId, secretAccessKey, sessionToken } = await this.credentials(wereRejected);
+    if (this.signingKeys.size > 1) this.signingKeys.clear();
     const sign = async () =>
       new AwsV4Signer({
+        cache: this.signingKeys,
         ...{ method, url, accessKeyId, secretAccessKey, service: "s3", region: this.region },
         ...(sessionToken === undefined ? {} : { sessionToken }),
         headers: {

@@ -57,9 +57,9 @@ export class Objects {
     return this.decode(key, stored.bytes);
   }
 
-  /** Writes an immutable object. */
-  async write(key: string, body: readonly Uint8Array[]): Promise<void> {
-    await this.bucket.put(key, this.encode(key, body));
+  /** Writes an immutable object. `body` is not kept during the request. */
+  write(key: string, body: readonly Uint8Array[]): Promise<void> {
+    return this.bucket.put(key, this.encode(key, body)).then(() => undefined);
   }
 
   /** See {@link probeBucket}. */

@@ -247,7 +247,8 @@ export class Uploader {
     }
   }
 
-  private async appendSegment(head: Head, lastIndex: number): Promise<Head> {
+  /** Not `async`: a suspended function would keep the entries and their copy until a full garbage collection. */
+  private appendSegment(head: Head, lastIndex: number): Promise<Head> {
     const { storeMember, marks } = this.deps;
     const log = storeMember.member.logAccess;
     const first = head.tip.index + 1;
@@ -270,13 +271,12 @@ export class Uploader {
       atMs,
     };
     const name = { kind: "segment", first, index, revision, atMs, id: this.deps.objects.newId() } as const;
-    const next = await this.appendRecord(head, name, [encodeHeader({ marks: dated }), contents.view()]);
     const { logBytes, segments } = head.snapshot;
-    return {
-      ...next,
-      tip,
-      snapshot: { ...head.snapshot, logBytes: logBytes + contents.length, segments: segments + 1 },
-    };
+    const snapshot = { ...head.snapshot, logBytes: logBytes + contents.length, segments: segments + 1 };
+    return this.appendRecord({ ...head, tip, snapshot }, name, [
+      encodeHeader({ marks: dated }),
+      contents.view(),
+    ]);
   }
 
   private async appendSnapshot(head: Head, upload: StreamUpload, uploaded: UploadedStream): Promise<Head> {
@@ -324,17 +324,14 @@ export class Uploader {
     return this.appendRecord(head, { kind, first: index, index, revision, atMs, id }, [header, end]);
   }
 
-  private async appendRecord(
+  private appendRecord(
     head: Head,
     name: Omit<RecordName, "sequence" | "generation" | "previous">,
     body: readonly Uint8Array[],
   ): Promise<Head> {
     const sequence = head.last.sequence + 1;
-    await this.deps.objects.write(
-      keyOf({ ...name, sequence, generation: head.generation, previous: head.last.id }),
-      body,
-    );
-    return { ...head, last: { sequence, id: name.id } };
+    const key = keyOf({ ...name, sequence, generation: head.generation, previous: head.last.id });
+    return this.deps.objects.write(key, body).then(() => ({ ...head, last: { sequence, id: name.id } }));
   }
 
   /** Adds what every write of the head brings up to date. */
