@@ -68,7 +68,9 @@ export function completeSettings(given: string | ArchiveSettings): CompleteSetti
   if (typeof url !== "string" || url === "")
     throw invalid("the archive needs a URL, such as s3://bucket/prefix, or the path of a directory");
   if (typeof autoRecover !== "boolean") throw invalid("archive.autoRecover must be true or false");
-  const secrets = secret === undefined ? [] : [secret].flat();
+  // A comment at the top of a file must not become the secret that encrypts.
+  const isComment = (text: unknown): boolean => typeof text === "string" && /^#+$|^#.*\s/.test(text.trim());
+  const secrets = secret === undefined ? [] : [secret].flat().filter((text) => !isComment(text));
   const isSecret = (text: unknown): boolean =>
     typeof text === "string" && text.trim().length >= secretLengthMin;
   if (secret !== undefined && (secrets.length === 0 || !secrets.every(isSecret)))
