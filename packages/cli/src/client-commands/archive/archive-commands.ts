@@ -3,7 +3,7 @@
  */
 
 import { shellWord } from "@quorate/foundation";
-import type { ArchiveStatus, Moment } from "@quorate/operations";
+import type { ArchiveStatus, Moment, OperationOptions } from "@quorate/operations";
 import type { Command } from "commander";
 import { isStandardOutput, outputOf } from "../../file-arguments.ts";
 import type { CommandContext } from "../command-context.ts";
@@ -125,7 +125,7 @@ that the cluster recorded on the way. It changes nothing.`,
       const access = accessOf(args, flags);
       const options = { ...targetOf(flags), ...scratchOf(flags) };
       const result = await runOperation(io, ({ verifyArchive }, controls) =>
-        verifyArchive(access, { ...options, ...controls }),
+        verifyArchive(access, { ...options, ...labelled(controls) }),
       );
       const { keys, entries, digests } = result;
       output.show({
@@ -151,7 +151,7 @@ join it with empty directories.
 With --export, it writes the keys to a file for 'quorate import', and leaves the archive and its cluster alone. Use that
 to bring a deleted prefix back, or to make a staging copy.`,
     examples: [
-      "quorate archive restore s3://backups/quorate --data-dir /var/lib/quorate",
+      "quorate archive restore s3://backups/quorate --data-dir /var/lib/quorate --name a --initial-advertise-peer-urls http://10.0.0.1:2380",
       "quorate archive restore s3://backups/quorate --to 2027-01-05T09:30:00Z --prefix config/ --export config.jsonl",
     ],
     flags: restoreFlags,
@@ -182,14 +182,18 @@ async function restoreExport(
     onWarning: warningOn(io),
   };
   const result = await runOperation(io, ({ exportArchive }, controls) =>
-    exportArchive(access, outputOf(flags.export, io), { ...options, ...controls }),
+    exportArchive(access, outputOf(flags.export, io), { ...options, ...labelled(controls) }),
   );
   const summary = `Exported ${result.keys} keys of ${describe(result)}`;
   if (isStandardOutput(flags.export)) return void io.stderr.write(`${summary}\n`);
   output.show({
     simple() {
       output.line(`${summary} to ${flags.export}`);
-      io.stderr.write(`To write them to a cluster: quorate import --file ${shellWord(flags.export)}\n`);
+      io.stderr.write(
+        result.keys === 0
+          ? "Warning: no key matched at that moment; check --prefix, and give --to a moment before the deletion\n"
+          : `To write them to a cluster: quorate import --file ${shellWord(flags.export)}\n`,
+      );
     },
     json: () => ({ ...jsonOf(result), keys: result.keys, file: flags.export }),
   });
@@ -210,23 +214,33 @@ async function restoreCluster(
   const restored = await runOperation(io, ({ restoreArchive }, controls) => {
     const confirm = (status: ArchiveStatus): Promise<void> =>
       confirmUntilAborted(io, controls.signal, {
-        question: `The new cluster takes ${status.name} over, and the members of the archived one must never serve again.
+        question: `The new cluster takes ${status.name} over.
+The members of the archived cluster must never serve again.
 Is that cluster lost, or stopped for good? Type yes to restore: `,
         remedy: "add --yes if the archived cluster is lost or stopped for good",
         refusal: "not confirmed; nothing was changed",
       });
-    return restoreArchive(access, { ...options, ...controls, ...(flags.yes ? {} : { confirm }) });
+    return restoreArchive(access, { ...options, ...labelled(controls), ...(flags.yes ? {} : { confirm }) });
   });
   const { newRevision, clusterId, memberId } = restored;
+  const identity = [
+    "--data-dir",
+    dataDir,
+    "--name",
+    name,
+    "--initial-advertise-peer-urls",
+    flags["initial-advertise-peer-urls"],
+  ];
   output.show({
     simple() {
-      output.line(
-        `Restored ${describe(restored)} to ${dataDir}; the new cluster continues at revision ${newRevision}`,
-      );
+      output.line(`Restored ${describe(restored)} to ${dataDir}`);
+      output.line(`The new cluster continues at revision ${newRevision}`);
       io.stderr.write(`
-Start its member with the usual flags, including --archive, and with --data-dir ${shellWord(dataDir)}
-If it uses --wal-dir, move ${dataDir}/log there first. Then start the others with empty directories: with --join they
-join by themselves; otherwise add each with quorate member add.
+Start its member with the usual flags, including --archive, and with
+  ${identity.map(shellWord).join(" ")}
+If it uses --wal-dir, first move ${dataDir}/log there.
+Then start the others with empty directories. With --join they join by
+themselves; otherwise add each one: quorate member add NAME --peer-urls URL
 `);
     },
     json: () => ({
@@ -238,6 +252,20 @@ join by themselves; otherwise add each with quorate member add.
       memberId: hex(BigInt(memberId)),
     }),
   });
+}
+
+const phaseLabels: Readonly<Record<string, string>> = {
+  snapshot: "loading the snapshot",
+  log: "replaying the log",
+  lease: "waiting for the old lease",
+};
+
+function labelled({ signal, onProgress }: Required<OperationOptions>): Required<OperationOptions> {
+  return {
+    signal,
+    onProgress: (progress) =>
+      onProgress({ ...progress, phase: phaseLabels[progress.phase] ?? progress.phase }),
+  };
 }
 
 function scratchOf(flags: FlagValues<typeof scratchFlag>): { readonly scratchDir?: string } {
