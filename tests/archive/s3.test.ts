@@ -11,10 +11,19 @@ import { type Client, connect } from "@quorate/client";
 import { scratch, until } from "@quorate/testkit";
 import { type ProcessMachine, quorate, run } from "@quorate/testkit/fixtures/processes";
 import { S3Bucket } from "../../packages/archive/src/buckets/s3-bucket.ts";
+import { bucketContract } from "../../packages/archive/test/bucket-contract.ts";
 import { BucketProxy } from "../support/bucket-proxy.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { noSeaweedFs, SeaweedFs, s3Credentials, s3Environment } from "../support/seaweedfs.ts";
-import { archiveCommand, archiveOf, prepareMembers, restoreAs, secretFile, wipe } from "./members.ts";
+import {
+  archiveCommand,
+  archiveOf,
+  archiveSecret,
+  prepareMembers,
+  restoreAs,
+  secretFile,
+  wipe,
+} from "./members.ts";
 
 const wrongCredentials = { ...s3Environment, AWS_SECRET_ACCESS_KEY: "another-dummy-key" };
 const args = ["--archive-lag", "500ms"];
@@ -29,7 +38,7 @@ async function pairsOf(client: Client, prefix: string): Promise<readonly string[
   return (await client.getAll(prefix)).map((one) => `${one.keyText()}=${one.text()}`);
 }
 
-describe("archive on SeaweedFS", { skip: noSeaweedFs, timeout: 180_000, concurrency: 3 }, () => {
+describe("archive on SeaweedFS", { skip: noSeaweedFs, timeout: 180_000, concurrency: 4 }, () => {
   let server: SeaweedFs;
   before(async () => {
     server = await SeaweedFs.start();
@@ -37,6 +46,12 @@ describe("archive on SeaweedFS", { skip: noSeaweedFs, timeout: 180_000, concurre
   after(() => server?.[Symbol.asyncDispose]());
 
   const bucketAt = (url: string): S3Bucket => new S3Bucket(url, async () => s3Credentials, {});
+
+  let buckets = 0;
+  bucketContract("S3 bucket", async () => {
+    const url = server.urlOf(`contract-${++buckets}`);
+    return () => bucketAt(url);
+  });
 
   test("S3 bucket: a listing continues over several pages, and holds only its folder", async () => {
     const keys = Array.from({ length: 8 }, (_, at) => `log/${at}`);
@@ -198,6 +213,20 @@ describe("archive on SeaweedFS", { skip: noSeaweedFs, timeout: 180_000, concurre
     );
     await outer.test("a time outside the span changes nothing", (context) =>
       expectError(context, [url, ...secret, "--to", "2d"], [128, /cannot restore .* begins at revision/]),
+    );
+
+    await outer.test(
+      "a secret file may have comments, a byte order mark and Windows line endings",
+      async (context) => {
+        const text = `\uFEFF# new\r\n${"0".repeat(32)}\r\n\r\n ${archiveSecret} `;
+        await archiveCommand(
+          context,
+          "status",
+          url,
+          "--archive-secret-file",
+          secretFile(context, Buffer.from(text, "utf16le")),
+        );
+      },
     );
 
     await outer.test("a member without data does not start on an unusable archive", async (context) => {

@@ -77,9 +77,10 @@ export class SeaweedFs {
       return response !== null && (response.ok || response.status === 409);
     };
     try {
-      for (const key of ["", "ready"])
+      // The first object succeeds at once, but later ones stall or fail until the server has run for 15 s.
+      for (const keys of [[""], ["ready"], ["ready-1", "ready-2", "ready-3", "ready-4"]])
         await until(
-          () => put(key),
+          async () => (await Promise.all(keys.map(put))).every(Boolean),
           () => `SeaweedFS to start:\n${process.output}`,
         );
     } catch (error) {
