@@ -10,6 +10,10 @@ import { isUsageError } from "./command-line.ts";
 /** What each benchmark measures, and its options. Null means that the benchmark has its own `--help`. */
 const benchmarks = new Map<string, readonly [summary: string, options: string | null]>(
   Object.entries({
+    archive: [
+      "the cost of continuous backup, and the time of a restore",
+      "[--only cpu|memory|restore|requests] [--rounds N] [--quick] [--checkout DIR]",
+    ],
     coordination: [
       "join(), singleton failover and locks",
       "[--only start|failover|cost] [--rounds N] [--ttl-seconds N]",

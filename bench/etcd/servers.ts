@@ -12,6 +12,13 @@ import { buildEtcdProgram } from "./etcd-programs.ts";
 
 export type Server = { readonly name: string; startCluster(): Promise<ProcessTestbed> };
 
+/** `more.args` follow the common flags. */
+export type QuorateServer = {
+  readonly name: string;
+  readonly launcher: string;
+  startCluster(more?: Parameters<typeof startTestbed>[1]): Promise<ProcessTestbed>;
+};
+
 /** etcd's default timing, and kubeadm's interval of progress notifications. */
 const args = [
   "--heartbeat-interval=100",
@@ -31,7 +38,7 @@ function buildThisCheckout(): string {
  * The package's files as npm installs them, run through the launcher with a filled compile cache.
  * @param checkout has a build; null builds this checkout
  */
-export async function quorateServer(checkout: string | null): Promise<Server> {
+export async function quorateServer(checkout: string | null): Promise<QuorateServer> {
   const root = checkout ?? buildThisCheckout();
   if (!existsSync(join(root, "dist/main.js")))
     throw new UsageError(`${root} has no build; run "npm run build" there`);
@@ -50,7 +57,17 @@ export async function quorateServer(checkout: string | null): Promise<Server> {
   await first.machines[0]?.stop("gracefully");
   const versions = execFileSync(process.execPath, [launcher, "version"], { encoding: "utf8" });
   const commit = /\b[\da-f]{12}\b/.exec(versions)?.[0].slice(0, 8) ?? "";
-  return { name: `Quorate ${commit}`.trim(), startCluster: () => startTestbed("quorate", options) };
+  return {
+    name: `Quorate ${commit}`.trim(),
+    launcher,
+    startCluster: (more = {}) =>
+      startTestbed("quorate", {
+        ...options,
+        ...more,
+        args: [...args, ...(more.args ?? [])],
+        environment: { ...options.environment, ...more.environment },
+      }),
+  };
 }
 
 /** `$ETCD`, or else the version that Go builds, or else the one on the PATH. */
