@@ -134,6 +134,26 @@ describe("automatic recovery", () => {
       },
     );
 
+  // With a short limit, the time that a start takes would hide a claim that is too early.
+  const withLongLimit: Setup = {
+    ...archiveRecoveryOperator,
+    members: 3,
+    async prepare(context) {
+      await archiveRecoveryOperator.prepare?.(context);
+      for (const { flags } of context.testbed.machines) flags.set("archive-outage-limit", "6000ms");
+    },
+  };
+  scenario(
+    "a successor serves one outage limit after a partitioned majority",
+    withLongLimit,
+    async (round) => {
+      const cluster = new RecoveringCluster(round);
+      await cluster.survive("the majority is partitioned from the bucket and the rest");
+      await cluster.record.stop();
+      assert.equal(cluster.record.incarnations, 2);
+    },
+  );
+
   for (const name of ["all disks are lost", "the majority's disks are lost"] as const)
     scenario(
       `${name}, and the successor crashes`,

@@ -95,7 +95,8 @@ export class ServiceRecord {
     const { round } = this;
     const { random } = round;
     const { signal } = this.stopping;
-    const options = { signal, once: true };
+    // A member without a lease rejects calls that require a leader early, before the check that must hold.
+    const options = { signal, once: true, requiresLeader: false };
     for (; !signal.aborted; await round.sleep(random.below(600))) {
       if (!machine.isEnabled) continue;
       const [key, floor, sentAtMs] = [`${round.prefix}${++this.count}`, this.revision, round.nowMs];
