@@ -93,7 +93,7 @@ class Auditor {
     const { round, confirmed } = this;
     const { nowMs, errorMs } = this.wallTime();
     const keptFromMs = Math.max(this.firstConfirmedAtMs, nowMs - archiveMs(round, "retention"));
-    const providedKeys = keyFilesOf(round).current.map(({ name }) => name);
+    const providedKeys = new Set(keyFilesOf(round).current.map(({ name }) => name));
     const copy = new ArchiveCopy(round, this.application);
     const status = await copy.status();
     const latest = status === null ? 0 : await copy.verify();
@@ -106,7 +106,7 @@ class Auditor {
     const fromMs = status.spans[0]?.from.atMs ?? 0;
     if (fromMs > keptFromMs + 2 * errorMs + 2)
       round.failUnlessRolledBack("XV2", `the archive begins ${Math.round(fromMs - keptFromMs)} ms too late`);
-    const retired = status.valueKeys.find((name) => !providedKeys.includes(name));
+    const retired = status.valueKeys.find((name) => !providedKeys.has(name));
     if (retired !== undefined)
       round.failUnlessRolledBack("XV2", `${retired} was reported as not needed, but the archive needs it`);
     if (status.spans.length > 1) round.mark("gap");
