@@ -4,6 +4,7 @@
 
 export { ArchiveError, type ArchiveErrorCode } from "./archive-error.ts";
 export type { Bucket, StoredObject } from "./buckets/bucket.ts";
+export { probeBucket } from "./buckets/probe.ts";
 export type { Moment } from "./format/records.ts";
 export { MemberArchive } from "./member-archive.ts";
 export { ArchiveReader, type ArchiveStatus } from "./reader/archive-reader.ts";

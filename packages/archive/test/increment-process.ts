@@ -3,9 +3,9 @@
 import { systemClock } from "@quorate/foundation/system-clock";
 import { makeNodeStoreHost } from "@quorate/store-member/node";
 import { until } from "@quorate/testkit";
+import { increment } from "@quorate/testkit/fixtures/bucket-contract";
 import { textOf } from "@quorate/testkit/text";
 import { DirectoryBucket } from "../src/buckets/directory-bucket.ts";
-import { increment } from "./bucket-contract.ts";
 
 const bucket = new DirectoryBucket({ ...makeNodeStoreHost(), clock: systemClock }, process.argv[2] as string);
 await increment(bucket);

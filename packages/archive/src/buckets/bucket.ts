@@ -1,5 +1,5 @@
 /**
- * The Bucket seam: named objects with conditional writes. `test/bucket-contract.ts` is the contract of every implementation.
+ * The Bucket seam: named objects with conditional writes. The testkit has the contract of every implementation.
  */
 
 /** An object, and the tag that identifies its content in a condition. */

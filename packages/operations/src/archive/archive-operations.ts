@@ -76,7 +76,9 @@ export function verifyArchive(
   return withArchive(archive, options, (reader, replay) =>
     reader.withStore(scratchDirOf(options), { ...replay, onDamage: undefined }, async (replayed) => {
       const { store, revision, atMs, entries, digests, registry } = replayed;
-      for await (const _chunk of registry()) replay.signal.throwIfAborted();
+      // Reading the registry checks its objects.
+      const chunks = registry()[Symbol.asyncIterator]();
+      while ((await chunks.next()).done !== true) replay.signal.throwIfAborted();
       const [damage] = reader.status().damage;
       if (damage !== undefined && replay.target === null) throw new OperationError("invalid-input", damage);
       return { revision, atMs, entries, digests, keys: store.figures().keys ?? 0 };
