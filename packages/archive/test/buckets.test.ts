@@ -13,6 +13,7 @@ import { bucketContract } from "@quorate/testkit/fixtures/bucket-contract";
 import { lostRequest, MemoryBucket } from "@quorate/testkit/memory-bucket";
 import { bytesOf, textOf } from "@quorate/testkit/text";
 import { DirectoryBucket } from "../src/buckets/directory-bucket.ts";
+import { lockInThread } from "../src/buckets/lock-thread.ts";
 import { openBucket } from "../src/buckets/open-bucket.ts";
 import { probeBucket } from "../src/buckets/probe.ts";
 import { S3Bucket } from "../src/buckets/s3-bucket.ts";
@@ -244,3 +245,19 @@ test("S3: an invalid session token does not appear in the error", options, async
   assert.match(inspect(error), /invalid characters/);
   assert.doesNotMatch(inspect(error), /private/);
 });
+
+test(
+  "directory: the lock in a thread and the disk's own lock exclude each other",
+  options,
+  async (context) => {
+    const directory = scratch(context);
+    const first = await lockInThread(directory);
+    await assert.rejects(host.disk.lock(directory), { code: "locked" });
+    await assert.rejects(lockInThread(directory), { code: "locked" });
+    await first.release();
+    const second = await host.disk.lock(directory);
+    await assert.rejects(lockInThread(directory), { code: "locked" });
+    await second.release();
+    await assert.rejects(lockInThread(join(directory, "missing")), { code: "io" });
+  },
+);

@@ -4,9 +4,10 @@
 
 import { type Clock, errorMessage } from "@quorate/foundation";
 import type { Random } from "@quorate/raft";
-import { type Disk, DiskError, type DiskLock, joinPath, nodeSha256 } from "@quorate/storage";
+import { type Disk, DiskError, type DiskLock, joinPath, NodeDisk, nodeSha256 } from "@quorate/storage";
 import { ArchiveError } from "../archive-error.ts";
 import type { Bucket, StoredObject } from "./bucket.ts";
+import { lockInThread } from "./lock-thread.ts";
 
 const lockRetryMs = 10;
 const lockWaitMs = 10_000;
@@ -105,7 +106,7 @@ export class DirectoryBucket implements Bucket {
     const { disk, clock } = this.host;
     for (const endMs = clock.now() + lockWaitMs; ; ) {
       try {
-        return await disk.lock(this.name);
+        return await (disk instanceof NodeDisk ? lockInThread(this.name) : disk.lock(this.name));
       } catch (error) {
         if (!(error instanceof DiskError && error.code === "locked") || clock.now() > endMs) throw error;
         await new Promise<void>((resolve) => clock.setTimer(resolve, lockRetryMs));
