@@ -1,8 +1,8 @@
 /**
- * The CPU time of three members with and without an archive, under the same number of puts, in alternating rounds.
+ * The CPU time of three members with and without an archive, under the same puts. Both clusters run at once, so that changes in the
+ * machine's speed affect both.
  */
 
-import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "@quorate/client";
 import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { findLeader } from "../../tests/support/leader.ts";
@@ -12,7 +12,6 @@ import { formatNumber, startTable } from "../table.ts";
 import { putSteadily, type Setup, sendCalls, startMembers, untilArchived } from "./setup.ts";
 
 const keys = 10_000;
-const lastUploadMs = 1200;
 
 type Load = readonly [name: string, count: number, send: (url: string, count: number) => Promise<void>];
 
@@ -40,26 +39,19 @@ export async function measureCpu(setup: Setup): Promise<void> {
   const row = startTable({ load: -22, "without, µs": 11, "with, µs": 9, more: 8, "by round, %": -30 });
   for (const [name, fullCount, send] of loads) {
     const count = setup.isQuick ? fullCount / 4 : fullCount;
-    const measure = async (cluster: ProcessTestbed): Promise<number> => {
-      const { leader } = await findLeader(cluster);
-      const elapsedUs = startCpuTimer(cluster);
-      await send(leader, count);
-      // Both clusters get the same time, because an idle member uses some CPU time too.
-      await Promise.all([
-        sleep(lastUploadMs),
-        cluster === archived && untilArchived({ endpoints: [leader] }),
-      ]);
-      await settle(cluster);
-      const us = elapsedUs() / count;
-      await compact(cluster);
-      return us;
-    };
+    const clusters = [plain, archived];
     const [without, withArchive]: [number[], number[]] = [[], []];
     for (let round = 0; round <= setup.rounds; round++) {
-      for (const cluster of round % 2 === 0 ? [plain, archived] : [archived, plain]) {
-        const us = await measure(cluster);
-        if (round > 0) (cluster === plain ? without : withArchive).push(us);
-      }
+      const leaders = await Promise.all(clusters.map(async (cluster) => (await findLeader(cluster)).leader));
+      const timers = clusters.map((cluster) => startCpuTimer(cluster));
+      await Promise.all(leaders.map((leader) => send(leader, count)));
+      await untilArchived({ endpoints: leaders.slice(1) });
+      await Promise.all(clusters.map((cluster) => settle(cluster)));
+      const [plainUs = 0, archivedUs = 0] = timers.map((elapsedUs) => elapsedUs() / count);
+      await Promise.all(clusters.map(compact));
+      if (round === 0) continue;
+      without.push(plainUs);
+      withArchive.push(archivedUs);
     }
     const mean = (values: readonly number[]): number => values.reduce((sum, us) => sum + us) / values.length;
     const more = (us: number, baseUs = 0): string =>
