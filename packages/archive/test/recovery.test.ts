@@ -387,3 +387,20 @@ scenario(
     assert.deepEqual(copy.keys, ["a=v", "b=v"]);
   },
 );
+
+scenario("copy: members that all change from addresses to host names keep writing", async (site) => {
+  const machines = await site.startThree();
+  for (const machine of machines) machine.kill();
+  for (const { flags, ip } of machines) flags.set("initial-advertise-peer-urls", `http://${ip}.test:2380`);
+  // Until the member list has the new names.
+  for (const machine of machines) machine.link = unreachable;
+  await Promise.all(machines.map((machine) => machine.start()));
+  const isRenamed = ({ addresses }: { addresses: readonly string[] }): boolean =>
+    addresses.join().includes(".test");
+  await site.until(() =>
+    machines.every(({ running }) => running.storeMember.member.members().every(isRenamed)),
+  );
+  for (const machine of machines) machine.link = site.direct;
+  await archiveKey(await site.leaderOf(machines), "renamed");
+  assert.deepEqual((await site.replay()).keys, ["renamed=v"]);
+});

@@ -11,6 +11,8 @@ import type { Ownership } from "../ownership.ts";
 
 const responseMs = 1000;
 
+type Endpoint = { readonly host: string; readonly port: number };
+
 export class CopyGuard {
   private readonly context: ArchiveContext;
   private readonly member: Member<unknown>;
@@ -34,11 +36,19 @@ export class CopyGuard {
         : member.addresses.some((address) => head.members.includes(address));
     if (isListed) return true;
     if (head.leaseMs > 0) return hasLease || unchangedMs >= head.leaseMs;
-    const known = member.members().flatMap(({ id, addresses }) => (id === member.id ? [] : addresses));
-    // A cluster that shares a member with the head has replaced the others one by one.
-    if (known.some((address) => head.members.includes(address) && this.isConnected(address))) return true;
+    const connected = member.members().filter(({ id }) => id !== member.id && member.heardAgoMs(id) !== null);
+    const present = [...member.addresses, ...connected.flatMap(({ addresses }) => addresses)];
+    const [listed = [], ours = []] = await Promise.all(
+      [head.members, present].map((addresses) => this.resolve(addresses)),
+    );
+    const ownPorts = member.addresses.map((address) => parseAddress(address).port);
+    const isOurs = ({ host, port }: Endpoint): boolean =>
+      ours.some((one) => one.host === host && one.port === port) ||
+      (ownPorts.includes(port) && (isLoopback(host) || context.interfaceAddresses().includes(host)));
+    // The members have other names now, or were replaced one by one.
+    if (listed.some(isOurs)) return true;
     for (const address of head.members)
-      if (!(await this.isSelf(address)) && (await isPortOpen(address, responseMs, context.host.sockets)))
+      if (await isPortOpen(address, responseMs, context.host.sockets))
         throw this.conflict(`a server responds at ${address}, where a member that wrote it ran`);
     return true;
   }
@@ -50,19 +60,13 @@ export class CopyGuard {
     );
   }
 
-  private isConnected(address: string): boolean {
-    const { member } = this;
-    return member
-      .members()
-      .some(({ id, addresses }) => addresses.includes(address) && member.heardAgoMs(id) !== null);
-  }
-
-  /** Whether a former address of this machine leads to this process. */
-  private async isSelf(address: string): Promise<boolean> {
-    const { host, port } = parseAddress(address);
-    if (!this.member.addresses.some((own) => parseAddress(own).port === port)) return false;
+  private async resolve(addresses: readonly string[]): Promise<readonly Endpoint[]> {
     const { sockets } = this.context.host;
-    const found = (await sockets.lookUp?.(host).catch(() => null)) ?? [host];
-    return found.some((ip) => isLoopback(ip) || this.context.interfaceAddresses().includes(ip));
+    const found = addresses.map(async (address) => {
+      const { host, port } = parseAddress(address);
+      const ips = (await sockets.lookUp?.(host).catch(() => null)) ?? [];
+      return [host, ...ips].map((ip) => ({ host: ip, port }));
+    });
+    return (await Promise.all(found)).flat();
   }
 }
