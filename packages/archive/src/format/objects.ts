@@ -26,6 +26,10 @@ const nonceBytes = 12;
 const encryptedHeadBytes = plainHeadBytes + idBytes + nonceBytes;
 const tagBytes = 16;
 const crcBytes = 4;
+/** Enough for a full segment or part. */
+export const reusedBytes = 2560 * 1024;
+/** The cipher allocates its output, which is cheaper in small pieces. */
+const cipherBytes = 64 * 1024;
 const retryDelaysMs = [200, 1000, 3000];
 
 type Key = { readonly id: Buffer; readonly key: Buffer };
@@ -35,6 +39,8 @@ export class Objects {
   readonly bucket: Bucket;
   readonly host: Pick<StoreHost, "clock" | "wallNow" | "random">;
   private readonly keys: readonly Key[];
+  /** A large buffer that lives for a whole request is freed only by a full garbage collection, so these are reused. */
+  private readonly spare: Buffer[] = [];
 
   constructor(host: Objects["host"], bucket: Bucket, secrets: readonly string[]) {
     this.host = host;
@@ -59,7 +65,13 @@ export class Objects {
 
   /** Writes an immutable object. `body` is not kept during the request. */
   write(key: string, body: readonly Uint8Array[]): Promise<void> {
-    return this.bucket.put(key, this.encode(key, body)).then(() => undefined);
+    const length = this.lengthOf(body);
+    const isUsual = length > reusedBytes / 8 && length <= reusedBytes;
+    const buffer = isUsual ? (this.spare.pop() ?? Buffer.allocUnsafeSlow(reusedBytes)) : undefined;
+    return this.bucket.put(key, this.encode(key, body, buffer)).then(() => {
+      // After an error, the request may still be reading it.
+      if (buffer !== undefined) this.spare.push(buffer);
+    });
   }
 
   /** See {@link probeBucket}. */
@@ -83,17 +95,28 @@ export class Objects {
     }
   }
 
-  encode(key: string, body: readonly Uint8Array[]): Uint8Array {
+  /** The result is a view of `buffer`, if that is given. */
+  encode(key: string, body: readonly Uint8Array[], buffer?: Buffer): Uint8Array {
     const [first] = this.keys;
-    const start = Buffer.from([...magic, version, first === undefined ? 0 : 1]);
-    let pieces = [start, ...body];
-    if (first !== undefined) {
+    const bytes = buffer?.subarray(0, this.lengthOf(body)) ?? Buffer.alloc(this.lengthOf(body));
+    let filled = 0;
+    const add = (...pieces: readonly Uint8Array[]): void => {
+      for (const piece of pieces) {
+        bytes.set(piece, filled);
+        filled += piece.length;
+      }
+    };
+    add(magic, Uint8Array.of(version, first === undefined ? 0 : 1));
+    if (first === undefined) add(...body);
+    else {
       const nonce = this.randomBytes(nonceBytes);
       const cipher = createCipheriv("aes-256-gcm", first.key, nonce).setAAD(encodeText(key));
-      const encrypted = [...body.map((piece) => cipher.update(piece)), cipher.final()];
-      pieces = [start, first.id, nonce, ...encrypted, cipher.getAuthTag()];
+      add(first.id, nonce);
+      for (const piece of body)
+        for (let at = 0; at < piece.length; at += cipherBytes)
+          add(cipher.update(piece.subarray(at, at + cipherBytes)));
+      add(cipher.final(), cipher.getAuthTag());
     }
-    const bytes = Buffer.concat([...pieces, Buffer.alloc(crcBytes)]);
     bytes.writeUInt32BE(checksum(key, bytes), bytes.length - crcBytes);
     return bytes;
   }
@@ -140,6 +163,11 @@ export class Objects {
 
   damaged(key: string, what: string): ArchiveError {
     return new ArchiveError("damaged", `${this.bucket.name}/${key} ${what}`);
+  }
+
+  private lengthOf(body: readonly Uint8Array[]): number {
+    const headBytes = this.keys.length === 0 ? plainHeadBytes : encryptedHeadBytes + tagBytes;
+    return body.reduce((sum, { length }) => sum + length, headBytes + crcBytes);
   }
 
   private randomBytes(length: number): Buffer {

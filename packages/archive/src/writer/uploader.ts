@@ -6,7 +6,7 @@ import { ByteWriter } from "@quorate/bytes";
 import { pause } from "@quorate/foundation";
 import type { StoreMember } from "@quorate/store-member";
 import { ceilingsAbove, type Head, type Tip } from "../format/head.ts";
-import type { Objects } from "../format/objects.ts";
+import { type Objects, reusedBytes } from "../format/objects.ts";
 import { encodeHeader, keyOf, type Mark, notBefore, type RecordName, writeEntry } from "../format/records.ts";
 import { fingerprintAt } from "../log-position.ts";
 import type { Ownership } from "../ownership.ts";
@@ -55,6 +55,7 @@ const registryBytesPerMs = 100;
 
 export class Uploader {
   private readonly deps: UploaderDeps;
+  private contents: ByteWriter | null = null;
   private snapshot: StreamUpload | null = null;
   private registry: { readonly upload: StreamUpload; readonly version: number } | null = null;
   /** The version of the registry that this process has archived. */
@@ -132,6 +133,7 @@ export class Uploader {
 
   /** Cancels the background work, for a member that is no longer the leader. */
   reset(): void {
+    this.contents = null;
     this.snapshot?.abort();
     this.registry?.upload.abort();
     this.maintenance.abort();
@@ -253,9 +255,8 @@ export class Uploader {
     const log = storeMember.member.logAccess;
     const first = head.tip.index + 1;
     const entries = log.committedEntries(first, segmentBytes).slice(0, lastIndex - head.tip.index);
-    const contents = new ByteWriter({
-      capacityBytes: entries.reduce((sum, { data }) => sum + data.length + 20, 0),
-    });
+    // Objects.write has copied the previous segment before it returned.
+    const contents = (this.contents ??= new ByteWriter({ capacityBytes: reusedBytes })).reset();
     for (const entry of entries) writeEntry(contents, entry);
     const { index, term } = entries.at(-1) ?? head.tip;
     const dated = marks
