@@ -41,10 +41,10 @@ export class CopyGuard {
     const [listed = [], ours = []] = await Promise.all(
       [head.members, present].map((addresses) => this.resolve(addresses)),
     );
-    const ownPorts = member.addresses.map((address) => parseAddress(address).port);
+    const ownPorts = new Set(member.addresses.map((address) => parseAddress(address).port));
     const isOurs = ({ host, port }: Endpoint): boolean =>
       ours.some((one) => one.host === host && one.port === port) ||
-      (ownPorts.includes(port) && (isLoopback(host) || context.interfaceAddresses().includes(host)));
+      (ownPorts.has(port) && (isLoopback(host) || context.interfaceAddresses().includes(host)));
     // The members have other names now, or were replaced one by one.
     if (listed.some(isOurs)) return true;
     for (const address of head.members)
