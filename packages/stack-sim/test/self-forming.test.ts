@@ -324,3 +324,12 @@ scenario("voters that are restarted once each keep their votes", async (cluster)
   await cluster.sleep(2 * deadVoterMs);
   assert.equal(cluster.logged(/takes the vote/), false);
 });
+
+scenario("a standby whose departure arrives after its restart can take a vote again", async (cluster) => {
+  await cluster.form("abcd");
+  const { id } = cluster.running.find(({ name }) => name === "d");
+  await cluster.leader.deps.server.admin({ kind: "hand-over", id, departure: "restart" }, 1000);
+  await cluster.until(() => cluster.logged(/autopilot: d is back/));
+  await cluster.stop(followerOf(cluster));
+  await cluster.until(() => cluster.voters.includes("d"));
+});

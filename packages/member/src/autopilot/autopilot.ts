@@ -56,6 +56,8 @@ const handoverMs = 2000;
 /** When no client has taken a free place for this long, there are none. */
 const clientsGoneMs = 10_000;
 const probeTimeoutMs = 2000;
+/** A member that seemed to be stopping is probed again after this long: a late request may have come from its previous process. */
+const stoppingMs = 5000;
 
 export class Autopilot {
   private readonly deps: AutopilotDeps;
@@ -66,8 +68,8 @@ export class Autopilot {
   private readonly failures = new Map<NodeId, FailureHistory>();
   /** The clock of `failures`. It runs only while there is a leader, because nobody can make progress without one. */
   private ledMs = 0;
-  /** The members that are known to be stopping, each with the incarnation of that process. */
-  private readonly stopping = new Map<NodeId, number | null>();
+  /** The members that were seen stopping, each with the incarnation that was connected then. */
+  private readonly stopping = new Map<NodeId, { incarnation: number | null; atMs: number }>();
   private observeAtMs = 0;
   private isActing = false;
   private lastFullAtMs = 0;
@@ -185,7 +187,7 @@ export class Autopilot {
   private async recordDeparture(id: NodeId, departure: Departure): Promise<void> {
     const member = this.deps.engine.replica.roster.get(id);
     if (member?.placement === undefined) return;
-    this.stopping.set(id, this.incarnationOf(id));
+    this.noteStopping(id);
     if (member.placement.departure === departure) return;
     const entry = { id, addresses: member.addresses, placement: { ...member.placement, departure } };
     await this.change(
@@ -203,7 +205,7 @@ export class Autopilot {
     return (
       engine.transport.stats(id)?.connected === true &&
       engine.conditions.health(id) === "alive" &&
-      this.stopping.get(id) !== this.incarnationOf(id)
+      !this.seemsToStop(id)
     );
   }
 
@@ -252,7 +254,7 @@ export class Autopilot {
       if (isFailing) this.aliveSinceMs.delete(id);
       const aliveMs = durationOf(this.aliveSinceMs, id, isAlive);
       const isDeparted = placement?.departure !== undefined;
-      const isStopping = isDeparted || this.stopping.get(id) === this.incarnationOf(id);
+      const isStopping = isDeparted || this.seemsToStop(id);
       const isCaughtUp = isLeader && !isStopping && (id === self || checks.lag(id) <= limits.promotionLagMax);
       const isVoter = node.config.voters.includes(id);
       // An isolated standby is silent on purpose. Without a leader, this member may be the one that is partitioned.
@@ -266,6 +268,17 @@ export class Autopilot {
     });
     const { voters: wantedVoters = 0, hasClients = false } = roster.autopilot ?? {};
     return { leader: self, wantedVoters, hasClients, members, timing };
+  }
+
+  private noteStopping(id: NodeId): void {
+    this.stopping.set(id, { incarnation: this.incarnationOf(id), atMs: this.deps.engine.clock.now() });
+  }
+
+  private seemsToStop(id: NodeId): boolean {
+    const seen = this.stopping.get(id);
+    return (
+      seen?.incarnation === this.incarnationOf(id) && this.deps.engine.clock.now() - seen.atMs < stoppingMs
+    );
   }
 
   private incarnationOf(id: NodeId): number | null {
@@ -298,7 +311,7 @@ export class Autopilot {
       await transport.request(id, requestKind.probe, new Uint8Array(0), { timeoutMs: probeTimeoutMs });
     } catch (error) {
       if (!(error instanceof TransportError)) throw error;
-      if (error.code === "refused") this.stopping.set(id, this.incarnationOf(id));
+      if (error.code === "refused") this.noteStopping(id);
       throw definiteError("unhealthy", `member ${id} cannot take a vote: ${error.message}`);
     }
     if (replica.roster.history().at(-1) !== version || node.term !== term)
