@@ -40,6 +40,11 @@ describe("V1 a healed majority elects a leader", () => {
       "the healed members 1, 2 have no leader after 100 ms",
     );
   });
+  test("requires no leader once a removal has left the healed members without a majority", () => {
+    const stage = begun(makeV1);
+    stage.config(1, 5, voters([1, 3]));
+    assert.equal(later(stage).role(1, 3, Role.candidate), null);
+  });
   test("accepts a leader that is elected in time or already exists", () => {
     const stage = begun(makeV1);
     stage.role(2, 2, Role.leader);

@@ -11,6 +11,8 @@ import { allCheckers } from "../src/invariants/all-checkers.ts";
 import type { Observation } from "../src/observe/observation.ts";
 import type { Fault, Plan } from "../src/plan/plan.ts";
 import { swarmPlan } from "../src/plan/swarm.ts";
+import type { Machine } from "../src/world/machine.ts";
+import { addressOf } from "../src/world/world.ts";
 
 function calm(seed: number): Plan {
   return {
@@ -59,6 +61,25 @@ test("liveness is not required if a pending removal leaves the healed members wi
     ends.add(figures.liveness);
   }
   assert.deepEqual([...ends].sort(), ["asked", "impossible"]);
+});
+
+test("a member that is removed before its first start may exit", async () => {
+  let late: Machine | undefined;
+  const startLate: CustomFault = ({ world, machines: [machine] }) => {
+    late = world.add("late", 0, true);
+    const { id, name } = late;
+    const { member } = machine as Machine;
+    void member
+      ?.addMember({ id, name, addresses: [addressOf(name)] }, { as: "learner" })
+      .then(() => member.removeMember(id))
+      .then(() => late?.start());
+    return () => undefined;
+  };
+  const fault: Fault = { ...all, kind: "x-custom", name: "startLate", parameters: null };
+  const plan: Plan = { ...calm(1), safetyMs: 3000, faults: [fault] };
+  const { verdict } = await runPlan(plan, { checkers: allCheckers, customFaults: { startLate } });
+  assert.match(late?.failure ?? "", /as one that was removed/);
+  assert.deepEqual(verdict, { kind: "pass" });
 });
 
 test("healed members converge over permanently slow links", async () => {

@@ -3,7 +3,7 @@
  * `liveness-begun`.
  */
 
-import { type NodeId, none, Role } from "@quorate/raft";
+import { majoritySize, type NodeId, none, Role } from "@quorate/raft";
 import type { Ghost } from "../observe/ghost.ts";
 import { MemberMap } from "../observe/member-map.ts";
 import type { Observation } from "../observe/observation.ts";
@@ -22,7 +22,9 @@ export function makeV1(): Checker {
   const judge = (ghost: Ghost): string | null => {
     const isLed = core.some((node) => isLedIn(node, ghost));
     untilUs = Number.POSITIVE_INFINITY;
-    return isLed || core.length === 0
+    // A removal that was under way at the healing may have taken their majority.
+    const voters = ghost.latestConfig?.voters ?? core;
+    return isLed || core.filter((node) => voters.includes(node)).length < majoritySize(voters.length)
       ? null
       : `the healed members ${core.join(", ")} have no leader after ${withinMs} ms`;
   };

@@ -132,6 +132,13 @@ export class Ghost {
     }
   }
 
+  /** Whether a member was in a configuration, and is not in the latest. */
+  wasRemoved(node: NodeId): boolean {
+    const has = ({ voters, votersOutgoing, learners }: ConfState): boolean =>
+      [...voters, ...votersOutgoing, ...learners].includes(node);
+    return this.latestConfig !== null && !has(this.latestConfig) && [...this.configs.values()].some(has);
+  }
+
   private takeConfig(index: number, config: ConfState): void {
     // A newcomer that has no state yet.
     if (index === 0 && config.voters.length === 0) return;

@@ -344,7 +344,10 @@ export class Machine {
   private ended(process: Process, cause: unknown): void {
     if (this.process !== process) return;
     const error = toError(cause);
-    const isCharged = this.disk.errors > this.errorsAtStart || this.world.atlas.isCharged(this.id);
+    const isCharged =
+      this.disk.errors > this.errorsAtStart ||
+      this.world.atlas.isCharged(this.id) ||
+      (hasCode(error, "removed") && this.world.ghost.wasRemoved(this.id));
     this.world.time.after(0, Priority.fault, () => {
       if (this.process !== process) return;
       this.end(() => this.disk.kill((loss) => this.world.atlas.judge(this.id, loss)));
@@ -477,5 +480,9 @@ function slowestLinkMs(transport: MemoryTransport): number {
 /** Whether starting again cannot help: what was acknowledged is lost, or the member was removed. */
 function isHopeless(error: Error): boolean {
   if (error instanceof StorageError) return error.code === "corrupt";
-  return "code" in error && error.code === "refused";
+  return hasCode(error, "refused");
+}
+
+function hasCode(error: Error, code: string): boolean {
+  return "code" in error && error.code === code;
 }
