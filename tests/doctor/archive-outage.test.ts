@@ -13,7 +13,7 @@ import { scratch, until } from "@quorate/testkit";
 import { ask } from "@quorate/testkit/fixtures/server/http-fixture";
 import { type Shell, startCluster } from "../support/command-cluster-fixture.ts";
 
-const unmounted = /volume does not exist; create or mount it/;
+const unmounted = /volume(?:\/archive)? does not exist; create or mount it/;
 const recovering = { autoRecover: true, outageLimitMs: 2000 };
 
 /** An archive on a volume that can be taken away. */
