@@ -13,12 +13,18 @@ import { putSteadily, type Setup, sendCalls, startMembers, untilArchived } from 
 
 const keys = 10_000;
 
-type Load = readonly [name: string, count: number, send: (url: string, count: number) => Promise<void>];
+/** `repeats` multiplies the rounds: by default, the large puts write the 1 GiB of log after which a snapshot is due. */
+type Load = readonly [
+  name: string,
+  count: number,
+  repeats: number,
+  send: (url: string, count: number) => Promise<void>,
+];
 
 const loads: readonly Load[] = [
-  ["256 B, 200 clients", 60_000, (url, count) => sendCalls(url, puts(256, keys), count, 200)],
-  ["4 KiB, 50 clients", 16_000, (url, count) => sendCalls(url, puts(4096, keys), count, 50)],
-  ["256 B, 100 per second", 700, (url, count) => putSteadily(url, 100, count)],
+  ["256 B, 200 clients", 60_000, 2, (url, count) => sendCalls(url, puts(256, keys), count, 200)],
+  ["4 KiB, 50 clients", 16_000, 4, (url, count) => sendCalls(url, puts(4096, keys), count, 50)],
+  ["256 B, 100 per second", 700, 1, (url, count) => putSteadily(url, 100, count)],
 ];
 
 /** Otherwise the history, and with it every snapshot, would grow from round to round. */
@@ -33,15 +39,13 @@ export async function measureCpu(setup: Setup): Promise<void> {
   await using plain = await startMembers(setup, null);
   await using archived = await startMembers(setup, setup.s3.urlOf("cpu"));
   await untilArchived(archived);
-  console.log(
-    `\nCPU time of three members per put, in ${setup.rounds} rounds after a warm-up; target: at most +5 %`,
-  );
+  console.log("\nCPU time of three members per put, after a warm-up; target: at most +5 %");
   const row = startTable({ load: -22, "without, µs": 11, "with, µs": 9, more: 8, "by round, %": -30 });
-  for (const [name, fullCount, send] of loads) {
+  for (const [name, fullCount, repeats, send] of loads) {
     const count = setup.isQuick ? fullCount / 4 : fullCount;
     const clusters = [plain, archived];
     const [without, withArchive]: [number[], number[]] = [[], []];
-    for (let round = 0; round <= setup.rounds; round++) {
+    for (let round = 0; round <= repeats * setup.rounds; round++) {
       const leaders = await Promise.all(clusters.map(async (cluster) => (await findLeader(cluster)).leader));
       const timers = clusters.map((cluster) => startCpuTimer(cluster));
       await Promise.all(leaders.map((leader) => send(leader, count)));

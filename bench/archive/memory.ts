@@ -11,8 +11,8 @@ import { type Setup, sendCalls, startMembers, untilArchived } from "./setup.ts";
 
 const budget = "64MiB";
 const sampleMs = 20;
-/** The archive takes a snapshot after 256 MiB of log. */
-const putsMin = 80_000;
+/** The archive takes a snapshot after 1 GiB of log. */
+const putsMin = 240_000;
 
 export async function measureMemory(setup: Setup): Promise<void> {
   console.log(

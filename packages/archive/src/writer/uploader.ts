@@ -44,9 +44,11 @@ export type UploaderDeps = {
 export type LeaseAction = "renew" | "keep" | "release";
 
 const segmentBytes = 2 * 1024 * 1024;
-/** A restore needs at most about this many segments, and this many bytes of them or twice the snapshot's. */
+/** A restore needs at most about this many segments, and this many bytes of them or four times the snapshot's. */
 const segmentsMax = 5000;
-const logBytesMin = 256 * 1024 * 1024;
+const logBytesMin = 1024 * 1024 * 1024;
+/** Added to the size of each entry for that purpose, because replaying a small one takes almost as long. */
+const replayBytes = 256;
 const dayMs = 24 * 3_600_000;
 /** The pause after a failed snapshot, if segments can continue without it. */
 const snapshotRetryMs = 300_000;
@@ -223,7 +225,7 @@ export class Uploader {
       snapshot.release !== release ||
       snapshot.id === this.maintenance.brokenAfter ||
       snapshot.segments >= segmentsMax ||
-      snapshot.logBytes >= Math.max(logBytesMin, 2 * snapshot.bytes) ||
+      snapshot.logBytes >= Math.max(logBytesMin, 4 * snapshot.bytes) ||
       (hasChanged && ageMs >= Math.min(dayMs, settings.retentionMs / 2)) ||
       !this.canContinue(head)
     );
@@ -272,8 +274,8 @@ export class Uploader {
       atMs,
     };
     const name = { kind: "segment", first, index, revision, atMs, id: this.deps.objects.newId() } as const;
-    const { logBytes, segments } = head.snapshot;
-    const snapshot = { ...head.snapshot, logBytes: logBytes + contents.length, segments: segments + 1 };
+    const logBytes = head.snapshot.logBytes + contents.length + entries.length * replayBytes;
+    const snapshot = { ...head.snapshot, logBytes, segments: head.snapshot.segments + 1 };
     return this.appendRecord({ ...head, tip, snapshot }, name, [
       encodeHeader({ marks: dated }),
       contents.view(),
