@@ -10,6 +10,8 @@ import { startTable } from "../table.ts";
 import { type Setup, sendCalls, startMembers, untilArchived } from "./setup.ts";
 
 const budget = "64MiB";
+/** The puts continue until the snapshot is uploaded, which can take them beyond the default quota. */
+const flags = ["--memory-budget", budget, "--quota-backend-bytes", String(8 * 1024 ** 3)];
 const sampleMs = 20;
 /** The archive takes a snapshot after 1 GiB of log. */
 const putsMin = 240_000;
@@ -30,7 +32,7 @@ export async function measureMemory(setup: Setup): Promise<void> {
   for (const hasArchive of [true, false]) {
     await using proxy = await BucketProxy.start(setup.s3.endpoint);
     const url = hasArchive ? setup.s3.urlOf("memory", proxy.endpoint) : null;
-    await using cluster = await startMembers(setup, url, ["--memory-budget", budget]);
+    await using cluster = await startMembers(setup, url, flags);
     if (hasArchive) await untilArchived(cluster);
     const { leader } = await findLeader(cluster);
     const place = cluster.endpoints.indexOf(leader);
