@@ -154,7 +154,8 @@ class RegistryScene implements RunWorkload, Cluster, RegistryStage {
       const machine = operator.anyMachine();
       this.cpRevision = await operator.call(machine, async (registryApi, caller) => {
         await registryApi.setMode(cpNamespace, "cp", caller);
-        return revisionAt(machine);
+        // A process that was killed meanwhile has no revision.
+        return revisionAt(machine) || null;
       });
     }
   }
