@@ -53,6 +53,31 @@ test("a leader with a stalled disk and no successor gives up leadership", async 
   await cluster.propose(other.name, "after");
 });
 
+test("leadership does not circulate while all disks are slow, but still leaves one that stops", async () => {
+  const cluster = await VirtualCluster.started();
+  const all = [await cluster.leader(), ...cluster.followers()];
+  const writeSlowly = async (count: number): Promise<void> => {
+    for (let round = 0; round < count; round++) {
+      const { running } = await cluster.leader();
+      for (const member of all) member.stallDisk();
+      running.propose(text(`value ${round}`)).catch(() => undefined);
+      await cluster.advance(1500);
+      for (const member of all) member.unstallDisk();
+      await cluster.advance(100);
+    }
+  };
+  await writeSlowly(2);
+  const lead = await cluster.leader();
+  const { term } = lead.running.status();
+  await writeSlowly(10);
+  assert.equal((await cluster.leader()).running.status().term, term);
+  lead.stallDisk();
+  lead.running.propose(text("stopped")).catch(() => undefined);
+  await cluster.advance(4500);
+  assert.equal(lead.running.isLeader, false);
+  lead.unstallDisk();
+});
+
 test("a follower's stalled disk does not block the cluster", async () => {
   const cluster = await VirtualCluster.started();
   const [follower] = cluster.followers();

@@ -21,6 +21,12 @@ import type { WriteReport } from "./log-writer.ts";
 const clockOffsetMsMax = 50;
 /** The offset at which the warning clears. The hysteresis avoids repeated reports near the threshold. */
 const clockOffsetMsGood = 40;
+/**
+ * A member that is elected soon after a stall of its disk tolerates a stall of twice that length, up to a multiple of the limit. If all
+ * disks are slow, the leadership would otherwise move with every write.
+ */
+const stallRememberedMs = 30_000;
+const stallFactorMax = 4;
 
 /** The requests of this member's callers, and its own. */
 export type RequestSource = {
@@ -49,6 +55,8 @@ export class Conditions {
   private isQuorumLost = false;
   private stalledSinceMs: number | null = null;
   private hasHandedOver = false;
+  /** The last stall that ended while this member was not the leader. */
+  private lastStall = { endMs: Number.NEGATIVE_INFINITY, durationMs: 0 };
   private peersDueAtMs = 0;
   /** Smoothed duration of log writes and its deviation, as for round trips. */
   private diskMs = 0;
@@ -178,7 +186,9 @@ export class Conditions {
       this.diskMs += (durationMs - this.diskMs) / 8;
     }
     if (this.stalledSinceMs === null) return;
-    this.loop.emit({ kind: "disk-recovered", afterMs: nowMs - this.stalledSinceMs });
+    const afterMs = nowMs - this.stalledSinceMs;
+    this.loop.emit({ kind: "disk-recovered", afterMs });
+    if (this.loop.node.role !== Role.leader) this.lastStall = { endMs: nowMs, durationMs: afterMs };
     this.stalledSinceMs = null;
     this.hasHandedOver = false;
   }
@@ -231,6 +241,9 @@ export class Conditions {
     }
     const { node } = this.loop;
     if (node.role !== Role.leader) return;
+    const { endMs, durationMs } = this.lastStall;
+    const toleratedMs = Math.min(2 * durationMs, stallFactorMax * limits.diskStallMs);
+    if (writingSinceMs - endMs < stallRememberedMs && nowMs - writingSinceMs < toleratedMs) return;
     // Try a leadership transfer first. If no member has taken over two polls later, step down without a successor.
     const successor = this.hasHandedOver
       ? none
