@@ -167,7 +167,9 @@ class RegistryScene implements RunWorkload, Cluster, RegistryStage {
     for (const machine of this.world.machines.values()) {
       const registryApi = this.registryAt(machine)?.registryApi;
       if (registryApi === undefined || machine.isPaused) continue;
-      const { directory, counts: held } = registryApi.node;
+      const { directory, counts } = registryApi.node;
+      // A member that has not heard of the CP namespace yet may accept an instance there, which it then monitors.
+      const held = { ...counts, owned: counts.owned - registryApi.node.owned(cpNamespace).length };
       machine.see({
         kind: "registry-shown",
         instances: instancesIn(directory, apNamespace),

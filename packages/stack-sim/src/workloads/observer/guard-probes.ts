@@ -5,7 +5,7 @@
 
 import { users } from "../../run/round.ts";
 import { logIn } from "./gateway-probe.ts";
-import type { Request } from "./http-session.ts";
+import { Inconclusive, type Request } from "./http-session.ts";
 import type { Probe, Visit } from "./visit.ts";
 
 /** The values that a run may give to `--cors` and `--host-whitelist`. */
@@ -81,9 +81,11 @@ export const probeAccess: Probe = async (visit) => {
     ...random.pick([...userRoutes, ...rootRoutes]),
     headers: { authorization: "Bearer abcdefghijklmnop.1" },
   });
-  await audited(visit, { event: "denied", user: null, via: "gateway" }, () =>
-    deny(400, random.pick(userCalls)),
-  );
+  await audited(visit, { event: "denied", user: null, via: "gateway" }, async () => {
+    const { text } = await deny(400, random.pick(userCalls));
+    // A learner rejects most calls with the same status, before it looks at the user.
+    if (text.includes("not supported for learner")) throw new Inconclusive(text);
+  });
   await audited(visit, { event: "denied", user: "app", via: "http" }, () =>
     deny(403, { ...random.pick(rootRoutes), headers: visit.as("app") }),
   );
