@@ -327,8 +327,10 @@ scenario("voters that are restarted once each keep their votes", async (cluster)
 
 scenario("a standby whose departure arrives after its restart can take a vote again", async (cluster) => {
   await cluster.form("abcd");
-  const { id } = cluster.running.find(({ name }) => name === "d");
-  await cluster.leader.deps.server.admin({ kind: "hand-over", id, departure: "restart" }, 1000);
+  const { leader } = cluster;
+  const standby = cluster.running.find(({ name }) => name === "d");
+  assert.ok(leader !== undefined && standby !== undefined);
+  await leader["deps"].server.admin({ kind: "hand-over", id: standby.id, departure: "restart" }, 1000);
   await cluster.until(() => cluster.logged(/autopilot: d is back/));
   await cluster.stop(followerOf(cluster));
   await cluster.until(() => cluster.voters.includes("d"));

@@ -20,6 +20,7 @@ import { ProcessGate } from "@quorate/testkit/process-gate";
 import type { RandomStream, RandomStreams } from "@quorate/testkit/random";
 import { Priority, type VirtualTime } from "@quorate/testkit/virtual-time";
 import type { MemoryTransport } from "@quorate/transport";
+import type { Ghost } from "../observe/ghost.ts";
 import type { LifecycleEvent, Seen } from "../observe/observation.ts";
 import { viewMember, watchEvents, watchLog, watchTransport } from "../observe/watched-member.ts";
 import type { Witness } from "../observe/witness.ts";
@@ -111,6 +112,7 @@ type Environment = {
   readonly streams: RandomStreams;
   readonly network: SimNetwork;
   readonly witness: Witness;
+  readonly ghost: Ghost;
   readonly atlas: FaultAtlas;
   /** What its member replicates. */
   readonly subject: Subject | ServerSubject;
