@@ -54,6 +54,7 @@ export type CompleteSettings = {
 };
 
 const hourMs = 3_600_000;
+export const defaultOutageLimitMs = 30_000;
 const secretLengthMin = 16;
 
 /** @throws ArchiveError `invalid` */
@@ -80,7 +81,12 @@ export function completeSettings(given: string | ArchiveSettings): CompleteSetti
   const isKey = (text: unknown): boolean => typeof text === "string" && text !== "";
   if (credentials !== null && !(isKey(credentials.accessKeyId) && isKey(credentials.secretAccessKey)))
     throw invalid("archive.credentials needs an accessKeyId and a secretAccessKey");
-  const outageLimitMs = duration("outage limit", settings.outageLimitMs ?? 30_000, 1000, hourMs);
+  const outageLimitMs = duration(
+    "outage limit",
+    settings.outageLimitMs ?? defaultOutageLimitMs,
+    1000,
+    hourMs,
+  );
   const lagMs = duration("lag", settings.lagMs ?? 5000, 100, hourMs);
   const leaseMs = autoRecover ? outageLimitMs : 0;
   return {

@@ -307,6 +307,20 @@ for (const fault of ["damaged", "missing"]) {
       assert.deepEqual((await site.open()).status().damage, []);
     },
   );
+
+  scenario(
+    `damage: with a ${fault} head, a restore waits until the former owner has stopped serving`,
+    async (site) => {
+      site.archive = { autoRecover: true };
+      const first = await site.startAlone();
+      await archiveKeys(first, "x", "y", "z");
+      if (fault === "missing") site.bucket.objects.delete("head");
+      else change(site, "head", flipBit);
+      await first.client.put("b", "v");
+      await site.add("b").restore();
+      await assert.rejects(first.client.put("c", "v"));
+    },
+  );
 }
 
 scenario("format: an archive of a later format is neither restored nor replaced", async (site) => {

@@ -6,6 +6,7 @@ import { pause } from "@quorate/foundation";
 import { joinPath } from "@quorate/storage";
 import { makeDirectory, type StoreHost } from "@quorate/store-member/node";
 import { isPortOpen } from "@quorate/transport";
+import { hasCode } from "../archive-error.ts";
 import type { Bucket } from "../buckets/bucket.ts";
 import { openBucket } from "../buckets/open-bucket.ts";
 import { clusterIdIn } from "../format/head.ts";
@@ -132,7 +133,12 @@ export class ArchiveReader {
       while (clock.now() < endMs && !options.signal.aborted) {
         options.onWait?.(waitMs - (endMs - clock.now()), waitMs);
         await pause(clock, Math.min(1000, endMs - clock.now()), options.signal);
-        const found = await catalog.objects.retrying(() => ownership.read(), options.signal);
+        const found = await catalog.objects
+          .retrying(() => ownership.read(), options.signal)
+          .catch((error: unknown) => {
+            if (catalog.headDamage !== null && hasCode(error, "damaged")) return head;
+            throw error;
+          });
         if (found?.writeId !== head.writeId) throw stillWritten(catalog);
       }
     };

@@ -16,6 +16,7 @@ import {
   splitBody,
 } from "../format/records.ts";
 import { Ownership } from "../ownership.ts";
+import { defaultOutageLimitMs } from "../settings.ts";
 
 /** An unbroken part of one generation's history. It begins with a snapshot. All lists are in ascending order. */
 export type Span = {
@@ -167,7 +168,7 @@ export function findSpan(catalog: Catalog, target: Target): Span {
   throw new ArchiveError("out-of-span", `${name} cannot restore ${wanted}, because it ${where}`);
 }
 
-/** A substitute for a lost head. Its ceilings allow for ten restores that have left no record. */
+/** A substitute for a lost head. Its ceilings allow for ten restores that have left no record, and its owner may hold the default lease. */
 async function deriveHead(
   objects: Objects,
   listed: readonly RecordName[],
@@ -182,6 +183,7 @@ async function deriveHead(
   const reserve = ceilingsAbove(0, 0, 0);
   return {
     ...head,
+    leaseMs: defaultOutageLimitMs,
     generation: last.generation + 10,
     revisionCeiling: to.revision + 10 * reserve.revisionCeiling,
     termCeiling: term + 10 * reserve.termCeiling,
