@@ -11,6 +11,7 @@ export {
   MemoryBudget,
   type WorkClass,
 } from "./budget/memory-budget.ts";
+export type { ResidentShare } from "./budget/memory-pool.ts";
 export { type MemoryShares, memoryBudgetBytesMin, memoryShares } from "./budget/memory-shares.ts";
 export { OverloadError } from "./budget/overload-error.ts";
 export { restartResponse, smallResponseBytes } from "./budget/response-memory.ts";

@@ -4,6 +4,7 @@
 
 import { bytesText } from "../measurements.ts";
 import { ClientTable, type ClientUsage, type HeavyClient } from "./clients.ts";
+import { MemoryPool, ResidentShare } from "./memory-pool.ts";
 import type { MemoryShares } from "./memory-shares.ts";
 import { OverloadError } from "./overload-error.ts";
 import {
@@ -55,6 +56,8 @@ type Shared = {
 /** The budget of one member. All its listeners share it. */
 export class MemoryBudget {
   readonly shares: MemoryShares;
+  /** The registry's instances. */
+  readonly registry: ResidentShare;
   private readonly clock: LoopClock;
   private readonly shared: Shared;
   private droppedResponses = 0;
@@ -66,6 +69,7 @@ export class MemoryBudget {
     onDropped: (client: ClientUsage, bytes: number) => void = () => undefined,
   ) {
     this.shares = shares;
+    this.registry = new ResidentShare(new MemoryPool(shares.totalBytes));
     this.clock = clock;
     const normal = new TimeSlices(clock);
     this.shared = {
