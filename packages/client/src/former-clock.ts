@@ -2,8 +2,8 @@
  * The clock with `nowMs` and `after` that `quorate/client` has released, and its conversion to a Clock.
  */
 
-import { type Clock, pause as pauseOn } from "@quorate/foundation";
-import { isDateFake, systemClock as system } from "@quorate/foundation/system-clock";
+import { type CancelTimer, type Clock, pause as pauseOn } from "@quorate/foundation";
+import { isDateFake, setFakeTimer, systemClock as system } from "@quorate/foundation/system-clock";
 
 /** A clock with `nowMs` for `now`, `wallMs` for `wallNow`, and `after` for `setTimer`. */
 export type FormerClock = {
@@ -18,6 +18,8 @@ export type {
 };
 
 const fakeDatePollMs = 250;
+/** The real time that a member gets to respond after fake time has passed a deadline. */
+const responseMs = 500;
 
 /** Converts the `clock` option. An object that has both sets of methods is used through `nowMs` and `after`. */
 export function toClock(option: Clock | FormerClock | undefined): Clock {
@@ -28,6 +30,40 @@ export function toClock(option: Clock | FormerClock | undefined): Clock {
     wallNow: () => clock.wallMs?.() ?? system.wallNow(),
     setTimer: (callback, delayMs) => clock.after(delayMs, callback),
   };
+}
+
+/**
+ * Sets the timer of a duration that the program chose. On the system clock, it also fires `graceMs` of real time after a test's
+ * fake timers have passed the delay: the member runs in real time, so a jump must not fail a call that is about to succeed.
+ */
+export function setWaitTimer(
+  clock: Clock,
+  callback: () => void,
+  delayMs: number,
+  graceMs = responseMs,
+): CancelTimer {
+  if (clock !== system) return clock.setTimer(callback, delayMs);
+  let cancelGrace: CancelTimer | undefined;
+  let isOver = false;
+  const cancel = (): void => {
+    isOver = true;
+    cancelReal();
+    cancelFake?.();
+    cancelFake = null;
+    cancelGrace?.();
+  };
+  const fire = (): void => {
+    cancel();
+    callback();
+  };
+  let cancelFake = setFakeTimer(() => {
+    cancelFake = null;
+    if (isOver) return;
+    if (graceMs === 0) fire();
+    else cancelGrace = clock.setTimer(fire, graceMs);
+  }, delayMs);
+  const cancelReal = clock.setTimer(fire, delayMs);
+  return cancel;
 }
 
 /** Shortens a sleep until a wall-clock time while a test controls `Date`, so that a jump is noticed promptly. */

@@ -48,6 +48,19 @@ export function createSystemClock({ keepsAlive }: { readonly keepsAlive: boolean
   };
 }
 
+/** Sets a timer with the `setTimeout` that a test has installed. Returns null if the timers are real. */
+export function setFakeTimer(callback: () => void, delayMs: number): CancelTimer | null {
+  const { setTimeout: set, clearTimeout: clear } = globalThis;
+  if ((hasRealTimers && set === setTimeout) || !(delayMs <= timerMsMax)) return null;
+  const timer = set(callback, Math.max(0, Math.ceil(delayMs)));
+  if ("_onTimeout" in Object(timer)) {
+    clear(timer);
+    return null;
+  }
+  // After a reset, node:test would remove whichever timer has taken this one's place.
+  return () => void (globalThis.setTimeout === set && clear(timer));
+}
+
 /** Whether a test has replaced `Date.now`, so that the wall clock can jump at any moment. */
 export function isDateFake(): boolean {
   return !/^function now\(\) \{\s+\[native code\]/.test(Function.prototype.toString.call(Date.now));
