@@ -15,7 +15,7 @@ test("old and new replicas run no slot twice, and old ones obey a pause", {
   timeout: 300_000,
 }, async (context) => {
   const previous = (await import(
-    join(previousRelease(context), "packages/client/src/index.ts")
+    join(previousRelease(context, "557648e"), "packages/client/src/index.ts")
   )) as typeof current;
   await using cluster = await startTestbed("quorate", { members: 1 });
   const runs: { readonly replica: string; readonly slotMs: number }[] = [];

@@ -49,6 +49,6 @@ test("deploys of the installed package", { skip, timeout: 1_800_000 }, async (co
     runDrill(inner, "pm2", project),
   );
   await context.test("replicas of the last release are replaced in place and by temporary ones", (inner) =>
-    runDrill(inner, "upgrade", project, join(previousRelease(inner), "packages/cli/src/index.ts")),
+    runDrill(inner, "upgrade", project, join(previousRelease(inner), "packages/quorate/src/index.ts")),
   );
 });

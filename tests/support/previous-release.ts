@@ -1,22 +1,49 @@
-/** A checkout of the last release, for drills. */
+/** Checkouts of past releases, from the Git history. */
 
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
+import { mkdirSync, readdirSync, realpathSync, symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { TestContext } from "node:test";
 import { scratch } from "@quorate/testkit";
 
-export const release = "557648e";
+const root = resolve(import.meta.dirname, "../..");
 
-/** Returns the folder in `QUORATE_PREVIOUS_RELEASE`, or installs one for this test. */
-export function previousRelease(context: TestContext): string {
-  const given = process.env["QUORATE_PREVIOUS_RELEASE"];
-  if (given !== undefined) return resolve(given);
-  const dir = scratch(context);
-  const archive = join(dir, "release.tar");
-  execFileSync("git", ["archive", "--output", archive, release], {
-    cwd: resolve(import.meta.dirname, "../.."),
-  });
-  execFileSync("tar", ["-xf", archive], { cwd: dir });
-  execFileSync("npm", ["ci", "--omit=dev", "--ignore-scripts", "--no-audit"], { cwd: dir });
+/** The commits of the last two releases, oldest first. */
+export const lastReleases = ["557648e", "0e20403"] as const;
+/** The commit of the last release. */
+export const release: string = lastReleases[1];
+
+/**
+ * Writes the files of a commit into `dir`. Its third-party packages are links to those of this checkout, so nothing is downloaded.
+ * @throws Error if this clone does not have the commit
+ */
+export function checkOut(commit: string, dir: string): void {
+  const archive = spawnSync("git", ["archive", commit], { cwd: root, maxBuffer: Infinity });
+  if (archive.status !== 0)
+    throw new Error(
+      `cannot read release ${commit} from the Git history (${archive.error?.message ?? String(archive.stderr).trim()}). ` +
+        'The compatibility tests need a full clone: run "git fetch --unshallow", or set "fetch-depth: 0" in a GitHub workflow.',
+    );
+  const modules = join(dir, "node_modules");
+  mkdirSync(join(modules, "@quorate"), { recursive: true });
+  execFileSync("tar", ["-x", "-C", dir], { input: archive.stdout });
+  for (const name of readdirSync(join(root, "node_modules")))
+    if (!["@quorate", ".cache"].includes(name))
+      symlinkSync(join(root, "node_modules", name), join(modules, name));
+  for (const name of readdirSync(join(dir, "packages")))
+    symlinkSync(join(dir, "packages", name), join(modules, "@quorate", name));
+}
+
+/** Returns a checkout of a release, which runs from its sources and is removed after the test. */
+export function previousRelease(context: TestContext, commit: string = release): string {
+  const dir = realpathSync(scratch(context));
+  checkOut(commit, dir);
+  return dir;
+}
+
+/** Like {@link previousRelease}, and builds the package: `dist/index.js` is the library, and `dist/main.js` the command. */
+export function builtRelease(context: TestContext, commit: string = release): string {
+  const dir = previousRelease(context, commit);
+  execFileSync(process.execPath, ["scripts/package/build.ts"], { cwd: dir, stdio: "pipe" });
   return dir;
 }
