@@ -45,6 +45,10 @@ type Declaration = {
 
 type Instance = Record<string | symbol, unknown>;
 
+/** How long a job waits for the bootstrap of unrelated providers, and of those that its provider injects. */
+const unrelatedWaitMs = 10_000;
+const injectedWaitMs = 30_000;
+
 /** By prototype. Metadata on the method itself would be lost when another decorator wraps it. */
 const declarations = new WeakMap<object, Declaration[]>();
 
@@ -128,6 +132,9 @@ async function toClient(source: ClientOptions | Client): Promise<Client> {
 /**
  * Runs the decorated methods while all providers are alive. Nest calls the hooks of a global module first at the start and last at
  * the end, and has no hook after or before all others, so this wraps those of the providers.
+ *
+ * A hook may itself wait for a job, which looks like a slow hook. So the longer the bootstrap takes, the fewer hooks a job waits
+ * for: all, then those of its provider and what that injects, then only its provider's.
  */
 class JobRunner {
   private readonly client: Client;
@@ -137,6 +144,10 @@ class JobRunner {
   private jobs: ReturnType<typeof findJobs> = new Map();
   /** The instances whose `onApplicationBootstrap` has not ended. */
   private readonly starting = new Set<object>([this]);
+  /** Lists the instances whose hooks the jobs of a provider wait for. */
+  private awaitedBy: (owner: Instance) => Iterable<object> = () => this.starting;
+  private timers: NodeJS.Timeout[] = [];
+  private failure: Error | null = null;
 
   constructor(client: Client, modules: ModulesContainer, runsJobs: boolean) {
     this.client = client;
@@ -151,7 +162,12 @@ class JobRunner {
     for (const instance of staticInstancesOf(this.modules)) {
       if (instance instanceof JobRunner) continue;
       const isWrapped = wrapHook(instance, "onApplicationBootstrap", async (hook) => {
-        await hook();
+        try {
+          await hook();
+        } catch (error) {
+          await this.onModuleDestroy();
+          throw error;
+        }
         await this.noteStarted(instance);
       });
       if (isWrapped) this.starting.add(instance);
@@ -160,10 +176,16 @@ class JobRunner {
   }
 
   onApplicationBootstrap(): Promise<void> {
+    this.timers = [
+      setTimeout(() => this.waitOnlyFor((owner) => injectedBy(owner, this.modules)), unrelatedWaitMs),
+      setTimeout(() => this.waitOnlyFor((owner) => [owner]), injectedWaitMs),
+    ];
     return this.noteStarted(this);
   }
 
   async onModuleDestroy(): Promise<void> {
+    this.jobs.clear();
+    for (const timer of this.timers) clearTimeout(timer);
     await Promise.all(this.running.map((job) => job.stop()));
   }
 
@@ -173,12 +195,32 @@ class JobRunner {
   }
 
   private async noteStarted(instance: object): Promise<void> {
-    if (!this.starting.delete(instance) || this.starting.size > 0) return;
+    this.starting.delete(instance);
+    await this.startReady();
+    if (this.failure !== null) throw this.failure;
+  }
+
+  private waitOnlyFor(awaitedBy: JobRunner["awaitedBy"]): void {
+    const logger = new Logger(QuorateModule.name);
+    const names = [...this.starting].map(({ constructor }) => constructor?.name).join(", ");
+    logger.warn(
+      `onApplicationBootstrap has not ended in ${names}. The jobs of providers that are ready start now; a hook must not wait for a job of its own provider`,
+    );
+    this.awaitedBy = awaitedBy;
+    void this.startReady().then(() => this.failure && logger.error(this.failure.message));
+  }
+
+  private async startReady(): Promise<void> {
     try {
-      for (const [owner, declared] of this.jobs) this.start(owner, declared);
+      for (const [owner, declared] of this.jobs) {
+        if ([...this.awaitedBy(owner)].some((instance) => this.starting.has(instance))) continue;
+        this.jobs.delete(owner);
+        this.start(owner, declared);
+      }
+      if (this.jobs.size === 0) for (const timer of this.timers) clearTimeout(timer);
     } catch (error) {
+      this.failure = error as Error;
       await this.onModuleDestroy();
-      throw error;
     }
   }
 
@@ -193,14 +235,28 @@ class JobRunner {
 
 /** The instances whose hooks Nest certainly calls. */
 function staticInstancesOf(modules: ModulesContainer): Set<Instance> {
-  const wrappers = [...modules.values()].flatMap(({ providers, controllers }) => [
-    ...providers.values(),
-    ...controllers.values(),
-  ]);
-  const instances = wrappers
+  const instances = wrappersOf(modules)
     .filter((wrapper) => !wrapper.isAlias && !wrapper.isTransient && wrapper.isDependencyTreeStatic())
     .map(({ instance }) => instance as Instance);
   return new Set(instances.filter((instance) => typeof instance === "object" && instance !== null));
+}
+
+/** The instance, and all that it injects directly or indirectly. */
+function injectedBy(owner: Instance, modules: ModulesContainer): object[] {
+  const reached = new Set(wrappersOf(modules).filter(({ instance }) => instance === owner));
+  for (const each of reached) {
+    const properties = (each.getPropertiesMetadata() ?? []).map(({ wrapper }) => wrapper);
+    for (const wrapper of [...(each.getCtorMetadata() ?? []), ...properties])
+      if (wrapper !== undefined) reached.add(wrapper);
+  }
+  return [...reached].map(({ instance }) => instance as object);
+}
+
+function wrappersOf(modules: ModulesContainer) {
+  return [...modules.values()].flatMap(({ providers, controllers }) => [
+    ...providers.values(),
+    ...controllers.values(),
+  ]);
 }
 
 /** Returns false if the instance has no such hook, or cannot be changed. */

@@ -141,6 +141,43 @@ test("jobs start when all providers have bootstrapped, and not at all with runJo
   assert.deepEqual([seenAtBootstrap, await candidates()], [0, 1]);
 });
 
+test("a bootstrap hook that waits for jobs gets them, but none before its own provider is ready", async (context) => {
+  const client = await (await startTestServer(context)).connect();
+  const ran: string[] = [];
+  const [entered, migrated] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  let next = Promise.withResolvers<void>();
+  const provider = (name: string, ...injected: object[]): (new () => object) => {
+    class Jobs {
+      work(): void {
+        ran.push(name);
+        next.resolve();
+      }
+    }
+    Reflect.defineMetadata("design:paramtypes", injected, Jobs);
+    decorate(Jobs, "work", Singleton(name));
+    return Jobs;
+  };
+  const waiting = provider("own");
+  Reflect.set(waiting.prototype as object, "onApplicationBootstrap", () => {
+    entered.resolve();
+    return migrated.promise;
+  });
+  const providers = [waiting, provider("injecting", waiting), provider("unrelated")];
+  context.mock.timers.enable({ apis: ["setTimeout"] });
+  const starting = startApp(context, { imports: [QuorateModule.forRoot(client)], providers });
+  await entered.promise;
+  for (const delayMs of [10_000, 20_000]) {
+    context.mock.timers.tick(delayMs);
+    await next.promise;
+    next = Promise.withResolvers();
+    assert.equal(await client.count({ prefix: "/quorate/singleton/" }), delayMs / 10_000);
+  }
+  context.mock.timers.reset();
+  migrated.resolve();
+  await Promise.all([starting, next.promise]);
+  assert.deepEqual(ran, ["unrelated", "injecting", "own"]);
+});
+
 test("an inherited job runs the subclass's method, and its error reaches Nest's logger", async (context) => {
   const { url } = await startTestServer(context);
   class Base {
