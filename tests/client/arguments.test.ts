@@ -68,3 +68,48 @@ test("an unknown option causes one warning, and the call continues", async (cont
     'a counter\'s next ignores the unknown option "batch"',
   ]);
 });
+
+test("an argument outside the types that has the intended effect causes a warning", async (context) => {
+  const cluster = await startCluster(["a"]);
+  await using client = await connect({ endpoints: cluster.members[0].server.urls });
+  const warnings: string[] = [];
+  const listener = ({ message }: Error): void => void warnings.push(message);
+  process.on("warning", listener);
+  context.after(() => process.off("warning", listener));
+  const lease = await client.lease({ ttlSeconds: 600 });
+  const watch = client.watch(wrong({ prefix: "", without: "delete", onCompacted: "throw" }));
+  await client.put("b", wrong([1, 255]), wrong(false));
+  await client.put("c", wrong(new Int8Array([-1])), { timeoutMs: Number.NaN });
+  await client
+    .txn()
+    .do(op.put("a", wrong(null), wrong({ lease, ttlSeconds: 600 })))
+    .commit();
+  const found = await client.getAll(
+    "",
+    wrong({ order: "ASC", sortBy: "Key", keysOnly: "", serializable: "1" }),
+  );
+  assert.deepEqual(
+    found.map((each) => [each.value.join(), each.lease]),
+    [
+      ["", lease.id],
+      ["1,255", 0n],
+      ["255", 0n],
+    ],
+  );
+  await client
+    .txn()
+    .do(...["a", "b"].map((key, index) => op.delete(key, wrong(index))))
+    .commit();
+  assert.equal((await client.delete(wrong({ from: "a", inclusive: true }))).deleted, 1);
+  await client.put("d", "");
+  const revisions: number[] = [];
+  for await (const { keyValue } of watch.events()) if (revisions.push(keyValue.version) === 4) break;
+  assert.deepEqual(revisions, [1, 1, 1, 1]);
+  assert.ok(
+    warnings.includes('the option order of range should be "ascending", not "ASC"'),
+    warnings.join("\n"),
+  );
+  for (const value of [["a"], [256], [0.5], new ArrayBuffer(1), 1])
+    await assert.rejects(client.put("a", wrong(value)), { code: "invalid" });
+  await assert.rejects(client.put("a", "", wrong(60)), { code: "invalid" });
+});

@@ -69,3 +69,34 @@ test("a schedule notices fake timers that are installed while it sleeps", async 
   );
   assert.equal(stdout, "2130-01-01T02:00:00.000Z\n");
 });
+
+test("timeouts that the program chose end when fake timers pass them", async () => {
+  const text = `
+    import { once } from "node:events";
+    import { createServer } from "node:http2";
+    import { mock } from "node:test";
+    import { connect, pause, systemClock } from "@quorate/client";
+    import { openRegistry } from "@quorate/discovery";
+    const silent = createServer().listen(0, "127.0.0.1");
+    await once(silent, "listening");
+    const endpoints = ["127.0.0.1:" + silent.address().port];
+    const [client, patient] = [await connect({ endpoints }), await connect({ endpoints, requestTimeoutMs: 600_000 })];
+    mock.timers.enable({ apis: ["setTimeout"] });
+    const waits = [
+      client.put("key", "", { timeoutMs: 600_000 }),
+      patient.get("key"),
+      openRegistry({ endpoints }).service("web").ready(600_000),
+      pause(systemClock, 600_000, new AbortController().signal),
+    ];
+    await once(silent, "stream");
+    mock.timers.tick(600_000);
+    const results = await Promise.allSettled(waits);
+    console.log(results[0].reason.outcome, ...results.map(({ reason }) => reason?.code ?? "ended"));
+    process.exit();`;
+  const args = ["--input-type=module", "--eval", text];
+  const { stdout } = await promisify(execFile)(process.execPath, args, {
+    cwd: import.meta.dirname,
+    timeout: 60_000,
+  });
+  assert.equal(stdout, "unknown timeout timeout unavailable ended\n");
+});

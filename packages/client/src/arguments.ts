@@ -1,8 +1,9 @@
 /**
- * Checks of arguments, for callers without a type checker.
+ * Checks of arguments, for callers without a type checker. A value that would be misread is rejected. One that is outside the
+ * types but has the intended effect causes a warning, because released programs pass such values.
  */
 
-import { isUint8Array } from "node:util/types";
+import { isTypedArray, isUint8Array } from "node:util/types";
 import { describeUnknownOptions } from "@quorate/foundation/options";
 import { ClientError } from "./client-error.ts";
 
@@ -59,6 +60,10 @@ export function checkSignal(value: AbortSignal | undefined): void {
 /** Throws ClientError `invalid` unless the value is a string or bytes. */
 export function checkBytes(name: string, value: unknown): void {
   if (typeof value === "string" || isUint8Array(value)) return;
+  const isByte = (each: unknown): boolean =>
+    Number.isInteger(each) && Number(each) >= -128 && Number(each) < 256;
+  if ((Array.isArray(value) || isTypedArray(value)) && [...(value as unknown[])].every(isByte))
+    return warnOfValue(name, value, "a Uint8Array");
   const remedy = "convert it with String() or JSON.stringify()";
   throw new ClientError("invalid", `${name} must be a string or a Uint8Array, not ${describe(value)}`, {
     remedy,
@@ -71,18 +76,31 @@ export type Rule = (name: string, value: never) => unknown;
 /** The rule of each option; `true` if the method checks it itself. */
 export type Rules<Options> = { readonly [Name in keyof Options]-?: true | Rule };
 
+const noPattern = /^(?:false|0|no?|off|null|undefined)$/i;
+
 /** The common rules. */
 export const rule = {
-  /** Numbers and "true" mean what they say, but "false" would not. */
-  flag: (name: string, value: unknown): void => {
-    if (typeof value !== "boolean" && typeof value !== "number" && value !== "true")
-      throw new ClientError("invalid", `${name} must be true or false, not ${describe(value)}`);
-  },
+  /** Counts as set if it is truthy, which would misread "false". */
+  flag: (name: string, value: unknown): void => checkFlag(name, value, noPattern.test(wordOf(value))),
+  /** Counts as set only if it is `true`, which would misread "yes". */
+  exactFlag: (name: string, value: unknown): void =>
+    checkFlag(name, value, value !== "" && !noPattern.test(wordOf(value))),
   /** May be fractional or infinite. */
   number: (name: string, value: unknown): void => {
     if (typeof value !== "number" || Number.isNaN(value))
       throw new ClientError("invalid", `${name} must be a number, not ${describe(value)}`);
   },
+  /** A number or its text, for a method that converts it. */
+  numeric: (name: string, value: unknown): void => {
+    if (typeof value === "string" && value.trim() !== "" && !Number.isNaN(Number(value)))
+      warnOfValue(name, value, "a number");
+    else rule.number(name, value);
+  },
+  /** Also allows NaN, which `Number` makes of an unset variable. */
+  orNaN:
+    (check: Rule): Rule =>
+    (name, value) =>
+      Number.isNaN(value) ? warnOfValue(name, value, "a number") : check(name, value),
   integer: (name: string, value: unknown): void => {
     if (!Number.isSafeInteger(value))
       throw new ClientError("invalid", `${name} must be an integer, not ${describe(value)}`);
@@ -103,12 +121,33 @@ export const rule = {
   },
   signal: (_: string, value: AbortSignal): void => checkSignal(value),
   function: checkFunction,
+  /** The method reads any other value as the first choice, which is right for the `synonyms` of that choice. */
   choice:
-    (...choices: readonly string[]): Rule =>
-    (name, value) =>
-      checkChoice(name, value, choices),
+    (choices: readonly string[], synonyms: RegExp) =>
+    (name: string, value: string): void => {
+      if (!choices.includes(value) && synonyms.test(wordOf(value)))
+        warnOfValue(name, value, describe(choices[0]));
+      else checkChoice(name, value, choices);
+    },
 };
 
+/** Converts a value that has passed `rule.numeric`. */
+export function toNumber(value: number | string): number {
+  return Number(value);
+}
+
+function checkFlag(name: string, value: unknown, isMisread: boolean): void {
+  if (typeof value === "boolean" || typeof value === "number" || value === "true") return;
+  if (isMisread) throw new ClientError("invalid", `${name} must be true or false, not ${describe(value)}`);
+  warnOfValue(name, value, "true or false");
+}
+
+function wordOf(value: unknown): string {
+  return typeof value === "object" && !Array.isArray(value) ? "an object" : String(value).trim();
+}
+
+/** A bare value in place of their options is meant as a revision, a TTL or a lease. */
+const methodsWithoutBareValue = new Set(["get", "put", "op.put", "a map's set", "a map's update"]);
 const warningsMax = 100;
 const warned = new Set<string>();
 
@@ -118,21 +157,42 @@ export function checkOptions<Options extends object>(
   options: Partial<Options>,
   rules: Rules<Options>,
 ): void {
-  if (typeof options !== "object" || options === null)
-    throw new ClientError("invalid", `the options of ${method} must be an object, not ${describe(options)}`);
+  if (typeof options !== "object" || options === null) {
+    const given: unknown = options;
+    if (given === null || given === undefined || (given && methodsWithoutBareValue.has(method)))
+      throw new ClientError("invalid", `the options of ${method} must be an object, not ${describe(given)}`);
+    // A method that is used as a callback gets an array's index or a signal's name.
+    return warnOnce(`${method} ignores options that are not an object`);
+  }
   for (const name of Object.keys(options)) {
     const value = options[name as keyof Options];
     if (value === undefined || value === null) continue;
     const check: true | Rule | null = Object.hasOwn(rules, name) ? rules[name as keyof Options] : null;
     if (check === null) warnOfOption(method, name, Object.keys(rules));
+    else if (check === checkFunction && value === false)
+      warnOfValue(`the option ${name} of ${method}`, value, "a function");
     else if (check !== true) check(`the option ${name} of ${method}`, value as never);
   }
 }
 
-function warnOfOption(method: string, name: string, known: readonly string[]): void {
-  const id = `${method} ${name}`;
-  if (warned.size >= warningsMax || warned.has(id)) return;
+/** Warns once of a value that works, but is not of the declared type. */
+export function warnOfValue(name: string, value: unknown, expected: string): void {
+  warnOnce(`${name} should be ${expected}, not ${describe(value)}`, name);
+}
+
+/** Emits the process warning `QUORATE_ARGUMENT`, once for each ID. */
+export function warnOnce(text: string, id = text): void {
+  if (isFirstWarning(id)) process.emitWarning(text, { code: "QUORATE_ARGUMENT" });
+}
+
+function isFirstWarning(id: string): boolean {
+  if (warned.size >= warningsMax || warned.has(id)) return false;
   warned.add(id);
+  return true;
+}
+
+function warnOfOption(method: string, name: string, known: readonly string[]): void {
+  if (!isFirstWarning(`${method} ${name}`)) return;
   const names = Object.fromEntries(known.map((each) => [each, true] as const));
   const [text] = describeUnknownOptions({ [name]: true }, names);
   process.emitWarning(`${method} ignores the unknown option ${text}`, { code: "QUORATE_UNKNOWN_OPTION" });

@@ -3,7 +3,12 @@
  */
 
 import { type CancelTimer, type Clock, pause as pauseOn } from "@quorate/foundation";
-import { isDateFake, setFakeTimer, systemClock as system } from "@quorate/foundation/system-clock";
+import {
+  areTimersReplaced,
+  isDateFake,
+  setFakeTimer,
+  systemClock as system,
+} from "@quorate/foundation/system-clock";
 
 /** A clock with `nowMs` for `now`, `wallMs` for `wallNow`, and `after` for `setTimer`. */
 export type FormerClock = {
@@ -19,11 +24,11 @@ export type {
 
 const fakeDatePollMs = 250;
 /** The real time that a member gets to respond after fake time has passed a deadline. */
-const responseMs = 500;
+const responseMs = 1_000;
 
 /** Converts the `clock` option. An object that has both sets of methods is used through `nowMs` and `after`. */
 export function toClock(option: Clock | FormerClock | undefined): Clock {
-  const clock = option ?? system;
+  const clock = option === systemClock ? system : (option ?? system);
   if (!("after" in clock && typeof clock.nowMs === "function")) return clock as Clock;
   return {
     now: () => clock.nowMs(),
@@ -42,7 +47,7 @@ export function setWaitTimer(
   delayMs: number,
   graceMs = responseMs,
 ): CancelTimer {
-  if (clock !== system) return clock.setTimer(callback, delayMs);
+  if (!hasFakeTimers(clock)) return clock.setTimer(callback, delayMs);
   let cancelGrace: CancelTimer | undefined;
   let isOver = false;
   const cancel = (): void => {
@@ -66,6 +71,19 @@ export function setWaitTimer(
   return cancel;
 }
 
+/** A clock whose timers are those of {@link setWaitTimer}. */
+export function waitClock(clock: Clock, graceMs = responseMs): Clock {
+  return {
+    now: () => clock.now(),
+    setTimer: (callback, delayMs) => setWaitTimer(clock, callback, delayMs, graceMs),
+  };
+}
+
+/** Whether this is the system clock, and a test may have installed fake timers. */
+export function hasFakeTimers(clock: Clock): boolean {
+  return clock === system && areTimersReplaced();
+}
+
 /** Shortens a sleep until a wall-clock time while a test controls `Date`, so that a jump is noticed promptly. */
 export function wallSleepMs(clock: Clock, sleepMs: number): number {
   return clock === system && isDateFake() ? Math.min(sleepMs, 5) : sleepMs;
@@ -85,10 +103,10 @@ export function onFakeDate(clock: Clock, listener: () => void): () => void {
 /** The system's monotonic clock. */
 export const systemClock: FormerClock = {
   nowMs: () => system.now(),
-  after: (delayMs, callback) => system.setTimer(callback, delayMs),
+  after: (delayMs, callback) => setWaitTimer(system, callback, delayMs, 0),
 };
 
 /** Resolves after `delayMs`, or as soon as the signal is aborted. */
 export function pause(clock: FormerClock, delayMs: number, signal: AbortSignal): Promise<void> {
-  return pauseOn(toClock(clock), delayMs, signal);
+  return pauseOn(waitClock(toClock(clock), 0), delayMs, signal);
 }

@@ -126,6 +126,8 @@ export type Settings = {
   readonly credentials: Credentials | null;
   readonly dialTimeoutMs: number;
   readonly requestTimeoutMs: number;
+  /** Whether the program has set `requestTimeoutMs`, which then follows fake timers. */
+  readonly isRequestTimeoutChosen?: boolean;
   readonly keepaliveTimeMs: number;
   readonly keepaliveTimeoutMs: number;
   readonly watchRequiresLeader: boolean;
@@ -154,6 +156,7 @@ export function resolveSettings(options: ClientOptions, defaultDial: Dial): Sett
     credentials: options.credentials ?? null,
     dialTimeoutMs: positive("dialTimeoutMs", options.dialTimeoutMs ?? 5_000),
     requestTimeoutMs: positive("requestTimeoutMs", options.requestTimeoutMs ?? 10_000),
+    isRequestTimeoutChosen: options.requestTimeoutMs !== undefined,
     keepaliveTimeMs: positive("keepaliveTimeMs", options.keepaliveTimeMs ?? 10_000),
     keepaliveTimeoutMs: positive("keepaliveTimeoutMs", options.keepaliveTimeoutMs ?? 5_000),
     watchRequiresLeader: options.watchRequiresLeader ?? true,

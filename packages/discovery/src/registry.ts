@@ -19,7 +19,7 @@ export type SignalOptions = DepartureOptions & {
   readonly signals?: readonly NodeJS.Signals[];
 };
 
-const departureRules = { drainMs: rule.number, finish: rule.function, finishMs: rule.number };
+const departureRules = { drainMs: rule.numeric, finish: rule.function, finishMs: rule.numeric };
 
 /** One namespace of a registry, created by {@link openRegistry}. Its methods throw only ClientError. */
 export class Registry implements AsyncDisposable {
@@ -102,7 +102,7 @@ export class Registry implements AsyncDisposable {
    */
   leaveOnSignal({ signals = ["SIGTERM"], ...options }: SignalOptions = {}): () => void {
     checkOptions("leaveOnSignal", options, departureRules);
-    rule.texts("the option signals", signals);
+    rule.texts("the option signals", signals instanceof Set ? [...signals] : signals);
     let isLeaving = false;
     const listener = (_: NodeJS.Signals, number: number): void => {
       if (isLeaving) process.exit(128 + number);

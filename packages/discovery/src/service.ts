@@ -3,7 +3,7 @@
  */
 
 import { ClientError } from "@quorate/client";
-import { checkOptions, type Rules, rule } from "@quorate/client/arguments";
+import { checkOptions, type Rules, rule, toNumber } from "@quorate/client/arguments";
 import { pause } from "@quorate/foundation";
 import { type CallOptions, ServiceCaller, type Work } from "./calling/caller.ts";
 import { type Balance, Chooser } from "./calling/chooser.ts";
@@ -38,16 +38,16 @@ export const serviceRules: Rules<ServiceOptions> = {
     for (const [key, value] of Object.entries(meta)) rule.text(`"${key}" in ${name}`, value);
   },
   zone: rule.text,
-  balance: rule.choice("weighted", "least-pending"),
-  dialTimeoutMs: rule.number,
-  timeoutMs: rule.number,
-  listTimeoutMs: rule.number,
+  balance: rule.choice(["least-pending", "weighted"], /^least/i),
+  dialTimeoutMs: rule.numeric,
+  timeoutMs: rule.numeric,
+  listTimeoutMs: rule.numeric,
 };
 
 const attemptRules = {
   isIdempotent: rule.flag,
-  timeoutMs: rule.number,
-  triesMax: rule.number,
+  timeoutMs: rule.numeric,
+  triesMax: rule.numeric,
   signal: rule.signal,
 };
 const callRules: Rules<CallOptions> = { ...attemptRules, isFault: rule.function, isFailure: rule.function };
@@ -85,7 +85,7 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
       meta.every(([key, value]) => instance.meta[key] === value);
     this.select = (instances) => (conditions.length === 0 ? instances : instances.filter(matches));
     const title = conditions.length === 0 ? service : `${service} with ${conditions.join(" and ")}`;
-    this.dialTimeoutMs = dialTimeoutMs;
+    this.dialTimeoutMs = toNumber(dialTimeoutMs);
     this.listTimeoutMs = listTimeoutMs;
     this.ended = ended;
     this.chooser = new Chooser({
@@ -100,7 +100,7 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
     this.subscribe(async (instances) => {
       const lastPickMs = this.chooser.update(instances);
       // A call to a recently picked instance may still be connecting, which takes at most this long.
-      const waitMs = lastPickMs + dialTimeoutMs - clock.now();
+      const waitMs = lastPickMs + this.dialTimeoutMs - clock.now();
       if (waitMs > 0) await pause(clock, waitMs, ended);
     });
   }

@@ -74,3 +74,11 @@ test("the query of a gRPC target selects instances", async (context) => {
   }
   assert.throws(() => new Client("quorate:///web?tags=canary", credentials.createInsecure()), /"tags"/);
 });
+
+test("numbers given as text, as from the environment, have their effect", async (context) => {
+  const { registry } = open(context, urlsOf(await startMembers(1)));
+  await registry.register({ ...web, id: "one", timeoutMs: "60000", inBackground: "false" } as never);
+  const service = registry.service("web", { timeoutMs: "20", balance: "least-connections" } as never);
+  const call = service.call(() => new Promise(() => undefined), { triesMax: "1" } as never);
+  await assert.rejects(call, /did not respond within 20 ms/);
+});

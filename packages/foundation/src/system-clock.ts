@@ -48,10 +48,15 @@ export function createSystemClock({ keepsAlive }: { readonly keepsAlive: boolean
   };
 }
 
+/** Whether the global `setTimeout` may be another than Node's. */
+export function areTimersReplaced(): boolean {
+  return !hasRealTimers || globalThis.setTimeout !== setTimeout;
+}
+
 /** Sets a timer with the `setTimeout` that a test has installed. Returns null if the timers are real. */
 export function setFakeTimer(callback: () => void, delayMs: number): CancelTimer | null {
   const { setTimeout: set, clearTimeout: clear } = globalThis;
-  if ((hasRealTimers && set === setTimeout) || !(delayMs <= timerMsMax)) return null;
+  if (!areTimersReplaced() || !(delayMs <= timerMsMax)) return null;
   const timer = set(callback, Math.max(0, Math.ceil(delayMs)));
   if ("_onTimeout" in Object(timer)) {
     clear(timer);

@@ -25,7 +25,7 @@ import {
   PermissionType,
   UserAddOptions,
 } from "@quorate/etcd-api";
-import { checkChoice } from "../arguments.ts";
+import { rule } from "../arguments.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { type Bytes, type Selection, toWireRange } from "../keys/selection.ts";
 
@@ -117,7 +117,7 @@ export class Auth {
     selection: Bytes | Selection,
     options: CallOptions = {},
   ): Promise<void> {
-    checkChoice("the permission", permission, ["read", "write", "readwrite"]);
+    rule.choice(["read", "write", "readwrite"], /^(?:ro?|read|read.?only|0)$/i)("the permission", permission);
     const perm = Permission.create({ permType: permissionTypes[permission], ...toWireRange(selection) });
     const request = AuthRoleGrantPermissionRequest.create({ name: role, perm });
     await this.caller.checked(methods.roleGrantPermission, request, options);

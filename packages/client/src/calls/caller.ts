@@ -8,6 +8,7 @@ import { pause } from "@quorate/foundation";
 import { checkOptions, type Rules, rule } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { asUnknown, ClientError, closedError, toClientError } from "../client-error.ts";
+import { hasFakeTimers, setWaitTimer } from "../former-clock.ts";
 import type { Settings } from "../settings.ts";
 import { Balancer } from "./balancer.ts";
 import type { CallMetadata, DuplexStream } from "./connection.ts";
@@ -33,7 +34,7 @@ export type CallOptions = {
 
 export const callRules: Rules<CallOptions> = {
   signal: rule.signal,
-  timeoutMs: rule.number,
+  timeoutMs: rule.orNaN(rule.number),
   endpoint: rule.text,
   once: rule.flag,
   repeatable: rule.flag,
@@ -60,6 +61,8 @@ export type InnerOptions = CallOptions & {
   /** Called after each attempt with an unknown outcome. */
   readonly onUnknown?: () => void;
   readonly withToken?: boolean;
+  /** Called with the error of each failed attempt, by a call that already follows fake timers. */
+  readonly onFailure?: (error: ClientError) => void;
 };
 
 /** An attempt with less time would probably time out, which hides the known error and makes the outcome of a write unknown. */
@@ -97,6 +100,8 @@ export class Caller {
     request: Request,
     options: InnerOptions = {},
   ): Promise<Response> {
+    if (this.needsFakeTimeout(options))
+      return this.withFakeTimeout(method.name, options, (inner) => this.unary(method, request, inner));
     const plan = this.plan(method, request, options);
     const message = encodeToBuffer(method, request);
     if (this.starting.size > 0 && followsWatches(method, request)) await this.watchesStarted(method, plan);
@@ -113,6 +118,7 @@ export class Caller {
         return response;
       } catch (cause) {
         const error = toClientError(cause);
+        options.onFailure?.(error);
         wasUnknown ||= error.outcome === "unknown";
         if (wasUnknown) options.onUnknown?.();
         if (this.mayRenew(error, plan, renewals)) {
@@ -192,7 +198,9 @@ export class Caller {
   }
 
   /** Makes sure that there is a connection, and a token. Throws ClientError. */
-  async connect(options: CallOptions): Promise<void> {
+  async connect(options: InnerOptions): Promise<void> {
+    if (this.needsFakeTimeout(options))
+      return this.withFakeTimeout("connecting", options, (inner) => this.connect(inner));
     const plan = this.plan({ path: "" }, {}, options);
     let earlier: ClientError | null = null;
     for (let failures = 1; ; failures += 1) {
@@ -205,6 +213,7 @@ export class Caller {
         // An attempt that hit the deadline has a less informative error than the previous one.
         if (earlier?.code === error.code && this.leftMs(plan) <= 0) throw earlier;
         earlier = error;
+        options.onFailure?.(error);
         if (!mayTryAgain(error, plan)) throw error;
         await this.waitUntilFirst(error, this.balancer.endpoints.length * failures, new Set(), plan);
       }
@@ -336,11 +345,48 @@ export class Caller {
     }
   }
 
+  private timeoutOf({ timeoutMs }: CallOptions): number {
+    return (Number.isNaN(timeoutMs) ? null : timeoutMs) ?? this.settings.requestTimeoutMs;
+  }
+
+  private needsFakeTimeout({ timeoutMs, onFailure }: InnerOptions): boolean {
+    const { clock, isRequestTimeoutChosen } = this.settings;
+    return (
+      hasFakeTimers(clock) &&
+      onFailure === undefined &&
+      (timeoutMs !== undefined || isRequestTimeoutChosen === true)
+    );
+  }
+
+  /** Ends a call when a test's fake timers have passed its timeout, with the error that real time would give. */
+  private async withFakeTimeout<Result>(
+    name: string,
+    options: InnerOptions,
+    call: (options: InnerOptions) => Promise<Result>,
+  ): Promise<Result> {
+    const late = new AbortController();
+    const timeoutMs = this.timeoutOf(options);
+    const signal = AbortSignal.any(options.signal ? [options.signal, late.signal] : [late.signal]);
+    let last = new ClientError("timeout", `${name} timed out after ${timeoutMs} ms`, { isTransient: true });
+    const onFailure = (error: ClientError): void => {
+      if (!signal.aborted) last = error;
+    };
+    const cancel = setWaitTimer(this.settings.clock, () => late.abort(), timeoutMs);
+    try {
+      return await call({ ...options, signal, onFailure });
+    } catch (cause) {
+      const error = toClientError(cause);
+      if (error.code !== "canceled" || !late.signal.aborted) throw cause;
+      throw error.outcome === "unknown" ? asUnknown(last) : last;
+    } finally {
+      cancel();
+    }
+  }
+
   private plan(method: Pick<Method, "path">, request: object, options: InnerOptions): Plan {
     if (this.lifetime.aborted) throw closedError();
-    const timeoutMs = options.timeoutMs ?? this.settings.requestTimeoutMs;
     return {
-      endMs: this.settings.clock.now() + timeoutMs,
+      endMs: this.settings.clock.now() + this.timeoutOf(options),
       signal: options.signal ?? null,
       pinned: options.endpoint === undefined ? null : this.balancer.find(options.endpoint),
       mayRepeat: options.repeatable ?? isRepeatable(method, request),

@@ -2,6 +2,7 @@
  * Values of a shared map as JSON, without the silent changes of `JSON.stringify`.
  */
 
+import { isBoxedPrimitive } from "node:util/types";
 import { ClientError } from "../client-error.ts";
 
 /** Classes whose contents JSON leaves out. */
@@ -26,12 +27,34 @@ export function encodeJson(value: unknown, subject: string): string {
         reject(`it has a ${typeof part}`);
       const opaque = opaqueClasses.find((kind) => part instanceof kind);
       if (opaque !== undefined) reject(`it has an instance of ${opaque.name}`);
+      if (hasHiddenContents(part)) reject(`it has an instance of ${classOf(part)}, which would become {}`);
       return part;
     });
   } catch (error) {
     if (error instanceof ClientError) throw error;
     return reject(error instanceof Error ? (error.message.split("\n")[0] ?? "") : String(error), error);
   }
+}
+
+/** Whether an object has no properties of its own, but shows contents through its class: as an iterable, a built-in, or getters. */
+function hasHiddenContents(part: unknown): part is object {
+  if (typeof part !== "object" || part === null || Array.isArray(part) || isBoxedPrimitive(part))
+    return false;
+  if (Object.keys(part).length > 0) return false;
+  if (Symbol.iterator in part || Symbol.asyncIterator in part || tagOf(part) !== "Object") return true;
+  const inherited = Object.getOwnPropertyDescriptors(Reflect.getPrototypeOf(part) ?? {});
+  return Object.entries(inherited).some(
+    ([name, descriptor]) =>
+      name !== "__proto__" && "get" in descriptor && Reflect.get(part, name) !== undefined,
+  );
+}
+
+function tagOf(part: object): string {
+  return Object.prototype.toString.call(part).slice("[object ".length, -1);
+}
+
+function classOf(part: object): string {
+  return tagOf(part) === "Object" ? part.constructor.name : tagOf(part);
 }
 
 /** Freezes the plain objects and arrays in a value, so that a reader cannot change the cached copy. */

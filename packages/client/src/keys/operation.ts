@@ -16,7 +16,7 @@ import {
   SortTarget,
   type TxnResponse,
 } from "@quorate/etcd-api";
-import { checkOptions, type Rules, rule } from "../arguments.ts";
+import { checkOptions, type Rules, rule, warnOfValue, warnOnce } from "../arguments.ts";
 import { ClientError } from "../client-error.ts";
 import { KeyValue } from "./key-value.ts";
 import { type Bytes, checkSelection, type Selection, toBytes, toWireRange } from "./selection.ts";
@@ -69,8 +69,11 @@ export const readRules: Rules<ReadOptions> = { revision: rule.integer, serializa
 export const rangeRules: Rules<RangeOptions> = {
   ...readRules,
   limit: rule.integer,
-  sortBy: rule.choice("key", "version", "createRevision", "modRevision", "value"),
-  order: rule.choice("ascending", "descending"),
+  sortBy: rule.choice(
+    ["key", "version", "createRevision", "modRevision", "value"],
+    /^(?:keys?|name|none|false|0|)$/i,
+  ),
+  order: rule.choice(["ascending", "descending"], /^(?:asc|ascend|ascending|up|none|default|false|0|1|)$/i),
   keysOnly: rule.flag,
   countOnly: rule.flag,
   minModRevision: rule.integer,
@@ -85,6 +88,19 @@ export const putRules: Rules<PutOptions> = {
   keepValue: rule.flag,
   keepLease: rule.flag,
 };
+
+const opPutRules = { ...putRules, ttlSeconds: true } as const;
+
+/** Whether `ttlSeconds` asks for an expiry that no given lease provides. Warns if the option has no effect. */
+export function needsOwnLease(options: PutOptions & { readonly ttlSeconds?: number | undefined }): boolean {
+  const { ttlSeconds, lease, keepLease } = options;
+  if (ttlSeconds === undefined) return false;
+  if (lease || keepLease) warnOnce("put ignores ttlSeconds, because the key expires with its lease");
+  else if ([null, false, 0, -1, Infinity].includes(ttlSeconds))
+    warnOnce(`put ignores ttlSeconds: ${ttlSeconds}; the key does not expire`);
+  else return true;
+  return false;
+}
 
 export const deleteRules: Rules<DeleteOptions> = { withPrevious: rule.flag };
 
@@ -151,11 +167,11 @@ export const op = {
   },
   /** Writes a key. */
   put(key: Bytes, value: Bytes, options: PutOptions = {}): Operation<PutResult> {
-    if ((options as { ttlSeconds?: number } | null)?.ttlSeconds !== undefined)
+    checkOptions<PutOptions>("op.put", options, opPutRules);
+    if (needsOwnLease(options))
       throw new ClientError("invalid", "a put in a transaction cannot have ttlSeconds", {
         remedy: "give it a lease",
       });
-    checkOptions("op.put", options, putRules);
     return {
       request: { case: "requestPut", value: putRequest(key, value, options) },
       read: (response) => readPut(expect(response, "responsePut")),
@@ -205,9 +221,10 @@ export function rangeRequest(selection: Bytes | Selection, options: RangeOptions
 /** The request of a write. */
 export function putRequest(key: Bytes, value: Bytes, options: PutOptions): PutRequest {
   const { lease } = options;
+  if ((value ?? null) === null && !options.keepValue) warnOfValue("an empty value", value, '""');
   return PutRequest.create({
     key: toBytes(key, "a key"),
-    value: toBytes(options.keepValue === true ? (value ?? "") : value, "a value"),
+    value: toBytes(value ?? "", "a value"),
     lease: typeof lease === "bigint" ? lease : (lease?.id ?? 0n),
     prevKv: options.withPrevious ?? false,
     ignoreValue: options.keepValue ?? false,

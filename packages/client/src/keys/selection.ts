@@ -33,7 +33,7 @@ export const zeroByte: Uint8Array = new Uint8Array(1);
 export function toBytes(bytes: Bytes, name = "a key or value"): Uint8Array {
   if (typeof bytes === "string") return encodeText(bytes);
   checkBytes(name, bytes);
-  return bytes;
+  return bytes instanceof Uint8Array ? bytes : new Uint8Array(bytes);
 }
 
 /** Converts a selection to the wire format. A bare key selects that key. */
@@ -59,9 +59,15 @@ export function selectionRules(selection: Selection): Record<string, true> {
 export function checkSelection(method: string, selection: Bytes | Selection): void {
   if (!isSelection(selection)) return;
   const rules = selectionRules(selection);
-  const other = Object.keys(selection).find((name) => !(name in rules));
-  if (other === undefined) return;
-  if (method === "delete" && "from" in rules && (selection as { to?: Bytes }).to === undefined)
+  const mayBeEnd = ([name, value]: [string, unknown]): boolean =>
+    !(name in rules) && typeof (value ?? false) !== "boolean";
+  const [other] = Object.entries(selection).find(mayBeEnd) ?? [];
+  if (
+    other !== undefined &&
+    method === "delete" &&
+    "from" in rules &&
+    (selection as { to?: Bytes }).to === undefined
+  )
     throw new ClientError(
       "invalid",
       `the selection of delete has the unknown property "${other}" and no end`,

@@ -38,9 +38,9 @@ export type WatchOptions = Selection & {
 const watchRules = {
   startRevision: rule.integer,
   withPrevious: rule.flag,
-  without: rule.choice("puts", "deletes"),
-  withProgress: rule.flag,
-  onCompacted: rule.choice("fail", "restart"),
+  without: rule.choice(["deletes", "puts"], /^(?:no)?del(?:ete[sd]?|etions?)?$/i),
+  withProgress: rule.exactFlag,
+  onCompacted: rule.choice(["fail", "restart"], /^(?:fail|error|throw|reject|stop|false|)$/i),
   signal: rule.signal,
 };
 

@@ -4,7 +4,7 @@
  * Retries draw on a budget that calls replenish, so a failing service does not get twice the load of a healthy one.
  */
 
-import { ClientError, type Random } from "@quorate/client";
+import { ClientError, type Random, waitClock } from "@quorate/client";
 import { type Clock, pause, timerMsMax } from "@quorate/foundation";
 import type { ServiceInstance } from "../instance.ts";
 import type { Chooser } from "./chooser.ts";
@@ -123,7 +123,10 @@ export class ServiceCaller {
         attempt.abort(reason);
       };
       const cancel = (): void => interrupt(signal?.reason);
-      const cancelTimer = this.deps.clock.setTimer(() => interrupt(), Math.min(timeoutMs, timerMsMax));
+      const cancelTimer = waitClock(this.deps.clock).setTimer(
+        () => interrupt(),
+        Math.min(timeoutMs, timerMsMax),
+      );
       signal?.addEventListener("abort", cancel);
       try {
         const value = await Promise.race([

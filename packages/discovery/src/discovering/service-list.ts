@@ -5,7 +5,7 @@
  * is ignored, because that member may be partitioned.
  */
 
-import { ClientError } from "@quorate/client";
+import { ClientError, waitClock } from "@quorate/client";
 import { pause, toError } from "@quorate/foundation";
 import type { Backend, Staleness } from "../backends/backend.ts";
 import type { ServiceInstance } from "../instance.ts";
@@ -80,7 +80,11 @@ export class ServiceList {
   async ready(timeoutMs: number): Promise<void> {
     if (this.source !== "none") return;
     const waited = new AbortController();
-    const late = pause(this.context.clock, timeoutMs, AbortSignal.any([waited.signal, this.ending.signal]));
+    const late = pause(
+      waitClock(this.context.clock),
+      timeoutMs,
+      AbortSignal.any([waited.signal, this.ending.signal]),
+    );
     await Promise.race([this.first.promise, late]);
     waited.abort();
     if (this.source !== "none") return;

@@ -2,6 +2,7 @@
  * Graceful shutdown: drain the instances, finish running calls, then deregister.
  */
 
+import { waitClock } from "@quorate/client";
 import { type Clock, pause } from "@quorate/foundation";
 import type { Registration } from "./registration.ts";
 
@@ -41,7 +42,7 @@ export async function depart(
         () => true,
         () => false,
       ),
-    pause(clock, finishMs, over.signal).then(() => false),
+    pause(waitClock(clock), finishMs, over.signal).then(() => false),
   ]);
   over.abort();
   await Promise.all(registrations.map((registration) => registration[Symbol.asyncDispose]()));

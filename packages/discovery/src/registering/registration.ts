@@ -6,7 +6,7 @@
  */
 
 import { backOffMs, ClientError, compare, type Hold } from "@quorate/client";
-import { checkOptions, type Rules, rule } from "@quorate/client/arguments";
+import { checkOptions, type Rules, rule, toNumber } from "@quorate/client/arguments";
 import {
   type RegisteredInstance,
   Registration as RegistrationMessage,
@@ -87,7 +87,12 @@ export const registerOptionNames: Rules<RegisterOptions> = {
   ...{ service: true, address: true, port: true, id: true, role: true },
   ...descriptionRules,
   ...{ checks: true, ttlMs: true, stopMs: true, usesOwnTtlChecks: rule.flag, initialReport: true },
-  ...{ onLost: rule.function, onRegistered: rule.function, inBackground: rule.flag, timeoutMs: rule.number },
+  ...{
+    onLost: rule.function,
+    onRegistered: rule.function,
+    inBackground: rule.exactFlag,
+    timeoutMs: rule.orNaN(rule.numeric),
+  },
 };
 
 /** Options of `drain`. */
@@ -219,7 +224,7 @@ export class Registration implements AsyncDisposable {
       void this.persist(null);
       return;
     }
-    const endMs = this.context.clock.now() + (this.options.timeoutMs ?? firstMs);
+    const endMs = this.context.clock.now() + toNumber(this.options.timeoutMs ?? firstMs);
     for (let failures = 1; ; failures += 1) {
       try {
         const incarnation = await this.claim();
@@ -263,8 +268,8 @@ export class Registration implements AsyncDisposable {
    * running calls continue. Returns the clients that did not confirm in time. Throws ClientError.
    */
   async drain(options: DrainOptions = {}): Promise<readonly string[]> {
-    checkOptions("drain", options, { limitMs: rule.number });
-    const { limitMs = drainMsDefault } = options;
+    checkOptions("drain", options, { limitMs: rule.numeric });
+    const limitMs = toNumber(options.limitMs ?? drainMsDefault);
     this.isLeaving = true;
     // A registration in flight would otherwise be offered after the drain.
     await this.claiming;

@@ -88,7 +88,11 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
       const given = typeof closeOptions === "object" && closeOptions !== null ? closeOptions : {};
       const { leave = false } = given;
       warnOfUnknownOptions<typeof closeOptions>("close", given, { leave: true });
-      if (typeof leave !== "boolean" || typeof closeOptions === "boolean")
+      if ((closeOptions as unknown) === true)
+        process.emitWarning("close ignores the argument true; to leave for good, pass { leave: true }", {
+          code: "QUORATE_ARGUMENT",
+        });
+      if (typeof leave !== "boolean")
         throw new JoinError(
           "bad-configuration",
           "close takes { leave: true } or { leave: false }; nothing is closed",
