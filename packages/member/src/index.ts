@@ -3,6 +3,7 @@
  */
 
 export { RisingMap } from "@quorate/foundation";
+export { cancelledLocksVersion } from "@quorate/transport";
 export {
   assembleMember,
   closeLinks,

@@ -76,6 +76,7 @@ export { TransportError, type TransportErrorCode, WireError, type WireFault } fr
 export { ByteReader } from "./wire/byte-reader.ts";
 export {
   autopilotVersion,
+  cancelledLocksVersion,
   departuresVersion,
   nativeSnapshotsVersion,
   parseHandshake,

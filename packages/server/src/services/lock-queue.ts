@@ -7,12 +7,14 @@
  *
  * Calls with the same name and lease share a key, as when a client retries. Only the call that created the key deletes
  * it on failure, and only while it is unmodified. Any other call rewrites the key before it reports success, and joins
- * the queue again if the key was deleted first.
+ * the queue again if the key was deleted first. So a call must learn whether it created the key, even after it has ended.
  */
 
+import { cancelledLocksVersion, MemberError } from "@quorate/member";
 import type { CallContext } from "@quorate/rpc";
 import { RpcCode, RpcError } from "@quorate/rpc";
 import {
+  type Command,
   CompareTarget,
   compare,
   deleteRangeRequest,
@@ -34,6 +36,13 @@ import { KeyWatch, throwIfAborted } from "./key-watch.ts";
 
 /** The TTL of the lease granted to a contender that brings none. It is never renewed. */
 const ownLeaseSeconds = 60;
+/** How long a member waits to learn whether a contender's key was created. */
+const outcomeWaitMs = 600_000;
+const leaveRetryMs = 500;
+
+/** The create revisions of the keys that each server has recently granted. No call deletes them, so a repeated call writes nothing. */
+const grantedKeys = new WeakMap<ServerCore, Set<number>>();
+const grantedKeysMax = 4096;
 
 /** A contender. */
 export type Contender = {
@@ -100,13 +109,18 @@ export async function acquireFirst(
   { prefix, lease, value, lost }: QueueRequest,
   context: CallContext,
 ): Promise<{ readonly contender: Contender; readonly revision: number }> {
-  const join = (): Promise<Contender> => joinQueue(core, prefix, lease, value ?? new Uint8Array(0), context);
+  const join = (): Promise<Contender> =>
+    inTime(core, joinQueue(core, prefix, lease, value ?? new Uint8Array(0), context), context);
   for (let contender = await join(); ; ) {
     try {
       const revision = contender.isFirst
         ? contender.enteredRevision
         : await waitUntilFirst(core, prefix, contender, context);
-      if (revision !== null && (await adopt(core, contender, value, context))) return { contender, revision };
+      throwIfAborted(context.signal);
+      if (revision !== null && (await adopt(core, contender, value, context))) {
+        noteGranted(core, contender);
+        return { contender, revision };
+      }
       if (contender.formerValue === null) throw lost;
     } catch (error) {
       await leaveQueue(core, contender);
@@ -128,16 +142,26 @@ async function adopt(
 ): Promise<boolean> {
   if (formerValue === null) return true;
   if (!isAtRisk && (value === null || Buffer.compare(formerValue, value) === 0)) return true;
-  throwIfAborted(context.signal);
   const put = putRequest({ key, value: value ?? formerValue, lease });
   return (await execute(core, context, ifStill(key, createRevision, { success: [put] }))).succeeded;
 }
 
-/** Whether a key was first from its creation, so that its call never waited. False if that revision is compacted. */
-function wasFirstAtOnce(core: ServerCore, prefix: Uint8Array, { createRevision }: KeyValue): boolean {
-  const then = { ...firstContender(prefix), keysOnly: true, revision: createRevision };
-  const first = core.storeMember.store.range(then);
-  return first.ok && first.response.kvs[0]?.createRevision === createRevision;
+function noteGranted(core: ServerCore, { createRevision }: Contender): void {
+  const granted = grantedKeys.get(core) ?? new Set();
+  grantedKeys.set(core, granted.add(createRevision));
+  if (granted.size > grantedKeysMax) granted.delete(granted.values().next().value as number);
+}
+
+/** Fails at the request's timeout. A contender that joins later leaves the queue at once. */
+function inTime(core: ServerCore, joining: Promise<Contender>, context: CallContext): Promise<Contender> {
+  return new Promise((resolve, reject) => {
+    const giveUp = (): void => {
+      reject(etcdError("timedOut"));
+      joining.then((contender) => leaveQueue(core, contender)).catch(() => undefined);
+    };
+    const timeoutMs = Math.min(context.timeoutMs ?? Number.POSITIVE_INFINITY, core.requestTimeoutMs);
+    joining.finally(core.clock.setTimer(giveUp, timeoutMs)).then(resolve, reject);
+  });
 }
 
 /** Puts a contender's key, unless it exists. */
@@ -151,12 +175,17 @@ async function joinQueue(
   const hasOwnLease = givenLease === 0n;
   const lease = hasOwnLease ? await grantOwnLease(core, context) : givenLease;
   const key = Buffer.concat([prefix, Buffer.from(lease.toString(16))]);
-  const first = firstContender(prefix);
-  const entered = await execute(core, context, {
+  const first = { ...firstContender(prefix), keysOnly: true };
+  const command = txnRequest({
     compare: [compare({ key, target: CompareTarget.create })],
     success: [putRequest({ key, value, lease }), first],
     failure: [rangeRequest({ key }), first],
   });
+  // The proposal may outlive the call, so it uses neither the call's account nor a place in the window of writes.
+  const response = await core.asCaller(context, (options) =>
+    core.storeMember.execute(command, { ...options, account: undefined, timeoutMs: outcomeWaitMs }),
+  );
+  const entered = ofKind("txn", response);
   const [mine, owner] = entered.responses;
   const former = entered.succeeded ? null : (rowsOf(mine)[0] as KeyValue);
   const createRevision = former?.createRevision ?? entered.revision;
@@ -166,7 +195,7 @@ async function joinQueue(
     lease,
     createRevision,
     formerValue: former?.value ?? null,
-    isAtRisk: former?.version === 1 && !wasFirstAtOnce(core, prefix, former),
+    isAtRisk: former?.version === 1 && grantedKeys.get(core)?.has(createRevision) !== true,
     hasOwnLease,
     enteredRevision: entered.revision,
     isFirst,
@@ -239,12 +268,28 @@ async function deletionOf(
 async function leaveQueue(core: ServerCore, contender: Contender): Promise<void> {
   const { key, lease, createRevision, formerValue, hasOwnLease } = contender;
   if (formerValue !== null) return;
-  const options = { timeoutMs: core.requestTimeoutMs, principal: systemPrincipal };
+  // An older member grants a key that was first from its creation to a retry without rewriting it.
+  if (contender.isFirst && !hasOwnLease && hasOlderPeer(core)) return;
   const isUnmodified = compare({ key, target: CompareTarget.mod, number: createRevision });
   const command = hasOwnLease
     ? ({ kind: "lease-revoke", id: lease } as const)
     : txnRequest({ compare: [isUnmodified], success: [deleteRangeRequest({ key })] });
-  await core.storeMember.execute(command, options).catch(() => undefined);
+  await cleanUp(core, command);
+}
+
+function hasOlderPeer(core: ServerCore): boolean {
+  const { id, peers } = core.storeMember.member.status();
+  return peers.some((peer) => peer.id !== id && (peer.protocolVersion ?? 0) < cancelledLocksVersion);
+}
+
+/** Resolves after the first attempt. The command is repeated in the background until it is applied or the member stops. */
+async function cleanUp(core: ServerCore, command: Command): Promise<void> {
+  try {
+    await core.storeMember.execute(command, { timeoutMs: core.requestTimeoutMs, principal: systemPrincipal });
+  } catch (error) {
+    if (error instanceof MemberError && !["stopped", "failed", "removed"].includes(error.code))
+      core.clock.setTimer(() => void cleanUp(core, command), leaveRetryMs);
+  }
 }
 
 /** A transaction that runs its `success` only if a key is still the one that was made at a revision. */

@@ -24,7 +24,7 @@ import type { Lane } from "./lane.ts";
 export type VersionRange = { readonly min: number; readonly max: number };
 
 /** The protocol versions that this release supports. */
-export const protocolVersions: VersionRange = { min: 1, max: 5 };
+export const protocolVersions: VersionRange = { min: 1, max: 6 };
 /** The first version with notes. */
 export const notesVersion = 2;
 /** The first version whose members read the store's native snapshots. Frames and messages are those of version 2. */
@@ -33,6 +33,8 @@ export const nativeSnapshotsVersion = 3;
 export const autopilotVersion = 4;
 /** The first version whose leaders record departures, and give a vote to any standby that has caught up. Frames and messages are those of version 2. */
 export const departuresVersion = 5;
+/** The first version whose members expect a cancelled call to give up a lock that was free. Frames and messages are those of version 2. */
+export const cancelledLocksVersion = 6;
 
 /** The dialer introduces itself. */
 export type Hello = {
