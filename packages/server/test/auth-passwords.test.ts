@@ -4,6 +4,8 @@
 
 import assert from "node:assert/strict";
 import { channel } from "node:diagnostics_channel";
+import { readdirSync } from "node:fs";
+import { getPriority } from "node:os";
 import { after, describe, it } from "node:test";
 import { authService, kvService } from "@quorate/etcd-api";
 import { TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
@@ -22,6 +24,13 @@ describe("passwords", () => {
     const [one, other] = await Promise.all([thread.run(job), thread.run(job)]);
     assert.match(String(one), /^\$2b\$04\$.{53}$/);
     assert.notEqual(one, other);
+  });
+
+  it("are hashed at the member's priority, so that other processes cannot starve logins", {
+    skip: process.platform !== "linux" && "only Linux has a priority for each thread",
+  }, async () => {
+    await thread.run({ kind: "hash", password: "pw", cost });
+    for (const id of readdirSync("/proc/self/task")) assert.equal(getPriority(Number(id)), getPriority());
   });
 
   it("are verified against hashes, including etcd's", async () => {

@@ -1,8 +1,9 @@
 /**
  * The entry point of the password thread. It runs one job at a time, in arrival order.
+ *
+ * It keeps the member's priority. A lower one would also yield to every other process, so logins would time out on a busy machine.
  */
 
-import { constants, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
 import { errorMessage } from "@quorate/foundation";
 import { type PasswordJob, type PasswordJobResult, runPasswordJob } from "./password-job.ts";
@@ -14,18 +15,6 @@ export type PasswordTask = { readonly id: number; readonly job: PasswordJob };
 export type PasswordResponse =
   | { readonly id: number; readonly result: PasswordJobResult }
   | { readonly id: number; readonly error: string };
-
-yieldToTheMember();
-
-/** Lowers this thread's priority below the member's. Only Linux has per-thread priorities. */
-function yieldToTheMember(): void {
-  if (process.platform !== "linux") return;
-  try {
-    setPriority(constants.priority.PRIORITY_BELOW_NORMAL);
-  } catch {
-    // A sandbox may forbid it; logins work all the same.
-  }
-}
 
 parentPort?.on("message", ({ id, job }: PasswordTask) => {
   let response: PasswordResponse;
