@@ -78,6 +78,22 @@ test("other unknown fields are accepted, and logged by name at a limited rate", 
   assert.ok(ignored.length < 15);
 });
 
+test("a client's own field is accepted although its name is close to an absent one", async () => {
+  const own = (names: string) => names.split(" ").map((name) => ({ [name]: "x" }));
+  const ofService =
+    "instanceId serviceId ipAddress mac_address address6 addresses IP pid uid idc securePort portName sort beta healthCheck checksum metadataUrl";
+  for (const fields of own(ofService)) {
+    assert.match(await put(register, { Name: "close", ...fields }), /^200/);
+    assert.match(await put("catalog/register", { ...node, Service: { Service: "near", ...fields } }), /^200/);
+  }
+  for (const fields of own("displayName statusPage internal serviceIP httpVersion"))
+    assert.match(await put(register, { Name: "close", Check: { TTL: "1h", ...fields } }), /^200/);
+  for (const fields of own("hostName mode note nodeVersion"))
+    assert.match(await put("session/create", fields), /^200/);
+  assert.match(await put("txn", [{ KV: { Verb: "set", Key: "a", Version: 1, oldValue: "x" } }]), /^200/);
+  assert.partialDeepStrictEqual(await get("agent/service/close"), { ID: "close", Port: 0 });
+});
+
 test("a definition that was read from the agent can be registered again without a warning", async () => {
   await put(register, { Name: "again", Port: 80, Address: "127.0.0.1", enable_tag_override: true });
   ignored.length = 0;

@@ -2,7 +2,8 @@
  * Finds the fields of a request body that Consul's API does not have.
  *
  * Ignoring a misspelled field would register an instance without its check, or create a session that never expires. Rejecting every
- * unknown field would lock out the clients of a later Consul. So a field is an error only if it resembles a known one that is absent.
+ * unknown field would lock out clients that send fields of their own, such as `instanceId`, or those of a later Consul. So a field is
+ * an error only if it is another spelling of a known one that is absent.
  */
 
 import { nearest } from "@quorate/foundation";
@@ -20,6 +21,19 @@ export type KnownFields = {
 /** Comparing names is expensive. Unknown fields beyond this number are not examined. */
 const unknownMax = 32;
 const nameCharsMax = 64;
+/** No other word is close to a name of this length. */
+const longNameChars = 12;
+
+/** Other names for known fields, each with the type of the field's value. */
+const synonyms: ReadonlyMap<string, readonly [name: string, type: string]> = new Map([
+  ["addr", ["Address", "string"]],
+  ["serviceport", ["Port", "number"]],
+  ["metadata", ["Meta", "object"]],
+  ["healthcheck", ["Check", "object"]],
+  ["healthchecks", ["Checks", "object"]],
+  ["check", ["CheckID", "string"]],
+  ["sessionttl", ["TTL", "string"]],
+]);
 
 /** Declares fields by names separated by white space. `unused` ones exist in Consul, but have no effect here. */
 export function knownFields(
@@ -55,7 +69,7 @@ export function findUnknownFields(body: unknown, fields: KnownFields): readonly 
       const name = fullName.slice(0, nameCharsMax);
       const inner = known.byName.get("*") ?? known.byName.get(nameOf(name));
       if (inner === undefined && isFilled(field) && unknown.length < unknownMax) {
-        const meant = resembled(name, known.used);
+        const meant = intendedName(name, field, known.used);
         if (meant !== null && !present.has(stemOf(meant)))
           throw badRequest(
             `Request decode failed: unknown field ${JSON.stringify(place + name)}; did you mean "${meant}"?`,
@@ -68,15 +82,27 @@ export function findUnknownFields(body: unknown, fields: KnownFields): readonly 
   return unknown;
 }
 
-/** The name that is a few letters away (`Prot`), continues this one (`Addr`), or is its start (`Metadata`) or end (`HealthCheck`). */
-function resembled(name: string, names: readonly string[]): string | null {
+/** The known name that a field stands for; null if it may be a field of the client's own. */
+function intendedName(name: string, value: unknown, names: readonly string[]): string | null {
   const given = nameOf(name);
-  const lastWord = nameOf(name.split(/[-_]|(?<=[a-z])(?=[A-Z])/).at(-1) ?? "");
-  const isRelated = (known: string): boolean =>
-    known === lastWord ||
-    (known.length > 4 && given.endsWith(known)) ||
-    (Math.min(known.length, given.length) >= 4 && (given.startsWith(known) || known.startsWith(given)));
-  return nearest(given, names) ?? names.find((known) => isRelated(nameOf(known))) ?? null;
+  const [synonym = "", type] = synonyms.get(given) ?? [];
+  if (names.includes(synonym) && typeof value === type) return synonym;
+  const near = nearest(given, names);
+  return near !== null && isTypo(given, nameOf(near)) ? near : null;
+}
+
+/**
+ * Whether a name that is close to a known one swaps or omits letters (`Prot`, `Adress`), or adds one (`Behaviour`). Other changes tend
+ * to make another word: `IP`, `pid`, `Mode`, `ipAddress`.
+ */
+function isTypo(given: string, known: string): boolean {
+  if (known.length >= longNameChars) return true;
+  if (given[0] !== known[0] || /\d$/.test(given)) return false;
+  const hasLettersOf = (word: string, other: string): boolean =>
+    other.split("").every((letter) => word.includes(letter));
+  if (given.length < known.length) return hasLettersOf(known, given);
+  if (given.length === known.length) return hasLettersOf(known, given) && hasLettersOf(given, known);
+  return known.length > 2 && given.length === known.length + 1 && hasLettersOf(given, known);
 }
 
 /** `Check` and `Checks` are alternatives: neither is absent if the other is there. */
