@@ -60,6 +60,7 @@ export {
   type ReadOptions,
   type Results,
 } from "./keys/operation.ts";
+export { rangePages, wholeRange } from "./keys/range-pages.ts";
 export {
   type Bytes,
   keyAfter,

@@ -10,10 +10,11 @@ import { onAbort } from "../abort.ts";
 import { backOffMs } from "../backoff.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
-import type { KeyValue } from "../keys/key-value.ts";
-import { range } from "../keys/kv.ts";
-import { op } from "../keys/operation.ts";
-import { type Bytes, keyAfter, keyId, prefixEnd, toBytes } from "../keys/selection.ts";
+import { KeyValue } from "../keys/key-value.ts";
+import { rangeCall } from "../keys/kv.ts";
+import { op, rangeRequest, revisionOf } from "../keys/operation.ts";
+import { rangePages } from "../keys/range-pages.ts";
+import { type Bytes, keyId, toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { Watch } from "../watches/watch.ts";
 import type { Coordinator } from "./coordinator.ts";
@@ -186,12 +187,12 @@ export class Mirror {
     const startMs = clock.now();
     const changes: KeyChange[] = [];
     const missing = new Map(this.entries);
-    const to = prefixEnd(toBytes(this.prefix));
+    const call = rangeCall(caller, { signal: this.signal });
     let revision = 0;
-    for (let from: Bytes | null = this.prefix; from !== null; ) {
-      const page = await range(caller, { from, to }, { revision, limit: pageSize, signal: this.signal });
-      revision ||= page.revision;
-      for (const keyValue of page.keyValues) {
+    for await (const page of rangePages(call, rangeRequest({ prefix: this.prefix }, {}), pageSize)) {
+      revision ||= revisionOf(page.header);
+      for (const wire of page.kvs) {
+        const keyValue = new KeyValue(wire);
         const id = keyId(keyValue.key);
         const known = missing.get(id);
         missing.delete(id);
@@ -199,8 +200,6 @@ export class Mirror {
         if (known?.modRevision !== keyValue.modRevision || Buffer.compare(known.value, keyValue.value) !== 0)
           changes.push({ key: keyValue.key, keyValue });
       }
-      const last: KeyValue | undefined = page.keyValues.at(-1);
-      from = page.more && last !== undefined ? keyAfter(last.key) : null;
     }
     for (const { key } of missing.values()) changes.push({ key, keyValue: null });
     this.unconfirmed = [{ revision, startMs }];

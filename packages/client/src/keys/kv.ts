@@ -2,12 +2,12 @@
  * Reads and writes of keys: one call each, or pages at a single revision for large ranges.
  */
 
-import { CompactionRequest, kvService } from "@quorate/etcd-api";
+import { CompactionRequest, kvService, SortOrder } from "@quorate/etcd-api";
 import { checkInteger, checkOptions, type Rules, rule } from "../arguments.ts";
 import { type Caller, type CallOptions, callRules } from "../calls/caller.ts";
 import { ClientError } from "../client-error.ts";
 import { grantExpiringLease, ttlSecondsMax } from "./expiring-lease.ts";
-import type { KeyValue } from "./key-value.ts";
+import { KeyValue } from "./key-value.ts";
 import {
   type DeleteOptions,
   type DeleteResult,
@@ -28,7 +28,8 @@ import {
   readRange,
   readRules,
 } from "./operation.ts";
-import { type Bytes, checkSelection, keyAfter, type Selection, toWireRange } from "./selection.ts";
+import { type RangeCall, rangePages, sizeOf, wholeRange } from "./range-pages.ts";
+import { type Bytes, checkSelection, type Selection } from "./selection.ts";
 
 const { methods } = kvService;
 const getRules = { ...readRules, ...callRules };
@@ -45,7 +46,7 @@ export async function get(
   return readFirst(await caller.unary(methods.range, rangeRequest(key, options), options));
 }
 
-/** Reads a range of keys. Throws ClientError. */
+/** Reads a range of keys, in pages if one response cannot hold it. Throws ClientError. */
 export async function range(
   caller: Caller,
   selection: Selection,
@@ -53,7 +54,12 @@ export async function range(
 ): Promise<RangeResult> {
   checkSelection("range", selection);
   checkOptions("range", options, rangeCallRules);
-  return readRange(await caller.unary(methods.range, rangeRequest(selection, options), options));
+  return readRange(await wholeRange(rangeCall(caller, options), rangeRequest(selection, options)));
+}
+
+/** Sends range requests. The timeout applies to each. */
+export function rangeCall(caller: Caller, options: CallOptions): RangeCall {
+  return (request) => caller.unary(methods.range, request, options);
 }
 
 /** Writes a key. Throws ClientError. */
@@ -121,12 +127,13 @@ export async function compact(caller: Caller, revision: number, options: Compact
 /** Options of `iterate`. Paged reads support neither sorting nor filters. */
 export type IterateOptions = CallOptions &
   Pick<RangeOptions, "revision" | "serializable" | "keysOnly"> & {
-    /** Keys per request; default 1,000. */
+    /** The most keys per request; default 1,000. Pages of large values have fewer. */
     readonly pageSize?: number;
   };
 
 const iterateRules: Rules<IterateOptions> = { ...getRules, keysOnly: rule.flag, pageSize: rule.integer };
 const defaultPageSize = 1_000;
+const readAheadBytesMax = 16 * 1024 * 1024;
 
 /**
  * Yields all keys in order, a page at a time, at the first page's revision regardless of concurrent writes. Throws
@@ -138,25 +145,24 @@ export async function* iterate(
   options: IterateOptions,
 ): AsyncGenerator<KeyValue, void, undefined> {
   checkOptions("iterate", options, iterateRules);
-  const { pageSize = defaultPageSize, ...readOptions } = options;
-  // As in etcd, zero and negative revisions mean the newest.
-  let revision = (options.revision ?? 0) <= 0 ? undefined : options.revision;
-  let rest: Selection = selection;
-  const end = endOf(selection);
-  for (;;) {
-    const pinned = revision === undefined ? {} : { revision };
-    const page = await range(caller, rest, { ...readOptions, ...pinned, limit: pageSize });
-    revision ??= page.revision;
-    yield* page.keyValues;
-    const last = page.keyValues.at(-1);
-    if (!page.more || last === undefined) return;
-    rest = { from: keyAfter(last.key), ...(end === null ? {} : { to: end }) };
+  checkSelection("iterate", selection);
+  const { pageSize = defaultPageSize } = options;
+  const keysMax = pageSize > 0 ? pageSize : Number.POSITIVE_INFINITY;
+  const ready: KeyValue[] = [];
+  let bytes = 0;
+  const [call, request] = [rangeCall(caller, options), rangeRequest(selection, options)];
+  // JavaScript callers can pass an order, in which one page does not continue another.
+  const pages =
+    request.sortOrder === SortOrder.NONE
+      ? rangePages(call, request, keysMax)
+      : [await wholeRange(call, { ...request, limit: 0 })];
+  for await (const page of pages) {
+    for (const wire of page.kvs) ready.push(new KeyValue(wire));
+    bytes += sizeOf(page.kvs);
+    // The first pages are short. Reading ahead keeps a compaction from failing a slow loop over a small range.
+    if (ready.length < keysMax && bytes < readAheadBytesMax) continue;
+    bytes = 0;
+    yield* ready.splice(0);
   }
-}
-
-/** The end of a selection; null if it is unbounded. */
-function endOf(selection: Selection): Bytes | null {
-  const { key, rangeEnd } = toWireRange(selection);
-  if (rangeEnd.length === 0) return keyAfter(key);
-  return rangeEnd.length === 1 && rangeEnd[0] === 0 ? null : rangeEnd;
+  yield* ready;
 }

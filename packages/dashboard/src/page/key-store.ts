@@ -27,9 +27,27 @@ export type Outcome =
   | { readonly isApplied: true }
   | { readonly isApplied: false; readonly current: KeyJson | null };
 
-/** Reads from the member that serves the page. This works without a quorum, but may be stale. @throws ApiError */
-export function readRange(api: Api, request: object): Promise<RangeJson> {
-  return api.post<RangeJson>("/v3/kv/range", { serializable: true, ...request });
+/**
+ * Reads from the member that serves the page. This works without a quorum, but may be stale. The limit is lowered until the
+ * response fits the member's memory budget.
+ * @throws ApiError
+ */
+export async function readRange(
+  api: Api,
+  request: Readonly<Record<string, unknown>> & { readonly limit?: number },
+): Promise<RangeJson> {
+  try {
+    return await api.post<RangeJson>("/v3/kv/range", { serializable: true, ...request });
+  } catch (error) {
+    const { limit = 1 } = request;
+    if (limit <= 1 || !isTooLarge(error)) throw error;
+    return readRange(api, { ...request, limit: Math.ceil(limit / 4) });
+  }
+}
+
+/** Whether a read failed because of the size of its response. */
+export function isTooLarge(error: unknown): boolean {
+  return error instanceof Error && error.message.includes("response would be too large");
 }
 
 /**

@@ -5,7 +5,7 @@
 import type { LockKeysView } from "../view.ts";
 import type { Api } from "./api.ts";
 import { fromBase64, toBase64 } from "./bytes.ts";
-import type { KeyJson, RangeJson } from "./key-store.ts";
+import { isTooLarge, type KeyJson, type RangeJson } from "./key-store.ts";
 
 const slash = 0x2f;
 /** Fewer than the operations that a transaction may have by default. */
@@ -22,15 +22,8 @@ export async function readLocks(api: Api, except: readonly string[]): Promise<Lo
   const query = new URLSearchParams(except.map((prefix) => ["except", prefix]));
   const { keys, isComplete } = await api.get<LockKeysView>(`/dashboard/locks?${query.toString()}`);
   const found: KeyJson[] = [];
-  for (let at = 0; at < keys.length; at += batchKeys) {
-    const success = keys
-      .slice(at, at + batchKeys)
-      .map((key) => ({ request_range: { key, serializable: true } }));
-    const { responses = [] } = await api.post<{
-      readonly responses?: readonly { readonly response_range?: RangeJson }[];
-    }>("/v3/kv/txn", { success });
-    found.push(...responses.flatMap((response) => response.response_range?.kvs ?? []));
-  }
+  for (let at = 0; at < keys.length; at += batchKeys)
+    found.push(...(await readKeys(api, keys.slice(at, at + batchKeys))));
   const queues = Map.groupBy(found, ({ key }) => {
     const bytes = fromBase64(key);
     return toBase64(bytes.subarray(0, bytes.lastIndexOf(slash)));
@@ -43,4 +36,18 @@ export async function readLocks(api: Api, except: readonly string[]): Promise<Lo
     waiting: queue.length - 1,
   }));
   return { locks, isComplete };
+}
+
+/** Reads keys in one transaction, or in halves if their values are too large for that. */
+async function readKeys(api: Api, keys: readonly string[]): Promise<readonly KeyJson[]> {
+  try {
+    const { responses = [] } = await api.post<{
+      readonly responses?: readonly { readonly response_range?: RangeJson }[];
+    }>("/v3/kv/txn", { success: keys.map((key) => ({ request_range: { key, serializable: true } })) });
+    return responses.flatMap((response) => response.response_range?.kvs ?? []);
+  } catch (error) {
+    if (keys.length === 1 || !isTooLarge(error)) throw error;
+    const half = keys.length >> 1;
+    return [...(await readKeys(api, keys.slice(0, half))), ...(await readKeys(api, keys.slice(half)))];
+  }
 }

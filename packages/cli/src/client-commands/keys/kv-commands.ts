@@ -2,6 +2,7 @@
  * `put`, `get`, `del`.
  */
 
+import { wholeRange } from "@quorate/client";
 import { kvService } from "@quorate/etcd-api";
 import type { Command } from "commander";
 import { defineCommand } from "../command-definition.ts";
@@ -72,7 +73,7 @@ function addGet(program: Command, io: CommandIo): void {
         throw badArguments("print-value-only is only for `--write-out=simple`");
       }
       const connection = await connect();
-      const response = await connection.call(kvService.methods.range, request);
+      const response = await wholeRange((page) => connection.call(kvService.methods.range, page), request);
       showRange(output, response, { valueOnly, countOnly: request.countOnly });
     },
   });
