@@ -30,6 +30,7 @@ import {
   type StoreMember,
 } from "@quorate/store-member";
 import type { RegistryMeters } from "./meters.ts";
+import type { RegistryMemory } from "./registry-memory.ts";
 
 /** The caller of a request. */
 export type RegistryCaller = {
@@ -79,6 +80,8 @@ export type RegistryApiDeps = {
   readonly node: RegistryNode;
   readonly consistent: ConsistentNamespaces;
   readonly metrics?: RegistryMeters | undefined;
+  /** @internal */
+  readonly memory?: RegistryMemory | undefined;
 };
 
 /** The attribute that records the address from which an instance was registered. */
@@ -121,7 +124,7 @@ export class RegistryApi {
     return { mode: this.modeOf(namespace), member: member.name, hasQuorum, ageMs, missing };
   }
 
-  /** Registers or updates an instance. @throws RpcError with the reason; MemberError */
+  /** Registers or updates an instance. @throws RpcError with the reason; MemberError; OverloadError */
   async register(
     registration: Registration,
     options: RegistrationOptions,
@@ -143,6 +146,7 @@ export class RegistryApi {
     if (hostMember === null) delete attributes[hostMemberAttribute];
     else attributes[hostMemberAttribute] = String(hostMember);
     const complete = { ...registration, attributes };
+    this.deps.memory?.admit(complete);
     if ((options.isUpdate === true ? this.modeOfInstance(namespace, id) : this.modeOf(namespace)) === "cp") {
       const instance = await asRpc(() => this.deps.consistent.register(complete, options, caller.ask));
       await this.removeStray(namespace, id, { by: caller.address }, caller);

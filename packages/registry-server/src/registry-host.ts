@@ -2,6 +2,7 @@
  * Hosts the registry in a server by supplying its seams: peer links, disk, network and time.
  */
 
+import type { MemoryBudget } from "@quorate/foundation";
 import type { MemberClock } from "@quorate/member";
 import {
   type RegistryEventSink,
@@ -9,12 +10,17 @@ import {
   RegistryNode,
   type RegistrySeams,
   type RegistrySettings,
+  registryLimitsDefault,
 } from "@quorate/registry";
 import { ConsistentNamespaces, type StoreMember } from "@quorate/store-member";
 import { backupChunks, importBackup } from "./backup.ts";
 import { type JournalSettings, type OpenJournal, openJournal } from "./journal.ts";
 import type { RegistryMeters } from "./meters.ts";
 import { RegistryApi } from "./registry-api.ts";
+import { RegistryMemory } from "./registry-memory.ts";
+
+/** Removals are bounded by their number. If they were charged, deregistering would not make room until they expire. */
+const budgetBytesPerRemoval = 1024;
 
 /** The dependencies of a {@link RegistryHost}. */
 export type RegistryHostDeps = Pick<RegistrySeams, "clock" | "wallNow" | "random" | "journal" | "prober"> & {
@@ -26,6 +32,8 @@ export type RegistryHostDeps = Pick<RegistrySeams, "clock" | "wallNow" | "random
   readonly settings?: Pick<RegistrySettings, "timing" | "limits">;
   readonly onEvent: RegistryEventSink;
   readonly metrics?: RegistryMeters;
+  /** The budget to which instances are charged. Default: none. */
+  readonly budget?: MemoryBudget;
 };
 
 /** The registry of one server, running. */
@@ -83,6 +91,7 @@ export function assembleRegistry({
   settings: given,
   onEvent,
   metrics,
+  budget,
   ...seams
 }: RegistryHostDeps): RegistryHost {
   const { member } = storeMember;
@@ -99,16 +108,19 @@ export function assembleRegistry({
     metrics?.note(event);
     onEvent(event);
   };
-  const settings = { ...given, onEvent: note, ...(restored === undefined ? {} : { restored }) };
+  const fitting = Math.floor((budget?.shares.totalBytes ?? Number.POSITIVE_INFINITY) / budgetBytesPerRemoval);
+  const limits = { removalsMax: Math.min(registryLimitsDefault.removalsMax, fitting), ...given?.limits };
+  const settings = { ...given, limits, onEvent: note, ...(restored === undefined ? {} : { restored }) };
   const prober = metrics?.measured(seams.prober) ?? seams.prober;
   const catchUp = (): Promise<void> => consistent.catchUp();
   const node = new RegistryNode({ ...seams, prober, links, catchUp }, settings);
+  const memory = budget && new RegistryMemory(node, budget.registry);
   metrics?.attach(node);
   storeMember.serveNeighbours((peer, bytes) => node.answer(peer, bytes));
   const { clock, wallNow } = seams;
   const consistent = new ConsistentNamespaces({ storeMember, clock, wallNow, directory: node.directory });
   return {
-    api: new RegistryApi({ storeMember, node, consistent, metrics }),
+    api: new RegistryApi({ storeMember, node, consistent, metrics, memory }),
     stop: async () => {
       consistent.stop();
       await node.stop();

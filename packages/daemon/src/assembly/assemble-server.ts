@@ -239,6 +239,7 @@ async function assemble(
     });
     const registry = await startRegistry({
       storeMember,
+      budget,
       clock,
       wallNow,
       random,
