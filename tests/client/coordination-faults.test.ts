@@ -130,6 +130,19 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     await assert.rejects(queued, { code: "no-quorum", message: /600000 ms/ });
   });
 
+  test("a rate limit decides all requests again once an outage is over", async (context) => {
+    await using cluster = await start();
+    const proxy = await proxyFor(context, cluster);
+    const client = await clientFor(context, { endpoints: [proxy.url] });
+    const limiter = client.rateLimit("api", { limit: 5, ...longWindow, timeoutMs: 4_000 });
+    await proxy.stop();
+    await assert.rejects(limiter.consume("during"), { code: "no-quorum" });
+    await proxy.start();
+    await client.put("healthy", "");
+    const results = await Promise.all(["a", "b", "c"].map((key) => limiter.consume(key)));
+    assert.ok(results.every(({ isAllowed }) => isAllowed));
+  });
+
   test("an idle rate limit closes its watch, and sees resets again once it is used", async (context) => {
     await using cluster = await start();
     const { endpoints } = cluster;

@@ -80,11 +80,13 @@ export class Caller {
   readonly balancer: Balancer;
   /** Aborted when the client is closed. */
   readonly lifetime: AbortSignal;
+  /** The number of successful calls that needed a leader. An increase shows that an outage is over. */
+  leaderResponses = 0;
   private readonly closing = new AbortController();
   private readonly tokens: TokenSource | null;
   /** A server has rejected a call that had no token: older releases take no password with a registry call. */
   private isTokenRequired = false;
-  /** Watches and reserved leases that have not started: the promise of each, and the reason for its delay. */
+  /** Watches that have not started: the promise of each, and the reason for its delay. */
   private readonly starting = new Map<Promise<unknown>, () => ClientError | null>();
 
   constructor(settings: Settings) {
@@ -115,6 +117,7 @@ export class Caller {
       try {
         const response = await this.attempt(method, message, endpoint, plan, token);
         this.balancer.succeeded(endpoint);
+        if (plan.requiresLeader) this.leaderResponses++;
         return response;
       } catch (cause) {
         const error = toClientError(cause);
@@ -266,7 +269,7 @@ export class Caller {
 
   /**
    * Makes key-value calls wait until a watch without a start revision has started or failed, so that the watch sees
-   * their effects; or until a reserved lease exists. `reason` reports the cause of a delay, if known.
+   * their effects. `reason` reports the cause of a delay, if known.
    */
   holdFor(started: Promise<unknown>, reason: () => ClientError | null): void {
     const settled = started.catch(() => undefined);
@@ -321,7 +324,7 @@ export class Caller {
     if (this.lifetime.aborted) throw closedError();
     if (plan.signal?.aborted) throw canceledError(plan.signal, null);
     const cause = starting.map(([, reason]) => reason()).find((reason) => reason !== null) ?? null;
-    const text = `${method.name} was not sent: an earlier watch has not started yet, or a lock's lease is not granted yet`;
+    const text = `${method.name} was not sent: an earlier watch has not started yet`;
     throw new ClientError(cause?.code ?? "timeout", cause === null ? text : `${text}: ${cause.message}`, {
       isTransient: true,
       ...(cause === null ? {} : { cause }),

@@ -13,6 +13,7 @@ import { onAbort } from "../abort.ts";
 import { checkInteger, checkOptions, type Rules } from "../arguments.ts";
 import { ClientError, closedError } from "../client-error.ts";
 import { grantExpiringLease } from "../keys/expiring-lease.ts";
+import { get } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { releaseTimeoutMs } from "../leases/lease.ts";
@@ -116,8 +117,8 @@ export class RateLimiter {
   private readonly hungry = new Set<Bucket>();
   private waitingCount = 0;
   private isRefilling = false;
-  /** The error of the latest transaction. While it is set, requests do not queue behind the next attempt. */
-  private failure: ClientError | null = null;
+  /** An outage that no response has ended yet. During one, requests do not queue behind the next attempt. */
+  private outage: { readonly error: ClientError; readonly responses: number } | null = null;
   private lease: { readonly id: bigint; readonly endMs: number; writes: number } | null = null;
   private isWatching = false;
   private isStopped = false;
@@ -154,7 +155,8 @@ export class RateLimiter {
     const bucket = this.bucketOf(stored);
     const decision = bucket.waiting.length === 0 ? this.decide(bucket, cost) : null;
     if (decision !== null) return decision;
-    if (this.failure !== null && this.isRefilling) throw this.failure;
+    const failure = this.isRefilling ? this.outageError() : null;
+    if (failure !== null) throw failure;
     if (this.waitingCount >= waitingMax)
       throw busyError(`${this.subject} is busy: ${waitingMax} requests are waiting for the store`);
     const result = Promise.withResolvers<RateLimitResult>();
@@ -256,13 +258,12 @@ export class RateLimiter {
       }
       try {
         await this.refill(buckets);
-        this.failure = null;
         for (const bucket of buckets) this.serve(bucket);
       } catch (cause) {
         this.lease = null;
         const error = explain(cause, this.subject);
         if (error.code === "lease-not-found") for (const bucket of buckets) this.serve(bucket);
-        else this.failAll(error);
+        else this.fail(buckets, error);
       }
     }
     this.cancelExpiry();
@@ -386,26 +387,43 @@ export class RateLimiter {
       const text = `no decision within ${this.timeoutMs} ms`;
       // A write that has only just begun says nothing about the cluster.
       const error =
-        nowMs - this.writeStartMs < this.timeoutMs / 2
+        nowMs - this.writeStartMs < this.timeoutMs / 2 && this.outageError() === null
           ? busyError(`${this.subject} is busy: ${text}`)
           : explain(new ClientError("timeout", text, { outcome: "unknown" }), this.subject);
-      for (const bucket of this.hungry) {
-        const expired = bucket.waiting.filter(({ endMs }) => endMs <= nowMs);
-        if (expired.length === 0) continue;
-        bucket.waiting = bucket.waiting.filter(({ endMs }) => endMs > nowMs);
-        this.waitingCount -= expired.length;
-        for (const { result } of expired) result.reject(error);
-        if (bucket.waiting.length === 0) this.hungry.delete(bucket);
-      }
+      this.reject(this.hungry, nowMs, error);
       this.expireRequests();
     }, this.timeoutMs / expiryChecks);
   }
 
-  private failAll(error: ClientError): void {
-    this.failure = error;
-    for (const bucket of this.hungry) for (const { result } of bucket.waiting.splice(0)) result.reject(error);
-    this.hungry.clear();
-    this.waitingCount = 0;
+  /** Fails the requests that were part of a write. Later ones have time left, and get a write of their own. */
+  private fail(buckets: readonly Bucket[], error: ClientError): void {
+    const { caller } = this.coordinator;
+    const { timeoutMs } = this;
+    this.reject(buckets, this.writeStartMs + timeoutMs, error);
+    this.outage = null;
+    if (error.code !== "no-quorum") return;
+    const outage = { error, responses: caller.leaderResponses };
+    this.outage = outage;
+    // A response to this read ends the outage. If neither it nor a write is pending, the error is out of date.
+    get(caller, `${this.prefix}reset`, { timeoutMs }).catch(() => {
+      if (this.outage === outage && !this.isRefilling) this.outage = null;
+    });
+  }
+
+  private outageError(): ClientError | null {
+    return this.outage?.responses === this.coordinator.caller.leaderResponses ? this.outage.error : null;
+  }
+
+  /** Rejects the requests whose time ends at `untilMs` or earlier. */
+  private reject(buckets: Iterable<Bucket>, untilMs: number, error: ClientError): void {
+    for (const bucket of buckets) {
+      const ended = bucket.waiting.filter(({ endMs }) => endMs <= untilMs);
+      if (ended.length === 0) continue;
+      bucket.waiting = bucket.waiting.filter(({ endMs }) => endMs > untilMs);
+      this.waitingCount -= ended.length;
+      for (const { result } of ended) result.reject(error);
+      if (bucket.waiting.length === 0) this.hungry.delete(bucket);
+    }
   }
 
   private prefixOf({ startMs, key }: Bucket): string {
