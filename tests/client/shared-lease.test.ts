@@ -1,4 +1,4 @@
-/** Locks and permits under a lease that outlives them, and the queues of one client's tasks. */
+/** The leases of locks and permits, and the queues of one client's tasks. */
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -111,6 +111,133 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
       await waiting;
     });
   }
+
+  for (const [kind, { acquire, prefixOf, refusal }] of Object.entries(kinds)) {
+    const keys = (name: string) => other.getAll(prefixOf(name), { sortBy: "createRevision" });
+    const untilKeys = (name: string, count: number) => until(async () => (await keys(name)).length === count);
+
+    test(`requests for a ${kind} are served in order across clients, although one gives up`, async (context) => {
+      const client = await open(context);
+      const first = await acquire(client, "order");
+      const abort = new AbortController();
+      const order: number[] = [];
+      const tasks: Promise<unknown>[] = [];
+      for (const [id, at] of [client, client, other, client, other].entries()) {
+        const wait = acquire(at, "order", id === 1 ? { signal: abort.signal } : {});
+        const pass = (held: Held): Promise<void> => {
+          order.push(id);
+          return held.release();
+        };
+        tasks.push(id === 1 ? assert.rejects(wait, { code: "canceled" }) : wait.then(pass));
+        await untilKeys("order", id + 2);
+      }
+      abort.abort();
+      await first.release();
+      await Promise.all(tasks);
+      assert.deepEqual(order, [0, 2, 3, 4]);
+    });
+
+    test(`an overloaded client keeps its place for a ${kind} while its tasks time out`, async (context) => {
+      const clock = new TestClock();
+      const client = await open(context, { clock });
+      const first = await acquire(other, "overload");
+      const request = () => acquire(client, "overload", { waitMs: 100 });
+      let waiting = request();
+      const replaceTasks = async (count: number): Promise<void> => {
+        for (let index = 0; index < count; index++) {
+          const refused = assert.rejects(waiting, { code: refusal });
+          waiting = request();
+          await nextTurn();
+          await until(async () => (await keys("overload")).length >= 2);
+          clock.advanceSync(50);
+          await refused;
+        }
+      };
+      clock.advanceSync(50);
+      await replaceTasks(10);
+      await untilKeys("overload", 2);
+      const behind = acquire(other, "overload");
+      await untilKeys("overload", 3);
+      const [, place] = await keys("overload");
+      await replaceTasks(5);
+      await first.release();
+      const held = await waiting;
+      assert.equal(held.fencingToken, place?.createRevision);
+      await held.release();
+      await (await behind).release();
+    });
+
+    for (const after of ["an earlier grant", "a wait"])
+      test(`a ${kind} has its whole TTL after ${after}`, async (context) => {
+        const clock = new TestClock();
+        const client = await open(context, { clock });
+        const [name, options] = [`ttl after ${after}`, { ttlSeconds: 100 }];
+        const earlier = await acquire(after === "a wait" ? other : client, name, options);
+        const waiting = after === "a wait" ? acquire(client, name, options) : null;
+        await (waiting === null ? earlier.release() : untilKeys(name, 2));
+        clock.freeze(30_000);
+        await earlier.release();
+        const held = await (waiting ?? acquire(client, name, options));
+        clock.freeze(94_000);
+        held.throwIfLost();
+        clock.freeze(6_000);
+        assert.throws(held.throwIfLost, { code: /lost$/ });
+      });
+
+    test(`the stored lease of a ${kind} ends with it, and its revocation ends nothing else`, async (context) => {
+      const client = await open(context, { random: () => 0.5 });
+      await (await acquire(client, "seen-first")).release();
+      const [released, revoked] = [await acquire(client, "seen-a"), await acquire(client, "seen-b")];
+      const kept = await acquire(client, "seen-c");
+      await other.put(`note/${kind}`, "", { lease: (await keys("seen-a"))[0]?.lease ?? 0n });
+      await released.release();
+      assert.equal(await other.get(`note/${kind}`), null);
+      await other.revokeLease((await keys("seen-b"))[0]?.lease ?? 0n);
+      await until(() => revoked.signal.aborted);
+      await assert.rejects(acquire(other, "seen-c", { waitMs: 0 }), { code: refusal });
+      await kept.release();
+    });
+  }
+
+  test("the audit of a reused lease deletes an earlier key, and keeps one that was attached later", async (context) => {
+    const clock = new TestClock();
+    const client = await open(context, { clock });
+    const options = { ttlSeconds: 60 };
+    const earlier = await client.withLock("earlier", ({ key }) => other.get(key), options);
+    assert.ok(earlier);
+    // As after a restore.
+    await other.put(earlier.key, "", { lease: earlier.lease });
+    const lock = await client.lock("later", options);
+    await other.put("address", "", { lease: earlier.lease });
+    for (let step = 0; step < 3; step++) {
+      clock.advanceSync(20_000);
+      await until(() => lock.lease.remainingMs() === 60_000);
+    }
+    await until(async () => (await other.get(earlier.key)) === null);
+    assert.notEqual(await other.get("address"), null);
+  });
+
+  test("the lease of a released lock or a former leader is not that of the next lock", async (context) => {
+    const client = await open(context, { clock: new TestClock() });
+    const released = await client.withLock("former", (lock) => lock);
+    const leadership = await client.campaign("former", "");
+    const stored = await other.leader("former");
+    await leadership.resign();
+    const next = await client.lock("next");
+    for (const id of [released.lease.id, stored?.lease ?? 0n]) await other.revokeLease(id);
+    assert.notEqual(await other.get(next.key), null);
+  });
+
+  test("work that reads its lease just after its key was deleted fails as lost", async (context) => {
+    const client = await open(context, { clock: new TestClock() });
+    const work = client.withLock("read", (lock) => other.delete(lock.key).then(() => lock.lease));
+    await assert.rejects(work, { code: "lease-lost" });
+  });
+
+  test("a lock treats `lease: null` as no lease", async (context) => {
+    const client = await open(context);
+    assert.ok(await client.withLock("null", (lock) => lock.isHeld(), { lease: null as never }));
+  });
 
   test("work whose key is deleted before it is watched fails as lost", async (context) => {
     const client = await open(context, { clock: new TestClock() });
@@ -252,14 +379,15 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
       });
     }
 
-    test("the locks of a client share one lease per TTL", async (context) => {
+    test("locks that are held at once each have their own lease", async (context) => {
       const client = await open(context);
       await Promise.all(range(40).map((id) => client.lock(`many/${id}`, { ttlSeconds: 60 + (id % 2) })));
-      assert.equal(new Set((await other.getAll("many/")).map(({ lease }) => lease)).size, 2);
+      assert.equal(new Set((await other.getAll("many/")).map(({ lease }) => lease)).size, 40);
     });
 
     test("a client that closes revokes the leases that it no longer uses", async (context) => {
-      const client = await open(context);
+      // No time passes, so both leases are kept for reuse.
+      const client = await open(context, { clock: new TestClock() });
       const leaseOf = async (prefix: string): Promise<bigint> => (await other.getAll(prefix))[0]?.lease ?? 0n;
       const ids = new Set([
         await client.withLock("closes", () => leaseOf("closes/"), { ttlSeconds: 600 }),

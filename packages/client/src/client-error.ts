@@ -132,6 +132,11 @@ export function closedError(): ClientError {
   return new ClientError("closed", "the client is closed");
 }
 
+/** Whether the error means that no majority of the cluster could be reached. */
+export function isUnreachable({ code }: ClientError): boolean {
+  return code === "unavailable" || code === "no-leader" || code === "timeout" || code === "learner";
+}
+
 /** Converts any thrown value to a ClientError. */
 export function toClientError(cause: unknown): ClientError {
   if (cause instanceof ClientError) return cause;

@@ -42,7 +42,6 @@ import type {
 import type { Bytes, Selection } from "./keys/selection.ts";
 import { beginTxn, type Txn } from "./keys/txn.ts";
 import { type Lease, LeaseHub, type LeaseOptions, revokeLease } from "./leases/lease.ts";
-import { SharedLeases } from "./leases/shared-leases.ts";
 import {
   type CampaignOptions,
   campaign,
@@ -51,6 +50,7 @@ import {
   type ObserveOptions,
   observe,
 } from "./locks/election.ts";
+import { LeasePool } from "./locks/lease-pool.ts";
 import { type Lock, type LockOptions, lock, withLock } from "./locks/lock.ts";
 import type { QueueDeps } from "./locks/queue.ts";
 import type { Settings } from "./settings.ts";
@@ -89,8 +89,7 @@ export class Client implements AsyncDisposable {
     this.deps = {
       caller,
       watches: this.watches,
-      leases: this.leases,
-      sharedLeases: new SharedLeases(caller, this.leases),
+      leasePool: new LeasePool(caller, this.leases),
       beforeClose: (stop) => this.coordinator.add("rest", { stop }),
     };
     this.cluster = new Cluster(caller);
@@ -350,7 +349,7 @@ export class Client implements AsyncDisposable {
    * resolves at once, and the client closes when that has ended.
    */
   async close(): Promise<void> {
-    const stopping = this.coordinator.stop(this.deps.sharedLeases);
+    const stopping = this.coordinator.stop(this.deps.leasePool);
     if (stopping === null) return this.destroy();
     await this.coordinator.jobs.waitUnlessAwaited(stopping.then(() => this.destroy()));
   }

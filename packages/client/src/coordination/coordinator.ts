@@ -8,8 +8,10 @@ import { checkFunction, checkInteger, checkText } from "../arguments.ts";
 import type { Random } from "../backoff.ts";
 import type { Caller } from "../calls/caller.ts";
 import { ClientError, closedError } from "../client-error.ts";
+import { waitClock } from "../former-clock.ts";
 import { LeaseHub } from "../leases/lease.ts";
 import { SharedLeases } from "../leases/shared-leases.ts";
+import { LeasePool } from "../locks/lease-pool.ts";
 import { WatchHub } from "../watches/watch-hub.ts";
 import { messageOf } from "./errors.ts";
 import { HistoryLimit } from "./history-limit.ts";
@@ -37,6 +39,7 @@ export class Coordinator {
   readonly watches: WatchHub;
   readonly leases: LeaseHub;
   readonly sharedLeases: SharedLeases;
+  readonly leasePool: LeasePool;
   readonly history: HistoryLimit;
   readonly jobs: RunningJobs;
   readonly clock: Clock;
@@ -58,6 +61,7 @@ export class Coordinator {
     this.watches = new WatchHub(caller, { followsNewCluster: true });
     this.leases = new LeaseHub(caller, trustedTtlShare);
     this.sharedLeases = new SharedLeases(caller, this.leases);
+    this.leasePool = new LeasePool(caller, this.leases);
     this.history = new HistoryLimit(caller);
     this.jobs = new RunningJobs(clock);
     this.clock = clock;
@@ -116,8 +120,8 @@ export class Coordinator {
   }
 
   /** Stops all background work gracefully, and revokes unused leases, the locks' too. Returns null if there is nothing to do. */
-  stop(lockLeases: SharedLeases): Promise<void> | null {
-    const leases = [this.sharedLeases, lockLeases];
+  stop(lockLeases: LeasePool): Promise<void> | null {
+    const leases = [this.sharedLeases, this.leasePool, lockLeases];
     const hasWork =
       this.tasks.jobs.size + this.tasks.rest.size > 0 || leases.some(({ hasUnused }) => hasUnused);
     if (this.stopping === null && hasWork)
@@ -153,7 +157,7 @@ export class Coordinator {
     const settled = new AbortController();
     const end = (): void => settled.abort();
     promise.then(end, end);
-    await pause(this.clock, timeoutMs, settled.signal);
+    await pause(waitClock(this.clock), timeoutMs, settled.signal);
     return settled.signal.aborted;
   }
 }

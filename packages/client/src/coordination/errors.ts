@@ -4,9 +4,7 @@
 
 import { inspect } from "node:util";
 import { isError } from "@quorate/foundation";
-import { ClientError, type ClientErrorCode, toClientError } from "../client-error.ts";
-
-const unreachable: ReadonlySet<ClientErrorCode> = new Set(["unavailable", "no-leader", "timeout", "learner"]);
+import { ClientError, isUnreachable, toClientError } from "../client-error.ts";
 
 const checkCluster = "check the cluster's health, and the connections to its members";
 
@@ -23,7 +21,7 @@ export function explain(cause: unknown, subject: string, { isWrite = false } = {
     const details = { outcome, endpoint, grpcCode, serverText, remedy, cause: error };
     return new ClientError(code, `${subject} cannot use its keys: ${problem}`, details);
   }
-  if (!unreachable.has(code)) return error;
+  if (!isUnreachable(error)) return error;
   const remedy = outcome === "unknown" && !isWrite ? checkCluster : error.remedy;
   const details = { outcome, endpoint, remedy, isTransient: true, cause: error };
   return new ClientError(

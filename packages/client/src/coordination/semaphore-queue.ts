@@ -6,23 +6,35 @@
  * fits in an outdated copy of the queue still fits.
  */
 
+import { closedError } from "../client-error.ts";
+import { op } from "../keys/operation.ts";
+import { toBytes } from "../keys/selection.ts";
+import { beginTxn, compare } from "../keys/txn.ts";
+import { deleteKey } from "../leases/delete-key.ts";
 import { LocalQueue } from "../locks/local-queue.ts";
+import type { Limits, Recipe } from "../locks/place.ts";
+import { goneError, QueueKey } from "../locks/queue-key.ts";
 import type { Coordinator } from "./coordinator.ts";
-import { readRequests } from "./key-layout.ts";
+import { hasRoom, readRequests } from "./key-layout.ts";
 import { Mirror } from "./mirror.ts";
 
+/** The minimum timeout for the requests that distinguish `busy` from `no-quorum`, however short the wait. */
+export const callTimeoutMsMin = 2_000;
 const probeEveryMs = 5_000;
+/** While a client has more keys in the queue, it follows a mirror instead of reading all keys with each put. */
+const keysWithoutMirrorMax = 16;
+
+/** What a key asks for. */
+type Demand = { readonly weight: number; readonly limit: number; readonly ttlSeconds: number };
 
 /** One client's state of a semaphore. */
 export class SemaphoreQueue {
   readonly local: LocalQueue;
-  /** This client's requests that are in the store or on their way there. */
-  keys = 0;
-  /** A revision at which a request fitted, or 0. Unless a key was created since, the next one probably fits too. */
-  roomAt = 0;
   private readonly coordinator: Coordinator;
   private readonly prefix: string;
-  private users = 0;
+  /** A revision at which a request fitted, or 0. Unless a key was created since, the next one probably fits too. */
+  private roomAt = 0;
+  private latestRecipe: Recipe | null = null;
   private openMirror: Mirror | null = null;
   /** The create revision of the newest request that is granted, as of the mirror's revision `grantedAt`. */
   private lastGranted = 0;
@@ -31,27 +43,117 @@ export class SemaphoreQueue {
   constructor(coordinator: Coordinator, prefix: string) {
     this.coordinator = coordinator;
     this.prefix = prefix;
-    this.local = new LocalQueue(coordinator.clock);
+    this.local = new LocalQueue(coordinator.clock, () => {
+      this.openMirror?.close();
+      this.openMirror = null;
+    });
   }
 
-  /** A copy of the store's queue, which is opened on first use and closed after the last user. */
-  get mirror(): Mirror {
+  /** The recipe of a request. Equal requests in a row share one, which keeps a long queue small. */
+  recipeFor(demand: Demand): Recipe {
+    const { caller, leasePool } = this.coordinator;
+    const id = `${demand.weight} ${demand.limit} ${demand.ttlSeconds}`;
+    if (this.latestRecipe?.id === id) return this.latestRecipe;
+    this.latestRecipe = {
+      caller,
+      id,
+      createKey: async (limits) =>
+        new QueueKey(caller, await leasePool.take(demand.ttlSeconds, true, limits), toBytes(this.prefix)),
+      put: (key, isTry, limits) => this.put(key, demand, isTry, limits),
+      wait: (key, signal) => this.wait(key, signal),
+      isBlocked: async (key, signal) => {
+        await this.mirror.sync(callTimeoutMsMin, signal);
+        return !signal.aborted && !this.isDecided(key);
+      },
+      // A place can be lost while it waits, as after a pause of the process.
+      rejoinsAfter: ({ code }) => code === "lease-lost" || code === "lease-not-found",
+    };
+    return this.latestRecipe;
+  }
+
+  /** Reports the loss of a granted key when it is deleted, until the signal is aborted. */
+  async watch(key: QueueKey, signal: AbortSignal): Promise<void> {
+    const { mirror } = this;
+    await mirror.until(() => mirror.revision >= key.createRevision, Number.POSITIVE_INFINITY, signal);
+    if (signal.aborted) return;
+    if (await mirror.until(() => this.isGone(key), Number.POSITIVE_INFINITY, signal)) key.lose();
+  }
+
+  /** A copy of the store's queue, which is opened on first use and closed when the local queue is empty. */
+  private get mirror(): Mirror {
     this.openMirror ??= new Mirror(this.coordinator, this.prefix, { probeEveryMs });
     return this.openMirror;
   }
 
-  enter(): void {
-    this.users++;
+  /** A try that would not fit is refused without a key, which would turn other tries away. */
+  private async put(
+    queueKey: QueueKey,
+    { weight, limit }: Demand,
+    isTry: boolean,
+    limits: Limits,
+  ): ReturnType<Recipe["put"]> {
+    const { prefix } = this;
+    const { caller, replica, history } = this.coordinator;
+    const { key, lease } = queueKey;
+    const isLong = this.local.places > keysWithoutMirrorMax;
+    if (isLong && isTry) {
+      await this.mirror.sync(limits.timeoutMs, limits.signal);
+      if (!hasRoom(this.mirror.values(), weight, limit)) return "refused";
+    }
+    const read = op.range(isLong ? { key } : { prefix });
+    const txn = beginTxn(caller)
+      .if(compare.missing(key))
+      .do(read, op.put(key, JSON.stringify({ replica, weight, limit }), { lease }))
+      .else(read);
+    const hadRoom = compare.createRevision({ prefix }).lessThan(this.roomAt + 1);
+    for (let next = !isLong && isTry ? txn.if(hadRoom) : txn; ; next = txn) {
+      const result = await next.commit(queueKey.putOptions(limits));
+      const { keyValues } = result.results[0];
+      const own = keyValues.find((keyValue) => Buffer.compare(keyValue.key, key) === 0);
+      const revision = result.succeeded ? result.revision : own?.createRevision;
+      this.roomAt = 0;
+      if (revision === undefined) {
+        if (!hasRoom(keyValues, weight, limit)) return "refused";
+      } else if (own !== undefined && queueKey.keyLease.isReused) {
+        // The key may be an earlier request's, from a restored backup, with an old token and another weight.
+        await deleteKey(caller, key, revision, limits);
+      } else {
+        queueKey.setStored(revision);
+        history.noteWrite(prefix, revision);
+        if (isLong) return "waiting";
+        const older = keyValues.filter(({ createRevision }) => createRevision < revision);
+        if (!hasRoom(older, weight, limit)) return isTry ? "refused" : "waiting";
+        this.roomAt = revision;
+        return "granted";
+      }
+    }
   }
 
-  leave(): void {
-    if (--this.users > 0) return;
-    this.openMirror?.close();
-    this.openMirror = null;
+  private async wait(key: QueueKey, signal: AbortSignal): Promise<void> {
+    const { mirror } = this;
+    const isDenied = (): boolean => mirror.error?.code === "permission-denied";
+    await mirror.until(() => this.isDecided(key) || isDenied(), Number.POSITIVE_INFINITY, signal);
+    signal.throwIfAborted();
+    if (mirror.signal.aborted) throw closedError();
+    // Throws if the permission is still missing.
+    if (!this.isDecided(key)) await mirror.sync(callTimeoutMsMin, signal);
+    if (!this.isDecided(key) || this.isGone(key)) throw goneError(key.key);
+  }
+
+  private isDecided(key: QueueKey): boolean {
+    const { createRevision } = key;
+    return (
+      (this.openMirror?.revision ?? 0) >= createRevision &&
+      (this.isGone(key) || this.isGranted(createRevision))
+    );
+  }
+
+  private isGone({ key, createRevision }: QueueKey): boolean {
+    return this.openMirror?.get(key)?.createRevision !== createRevision;
   }
 
   /** Whether the request with this create revision, which must be in the mirror, is granted. */
-  isGranted(fencingToken: number): boolean {
+  private isGranted(fencingToken: number): boolean {
     const { mirror } = this;
     if (this.grantedAt !== mirror.revision) {
       this.grantedAt = mirror.revision;

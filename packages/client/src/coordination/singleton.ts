@@ -7,6 +7,7 @@ import { onAbort } from "../abort.ts";
 import { checkFunction, checkInteger, checkOptions, type Rules } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { ClientError } from "../client-error.ts";
+import { waitClock } from "../former-clock.ts";
 import { releaseTimeoutMs } from "../leases/lease.ts";
 import type { HeldPosition, QueuePosition } from "../locks/position.ts";
 import { acquireFirstPosition } from "../locks/queue.ts";
@@ -112,7 +113,7 @@ export class Singleton implements AsyncDisposable {
         Math.max(restartDelayMs, restartDelayMsMax),
         restartDelayMs * 2 ** taskFailures++,
       );
-      await pause(clock, delayMs * (1 + random() / 4), signal);
+      await pause(waitClock(clock, 0), delayMs * (1 + random() / 4), signal);
     }
   }
 
@@ -139,8 +140,8 @@ export class Singleton implements AsyncDisposable {
   }
 
   /** Runs the task until the role ends, and releases the role. Resolves to whether the task failed. */
-  private async serve({ position, lease, leave }: HeldPosition, stopped: AbortSignal): Promise<boolean> {
-    const { key, fencingToken } = position;
+  private async serve({ position, leave }: HeldPosition, stopped: AbortSignal): Promise<boolean> {
+    const { key, fencingToken, lease } = position;
     const { hold, end } = createHold(this.subject, key, fencingToken, lease, position.signal);
     const forget = onAbort(stopped, () => end(stoppedError(this.subject)));
     let hasFailed = false;

@@ -23,6 +23,8 @@ export type LeaseExpiryListener = {
 const patienceMsMin = 200;
 /** … and no more. */
 const patienceMsMax = 5_000;
+/** A lease has its whole TTL if it was renewed within a fiftieth of it, and within this time. */
+const freshMsMax = 100;
 
 /** One lease, as long as it is ours. */
 export class LeaseExpiry {
@@ -41,6 +43,8 @@ export class LeaseExpiry {
   private sentMs: number | null = null;
   /** Whether the owner was notified that a renewal is due. */
   private isDue = false;
+  /** The callers of `refresh`, each with the earliest send time of a renewal that satisfies it. */
+  private readonly refreshes = new Map<() => void, number>();
   private cancelTimer: () => void = () => {};
 
   /** `sentMs`: when the grant was sent. The lease counts as held for `trustedShare` of its TTL. */
@@ -71,6 +75,21 @@ export class LeaseExpiry {
     return 0;
   }
 
+  /** Whether a renewal is due or outstanding. */
+  get isRenewing(): boolean {
+    return this.isDue;
+  }
+
+  /** Renews the lease now, and resolves when that has succeeded or the lease has ended. Null if it has its whole TTL already. */
+  refresh(): Promise<void> | null {
+    const sinceMs = this.clock.now() - Math.min(freshMsMax, this.ttlMs / 50);
+    if (this.remainingMs() <= 0 || this.heldSinceMs >= sinceMs) return null;
+    return new Promise((resolve) => {
+      this.refreshes.set(resolve, sinceMs);
+      this.settleRefreshes();
+    });
+  }
+
   /** A renewal is about to be sent. */
   sent(): void {
     this.sentMs = this.clock.now();
@@ -90,6 +109,7 @@ export class LeaseExpiry {
     this.sentMs = null;
     this.isDue = false;
     this.arm();
+    this.settleRefreshes();
   }
 
   /** The outstanding renewal will get no response. The owner sends another when it can. */
@@ -102,6 +122,18 @@ export class LeaseExpiry {
   release(error: ClientError): void {
     this.cancelTimer();
     if (!this.signal.aborted) this.controller.abort(error);
+    this.settleRefreshes();
+  }
+
+  private settleRefreshes(): void {
+    for (const [resolve, sinceMs] of this.refreshes) {
+      if (this.heldSinceMs < sinceMs && !this.signal.aborted) continue;
+      this.refreshes.delete(resolve);
+      resolve();
+    }
+    if (this.refreshes.size === 0 || this.isDue) return;
+    this.isDue = true;
+    this.owner.onDue(this);
   }
 
   private lose(why: string): void {

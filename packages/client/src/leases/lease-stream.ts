@@ -58,6 +58,7 @@ export class LeaseStream {
   close(): void {
     this.open?.stream.cancel();
     this.open = null;
+    this.failures = 0;
     this.due.clear();
     this.sent.clear();
   }

@@ -7,6 +7,7 @@ import { pause, toError } from "@quorate/foundation";
 import { checkOptions } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { type Caller, type CallOptions, callRules } from "../calls/caller.ts";
+import { within } from "../calls/within.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
 import { LeaseExpiry, type LeaseExpiryListener } from "./lease-expiry.ts";
 import { LeaseStream } from "./lease-stream.ts";
@@ -27,6 +28,19 @@ export type LeaseOptions = CallOptions & {
 
 /** The timeout of a release whose failure is not reported. */
 export const releaseTimeoutMs = 2_000;
+/** A close waits no longer to revoke a lease that has no keys. */
+export const closeTimeoutMs = 500;
+
+/** A lease that exists in the store, and is not renewed. */
+export type SuspendedLease = {
+  readonly id: bigint;
+  /** The TTL of the request that has granted it. */
+  readonly requestedSeconds: number;
+  /** Whether more than half of its TTL is left. */
+  readonly isUsable: () => boolean;
+  /** Continues the renewals, with a new object. */
+  readonly resume: () => Lease;
+};
 
 /** A lease that this client keeps alive. */
 export class Lease implements AsyncDisposable {
@@ -79,7 +93,7 @@ export class Lease implements AsyncDisposable {
   }
 }
 
-type Entry = { readonly lease: Lease; readonly expiry: LeaseExpiry };
+type Entry = { readonly lease: Lease; readonly expiry: LeaseExpiry; readonly requestedSeconds: number };
 
 /** All leases of a client. */
 export class LeaseHub {
@@ -119,32 +133,41 @@ export class LeaseHub {
     return this.keepAlive(id, ttl, sentMs, options);
   }
 
-  /**
-   * Returns a new lease at once, and grants it in the background; this client's key-value calls wait for that. If `ended`
-   * is aborted, the lease has already ended.
-   */
-  reserve(ttlSeconds: number, ended: AbortSignal): Lease {
-    const { clock, random } = this.caller.settings;
-    const part = (): bigint => BigInt(Math.floor(random() * 2 ** 31));
-    const id = (part() << 31n) + part() + 1n;
-    const lease = this.keepAlive(id, ttlSeconds, clock.now(), { ttlSeconds });
-    if (ended.aborted) this.release(lease, toClientError(ended.reason));
-    else {
-      const request = LeaseGrantRequest.create({ ttl: ttlSeconds, id });
-      // If the grant fails, the first renewal reports the loss.
-      const granted = this.caller.unary(leaseService.methods.leaseGrant, request, { repeatable: true });
-      this.caller.holdFor(granted, () => null);
-    }
-    return lease;
+  /** Resolves when the lease has its whole TTL, after a renewal if necessary. Throws ClientError. */
+  async refresh(lease: Lease, options: CallOptions): Promise<void> {
+    const renewed = this.held.get(lease)?.expiry.refresh();
+    if (renewed) await within(this.caller, renewed, "the lease was not renewed in time", options);
+    lease.throwIfLost();
   }
 
-  /** Stops renewing a lease that is held, and ends its object. Returns the function that continues with another object. */
-  suspend(lease: Lease): () => Lease {
+  /**
+   * Stops renewing a lease, and ends its object. Returns null and does nothing if the lease is lost, or during a renewal,
+   * whose response would be taken for that of a later one.
+   */
+  suspend(lease: Lease): SuspendedLease | null {
+    const { settings, lifetime } = this.caller;
     const { id, ttlSeconds } = lease;
-    const untilMs = this.caller.settings.clock.now() + lease.remainingMs();
+    const untilMs = settings.clock.now() + lease.remainingMs();
+    const entry = this.held.get(lease);
+    if (entry === undefined || entry.expiry.isRenewing) return null;
+    const { requestedSeconds } = entry;
     const sinceMs = untilMs - ttlSeconds * 1_000 * this.trustedShare;
-    this.release(lease, new ClientError("lease-lost", `lease ${id.toString(16)} was released`));
-    return () => this.keepAlive(id, ttlSeconds, sinceMs, { ttlSeconds });
+    this.release(lease);
+    return {
+      id,
+      requestedSeconds,
+      isUsable: () => !lifetime.aborted && untilMs - settings.clock.now() > ttlSeconds * 500,
+      resume: () => this.keepAlive(id, ttlSeconds, sinceMs, { ttlSeconds: requestedSeconds }),
+    };
+  }
+
+  /** An ended lease that stands for one whose ID has passed to another user. The store does not know its ID. */
+  ended({ id, ttlSeconds }: Lease): Lease {
+    const lease = this.keepAlive(id ^ (1n << 62n), ttlSeconds, this.caller.settings.clock.now(), {
+      ttlSeconds,
+    });
+    this.release(lease);
+    return lease;
   }
 
   private keepAlive(id: bigint, ttl: number, sentMs: number, options: LeaseOptions): Lease {
@@ -156,7 +179,7 @@ export class LeaseHub {
     };
     const expiry = new LeaseExpiry(id, ttl, sentMs, clock, owner, this.trustedShare);
     const lease = new Lease(this, expiry, ttl);
-    this.held.set(lease, { lease, expiry });
+    this.held.set(lease, { lease, expiry, requestedSeconds: options.ttlSeconds });
     return lease;
   }
 
@@ -165,7 +188,7 @@ export class LeaseHub {
     this.regrants.get(lease)?.abort();
     this.regrants.delete(lease);
     if (this.held.has(lease)) this.revoking.add(lease);
-    this.release(lease, new ClientError("lease-lost", `lease ${lease.id.toString(16)} was released`));
+    this.release(lease);
     if (this.revoking.has(lease)) {
       await revokeLease(this.caller, lease.id, options);
       this.revoking.delete(lease);
@@ -182,11 +205,14 @@ export class LeaseHub {
     this.stream.close();
   }
 
-  private release(lease: Lease, error: ClientError): void {
+  /** Stops renewing a lease without revoking it. `error` aborts its signal. */
+  release(lease: Lease, error?: ClientError): void {
     const entry = this.held.get(lease);
     if (entry === undefined) return;
     this.held.delete(lease);
-    entry.expiry.release(error);
+    entry.expiry.release(
+      error ?? new ClientError("lease-lost", `lease ${lease.id.toString(16)} was released`),
+    );
     this.stream.forget(entry.expiry, this.held.size === 0);
   }
 

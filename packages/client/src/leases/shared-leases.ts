@@ -1,41 +1,40 @@
 /**
- * One lease per TTL for all locks, permits and roles of a client.
+ * One lease per TTL for all schedules of a client. No API returns it to the program.
  *
  * Such a lease may be renewed for ever, so it does not clean up after a single user. Three things do: a user repeats
  * its deletion until the outcome is known; a user that is in doubt retires the lease, which is then revoked after its
- * last use; and a regular audit deletes the keys that no user owns, such as those of a late request or a restored backup.
- * The audit also reports keys that a restore has removed, which no watch shows.
+ * last use; and a regular audit deletes the schedules' keys that no user owns, as after a late request or a restore.
  */
 
 import { LeaseTimeToLiveRequest, leaseService } from "@quorate/etcd-api";
 import { onAbort } from "../abort.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
-import { canceledError } from "../calls/endpoint.ts";
-import { ClientError, toClientError } from "../client-error.ts";
+import { within } from "../calls/within.ts";
+import { toClientError } from "../client-error.ts";
 import { type Bytes, keyId, toBytes } from "../keys/selection.ts";
 import { deleteUnusedKey } from "./delete-key.ts";
-import { type Lease, type LeaseHub, releaseTimeoutMs, revokeLease } from "./lease.ts";
+import {
+  closeTimeoutMs,
+  type Lease,
+  type LeaseHub,
+  releaseTimeoutMs,
+  revokeLease,
+  type SuspendedLease,
+} from "./lease.ts";
 
 /** One user's share of a lease, which is kept alive until all uses have ended. */
 export type LeaseUse = {
   readonly lease: Lease;
-  /**
-   * Protects a key from the audit, from before it is put. The audit calls `onMissing` if it has not seen the key. Returns
-   * the function that undoes this, as `end` does.
-   */
-  own(key: Bytes, onMissing?: () => Promise<void>): () => void;
+  /** Protects a key from the audit, from before it is put. Returns the function that undoes this, as `end` does. */
+  own(key: Bytes): () => void;
   /** Keeps the lease from later users, and has it revoked after its last use. */
   retire(): void;
-  /** If this is the only use, retires the lease and returns true: it may then get any other keys. */
-  takeOver(): boolean;
   /** Ends the use, and waits briefly for the revocation that this may cause. Only the first call counts. Never rejects. */
   end(): Promise<void>;
 };
 
 /** An unused lease is suspended after this time, so that it does not keep the process alive. */
 const lingerMs = 100;
-/** A close waits no longer to revoke a lease that has no keys. */
-const closeTimeoutMs = 500;
 
 /** The shared leases of one {@link LeaseHub}. */
 export class SharedLeases {
@@ -61,7 +60,11 @@ export class SharedLeases {
       const isJoining = this.granting.has(ttlSeconds);
       const granting = this.granting.get(ttlSeconds) ?? this.grant(ttlSeconds, endMs - clock.now());
       try {
-        const granted = await this.within(granting, isJoining ? endMs : null, options.signal);
+        const timeoutMs = isJoining ? endMs - clock.now() : Number.POSITIVE_INFINITY;
+        const granted = await within(this.caller, granting, "no lease was granted in time", {
+          ...options,
+          timeoutMs,
+        });
         if (!granted.isRetired) return granted.use();
       } catch (error) {
         // The grant had another user's timeout.
@@ -95,33 +98,16 @@ export class SharedLeases {
     this.granting.set(ttlSeconds, granting);
     return granting;
   }
-
-  private within<T>(promise: Promise<T>, endMs: number | null, signal: AbortSignal | undefined): Promise<T> {
-    const { clock } = this.caller.settings;
-    const { promise: limited, resolve, reject } = Promise.withResolvers<T>();
-    const expire = (): void =>
-      reject(new ClientError("timeout", "no lease was granted in time", { isTransient: true }));
-    const cancelTimer = endMs === null ? null : clock.setTimer(expire, endMs - clock.now());
-    const forget = onAbort(signal, () => signal && reject(canceledError(signal, null)));
-    promise.then(resolve, reject);
-    return limited.finally(() => {
-      cancelTimer?.();
-      forget();
-    });
-  }
 }
-
-type Owner = { readonly onMissing: (() => Promise<void>) | undefined };
 
 class SharedLease {
   isRetired = false;
   private readonly caller: Caller;
   private readonly hub: LeaseHub;
   private lease: Lease;
-  private suspended: { readonly untilMs: number; readonly resume: () => Lease } | null = null;
+  private suspended: SuspendedLease | null = null;
   private uses = 0;
-  private readonly owners = new Map<string, Set<Owner>>();
-  private isTakenOver = false;
+  private readonly owners = new Map<string, Set<object>>();
   private auditAtMs: number;
   /** Cancels the next audit while the lease is in use, and otherwise its suspension. */
   private cancelTimer: () => void = () => undefined;
@@ -137,9 +123,8 @@ class SharedLease {
 
   /** A new user must not get a lease that is about to expire. */
   get isUsable(): boolean {
-    const { suspended, lease, caller } = this;
-    const leftMs = suspended === null ? lease.remainingMs() : suspended.untilMs - caller.settings.clock.now();
-    return !this.isRetired && !caller.lifetime.aborted && leftMs > lease.ttlSeconds * 500;
+    const { suspended, lease } = this;
+    return !this.isRetired && (suspended?.isUsable() ?? lease.remainingMs() > lease.ttlSeconds * 500);
   }
 
   use(): LeaseUse {
@@ -154,9 +139,9 @@ class SharedLease {
     let hasEnded = false;
     return {
       lease,
-      own(key, onMissing) {
+      own(key) {
         const id = keyId(toBytes(key));
-        const owner = { onMissing };
+        const owner = {};
         const all = owners.get(id) ?? new Set();
         owners.set(id, all.add(owner));
         const disown = (): void => {
@@ -166,12 +151,6 @@ class SharedLease {
         return disown;
       },
       retire: () => this.retire(),
-      takeOver: () => {
-        if (hasEnded || this.uses > 1) return false;
-        this.isTakenOver = true;
-        this.retire();
-        return true;
-      },
       end: async () => {
         if (hasEnded) return;
         hasEnded = true;
@@ -200,8 +179,8 @@ class SharedLease {
 
   private linger(): void {
     this.setTimer(lingerMs, () => {
-      const untilMs = this.caller.settings.clock.now() + this.lease.remainingMs();
-      if (this.lease.isHeld()) this.suspended = { untilMs, resume: this.hub.suspend(this.lease) };
+      this.suspended = this.hub.suspend(this.lease);
+      if (this.suspended === null) this.linger();
     });
   }
 
@@ -218,14 +197,12 @@ class SharedLease {
   private async audit(): Promise<void> {
     const { caller, lease } = this;
     const request = LeaseTimeToLiveRequest.create({ id: lease.id, keys: true });
-    const missing = new Map(this.owners);
+    const prefix = keyId(toBytes(`${caller.settings.coordination.prefix}schedule/`));
     const { keys } = await caller.unary(leaseService.methods.leaseTimeToLive, request, { once: true });
     for (const key of keys) {
-      const isUsed = (): boolean => this.isTakenOver || this.owners.has(keyId(key));
-      missing.delete(keyId(key));
-      if (!isUsed()) await deleteUnusedKey(caller, lease, key, isUsed);
+      const isUsed = (): boolean => this.owners.has(keyId(key));
+      if (keyId(key).startsWith(prefix) && !isUsed()) await deleteUnusedKey(caller, lease, key, isUsed);
     }
-    for (const all of missing.values()) for (const { onMissing } of all) await onMissing?.();
   }
 
   private setTimer(delayMs: number, callback: () => void): void {

@@ -98,7 +98,7 @@ export async function* observe(
   }
 }
 
-/** A leader that reads its `lease` moves its key to another lease, which is no news to observers. */
+/** A leader on 0.4.0 that reads its `lease` moves its key to another lease, which is no news to observers. */
 function hasOnlyMoved(last: KeyValue | null | undefined, now: KeyValue | null): boolean {
   if (!last || !now) return false;
   const isSame = last.createRevision === now.createRevision && Buffer.compare(last.value, now.value) === 0;

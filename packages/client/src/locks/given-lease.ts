@@ -8,11 +8,13 @@
 
 import { pause } from "@quorate/foundation";
 import { backOffMs } from "../backoff.ts";
-import type { Caller } from "../calls/caller.ts";
+import type { Caller, CallOptions } from "../calls/caller.ts";
+import { op } from "../keys/operation.ts";
 import { keyId } from "../keys/selection.ts";
+import { beginTxn, compare } from "../keys/txn.ts";
 import { deleteUnusedKey } from "../leases/delete-key.ts";
 import type { Lease } from "../leases/lease.ts";
-import type { LeaseUse } from "../leases/shared-leases.ts";
+import type { KeyLease, QueueKey } from "./queue-key.ts";
 
 /** Successful polls after the latest doubt: more than five minutes at the longest backoff. */
 const pollsMax = 320;
@@ -20,20 +22,35 @@ const pollsMax = 320;
 /** The polls made so far, by key. */
 const polling = new WeakMap<Lease, Map<string, number>>();
 
-/** A use of the caller's lease for one key. `isUsed`: whether any task of this process has the key, or is putting it. */
-export function useGivenLease(
-  caller: Caller,
-  lease: Lease,
-  key: Uint8Array,
-  isUsed: () => boolean,
-): LeaseUse {
+/** The caller's lease for one key. `isUsed`: whether any task of this process has the key, or is putting it. */
+export function useGivenLease(caller: Caller, lease: Lease, isUsed: () => boolean): KeyLease {
   return {
     lease,
-    own: () => () => undefined,
-    retire: () => void removeLateKey(caller, lease, key, isUsed),
-    takeOver: () => false,
-    end: () => Promise.resolve(),
+    isReused: false,
+    refresh: () => Promise.resolve(),
+    expose: () => lease,
+    discard: () => undefined,
+    tidy: () => Promise.resolve(),
+    async remove(key, options) {
+      if (key.isInDoubt) {
+        void removeLateKey(caller, lease, key.key, isUsed);
+        key.createRevision ||= await findCreateRevision(caller, key, options);
+      }
+      await key.delete(options);
+    },
+    abandon: (key) => () => key.delete({}),
   };
+}
+
+/** Resolves to 0 if the key does not exist. */
+async function findCreateRevision(caller: Caller, { key }: QueueKey, options: CallOptions): Promise<number> {
+  // The deletion never has an effect. It makes this a write, which is ordered behind a canceled put that a read could overtake.
+  const found = await beginTxn(caller)
+    .if(compare.missing(key))
+    .do(op.delete(key))
+    .else(op.get(key))
+    .commit({ ...options, repeatable: true });
+  return found.succeeded ? 0 : (found.results[0]?.createRevision ?? 0);
 }
 
 /** Polls the key for several minutes, and deletes it whenever it is not used. Never throws. */

@@ -1,169 +1,330 @@
 /**
- * Queues this process's tasks that want the same lock or semaphore.
+ * This process's tasks that want the same lock or semaphore, and their places in the store's queue.
  *
- * Only as many tasks enter the store's queue as could hold at once. The others wait here, in order, at no cost to the
- * cluster. So replicas take turns, however many tasks each has.
+ * The places belong to the queue, and a granted place goes to the oldest task. Normally every task has a place, so all
+ * processes are served in the order of their requests. A queue is crowded if it is long, or if more of its tasks give up
+ * than are served. It then keeps only as many places as can hold at once, so that processes take turns, and a task that
+ * gives up leaves its place to the next one, so that the place reaches the front although no single task waits that long.
  */
 
 import type { Clock } from "@quorate/foundation";
 import type { Cancellation } from "../abort.ts";
-import type { ClientError } from "../client-error.ts";
+import { type ClientError, isUnreachable, toClientError } from "../client-error.ts";
+import { setWaitTimer } from "../former-clock.ts";
+import { Place, type Recipe } from "./place.ts";
+import type { QueueKey } from "./queue-key.ts";
 
 /** A task's request. A lock has a weight and a limit of 1. */
 export type LocalRequest = {
+  readonly recipe: Recipe;
   readonly weight: number;
   readonly limit: number;
-  /** After this time the task waits only for requests in flight, and gets `refusal()` once others are known to be ahead. */
+  /** After this time the task gets `refusal()`. 0 is a try, which takes a place only if that is granted at once. */
   readonly waitMs: number;
   readonly refusal: () => ClientError;
-  /** How long the task would try to reach the cluster. */
+  /** How long the task tries to reach the cluster. */
   readonly timeoutMs: number;
   /** Ends the wait with its reason. */
   readonly cancellation: Cancellation;
+  /** Whether the program has passed a signal, and so may give up at any time. */
+  readonly hasSignal: boolean;
 };
 
-/** A task's right to have a key in the store. What the task learns there also decides for those behind it. */
-export type Turn = {
-  /** Whether the key is known to be in the store, and is not being deleted. */
-  setSettled(isSettled: boolean): void;
-  /** The store has turned this task away. Refuses the tasks that were here when its turn began, and do not wait either. */
-  refuse(): void;
-  /** If the cluster was unavailable, fails the tasks that have waited for it long enough. */
-  fail(error: ClientError): void;
-  /** Lets the next tasks continue. Only the first call counts. */
-  leave(): void;
-};
+/** A queue is crowded if it has this many more waiting tasks than permits, … */
+const placesMax = 32;
+/** … or if this many more tasks have given up at its front than were served. */
+const giveUpsMax = 8;
+/** An attempt with less time could fail on a cluster that has recovered. */
+const attemptMsMin = 2_000;
 
 type Waiter = {
   readonly request: LocalRequest;
   readonly number: number;
   readonly sinceMs: number;
-  readonly resolve: (turn: Turn) => void;
+  readonly resolve: (key: QueueKey) => void;
   readonly reject: (error: unknown) => void;
+  place: Place | null;
   cancelTimer?: () => void;
 };
 
 /** See the top of this file. */
 export class LocalQueue {
+  /** The number of places, granted or not. */
+  places = 0;
   private readonly clock: Clock;
   private readonly onEmpty: () => void;
-  /** By number, from `first` to below `next`. */
+  private readonly hasOneKey: boolean;
+  /** By number, from `first` to below `next`. All below `firstPlaceless` have a place. */
   private readonly waiters = new Map<number, Waiter>();
-  private readonly impatient = new Set<Waiter>();
   private first = 0;
+  private firstPlaceless = 0;
   private next = 0;
-  /** The weight of all turns, and of the settled ones. */
-  private admitted = 0;
-  private settled = 0;
+  /** The tasks whose `waitMs` is over. They wait only until others are known to be ahead. */
+  private readonly late = new Set<Waiter>();
+  /** The places that are not granted yet, and those of them whose keys are being put. */
+  private readonly waiterAt = new Map<Place, Waiter>();
+  private readonly entering = new Set<Place>();
+  /** The weight of all places, and of those whose keys are known to be in the store and are not being deleted. */
+  private placedWeight = 0;
+  private storedWeight = 0;
+  private giveUps = 0;
+  private isCrowded = false;
+  /** Since when all attempts to put a key have found the cluster out of reach. */
+  private outageSinceMs: number | null = null;
+  private isAdvancing = false;
 
-  constructor(clock: Clock, onEmpty: () => void = () => undefined) {
+  /** `hasOneKey`: all places would have the same key, so there is only one at a time. */
+  constructor(clock: Clock, onEmpty: () => void, hasOneKey = false) {
     this.clock = clock;
     this.onEmpty = onEmpty;
+    this.hasOneKey = hasOneKey;
   }
 
-  /** The requests that wait here, oldest first. */
-  waiting(): LocalRequest[] {
-    return [...this.waiters.values()].map(({ request }) => request);
+  /** The requests that have no place, oldest first. */
+  placeless(): LocalRequest[] {
+    return [...this.waiters.values()].flatMap(({ request, place }) => (place === null ? [request] : []));
   }
 
-  /** Resolves when it is the task's turn. Rejects with ClientError, or the reason of the cancellation. */
-  enter(request: LocalRequest): Promise<Turn> {
+  /** Resolves to a granted key, which the task must remove. Rejects with ClientError, or the reason of the cancellation. */
+  acquire(request: LocalRequest): Promise<QueueKey> {
     return new Promise((resolve, reject) => {
       const { waitMs, cancellation } = request;
-      if (cancellation.reason !== null) {
-        if (this.admitted === 0) this.onEmpty();
-        return reject(cancellation.reason);
-      }
-      const waiter: Waiter = { request, number: this.next++, sinceMs: this.clock.now(), resolve, reject };
+      this.advanceSoon();
+      if (cancellation.reason !== null) return reject(cancellation.reason);
+      const sinceMs = this.clock.now();
+      const waiter: Waiter = { request, number: this.next++, sinceMs, resolve, reject, place: null };
       this.waiters.set(waiter.number, waiter);
-      cancellation.listener = (reason) => {
-        this.reject(waiter, reason);
-        this.advance();
-      };
-      if (waitMs <= 0) this.impatient.add(waiter);
+      cancellation.listener = (reason) => this.giveUp(waiter, reason);
+      if (waitMs <= 0) this.late.add(waiter);
+      else if (Number.isFinite(waitMs))
+        waiter.cancelTimer = setWaitTimer(this.clock, () => this.expire(waiter), waitMs);
+    });
+  }
+
+  /** Advances after the current task, so that a burst of requests or cancellations is judged as a whole. */
+  private advanceSoon(): void {
+    if (this.isAdvancing) return;
+    this.isAdvancing = true;
+    void Promise.resolve().then(() => {
+      this.isAdvancing = false;
       this.advance();
-      if (waitMs <= 0 || !Number.isFinite(waitMs) || !this.waiters.has(waiter.number)) return;
-      waiter.cancelTimer = this.clock.setTimer(() => {
-        this.impatient.add(waiter);
-        this.advance();
-      }, waitMs);
     });
   }
 
   private advance(): void {
-    const head = this.admit();
-    if (head !== undefined && this.settled + head.weight > head.limit) this.refuse(() => true);
-    if (this.admitted === 0) this.onEmpty();
+    const blocked = this.openPlaces()?.request;
+    if (blocked !== undefined && this.storedWeight + blocked.weight > blocked.limit) this.refuseLate();
+    if (this.waiters.size > 0) return;
+    this.outageSinceMs = null;
+    if (this.places === 0) this.onEmpty();
   }
 
-  /** Returns the first request that does not fit. */
-  private admit(): LocalRequest | undefined {
-    for (; this.first < this.next; this.first++) {
-      const waiter = this.waiters.get(this.first);
-      if (waiter === undefined) continue;
-      const { request } = waiter;
-      if (this.admitted + request.weight > request.limit) return request;
-      this.remove(waiter);
-      waiter.resolve(this.beginTurn(request));
+  /** Returns the first task that has to wait for its place. */
+  private openPlaces(): Waiter | undefined {
+    const isOverloaded = this.giveUps >= giveUpsMax;
+    for (let oldest = this.oldestPlaceless(); oldest !== undefined; oldest = this.oldestPlaceless()) {
+      this.isCrowded ||=
+        this.hasOneKey || isOverloaded || this.waiters.size > oldest.request.limit + placesMax;
+      // Under overload the oldest task is about to give up, and may have no heir. The newest has its whole wait left.
+      const newest = isOverloaded ? this.waiters.get(this.next - 1) : undefined;
+      const waiter = newest?.place === null && !this.late.has(newest) ? newest : oldest;
+      if (!this.mayOpen(waiter)) return oldest;
+      this.open(waiter);
+    }
+    this.isCrowded = false;
+    return undefined;
+  }
+
+  private mayOpen(waiter: Waiter): boolean {
+    const { weight, limit, recipe } = waiter.request;
+    if (this.placedWeight + weight <= limit) return true;
+    if (this.late.has(waiter) || (this.isCrowded && this.placedWeight >= limit)) return false;
+    // Concurrent puts can arrive in any order, which matters unless their tasks can exchange places.
+    for (const place of this.entering) if (!place.suits(recipe)) return false;
+    return true;
+  }
+
+  private open(opener: Waiter): void {
+    const { recipe, weight, limit, timeoutMs } = opener.request;
+    const { next, outageSinceMs } = this;
+    const startMs = this.clock.now();
+    const place = new Place(recipe, this.late.has(opener), {
+      onStored: () => {
+        this.storedWeight += weight;
+        this.outageSinceMs = null;
+        this.entering.delete(place);
+        this.openPlaces();
+        this.refuseLate();
+        this.refuseIfBlocked(place);
+      },
+      onLeaving: () => (this.storedWeight -= weight),
+      onLeft: () => {
+        this.places--;
+        this.placedWeight -= weight;
+        this.advanceSoon();
+      },
+    });
+    place.requestsBefore = next;
+    this.places++;
+    this.placedWeight += weight;
+    this.entering.add(place);
+    this.assign(opener, place);
+    const onRefused = (): void => {
+      this.outageSinceMs = null;
+      this.fail(opener, opener.request.refusal());
+      // The store had no room while these tasks were waiting.
+      this.refuseLate(
+        ({ number, request }) => number < next && request.limit - request.weight <= limit - weight,
+      );
+    };
+    const onError = (error: ClientError): void => {
+      if (this.entering.has(place) && isUnreachable(error)) {
+        // One failed request is no outage.
+        if (outageSinceMs !== null) this.failOverdue(recipe, error);
+        this.outageSinceMs ??= startMs;
+      }
+      const waiter = this.waiterAt.get(place) as Waiter;
+      if (waiter === opener && !recipe.rejoinsAfter?.(error)) return this.fail(waiter, error);
+      this.assign(waiter, null);
+      void this.withdraw(place, true);
+    };
+    place.enter(Math.min(timeoutMs, Math.max(attemptMsMin, this.patienceMs(opener)))).then(
+      (key) => this.waiterAt.has(place) && (key === null ? onRefused() : this.grant(place, key)),
+      (cause: unknown) => this.waiterAt.has(place) && onError(toClientError(cause)),
+    );
+  }
+
+  private grant(place: Place, key: QueueKey): void {
+    const assigned = this.waiterAt.get(place) as Waiter;
+    const oldest = this.oldest() as Waiter;
+    const mayExchange = mayTake(oldest, place) && (oldest.place === null || mayTake(assigned, oldest.place));
+    const winner = mayExchange ? oldest : assigned;
+    if (winner !== assigned) this.assign(assigned, winner.place);
+    this.waiterAt.delete(place);
+    this.giveUps = Math.max(0, this.giveUps - 1);
+    this.remove(winner);
+    winner.resolve(key);
+  }
+
+  private expire(waiter: Waiter): void {
+    const { request, place } = waiter;
+    if (request.recipe.isBlocked === undefined) return this.giveUp(waiter, request.refusal());
+    this.late.add(waiter);
+    if (place === null) this.advanceSoon();
+    else this.refuseIfBlocked(place);
+  }
+
+  /** If the task of a place is late, asks the store whether others are ahead. */
+  private refuseIfBlocked(place: Place): void {
+    const waiter = this.waiterAt.get(place);
+    if (waiter === undefined || !this.late.has(waiter) || this.entering.has(place)) return;
+    const end = (error: unknown): unknown =>
+      this.waiterAt.get(place) === waiter && this.giveUp(waiter, error);
+    const { next } = this;
+    place.isBlocked().then((isBlocked) => {
+      if (isBlocked) place.requestsBefore = Math.max(place.requestsBefore, next);
+      return isBlocked && end(waiter.request.refusal());
+    }, end);
+  }
+
+  private refuseLate(applies: (waiter: Waiter) => boolean = () => true): void {
+    for (const waiter of this.late) {
+      if (waiter.place !== null || !applies(waiter)) continue;
+      this.giveUp(waiter, waiter.request.refusal());
+      // A lighter request may fit.
+      this.openPlaces();
+    }
+  }
+
+  /** Fails the tasks without a place that have spent their own timeout in the outage. */
+  private failOverdue({ caller }: Recipe, error: ClientError): void {
+    for (const waiter of this.waiters.values())
+      if (waiter.place === null && waiter.request.recipe.caller === caller && this.patienceMs(waiter) <= 0)
+        this.fail(waiter, error);
+  }
+
+  /** What the present outage has left of a task's timeout. */
+  private patienceMs({ request, sinceMs }: Waiter): number {
+    const nowMs = this.clock.now();
+    return request.timeoutMs - (nowMs - Math.max(sinceMs, this.outageSinceMs ?? nowMs));
+  }
+
+  private giveUp(waiter: Waiter, reason: unknown): void {
+    const { place, request, sinceMs } = waiter;
+    const wasOldest = this.oldest() === waiter;
+    const heir = place === null ? undefined : this.heirOf(place, request);
+    if (heir !== undefined) {
+      waiter.place = null;
+      this.assign(heir, place);
+    }
+    this.fail(waiter, reason);
+    const next = this.oldest();
+    if (!wasOldest || request.waitMs <= 0 || next === undefined) return;
+    // A task that will wait much longer is served without any help.
+    const isAtRisk = next.request.hasSignal || next.request.waitMs <= 2 * (this.clock.now() - sinceMs);
+    this.giveUps = isAtRisk ? Math.min(2 * giveUpsMax, this.giveUps + 1) : 0;
+  }
+
+  /** The task that takes over a place, if the queue would otherwise open a new one at the back. */
+  private heirOf(place: Place, { weight, limit }: LocalRequest): Waiter | undefined {
+    if (!this.isCrowded || this.placedWeight - weight >= limit) return undefined;
+    const from = this.oldestPlaceless()?.number ?? this.next;
+    for (let number = from; number < Math.min(this.next, from + placesMax); number++) {
+      const waiter = this.waiters.get(number);
+      if (waiter?.place === null && !this.late.has(waiter) && mayTake(waiter, place)) return waiter;
     }
     return undefined;
   }
 
-  private beginTurn({ weight, limit }: LocalRequest): Turn {
-    const startMs = this.clock.now();
-    const { next } = this;
-    let settled = 0;
-    let hasLeft = false;
-    const settle = (now: number): void => {
-      this.settled += now - settled;
-      settled = now;
-    };
-    this.admitted += weight;
-    return {
-      setSettled: (isSettled) => {
-        if (hasLeft) return;
-        settle(isSettled ? weight : 0);
-        if (isSettled) this.refuse(() => true);
-      },
-      refuse: () =>
-        this.refuse(
-          ({ number, request }) => number < next && request.limit - request.weight <= limit - weight,
-        ),
-      fail: (error) => {
-        if (!error.isTransient) return;
-        const nowMs = this.clock.now();
-        for (const waiter of this.waiters.values())
-          if (nowMs - Math.max(startMs, waiter.sinceMs) >= waiter.request.timeoutMs / 2)
-            this.reject(waiter, error);
-      },
-      leave: () => {
-        if (hasLeft) return;
-        hasLeft = true;
-        settle(0);
-        this.admitted -= weight;
-        this.advance();
-      },
-    };
-  }
-
-  private refuse(applies: (waiter: Waiter) => boolean): void {
-    for (const waiter of this.impatient) {
-      if (!applies(waiter)) continue;
-      this.reject(waiter, waiter.request.refusal());
-      // A lighter request may fit.
-      this.admit();
-    }
-  }
-
-  private reject(waiter: Waiter, error: unknown): void {
+  /** Rejects a task once its place is withdrawn. */
+  private fail(waiter: Waiter, error: unknown): void {
     this.remove(waiter);
-    waiter.reject(error);
+    if (waiter.place === null) return waiter.reject(error);
+    // A close would end the clean-up, so it waits for all of it.
+    void this.withdraw(waiter.place, toClientError(error).code !== "closed").then(() => waiter.reject(error));
+  }
+
+  private withdraw(place: Place, isHurried: boolean): Promise<void> {
+    this.waiterAt.delete(place);
+    this.entering.delete(place);
+    this.advanceSoon();
+    return place.withdraw(isHurried && !this.hasOneKey);
+  }
+
+  private assign(waiter: Waiter, place: Place | null): void {
+    waiter.place = place;
+    if (place === null) this.firstPlaceless = Math.min(this.firstPlaceless, waiter.number);
+    else {
+      this.waiterAt.set(place, waiter);
+      this.refuseIfBlocked(place);
+    }
   }
 
   private remove(waiter: Waiter): void {
     this.waiters.delete(waiter.number);
-    this.impatient.delete(waiter);
+    this.late.delete(waiter);
     waiter.cancelTimer?.();
     waiter.request.cancellation.listener = null;
+    if (this.waiters.size === 0) this.giveUps = 0;
+    this.advanceSoon();
   }
+
+  private oldest(): Waiter | undefined {
+    while (this.first < this.next && !this.waiters.has(this.first)) this.first++;
+    return this.waiters.get(this.first);
+  }
+
+  private oldestPlaceless(): Waiter | undefined {
+    while (this.firstPlaceless < this.next && this.waiters.get(this.firstPlaceless)?.place !== null)
+      this.firstPlaceless++;
+    return this.waiters.get(this.firstPlaceless);
+  }
+}
+
+/**
+ * Whether a task can use another's place. Its token must exceed all that were granted before its request, and a place that
+ * leaves room for others may be granted, along with later ones, before this process learns of it.
+ */
+function mayTake({ request, number }: Waiter, place: Place): boolean {
+  return place.suits(request.recipe) && (request.weight === request.limit || number < place.requestsBefore);
 }

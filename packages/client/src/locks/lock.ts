@@ -6,13 +6,15 @@ import { checkFunction } from "../arguments.ts";
 import type { Bytes } from "../keys/selection.ts";
 import type { HeldPosition, QueuePosition } from "./position.ts";
 import { acquireFirstPosition, type QueueDeps, type QueueOptions } from "./queue.ts";
+import { goneError } from "./queue-key.ts";
 
 /** Options of `lock`. */
 export type LockOptions = QueueOptions;
 
 /**
- * A held lock, which is also a `Hold`. Clients take turns in the order of their requests, and so do the tasks within
- * each client. It is not reentrant: a task that requests a lock which it already holds deadlocks.
+ * A held lock, which is also a `Hold`. Contenders acquire it in the order of their requests, except that a client with
+ * a long or overloaded queue takes turns with the others. It is not reentrant: a task that requests a lock which it
+ * already holds deadlocks.
  *
  * No lock can prevent its holder from being paused and resuming after the lock has passed on. Protect exclusive work
  * with `guard`, or pass `fencingToken` to the resource so that it can compare tokens.
@@ -26,7 +28,7 @@ export type Lock = QueuePosition & {
 
 /** Acquires a lock. Throws ClientError. */
 export async function lock(deps: QueueDeps, name: Bytes, options: LockOptions): Promise<Lock> {
-  return toLock(await acquireFirstPosition(deps, name, "", options));
+  return toLock(await acquireFirstPosition(deps, name, null, options));
 }
 
 function toLock({ position, leave }: HeldPosition): Lock {
@@ -45,13 +47,15 @@ export async function withLock<T>(
   options: LockOptions,
 ): Promise<T> {
   checkFunction("the work of withLock", work);
-  const acquired = await acquireFirstPosition(deps, name, "", options);
+  const acquired = await acquireFirstPosition(deps, name, null, options);
+  const { queueKey } = acquired;
+  queueKey.isVerified = true;
   let result: T;
   {
     await using held = toLock(acquired);
     result = await work(held);
     held.throwIfLost();
   }
-  acquired.throwIfWasGone();
+  if (queueKey.wasGone) throw goneError(queueKey.key);
   return result;
 }

@@ -1,17 +1,17 @@
 /**
- * A task's key in the queue of a lock or a semaphore, from its put until it is known to be deleted.
+ * A key in the queue of a lock or a semaphore, from its put until it is known to be deleted.
  */
 
+import { joinBytes } from "@quorate/bytes";
 import { pause } from "@quorate/foundation";
+import { onAbort } from "../abort.ts";
 import { backOffMs } from "../backoff.ts";
 import type { Caller, CallOptions, InnerOptions } from "../calls/caller.ts";
-import { toClientError } from "../client-error.ts";
+import { ClientError, toClientError } from "../client-error.ts";
 import { get } from "../keys/kv.ts";
-import { op } from "../keys/operation.ts";
-import { beginTxn, compare } from "../keys/txn.ts";
+import { toBytes } from "../keys/selection.ts";
 import { deleteKey } from "../leases/delete-key.ts";
 import { type Lease, releaseTimeoutMs } from "../leases/lease.ts";
-import type { LeaseUse } from "../leases/shared-leases.ts";
 
 /** A holder watches for the deletion of its key only after this time, which most never reach. */
 export const watchAfterMs = 250;
@@ -19,30 +19,65 @@ export const watchAfterMs = 250;
 /** A caller whose put has had no response waits for the clean-up until this long after the put. */
 const cleanUpMs = 300;
 
+/** The lease of one queue key, which is the client's or the caller's. The asynchronous methods throw ClientError. */
+export type KeyLease = {
+  readonly lease: Lease;
+  /** Whether an earlier key has had this lease. */
+  readonly isReused: boolean;
+  /** Resolves when the lease has its whole TTL. */
+  refresh(options: CallOptions): Promise<void>;
+  /** Returns the lease for the program, which may attach keys to it or revoke it. */
+  expose(): Lease;
+  /** Records that the store may not have the lease. */
+  discard(): void;
+  /** Removes the key, and whatever ends with it. */
+  remove(key: QueueKey, options: CallOptions): Promise<void>;
+  /** Gives up a key whose removal has failed or was not tried. Returns the request that completes the removal. */
+  abandon(key: QueueKey): () => Promise<unknown>;
+  /** Deletes what earlier keys of the lease have left. */
+  tidy(key: QueueKey): Promise<void>;
+};
+
+/** The latest audit of each client. They run one at a time, so that many keys cause no burst. */
+const audits = new WeakMap<Caller, Promise<void>>();
+
 /** See the top of this file. */
 export class QueueKey {
   readonly key: Uint8Array;
+  readonly keyLease: KeyLease;
   readonly lease: Lease;
   /** The fencing token; 0 until the key is known to exist. */
   createRevision = 0;
+  /** When the key became known to exist. */
+  storedMs = 0;
   /** A put had an unknown outcome, so a copy of it may still arrive. */
   isInDoubt = false;
-  /** The deletion has found that somebody else had deleted the key. */
+  /** Whether the removal must find out `wasGone`, even if that takes a request. */
+  isVerified = false;
+  /** The removal has found that somebody else had deleted the key. */
   wasGone = false;
-  /** Called if the lease's audit finds that the key no longer exists. */
-  onGone: () => void = () => undefined;
+  /** Why the key or its lease was lost before the removal. */
+  lostWith: ClientError | null = null;
+  /** Called when the removal begins, and when its first attempt has ended. */
+  onLeaving: () => void = () => undefined;
+  onLeft: () => void = () => undefined;
   private readonly caller: Caller;
-  private readonly use: LeaseUse;
-  private isDeleting = false;
+  private readonly forgetLease: () => void;
+  private cancelAudit: () => void = () => undefined;
+  private onLost: (reason: ClientError) => void = () => undefined;
   private putMs = 0;
+  private removal: Promise<void> | null = null;
+  private isLeaving = false;
+  /** Set while a failed removal is being repeated. */
+  private completion: (() => Promise<unknown>) | null = null;
 
-  /** Takes over the use of the lease. */
-  constructor(caller: Caller, use: LeaseUse, key: Uint8Array) {
+  constructor(caller: Caller, keyLease: KeyLease, prefix: Uint8Array) {
+    const { lease } = keyLease;
     this.caller = caller;
-    this.use = use;
-    this.key = key;
-    this.lease = use.lease;
-    use.own(key, () => this.verify());
+    this.keyLease = keyLease;
+    this.lease = lease;
+    this.key = joinBytes(prefix, toBytes(lease.id.toString(16)));
+    this.forgetLease = onAbort(lease.signal, () => this.lose(toClientError(lease.signal.reason)));
   }
 
   /** The options of a transaction that puts the key if it is missing. */
@@ -54,92 +89,130 @@ export class QueueKey {
     return { ...options, repeatable: true, onUnknown };
   }
 
-  /**
-   * Deletes the key, and ends the use of the lease. Throws ClientError, in which case the deletion is repeated. Does
-   * not wait if the lease is lost, because the key will expire.
-   */
-  async delete(options: CallOptions): Promise<void> {
-    if (this.isInDoubt) this.use.retire();
-    if (!this.lease.isHeld()) return this.deleteLater();
-    try {
-      const createRevision = this.createRevision || (this.isInDoubt ? await this.find(options) : 0);
-      let isRepeated = false;
-      const onUnknown = (): void => {
-        isRepeated = true;
-      };
-      if (
-        createRevision > 0 &&
-        !(await deleteKey(this.caller, this.key, createRevision, { ...options, onUnknown }))
-      )
-        this.wasGone = !isRepeated;
-    } catch (error) {
-      this.deleteLater();
-      throw error;
-    }
-    await this.forget();
+  /** Records that the key exists. */
+  setStored(createRevision: number): void {
+    this.createRevision = createRevision;
+    this.storedMs = this.caller.settings.clock.now();
+    this.planAudit();
   }
 
-  /** {@link delete} with a short timeout. If `isHurried`, a member that has not answered the put holds nobody up. Never rejects. */
+  /** Replaces the listener for the loss of the key or its lease. It is called at once if that has happened. */
+  whenLost(listener: (reason: ClientError) => void): void {
+    this.onLost = listener;
+    if (this.lostWith !== null) listener(this.lostWith);
+  }
+
+  /** Reports the loss of the key, unless it is being removed. */
+  lose(reason = goneError(this.key)): void {
+    if (this.isLeaving || this.lostWith !== null) return;
+    this.lostWith = reason;
+    this.cancelAudit();
+    this.onLost(reason);
+  }
+
+  /**
+   * Removes the key. Throws ClientError, in which case the removal is repeated in the background. Does not wait if the
+   * lease is lost, because the key will expire.
+   */
+  async remove(options: CallOptions): Promise<void> {
+    if (this.removal !== null) return this.removal.catch(() => this.complete());
+    this.removal = this.tryToRemove(options);
+    return this.removal;
+  }
+
+  /** {@link remove} with a short timeout. If `isHurried`, a member that has not answered the put holds nobody up. Never rejects. */
   async withdraw(isHurried: boolean): Promise<void> {
     const { clock } = this.caller.settings;
     const isUnanswered = this.isInDoubt && this.createRevision === 0;
-    const deleted = this.delete({ timeoutMs: releaseTimeoutMs }).catch(() => undefined);
-    if (!isHurried || !isUnanswered) return deleted;
+    const removed = this.remove({ timeoutMs: releaseTimeoutMs }).catch(() => undefined);
+    if (!isHurried || !isUnanswered) return removed;
     const ended = new AbortController();
-    void deleted.then(() => ended.abort());
+    void removed.then(() => ended.abort());
     await pause(clock, Math.max(0, this.putMs + cleanUpMs - clock.now()), ended.signal);
+    this.reportLeft();
   }
 
-  /** Repeats the deletion in the background until its outcome is known, or the client is closed. */
-  deleteLater(): void {
-    this.use.retire();
-    if (this.isDeleting) return;
-    this.isDeleting = true;
-    void this.repeatDeletion().then(() => this.forget());
+  /** Deletes the key alone, if it is known to exist. Throws ClientError. */
+  async delete(options: CallOptions): Promise<void> {
+    const { caller, key, createRevision } = this;
+    let isRepeated = false;
+    const onUnknown = (): void => {
+      isRepeated = true;
+    };
+    if (createRevision > 0 && !(await deleteKey(caller, key, createRevision, { ...options, onUnknown })))
+      this.wasGone ||= !isRepeated;
   }
 
-  /** Ends the use of the lease for a key that is gone. Never rejects. */
-  forget(): Promise<void> {
-    this.createRevision = 0;
-    if (this.isInDoubt) this.use.retire();
-    // The key may be another task's from now on.
-    this.isInDoubt = false;
-    return this.use.end();
+  /** Whether the store still has the key. Throws ClientError. */
+  async exists(options: CallOptions): Promise<boolean> {
+    return (await get(this.caller, this.key, options))?.createRevision === this.createRevision;
   }
 
-  private async verify(): Promise<void> {
-    const { createRevision } = this;
-    if (createRevision > 0 && (await get(this.caller, this.key, {}))?.createRevision !== createRevision)
-      this.onGone();
+  private async tryToRemove(options: CallOptions): Promise<void> {
+    this.isLeaving = true;
+    this.forgetLease();
+    this.cancelAudit();
+    this.onLeaving();
+    try {
+      if (this.lease.isHeld()) await this.keyLease.remove(this, options);
+      else void this.removeLater();
+    } catch (error) {
+      void this.removeLater();
+      throw error;
+    } finally {
+      this.reportLeft();
+    }
   }
 
-  /** The create revision of the key, or 0. */
-  private async find(options: CallOptions): Promise<number> {
-    const { key } = this;
-    // The deletion never has an effect. It makes this a write, which is ordered behind a canceled put that a read could overtake.
-    const found = await beginTxn(this.caller)
-      .if(compare.missing(key))
-      .do(op.delete(key))
-      .else(op.get(key))
-      .commit({ ...options, repeatable: true });
-    return found.succeeded ? 0 : (found.results[0]?.createRevision ?? 0);
+  private reportLeft(): void {
+    this.onLeft();
+    this.onLeft = () => undefined;
   }
 
-  private async repeatDeletion(): Promise<void> {
-    const { caller } = this;
-    const { clock, random } = caller.settings;
-    for (let failures = 1; this.createRevision > 0; failures++) {
-      await pause(clock, backOffMs(failures, random), caller.lifetime);
-      if (caller.lifetime.aborted || this.createRevision === 0) return;
+  /** Repeats the removal until its outcome is known, or the client is closed. */
+  private async removeLater(): Promise<void> {
+    const { lifetime, settings } = this.caller;
+    this.completion = this.keyLease.abandon(this);
+    for (let failures = 1; this.completion !== null; failures++) {
+      await pause(settings.clock, backOffMs(failures, settings.random), lifetime);
+      if (lifetime.aborted) return;
       try {
-        await deleteKey(caller, this.key, this.createRevision, {});
-        return;
+        await this.complete();
       } catch (error) {
-        if (toClientError(error).isTransient) continue;
         // As without a permission, only the end of the lease may help.
-        await this.use.end();
-        if (!this.lease.isHeld()) return;
+        if (!toClientError(error).isTransient && !this.lease.isHeld()) return;
       }
     }
   }
+
+  private async complete(): Promise<void> {
+    await this.completion?.();
+    this.completion = null;
+  }
+
+  /** Reads the key once per TTL, because a restore can remove it, or bring back earlier ones, and no watch shows that. */
+  private planAudit(): void {
+    const { caller } = this;
+    const isOver = (): boolean => this.isLeaving || this.lostWith !== null || caller.lifetime.aborted;
+    const audit = async (): Promise<void> => {
+      try {
+        if (!isOver() && !(await this.exists({ once: true }))) this.lose();
+        if (!isOver()) await this.keyLease.tidy(this);
+      } catch {
+        // The next audit tries again.
+      }
+      this.planAudit();
+    };
+    if (isOver()) return;
+    this.cancelAudit = caller.settings.clock.setTimer(
+      () => audits.set(caller, (audits.get(caller) ?? Promise.resolve()).then(audit)),
+      this.lease.ttlSeconds * 1_000,
+    );
+  }
+}
+
+/** The error for a queue key that this client has not deleted. */
+export function goneError(key: Uint8Array): ClientError {
+  const remedy = "its lease has ended, or another client has deleted it";
+  return new ClientError("lease-lost", `the key ${new TextDecoder().decode(key)} is gone`, { remedy });
 }

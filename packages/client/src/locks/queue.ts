@@ -8,9 +8,8 @@
  */
 
 import { joinBytes } from "@quorate/bytes";
-import type { Clock } from "@quorate/foundation";
 import { Cancellation, onAbort } from "../abort.ts";
-import { checkBytes, checkInteger, checkOptions, rule } from "../arguments.ts";
+import { checkInteger, checkOptions, rule } from "../arguments.ts";
 import type { Caller } from "../calls/caller.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
@@ -19,16 +18,17 @@ import { type Bytes, keyId, toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { deleteKey } from "../leases/delete-key.ts";
 import type { Lease } from "../leases/lease.ts";
-import type { LeaseUse, SharedLeases } from "../leases/shared-leases.ts";
 import { Watch } from "../watches/watch.ts";
 import { useGivenLease } from "./given-lease.ts";
-import { LocalQueue, type LocalRequest, type Turn } from "./local-queue.ts";
-import { goneError, type HeldPosition, holdPosition, type PositionDeps } from "./position.ts";
-import { QueueKey } from "./queue-key.ts";
+import type { LeasePool } from "./lease-pool.ts";
+import { LocalQueue } from "./local-queue.ts";
+import type { Limits, Recipe } from "./place.ts";
+import { type HeldPosition, holdPosition, type PositionDeps } from "./position.ts";
+import { goneError, QueueKey } from "./queue-key.ts";
 
 /** The parts of a client that a queue uses. */
 export type QueueDeps = PositionDeps & {
-  readonly sharedLeases: SharedLeases;
+  readonly leasePool: LeasePool;
   /**
    * Makes the client's `close` call `stop` and wait for it, and returns the function that undoes this. Throws ClientError
    * `closed`, `busy`. Absent for a singleton, which cancels its own wait.
@@ -40,7 +40,7 @@ export type QueueDeps = PositionDeps & {
 export type QueueOptions = {
   /** How long the queue position outlives this process; default 15. */
   readonly ttlSeconds?: number;
-  /** An existing lease to use instead of the client's. It is not revoked afterwards. */
+  /** An existing lease to use instead of a new one. It is not revoked afterwards. */
   readonly lease?: Lease;
   /** Maximum time to wait; 0: do not wait. Default: no limit. */
   readonly waitMs?: number;
@@ -51,195 +51,146 @@ export type QueueOptions = {
 const defaultTtlSeconds = 15;
 
 /** The local queues that have tasks, by name: for each lease, and for each client's tasks that bring none. */
-const localQueues = new WeakMap<Lease | SharedLeases, Map<string, LocalQueue>>();
+const localQueues = new WeakMap<Lease | LeasePool, Map<string, LocalQueue>>();
 
 /** The key prefix of all contenders for `name`. */
 export function queuePrefix(name: Bytes): Uint8Array {
   return joinBytes(toBytes(name, "the name of a lock or an election"), toBytes("/"));
 }
 
-/** Joins the queue and resolves when first in it. Throws ClientError after leaving the queue. */
+/**
+ * Joins the queue and resolves when first in it. `value` is a leader's, or null for a lock. Throws ClientError after leaving
+ * the queue.
+ */
 export async function acquireFirstPosition(
   deps: QueueDeps,
   name: Bytes,
-  value: Bytes,
+  value: Bytes | null,
   options: QueueOptions,
 ): Promise<HeldPosition> {
-  checkArguments(name, value, options);
+  checkQueueOptions(options);
+  const recipe = new FirstPosition(deps, queuePrefix(name), value, options);
+  const { waitMs = Number.POSITIVE_INFINITY, signal, lease } = options;
+  const cancellation = new Cancellation();
   const settled = Promise.withResolvers<void>();
-  // The key of a waiter that only disconnects would block everyone behind it until its lease expires.
-  const remove = deps.beforeClose?.(() => {
-    contender.abort(closedError());
-    return settled.promise;
-  });
-  const contender = new Contender(deps, queuePrefix(name), value, options);
+  const stops = [
+    // The key of a waiter that only disconnects would block everyone behind it until its lease expires.
+    deps.beforeClose?.(() => {
+      cancellation.abort(closedError());
+      return settled.promise;
+    }),
+    onAbort(lease?.signal, () => cancellation.abort(toClientError(lease?.signal.reason))),
+    onAbort(signal, () => signal && cancellation.abort(canceledError(signal, null))),
+    onAbort(deps.caller.lifetime, () => cancellation.abort(closedError())),
+  ];
   try {
-    return await contender.acquire();
+    const key = await recipe.localQueue().acquire({
+      recipe,
+      weight: 1,
+      limit: 1,
+      waitMs,
+      refusal: () => lateError(waitMs),
+      timeoutMs: deps.caller.settings.requestTimeoutMs,
+      cancellation,
+      hasSignal: Boolean(signal),
+    });
+    return holdPosition(deps, key);
   } finally {
-    remove?.();
+    for (const stop of stops) stop?.();
     settled.resolve();
   }
 }
 
-/** Nothing may be rejected later, when a lease has been granted. */
-function checkArguments(name: Bytes, value: Bytes, options: QueueOptions): void {
-  checkBytes("the name of a lock or an election", name);
-  checkBytes("a leader's value", value);
+function checkQueueOptions(options: QueueOptions): void {
   checkOptions<QueueOptions>("a lock or an election", options, {
     ttlSeconds: rule.integer,
-    lease: true,
+    lease: (_, lease: Lease) => {
+      if (typeof lease.throwIfLost !== "function")
+        throw new ClientError("invalid", "the option lease must be a result of client.lease(), not its ID");
+    },
     waitMs: (_, waitMs: number) =>
       (typeof waitMs === "number" && !Number.isNaN(waitMs)) || checkInteger("waitMs", waitMs, 0),
     signal: rule.signal,
   });
-  const { lease } = options;
-  if (lease !== undefined && typeof lease?.throwIfLost !== "function")
-    throw new ClientError("invalid", "the option lease must be a result of client.lease(), not its ID");
 }
 
-/** One task on its way to the first position. */
-class Contender {
-  private readonly deps: QueueDeps;
-  private readonly caller: Caller;
-  private readonly prefix: Uint8Array;
-  private readonly value: Bytes;
-  private readonly options: QueueOptions;
-  /** Whether the caller asked not to wait. */
-  private readonly isTry: boolean;
-  /** Aborted with the error that ends the wait. */
-  private readonly ending = new Cancellation();
-  private readonly turns: Turn[] = [];
+function lateError(waitMs: number): ClientError {
+  return new ClientError(
+    "lock-timeout",
+    `not first in the queue after ${waitMs} ms: another client is ahead, or the cluster is slow to respond`,
+  );
+}
 
-  constructor(deps: QueueDeps, prefix: Uint8Array, value: Bytes, options: QueueOptions) {
+/** The way to the first position. */
+class FirstPosition implements Recipe {
+  readonly caller: Caller;
+  readonly id: string;
+  private readonly deps: QueueDeps;
+  private readonly prefix: Uint8Array;
+  private readonly value: Uint8Array | null;
+  private readonly ttlSeconds: number;
+  private readonly given: Lease | null;
+
+  constructor(deps: QueueDeps, prefix: Uint8Array, value: Bytes | null, options: QueueOptions) {
     this.deps = deps;
     this.caller = deps.caller;
     this.prefix = prefix;
-    this.value = value;
-    this.options = options;
-    this.isTry = options.waitMs !== undefined && options.waitMs <= 0;
+    this.value = value === null ? null : toBytes(value, "a leader's value");
+    this.ttlSeconds = options.ttlSeconds ?? defaultTtlSeconds;
+    this.given = options.lease ?? null;
+    this.id = `${this.ttlSeconds}${this.value === null ? "" : ` ${keyId(this.value)}`}`;
   }
 
-  abort(reason: unknown): void {
-    this.ending.abort(toClientError(reason));
+  localQueue(): LocalQueue {
+    const { given, caller } = this;
+    const [owner, id] = [given ?? this.deps.leasePool, keyId(this.prefix)];
+    const byName = localQueues.get(owner) ?? new Map<string, LocalQueue>();
+    localQueues.set(owner, byName);
+    const onEmpty = (): unknown => byName.get(id) === queue && byName.delete(id);
+    const queue: LocalQueue =
+      byName.get(id) ?? new LocalQueue(caller.settings.clock, onEmpty, given !== null);
+    byName.set(id, queue);
+    return queue;
   }
 
-  async acquire(): Promise<HeldPosition> {
-    const { waitMs = 0, signal, lease } = this.options;
-    const { settings, lifetime } = this.caller;
-    const stops = [
-      onAbort(lease?.signal, () => this.abort(lease?.signal.reason)),
-      onAbort(signal, () => signal && this.abort(canceledError(signal, null))),
-      onAbort(lifetime, () => this.abort(closedError())),
-    ];
-    if (waitMs > 0 && Number.isFinite(waitMs))
-      stops.push(settings.clock.setTimer(() => this.abort(this.lateError()), waitMs));
-    try {
-      if (lease === undefined) await this.takeTurn(this.deps.sharedLeases);
-      for (;;) {
-        const position = await this.attempt();
-        if (position !== null) return position;
-      }
-    } catch (cause) {
-      const error = this.explain(cause);
-      for (const turn of this.turns.toReversed()) {
-        turn.fail(error);
-        turn.leave();
-      }
-      throw error;
-    } finally {
-      for (const stop of stops) stop();
-    }
+  async createKey(limits: Limits): Promise<QueueKey> {
+    const { caller, given, prefix } = this;
+    // Observers see a leader's lease, so only a lock's may be reused.
+    const keyLease =
+      given === null
+        ? await this.deps.leasePool.take(this.ttlSeconds, this.value === null, limits)
+        : useGivenLease(caller, given, () => localQueues.get(given)?.has(keyId(prefix)) ?? false);
+    return new QueueKey(caller, keyLease, prefix);
   }
 
-  /** Resolves to null if the shared lease no longer exists. */
-  private async attempt(): Promise<HeldPosition | null> {
-    const { caller, deps, options, turns } = this;
-    const { ttlSeconds = defaultTtlSeconds } = options;
-    const shared =
-      options.lease === undefined
-        ? await deps.sharedLeases.use(ttlSeconds, { signal: this.ending.signal })
-        : null;
-    const lease = (shared?.lease ?? options.lease) as Lease;
-    const key = joinBytes(this.prefix, toBytes(lease.id.toString(16)));
-    const isUsed = (): boolean => localQueues.get(lease)?.has(keyId(this.prefix)) ?? false;
-    const use: LeaseUse = shared ?? useGivenLease(caller, lease, key, isUsed);
-    const queueKey = new QueueKey(caller, use, key);
-    queueKey.onGone = () => this.abort(goneError(key));
-    const forget = onAbort(lease.signal, () => this.abort(lease.signal.reason));
-    const turn = {
-      setSettled: (isSettled: boolean) => turns.forEach((each) => each.setSettled(isSettled)),
-      leave: () => turns.toReversed().forEach((each) => each.leave()),
-    };
-    try {
-      await this.takeTurn(lease);
-      const isFirst = await this.enqueue(queueKey, shared !== null);
-      turn.setSettled(true);
-      if (!isFirst) await this.waitUntilFirst(queueKey);
-      this.check(lease);
-      return holdPosition(deps, queueKey, turn, shared);
-    } catch (cause) {
-      const error = this.explain(cause);
-      const isLeaseGone = shared !== null && error.code === "lease-not-found";
-      if (isLeaseGone) shared.retire();
-      forget();
-      turn.setSettled(false);
-      // Under the caller's lease the next task has the same key, and a close would end the clean-up.
-      await queueKey.withdraw(shared !== null && error.code !== "closed");
-      if (!isLeaseGone) throw error;
-      turns.pop()?.leave();
-      return null;
-    } finally {
-      forget();
-    }
-  }
-
-  private async takeTurn(owner: Lease | SharedLeases): Promise<void> {
-    const { clock, requestTimeoutMs } = this.caller.settings;
-    const request: LocalRequest = {
-      weight: 1,
-      limit: 1,
-      waitMs: this.isTry ? 0 : Number.POSITIVE_INFINITY,
-      refusal: () => this.lateError(),
-      timeoutMs: requestTimeoutMs,
-      cancellation: this.ending,
-    };
-    this.turns.push(await localQueue(owner, keyId(this.prefix), clock).enter(request));
-  }
-
-  /** Puts the key, which a try does only if the queue is empty. Resolves to whether it is known to be first. */
-  private async enqueue(queueKey: QueueKey, isShared: boolean): Promise<boolean> {
+  /** A try puts its key only if the queue is empty. */
+  async put(queueKey: QueueKey, isTry: boolean, limits: Limits): ReturnType<Recipe["put"]> {
     const { caller, prefix } = this;
     const { key, lease } = queueKey;
-    const { signal } = this.ending;
     const txn = beginTxn(caller)
-      .if(this.isTry ? compare.createRevision({ prefix }).equals(0) : compare.missing(key))
-      .do(op.put(key, this.value, { lease }), op.range({ prefix }, { countOnly: true }))
+      .if(isTry ? compare.createRevision({ prefix }).equals(0) : compare.missing(key))
+      .do(op.put(key, this.value ?? "", { lease }), op.range({ prefix }, { countOnly: true }))
       .else(op.get(key));
     for (;;) {
-      this.check(lease);
-      const result = await txn.commit(queueKey.putOptions({ signal }));
+      const result = await txn.commit(queueKey.putOptions(limits));
       if (result.succeeded) {
-        queueKey.createRevision = result.revision;
-        return result.results[1].count === 1;
+        queueKey.setStored(result.revision);
+        return result.results[1].count === 1 ? "granted" : "waiting";
       }
       const [found] = result.results;
-      if (found === null) {
-        for (const turn of this.turns) turn.refuse();
-        throw this.lateError();
-      }
-      // A shared lease is retired after any doubt, so this is the key of our own first attempt.
-      if (isShared && queueKey.isInDoubt) {
-        queueKey.createRevision = found.createRevision;
-        return false;
+      if (found === null) return "refused";
+      // No earlier key has had a new lease, so this is the key of our own first attempt.
+      if (this.given === null && !queueKey.keyLease.isReused) {
+        queueKey.setStored(found.createRevision);
+        return "waiting";
       }
       // The key may be an earlier task's, from a late request or a restored backup, with an old token and an old value.
-      await deleteKey(caller, key, found.createRevision, { signal });
+      await deleteKey(caller, key, found.createRevision, limits);
     }
   }
 
   /** Waits until one revision shows both that our key exists and that no key in the queue is older. */
-  private async waitUntilFirst({ key, lease, createRevision }: QueueKey): Promise<void> {
-    const { signal } = this.ending;
+  async wait({ key, keyLease, createRevision }: QueueKey, signal: AbortSignal): Promise<void> {
     const older = {
       maxCreateRevision: createRevision - 1,
       sortBy: "createRevision",
@@ -250,48 +201,18 @@ class Contender {
       op.range({ prefix: this.prefix }, { ...older, limit: 1, keysOnly: true }),
     );
     for (;;) {
-      this.check(lease);
       const seen = await look.commit({ signal });
       if (!seen.succeeded) throw new ClientError("internal", "an unconditional transaction did not succeed");
       const [own, { keyValues }] = seen.results;
-      this.check(lease);
       if (own?.createRevision !== createRevision) throw goneError(key);
       const [before] = keyValues;
       if (before === undefined) return;
-      if (this.isTry) throw this.lateError();
       const from = { startRevision: seen.revision + 1, without: "puts", onCompacted: "restart" } as const;
       for await (const { kind } of new Watch(this.deps.watches, { key: before.key, ...from, signal }))
         if (kind !== "progress") break;
+      signal.throwIfAborted();
+      // The renewal runs beside the read, and is awaited at the grant.
+      keyLease.refresh({}).catch(() => undefined);
     }
   }
-
-  /** Throws the error that has ended the wait, if any. Reads the clock. */
-  private check(lease: Lease): void {
-    lease.throwIfLost();
-    this.ending.signal.throwIfAborted();
-  }
-
-  /** A request that was canceled reports why. */
-  private explain(cause: unknown): ClientError {
-    const error = toClientError(cause);
-    const { reason } = this.ending;
-    return reason !== null && (error.code === "canceled" || error.code === "closed")
-      ? toClientError(reason)
-      : error;
-  }
-
-  private lateError(): ClientError {
-    return new ClientError(
-      "lock-timeout",
-      `not first in the queue after ${this.options.waitMs} ms: another client is ahead, or the cluster is slow to respond`,
-    );
-  }
-}
-
-function localQueue(owner: Lease | SharedLeases, id: string, clock: Clock): LocalQueue {
-  const byName = localQueues.get(owner) ?? new Map<string, LocalQueue>();
-  localQueues.set(owner, byName);
-  const queue = byName.get(id) ?? new LocalQueue(clock, () => byName.delete(id));
-  byName.set(id, queue);
-  return queue;
 }

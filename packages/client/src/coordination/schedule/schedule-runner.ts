@@ -153,7 +153,7 @@ export class ScheduleRunner {
       } catch (cause) {
         if (closed.aborted) return;
         const error = explain(cause, subject);
-        if (error.code === "lease-not-found") this.abandonCandidacy();
+        if (error.code === "lease-not-found" || error.code === "lease-lost") this.abandonCandidacy();
         // An outage matters only once something is due.
         else if (
           error.code !== "no-quorum" ||
@@ -253,7 +253,12 @@ export class ScheduleRunner {
         op.put(key, formatState(state)),
         ...ended.map((run) => op.delete(prefix + scheduleKeys.claim(run))),
       );
-    if (claimed !== null && candidacy !== null) txn = candidacy.addClaim(txn, claimed);
+    if (claimed !== null && candidacy !== null) {
+      // A run starts with its whole TTL.
+      await coordinator.leases.refresh(candidacy.lease, { signal: this.closed, timeoutMs: writeTimeoutMs });
+      if (revision() !== modRevision || this.stopping !== null) return;
+      txn = candidacy.addClaim(txn, claimed);
+    }
     const hasWon = await hub.writes.write({ prefix, leaseId: candidacy?.lease.id ?? 0n, txn }, this.closed);
     this.reported = "";
     for (const run of hasWon ? state.history : [])

@@ -88,7 +88,7 @@ export class Contender {
     const granted = contention.holders.request(name, who);
     const sinceMs = application.clock.now();
     const got: { held?: Held; isLost?: boolean } = {};
-    // Reading `lease` takes a lock off the client's lease.
+    // Reading `lease` keeps it from being reused.
     const readsLease = lease !== null || isService(recipe) || random.chance(300_000);
     this.report(who, `waits for ${name} by ${recipe}${lease === null ? "" : " on a shared lease"}`);
     const outcome = await round.attempt(

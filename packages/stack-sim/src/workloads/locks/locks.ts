@@ -7,6 +7,7 @@ import type { Client } from "@quorate/client";
 import type { Round, Workload } from "../../run/round.ts";
 import { Contender } from "./contender.ts";
 import { Contention, names } from "./contention.ts";
+import { checkImpatience, checkWholeTtl } from "./grants.ts";
 import { checkOrder, checkServices } from "./healed-queue.ts";
 import { Observer } from "./observer.ts";
 import { checkProgress } from "./progress.ts";
@@ -24,6 +25,8 @@ export const locksWorkload: Workload = {
     XL7: "observers see the true leader",
     XL8: "a lock reports why it failed",
     XL9: "the lock services follow etcd's rules",
+    XL10: "impatient tasks get their share",
+    XL11: "a grant has its whole TTL",
   },
   async run(round) {
     const contention = new Contention(round);
@@ -73,6 +76,9 @@ async function checkHealed(
     await round.insist(() => script(contention, client, `${round.prefix}script${++attempts}`));
   if (round.random.chance(400_000))
     await round.insist(() => checkProgress(contention, `${round.prefix}script${++attempts}`));
+  for (const script of [checkImpatience, checkWholeTtl])
+    if (round.random.chance(250_000))
+      await round.insist(() => script(round, `${round.prefix}script${++attempts}`));
   await round.insist(() => client.delete({ prefix: round.prefix }));
 }
 

@@ -1,5 +1,5 @@
 /**
- * Long queues, tries and an orderly restart on a healed cluster, for a lock or a semaphore. The script uses a fresh name,
+ * Short and long queues, tries and an orderly restart on a healed cluster, for a lock or a semaphore. The script uses a fresh name,
  * and throws ClientError if a call fails unexpectedly, so that it can be repeated.
  */
 
@@ -10,7 +10,7 @@ type Held = Hold & { release(): Promise<void> };
 
 const ttlSeconds = 120;
 
-/** Replicas take turns, and whatever nobody holds is granted to a try. */
+/** A short queue is served in order, a crowded one takes turns with others, and whatever nobody holds is granted to a try. */
 export async function checkProgress(contention: Contention, name: string): Promise<void> {
   const { round } = contention;
   const { random } = round;
@@ -52,8 +52,23 @@ export async function checkProgress(contention: Contention, name: string): Promi
     return held;
   };
 
+  const blockers = await times(limit, () => acquire(busy));
+  const requests = [];
+  for (const client of [busy, busy, rare, busy, rare]) {
+    requests.push(round.attempt(pass(client)));
+    await untilKeys("XL4", limit + requests.length);
+  }
+  await Promise.all(blockers.map((held) => held.release()));
+  const tokens = (await Promise.all(requests)).map((outcome) => {
+    if (outcome.kind !== "ok") throw outcome.error;
+    return outcome.value;
+  });
+  if (tokens.some((token, index) => token < (tokens[index - 1] ?? 0)))
+    round.fail("XL4", `requests for ${name} got the tokens ${tokens.join(", ")}, in this order`);
+  await untilKeys("XL6", 0);
+
   const first = await times(limit, () => acquire(busy));
-  const backlog = round.attempt(times(limit + random.between(5, 25), () => pass(busy)));
+  const backlog = round.attempt(times(limit + random.between(33, 45), () => pass(busy)));
   const single = round.attempt(pass(rare));
   await untilKeys("XL4", limit + 1);
   await Promise.all(first.map((held) => held.release()));
@@ -68,7 +83,7 @@ export async function checkProgress(contention: Contention, name: string): Promi
   await untilKeys("XL6", 0);
 
   const kept = await times(limit, () => acquire(rare));
-  const waits = times(limit + 5, () => round.attempt(acquire(busy)));
+  const waits = times(limit + 33, () => round.attempt(acquire(busy)));
   await untilKeys("XL4", 2 * limit);
   await busy.close();
   await waits;

@@ -1,0 +1,139 @@
+/**
+ * A place in the store's queue of a lock or a semaphore, from the request for its lease until it is granted or withdrawn.
+ * It depends on no task, so it can outlast the one for which it was opened.
+ */
+
+import type { Caller, CallOptions } from "../calls/caller.ts";
+import { type ClientError, toClientError } from "../client-error.ts";
+import type { QueueKey } from "./queue-key.ts";
+
+/** The limits of one request to the store. */
+export type Limits = CallOptions & { readonly timeoutMs: number; readonly signal: AbortSignal };
+
+/** How a lock or a semaphore uses the store. The methods throw ClientError. */
+export type Recipe = {
+  readonly caller: Caller;
+  /** Recipes of one caller and one queue with the same ID make equal keys. */
+  readonly id: string;
+  /** Gets the lease of a key that is not put yet. */
+  createKey(limits: Limits): Promise<QueueKey>;
+  /** Puts the key. Only a try is refused. */
+  put(key: QueueKey, isTry: boolean, limits: Limits): Promise<"granted" | "waiting" | "refused">;
+  /** Resolves when the key is granted. */
+  wait(key: QueueKey, signal: AbortSignal): Promise<void>;
+  /** Confirms that others are ahead. With this method, a task is refused only after that, and not as soon as its time is over. */
+  isBlocked?(key: QueueKey, signal: AbortSignal): Promise<boolean>;
+  /** Whether a task whose place has ended with this error takes a new one. */
+  rejoinsAfter?(error: ClientError): boolean;
+};
+
+/** The stages of a place, which continue after the grant. Each is reported at most once. */
+export type PlaceListener = {
+  /** The key is in the store. */
+  onStored(): void;
+  /** The removal of a stored key has begun. */
+  onLeaving(): void;
+  /** The key is gone, or its removal continues in the background. */
+  onLeft(): void;
+};
+
+/** See the top of this file. */
+export class Place {
+  readonly isTry: boolean;
+  /** The number of requests that the local queue had received when the place was last known not to be granted. */
+  requestsBefore = 0;
+  private readonly recipe: Recipe;
+  private readonly listener: PlaceListener;
+  /** Ends the present attempt. */
+  private attempt = new AbortController();
+  private entered: Promise<unknown> = Promise.resolve();
+  private key: QueueKey | null = null;
+  private isGranted = false;
+  private isWithdrawn = false;
+
+  constructor(recipe: Recipe, isTry: boolean, listener: PlaceListener) {
+    this.recipe = recipe;
+    this.isTry = isTry;
+    this.listener = listener;
+  }
+
+  /** Whether a task with this recipe can take the place over. */
+  suits({ caller, id }: Recipe): boolean {
+    return !this.isTry && caller === this.recipe.caller && id === this.recipe.id;
+  }
+
+  /** Resolves to the granted key, or to null for a refused try. Throws ClientError. Without a grant, call `withdraw`. */
+  enter(timeoutMs: number): Promise<QueueKey | null> {
+    const entered = this.run(timeoutMs);
+    this.entered = entered.catch(() => undefined);
+    return entered;
+  }
+
+  /** Whether the store confirms that others are ahead of the stored key. Throws ClientError. */
+  async isBlocked(): Promise<boolean> {
+    const { key, recipe, attempt } = this;
+    if (key === null || this.isGranted) return false;
+    try {
+      return (await recipe.isBlocked?.(key, attempt.signal)) === true && !this.isGranted;
+    } catch (error) {
+      // `enter` reports these outcomes.
+      if (attempt.signal.aborted || this.isGranted) return false;
+      throw error;
+    }
+  }
+
+  /** Ends the wait, and removes the key; see {@link QueueKey.withdraw}. Never rejects. */
+  async withdraw(isHurried: boolean): Promise<void> {
+    this.isWithdrawn = true;
+    this.attempt.abort();
+    // The canceled request records whether it may still put the key.
+    await this.entered;
+    if (this.key === null) this.listener.onLeft();
+    else await this.key.withdraw(isHurried);
+  }
+
+  private async run(timeoutMs: number): Promise<QueueKey | null> {
+    const { clock } = this.recipe.caller.settings;
+    const endMs = clock.now() + timeoutMs;
+    for (; ; this.attempt = new AbortController()) {
+      const { attempt } = this;
+      const limits = { timeoutMs: Math.max(1, endMs - clock.now()), signal: attempt.signal };
+      const key = await this.recipe.createKey(limits);
+      this.key = key;
+      key.onLeft = () => this.listener.onLeft();
+      key.whenLost((reason) => attempt.abort(reason));
+      try {
+        return await this.contend(key, limits);
+      } catch (cause) {
+        const error = key.lostWith ?? toClientError(cause);
+        const isLeaseGone = error.code === "lease-not-found" || error.code === "lease-lost";
+        if (isLeaseGone) key.keyLease.discard();
+        // An idle lease may have been revoked, or lost in a restore. That is no concern of the task.
+        if (this.isWithdrawn || !isLeaseGone || !key.keyLease.isReused || key.createRevision > 0) throw error;
+        this.key = null;
+        key.onLeft = () => undefined;
+        void key.withdraw(true);
+      }
+    }
+  }
+
+  private async contend(key: QueueKey, limits: Limits): Promise<QueueKey | null> {
+    const { recipe, listener } = this;
+    const check = (): void => {
+      key.lease.throwIfLost();
+      limits.signal.throwIfAborted();
+    };
+    check();
+    const outcome = await recipe.put(key, this.isTry, limits);
+    check();
+    if (outcome === "refused") return null;
+    this.isGranted = outcome === "granted";
+    key.onLeaving = () => listener.onLeaving();
+    listener.onStored();
+    if (!this.isGranted) await recipe.wait(key, limits.signal);
+    this.isGranted = true;
+    await key.keyLease.refresh(limits);
+    check();
+    return key;
+  }
+}
