@@ -1,5 +1,5 @@
 /**
- * Includes `@grpc/grpc-js` in a bundle, so that its dependency protobufjs, which has an install script, is not installed.
+ * Includes `@grpc/grpc-js` in a bundle, so that `quorate-client` does not install protobufjs, which has an install script.
  */
 
 import { readdirSync, readFileSync } from "node:fs";

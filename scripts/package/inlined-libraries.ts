@@ -1,6 +1,6 @@
 /**
- * Third-party libraries that the package contains instead of depending on them: those whose npm packages are many times the
- * size of their code, and those without a CommonJS build, which Jest cannot load.
+ * Third-party libraries of which the package uses its own copies, so that they load in Jest and work under fake timers. They are
+ * dependencies too, because applications import them without declaring them.
  *
  * Each becomes one CommonJS file, `dist/library-NAME.cjs`, which all bundles share and load when they would have loaded the library.
  */

@@ -82,14 +82,9 @@ const isShort = process.env["QUORATE_LONG_TESTS"] === undefined && "npm installs
 /** The oldest and the newest supported Node versions. */
 const majors = isShort === false ? ["22.15.0", "26"] : [];
 
-test("the manifest names the dependencies of the workspace that are not inlined", () => {
-  for (const kind of ["dependencies", "optionalDependencies"] as const) {
-    const all = Object.entries(readDependencies(root, kind));
-    assert.deepEqual(
-      manifest[kind],
-      Object.fromEntries(all.filter(([name]) => !inlinedLibraries.includes(name))),
-    );
-  }
+test("the manifest names the dependencies of the workspace, which applications may import", () => {
+  for (const kind of ["dependencies", "optionalDependencies"] as const)
+    assert.deepEqual(manifest[kind], readDependencies(root, kind));
 });
 
 test("the manifest gives TypeScript's node10 resolution the types of every export", () => {
@@ -224,7 +219,7 @@ async function unpack(folder: string): Promise<void> {
 
 /** Adds the adapters' hosts, which npm must not install by itself. */
 function linkPeers(folder: string): void {
-  for (const name of readPeers(root)) {
+  for (const name of readPeers(root).filter((peer) => !inlinedLibraries.includes(peer))) {
     const path = join(folder, "node_modules", name);
     mkdirSync(dirname(path), { recursive: true });
     symlinkSync(join(root, "node_modules", name), path);
