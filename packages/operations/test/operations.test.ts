@@ -167,6 +167,16 @@ function observeLoad(putsMax: number) {
   return { access: { ...access, connectTo }, peaks };
 }
 
+test("recovery check: the default ramp is part of the load's duration", limits, async () => {
+  const totals = new Set<number | null>();
+  const load = { seconds: 2, workers: 2 };
+  const check = await checkRecovery(observeLoad(Infinity).access, {
+    load,
+    onProgress: ({ total }) => void totals.add(total),
+  });
+  assert.deepEqual([check.ramp.length, check.load.seconds, ...totals], [1, 2, 2]);
+});
+
 test("recovery check: multiplies the concurrent writes each second up to the full load", limits, async () => {
   const { access, peaks } = observeLoad(Infinity);
   const check = await checkRecovery(access, { load: { seconds: 1, workers: 16 }, rampSeconds: 2 });

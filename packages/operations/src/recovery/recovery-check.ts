@@ -22,8 +22,9 @@ export type RecoveryCheckOptions = OperationOptions & {
   /** Default: 10 seconds (at most 3,600), 50 workers (10,000), values of 256 bytes (1 MiB). */
   readonly load?: Partial<LoadShape>;
   /**
-   * Seconds in which the workers increase from 1 to `load.workers` before the measured load. Default 5, at most 600; 0 starts
-   * with the full load. If a write fails during the ramp, the full load is not applied.
+   * Seconds in which the workers increase from 1 to `load.workers` before the measured load. At most 600; 0 starts
+   * with the full load. By default the ramp takes the first half of `load.seconds`, and at most 5 of them.
+   * If a write fails during the ramp, the full load is not applied.
    */
   readonly rampSeconds?: number;
   /** The `metrics` of an earlier check with the same load. */
@@ -66,12 +67,18 @@ export function checkRecovery(
       workers: checkInteger("load.workers", options.load?.workers ?? 50, 1, 10_000),
       valueBytes: checkInteger("load.valueBytes", options.load?.valueBytes ?? 256, 1, 1024 * 1024),
     };
-    const rampSeconds = checkInteger("rampSeconds", options.rampSeconds ?? 5, 0, 600);
+    const rampSeconds = checkInteger(
+      "rampSeconds",
+      options.rampSeconds ?? Math.min(5, Math.floor(load.seconds / 2)),
+      0,
+      600,
+    );
+    const full = { ...load, seconds: load.seconds - (options.rampSeconds === undefined ? rampSeconds : 0) };
     const tolerance = checkInteger("tolerancePercent", options.tolerancePercent ?? 50, 0, 100_000);
     const access = accessOf(cluster);
     const prefix = `/quorate-recover-check/${randomBytes(8).toString("hex")}/`;
     const onSecond = (done: number): void =>
-      options.onProgress?.({ phase: "checking", unit: "seconds", done, total: rampSeconds + load.seconds });
+      options.onProgress?.({ phase: "checking", unit: "seconds", done, total: rampSeconds + full.seconds });
     const states = await verifyCluster(access, { signal });
     return withConnection(access, access.endpoints, async ({ client }) => {
       try {
@@ -79,7 +86,7 @@ export function checkRecovery(
           onSecond(0);
           signal.throwIfAborted();
         });
-        const { ramp, metrics } = await measureLoad(access, prefix, load, { rampSeconds, onSecond, signal });
+        const { ramp, metrics } = await measureLoad(access, prefix, full, { rampSeconds, onSecond, signal });
         signal.throwIfAborted();
         const isStopped = ramp.some(({ errors }) => errors > 0);
         const compared = isStopped ? [] : compareMetrics(metrics, options.baseline ?? null, tolerance);

@@ -44,8 +44,12 @@ Exit codes: 0 the cluster is healthy, 8 a problem was found.`,
       report: text("file", "report files to write (.html or .json), separated by commas", {
         adds: true,
       }),
-      "ramp-seconds": integer("seconds", 5, "duration of the ramp from 1 writer to --workers; 0 for none"),
-      seconds: integer("seconds", 10, "duration of the full load"),
+      "ramp-seconds": integer(
+        "seconds",
+        -1,
+        "extra time for the ramp from 1 writer to --workers; 0 for no ramp, -1 for the first half of --seconds, at most 5",
+      ),
+      seconds: integer("seconds", 10, "duration of the load"),
       workers: integer("number", 50, "number of concurrent writers"),
       "value-bytes": integer("bytes", 256, "size of each value"),
       tolerance: integer("percent", 50, "how much worse than the baseline a metric may be"),
@@ -57,7 +61,8 @@ Exit codes: 0 the cluster is healthy, 8 a problem was found.`,
         workers: within("workers", flags.workers, 1, 10_000),
         valueBytes: within("value-bytes", flags["value-bytes"], 1, 1024 * 1024),
       };
-      const rampSeconds = within("ramp-seconds", flags["ramp-seconds"], 0, 600);
+      const rampSeconds =
+        flags["ramp-seconds"] === -1 ? null : within("ramp-seconds", flags["ramp-seconds"], 0, 600);
       const tolerance = within("tolerance", flags.tolerance, 0, 100_000);
       const files = flags.report.split(",").filter((path) => path !== "");
       const odd = files.find((path) => !/\.(?:html|json)$/i.test(path));
@@ -73,7 +78,7 @@ Exit codes: 0 the cluster is healthy, 8 a problem was found.`,
         checkRecovery(context.cluster, {
           ...controls,
           load,
-          rampSeconds,
+          ...(rampSeconds !== null && { rampSeconds }),
           baseline: baseline?.figures,
           tolerancePercent: tolerance,
           onWarning: (message) => io.stderr.write(`${message}\n`),

@@ -118,7 +118,7 @@ function rampSection(report: RecoveryReport): Markup | null {
 
 function loadSection({ load, compared, baselineAt }: RecoveryReport): Markup | null {
   if (compared.length === 0) return null;
-  return markup`<section><h2>Under load</h2><p class="note">${load.workers} writers for ${load.seconds} s, values of ${load.valueBytes} bytes. ${
+  return markup`<section><h2>Under load</h2><p class="note">Up to ${load.workers} writers for ${load.seconds} s, values of ${load.valueBytes} bytes. ${
     baselineAt === ""
       ? "There was no baseline to compare with."
       : `The baseline was recorded at ${baselineAt}.`
