@@ -1,18 +1,23 @@
 /**
- * Checks the API list in `api/` against the sources, the released names and package.json: `npm run api -- [--reference]`.
+ * Checks the API list in `api/` against the sources, the released names and package.json: `npm run api -- [--reference] [--record]`.
  *
- * Prints one line per problem and exits with status 1 if there is one. `--reference` also regenerates docs/api.md.
+ * Prints one line per problem and exits with status 1 if there is one. `--reference` also regenerates docs/api.md, and
+ * `--record` adds today's members to the released ones.
  */
 
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { readApi } from "./package/api.ts";
+import { checkMembers, recordMembers } from "./package/members.ts";
 import { renderReference } from "./package/reference.ts";
 
 const root = resolve(import.meta.dirname, "..");
-const { values } = parseArgs({ options: { reference: { type: "boolean" } } });
-const { subpaths, problems } = readApi(root);
+const { values } = parseArgs({ options: { reference: { type: "boolean" }, record: { type: "boolean" } } });
+const { subpaths, problems: listProblems } = readApi(root);
+const membersFile = join(root, "api/released-members.txt");
+const members = readFileSync(membersFile, "utf8");
+const problems = [...listProblems, ...checkMembers(root, subpaths, members)];
 const names = subpaths.flatMap((subpath) => subpath.names);
 const {
   public: current = [],
@@ -27,6 +32,7 @@ console.log(
 if (problems.length > 0) {
   console.log(`${problems.join("\n")}\nSee api/README.md for the format of the list.`);
   process.exitCode = 1;
-} else if (values.reference === true) {
-  writeFileSync(join(root, "docs/api.md"), renderReference(subpaths));
+} else {
+  if (values.record === true) writeFileSync(membersFile, recordMembers(root, subpaths, members));
+  if (values.reference === true) writeFileSync(join(root, "docs/api.md"), renderReference(subpaths));
 }

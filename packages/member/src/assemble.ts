@@ -128,7 +128,7 @@ export type MemberSeams = {
    */
   readonly inquire?: (address: string, question: Uint8Array) => Promise<Inquired>;
   /** Required if `join` has names. @internal */
-  readonly forming?: SelfForming & { readonly record: RecordFile };
+  readonly forming?: SelfForming & { readonly record: RecordFile; readonly close?: () => void };
   /** Absent if the transport cannot reach other clusters. @internal */
   readonly guard?: IdentityGuard;
   /**
@@ -157,7 +157,8 @@ export async function assembleMember<Result>(
 }
 
 /** Closes the network seams. @internal */
-export async function closeLinks({ transport, guard }: MemberSeams): Promise<void> {
+export async function closeLinks({ transport, guard, forming }: MemberSeams): Promise<void> {
+  forming?.close?.();
   guard?.close();
   await transport.close();
 }

@@ -32,6 +32,8 @@ export class World {
   readonly network: SimNetwork;
   readonly settings: Omit<MachineSettings, keyof MachineOwnSettings>;
   readonly logSettings: LogSettings;
+  /** The size of a log segment, as in `logSettings`. */
+  readonly segmentBytes: number;
   readonly pingMs: number | null;
   /** Sessions that members keep. */
   readonly sessionsMax: number;
@@ -73,6 +75,7 @@ export class World {
       ...settings
     } = plan.settings as MachineSettings;
     this.settings = settings;
+    this.segmentBytes = segmentBytes;
     this.logSettings = { ...log, segmentBytes };
     this.pingMs = pingMs;
     this.sessionsMax = settings.limits?.sessionsMax ?? sessionsMaxDefault;

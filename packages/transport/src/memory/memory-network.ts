@@ -8,7 +8,7 @@
 
 import type { NodeId } from "@quorate/raft";
 import { rejected } from "../transport-error.ts";
-import { type Envelope, isInFlight, MemoryLinks } from "./memory-links.ts";
+import { type Envelope, isInFlight, isOpen, type MemoryLink, MemoryLinks } from "./memory-links.ts";
 import { MemoryTransport, type MemoryTransportOptions } from "./memory-transport.ts";
 
 /** Options of a `MemoryNetwork`. */
@@ -42,7 +42,7 @@ export class MemoryNetwork {
   attach(options: MemoryTransportOptions): MemoryTransport {
     const { self } = options;
     if (this.transports.has(self)) throw new RangeError(`member ${self} is already attached`);
-    const transport = new MemoryTransport(this.links, options, () => this.detach(self));
+    const transport: MemoryTransport = new MemoryTransport(this.links, options, () => this.detach(transport));
     this.transports.set(self, transport);
     this.links.setReceiver(self, transport);
     return transport;
@@ -121,8 +121,30 @@ export class MemoryNetwork {
     this.links.between(from, to).isBlocked = false;
   }
 
-  /** A member's endpoint closed. Its envelopes stay in flight, but their fate is no longer reported. */
-  private detach(id: NodeId): void {
+  /** A member's endpoint; undefined if it is not attached. @internal */
+  transport(id: NodeId): MemoryTransport | undefined {
+    return this.transports.get(id);
+  }
+
+  /** The link in one direction. @internal */
+  way(from: NodeId, to: NodeId): MemoryLink {
+    return this.links.between(from, to);
+  }
+
+  /** Whether a message sent now could arrive. @internal */
+  isOpen(link: MemoryLink): boolean {
+    return isOpen(link);
+  }
+
+  /** Puts a payload in flight, and returns the envelope that the limits dropped, if any. @internal */
+  dispatch(...args: Parameters<MemoryLinks["dispatch"]>): Envelope | null {
+    return this.links.dispatch(...args);
+  }
+
+  /** A member's endpoint closed. Its envelopes stay in flight, but their fate is not reported. @internal */
+  detach(transport: MemoryTransport): void {
+    const id = transport.self;
+    if (this.transports.get(id) !== transport) return;
     this.transports.delete(id);
     this.links.setReceiver(id, undefined);
   }
