@@ -9,7 +9,7 @@ import { join as joinPath } from "node:path";
 import type { Client, Schedule, ScheduleRun } from "@quorate/client";
 import { nodeVersionProblem } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
-import { systemClock } from "@quorate/foundation/system-clock";
+import { setFakeTimer, systemClock } from "@quorate/foundation/system-clock";
 import { toServerLog } from "./application-log.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
 import { JoinError } from "./join-error.ts";
@@ -190,6 +190,7 @@ async function untilReady(
     );
   };
   const cancelTimer = startTimeoutMs === undefined ? undefined : systemClock.setTimer(late, startTimeoutMs);
+  const cancelFake = startTimeoutMs === undefined ? null : setFakeTimer(late, startTimeoutMs);
   signal?.addEventListener("abort", abort);
   void member.ready.then(resolve);
   void member.failed.then(reject);
@@ -197,6 +198,7 @@ async function untilReady(
     return await promise;
   } finally {
     cancelTimer?.();
+    cancelFake?.();
     signal?.removeEventListener("abort", abort);
   }
 }
