@@ -44,6 +44,17 @@ const linkPages: Plugin = {
   },
 };
 
+/** Bypasses the indexes in `released`, so that no source can use their names and no bundle includes what they import. */
+const skipReleased: Plugin = {
+  name: "skip-released",
+  setup(setup) {
+    setup.onResolve({ filter: /^@quorate\/(?:server|dashboard)$/ }, ({ path }) => ({
+      path: join(root, "packages", basename(path), "src/index.ts"),
+      sideEffects: false,
+    }));
+  },
+};
+
 /** Every entry that needs the traced files reaches this module. */
 const lmdbModule = join(root, "packages/store/src/backend/lmdb-file.ts");
 
@@ -133,7 +144,7 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
     ...Object.keys(readDependencies(root, "optionalDependencies")),
     ...readPeers(root),
   ].filter((name) => !inlinedLibraries.includes(name));
-  const links = [linkLibraries, linkPages];
+  const links = [linkLibraries, linkPages, skipReleased];
   const options: BuildOptions = {
     outdir: outputDir,
     absWorkingDir: root,

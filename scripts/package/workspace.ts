@@ -2,7 +2,7 @@
  * What the manifests of the workspace packages declare: their modules and their dependencies.
  */
 
-import { globSync, readFileSync } from "node:fs";
+import { existsSync, globSync, readFileSync } from "node:fs";
 import { basename, dirname, join, posix } from "node:path";
 
 type Manifest = {
@@ -14,13 +14,14 @@ type Manifest = {
 
 /**
  * The source file of each workspace module, relative to the root, by specifier (`@quorate/member/node`). Modules outside `src`
- * serve tests and are omitted.
+ * are omitted, and an index in `released` stands for the one in `src`.
  */
 export function readModules(root: string): ReadonlyMap<string, string> {
   return new Map(
     readManifests(root).flatMap(({ folder, manifest }) =>
       Object.entries(manifest.exports ?? {})
-        .filter(([, path]) => path.startsWith("./src/"))
+        .map(([key, path]) => [key, path.replace("./released/index.ts", "./src/index.ts")] as const)
+        .filter(([, path]) => path.startsWith("./src/") && existsSync(join(root, "packages", folder, path)))
         .map(([key, path]) => [`${manifest.name}${key.slice(1)}`, posix.join("packages", folder, path)]),
     ),
   );
