@@ -143,7 +143,8 @@ function checkFlag(name: string, value: unknown, isMisread: boolean): void {
 }
 
 function wordOf(value: unknown): string {
-  return typeof value === "object" && !Array.isArray(value) ? "an object" : String(value).trim();
+  if (Array.isArray(value)) return value.map(wordOf).join();
+  return typeof value === "string" ? value.trim() : describe(value);
 }
 
 /** A bare value in place of their options is meant as a revision, a TTL or a lease. */
