@@ -9,7 +9,7 @@ import { until } from "@quorate/testkit";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 
-/** A member that allows 1.3 MB for one list, with `count` values of 100 kB. */
+/** A member that allows 2.8 MB for one list, with `count` values of 100 kB. */
 async function start(count: number) {
   const server = await startTestServer(
     await singleSettings({ memoryBudgetBytes: 16 << 20, requestBytesMax: 128 << 10 }),
@@ -26,7 +26,7 @@ async function start(count: number) {
 }
 
 test("a list or transaction beyond the budget gets 413 with the remedy, and its keys can still be listed", async () => {
-  const { url, isEmpty } = await start(15);
+  const { url, isEmpty } = await start(30);
   const body = JSON.stringify([
     { KV: { Verb: "set", Key: "seen" } },
     { KV: { Verb: "get-tree", Key: "doc/" } },
@@ -38,7 +38,7 @@ test("a list or transaction beyond the budget gets 413 with the remedy, and its 
     assert.equal(response.status, 413);
     assert.match(await response.text(), /--memory-budget allows/);
   }
-  assert.equal(((await (await fetch(`${url}/v1/kv/?keys`)).json()) as string[]).length, 15);
+  assert.equal(((await (await fetch(`${url}/v1/kv/?keys`)).json()) as string[]).length, 30);
   await until(isEmpty);
 });
 
@@ -79,13 +79,13 @@ test("blocking queries that wake together get a large body in bounded slices", a
 
 test("unfinished bodies that fill the budget leave room for the leader's address, and return their bytes", async () => {
   const { budget, url, isEmpty } = await start(0);
-  const sockets = Array.from({ length: 40 }, () =>
+  const sockets = Array.from({ length: 180 }, () =>
     connect(Number(new URL(url).port), "127.0.0.1").on("error", () => undefined),
   );
   for (const socket of sockets)
     socket.write(`PUT /v1/kv/k HTTP/1.1\r\nHost: a\r\nContent-Length: 100000\r\n\r\n${"v".repeat(90_000)}`);
   await until(() => budget.statistics().rejections.normal > 0);
-  assert.ok(budget.statistics().requestBytes <= budget.shares.requestBytes);
+  assert.ok(budget.statistics().requestBytes <= budget.shares.poolBytes);
   assert.equal((await fetch(`${url}/v1/status/leader`)).status, 200);
   for (const socket of sockets) socket.destroy();
   await until(isEmpty);

@@ -4,7 +4,7 @@
  */
 
 import { messageFromJson, namesOf } from "./json-input.ts";
-import { type JsonValue, toJson } from "./json-output.ts";
+import { toJson } from "./json-output.ts";
 import { parseJsonInParts } from "./long-json.ts";
 import type { Field, MessageType } from "./message-type.ts";
 import { delimitedSize, varintSize, writeVarint } from "./wire-writer.ts";
@@ -16,6 +16,9 @@ const itemBytes = 1024;
 /** The same where they are made of JSON, which takes longer. */
 const readItems = 500;
 const splitItems = 256;
+/** The pieces that are measured, or printed as JSON, between two yields. */
+const measuredPieces = 16;
+const printedPieces = 4;
 /** The wire type of messages. */
 const delimited = 2;
 
@@ -91,23 +94,86 @@ export function* writeInParts<T extends object>(
 }
 
 /**
- * Splits a message into messages whose encodings, joined, equal its own. Only its own lists are split, into parts of at most 256 items
- * or about 256 KiB of values.
+ * Splits a message into messages whose encodings, joined, equal its own. Each has one field. Only its own lists are split, into parts of
+ * at most 256 items or about 256 KiB of values. A long item is a part of its own.
  */
 export function* splitMessage<T extends object>(type: MessageType<T>, message: T): Generator<T, void, void> {
+  for (const field of type.fields) for (const { part } of splitField(type, field, message)) yield part;
+}
+
+/** `long` is the only item of `part`, if that is long itself. */
+function* splitField<T extends object>(
+  type: MessageType<T>,
+  field: Field,
+  message: T,
+): Generator<{ readonly part: T; readonly long: object | undefined }, void, void> {
   const properties = message as Properties;
-  for (const field of type.fields) {
-    if (!field.repeated || field.message?.() === undefined) {
-      yield only(type, field, properties);
-      continue;
-    }
-    const items = itemsOf(field, properties);
-    for (let [from, to] = [0, 0]; from < items.length; from = to) {
-      for (let weight = 0; weight < splitItems && to < items.length; to++)
-        weight += weightOf(items[to] as object);
-      yield only(type, field, { [field.property]: items.slice(from, to) });
-    }
+  const inner = field.message?.();
+  const items = inner === undefined ? [] : itemsOf(field, properties);
+  const longAt = (at: number): object | undefined =>
+    inner !== undefined && at < items.length && isLong(inner, items[at] as object) ? items[at] : undefined;
+  if (!field.repeated || inner === undefined) {
+    yield { part: only(type, field, properties), long: longAt(0) };
+    return;
   }
+  for (let [from, to] = [0, 0]; from < items.length; from = to) {
+    const long = longAt(from);
+    if (long !== undefined) to++;
+    else
+      for (let weight = 0; weight < splitItems && to < items.length && longAt(to) === undefined; to++) {
+        const item = items[to] as object;
+        weight += "value" in item ? weightOf(item) : 1 + inner.size(item) / itemBytes;
+      }
+    yield { part: only(type, field, { [field.property]: items.slice(from, to) }), long };
+  }
+}
+
+/** A part of an encoded message. `write` fills a buffer of `size` bytes, and returns where it began: 0. @internal */
+export type MessagePiece = { readonly size: number; readonly write: (target: Uint8Array) => number };
+
+/** Measures a message, and returns the pieces of its encoding in order. Lists are split at any depth. @internal */
+export function* toPieces(type: MessageType<object>, message: object): Generator<void, MessagePiece[], void> {
+  let pieces: MessagePiece[] = [];
+  for (const field of type.fields)
+    for (const { part, long } of splitField(type, field, message)) {
+      if (long === undefined) {
+        const size = type.size(part);
+        if (
+          size > 0 &&
+          pieces.push({ size, write: (target) => type.write(part, target, size) }) % measuredPieces === 0
+        )
+          yield;
+        continue;
+      }
+      const inner = yield* toPieces(field.message?.() as MessageType<object>, long);
+      const length = inner.reduce((sum, piece) => sum + piece.size, 0);
+      const tag = field.number * 8 + delimited;
+      const size = varintSize(tag) + varintSize(length);
+      pieces.push({ size, write: (target) => writeVarint(target, writeVarint(target, size, length), tag) });
+      pieces = pieces.concat(inner);
+      yield;
+    }
+  return pieces;
+}
+
+/** The JSON text of a message in pieces, none of them empty. Lists are split at any depth. @internal */
+export function* toJsonPieces(type: MessageType<object>, message: object): Generator<string, void, void> {
+  let separator = "{";
+  for (const field of type.fields) {
+    const isList = field.repeated && field.message?.() !== undefined;
+    const name = `${JSON.stringify(field.name)}:${isList ? "[" : ""}`;
+    let isNamed = false;
+    for (const { part, long } of splitField(type, field, message)) {
+      const text = long === undefined ? JSON.stringify(toJson(type, part)) : "";
+      if (text === "{}") continue;
+      yield `${separator}${isNamed ? "" : name}${text.slice(1 + name.length, isList ? -2 : -1)}`;
+      if (long !== undefined) yield* toJsonPieces(field.message?.() as MessageType<object>, long);
+      separator = ",";
+      isNamed = true;
+    }
+    if (isList && isNamed) yield "]";
+  }
+  yield separator === "{" ? "{}" : "}";
 }
 
 /** A message as JSON text, a part at a time. */
@@ -115,43 +181,9 @@ export function* toJsonTextInParts<T extends object>(
   type: MessageType<T>,
   message: T,
 ): Generator<void, string, void> {
-  const properties = message as Properties;
-  const members: string[] = [];
-  for (const field of type.fields) {
-    const inner = field.message?.();
-    const items = inner === undefined ? [] : itemsOf(field, properties);
-    const [single] = field.repeated ? [] : items;
-    if (inner !== undefined && single !== undefined && isLong(inner, single)) {
-      members.push(`${JSON.stringify(field.name)}:${yield* toJsonTextInParts(inner, single)}`);
-      continue;
-    }
-    if (inner === undefined || items.length === 0 || !field.repeated) {
-      const text = JSON.stringify(toJson(type, only(type, field, properties)));
-      if (text !== "{}") members.push(text.slice(1, -1));
-      continue;
-    }
-    const texts: string[] = [];
-    let part: JsonValue[] = [];
-    let weight = 0;
-    for (const item of items) {
-      if (isLong(inner, item)) {
-        if (part.length > 0) texts.push(JSON.stringify(part).slice(1, -1));
-        part = [];
-        texts.push(yield* toJsonTextInParts(inner, item));
-      } else {
-        part.push(toJson(inner, item));
-      }
-      weight += weightOf(item) + countItems(inner, item);
-      if (weight < portionItems) continue;
-      if (part.length > 0) texts.push(JSON.stringify(part).slice(1, -1));
-      part = [];
-      weight = 0;
-      yield;
-    }
-    if (part.length > 0) texts.push(JSON.stringify(part).slice(1, -1));
-    members.push(`${JSON.stringify(field.name)}:[${texts.join()}]`);
-  }
-  return `{${members.join()}}`;
+  const texts: string[] = [];
+  for (const text of toJsonPieces(type, message)) if (texts.push(text) % printedPieces === 0) yield;
+  return texts.join("");
 }
 
 /** Parses a message from JSON text, incrementally. @throws {JsonError} */

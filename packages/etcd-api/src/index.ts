@@ -202,7 +202,9 @@ export {
   isLong,
   sizeInParts,
   splitMessage,
+  toJsonPieces,
   toJsonTextInParts,
+  toPieces,
   writeInParts,
 } from "./in-parts.ts";
 export { JsonError } from "./json-error.ts";

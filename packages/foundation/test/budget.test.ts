@@ -8,7 +8,7 @@ test("the shares of any budget add up to no more than the budget, and hold the l
   for (const requestBytesMax of [256, 32_768, 1_572_864, 536_870_912])
     for (const factor of [1, 1.5, 10, 1000]) {
       const bytes = factor * memoryBudgetBytesMin(requestBytesMax);
-      const { totalBytes, responseReserveBytes, ...shares } = memoryShares(bytes, requestBytesMax);
+      const { totalBytes, poolBytes, responseReserveBytes, ...shares } = memoryShares(bytes, requestBytesMax);
       assert.ok(Object.values(shares).reduce((sum, share) => sum + share) <= totalBytes);
       assert.ok(shares.requestBytes >= 4 * requestBytesMax && shares.proposalBytes >= 1.5 * requestBytesMax);
       assert.ok(shares.responseBytes - responseReserveBytes >= 8 * requestBytesMax);
@@ -82,7 +82,7 @@ test("incomplete responses that fill the memory together must start again, the n
   const build = async (peer: string): Promise<string> => {
     const account = budget.open(peer);
     try {
-      for (let step = 0; step < 50; step++) {
+      for (let step = 0; step < 200; step++) {
         await account.nextStep();
         assert.ok(account.add(64 * 1024));
       }
@@ -119,4 +119,36 @@ test("the heaviest clients are grouped by address and user, and forgotten when t
   ]);
   clock.advanceSync(10_000);
   assert.deepEqual(budget.heaviestClients(5), []);
+});
+
+test("long-lived state borrows what is free, and leaves every other use its own share", () => {
+  const budget = testBudget({}, new TestClock());
+  const { registry, shares } = budget;
+  const account = budget.open("client:1");
+  assert.ok(account.fits(0.8 * shares.totalBytes) && registry.admits(shares.poolBytes));
+  registry.charge(2 * shares.totalBytes);
+  assert.deepEqual(
+    [registry.admits(1), registry.admits(0), account.fits(shares.responseBytes)],
+    [false, true, false],
+  );
+  assert.ok(account.add(0.9 * shares.responseBytes) && account.take(shares.requestBytes));
+  assert.ok(account.chargeWatch(shares.watcherBytes) && account.leasesMax > 4096);
+  assert.ok(budget.open("light:1").take(3000));
+});
+
+test("large requests are admitted as others end, and when those have stalled", () => {
+  const clock = new TestClock();
+  const budget = testBudget({}, clock);
+  const admitted: number[] = [];
+  const accounts = Array.from({ length: 4 }, (_, at) => {
+    const account = budget.open("client:1");
+    if (account.expect(budget.shares.requestBytes, () => admitted.push(at))) admitted.push(at);
+    return account;
+  });
+  accounts[1]?.close();
+  assert.deepEqual(admitted, [0]);
+  accounts[0]?.close();
+  assert.deepEqual(admitted, [0, 2]);
+  clock.advanceSync(2000);
+  assert.deepEqual(admitted, [0, 2, 3]);
 });

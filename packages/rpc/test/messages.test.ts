@@ -131,7 +131,7 @@ describe("gRPC message framing", () => {
   });
 
   test("limits the memory that all calls hold together, and releases it", () => {
-    const budget = testBudget({ requestBytes: 1500 });
+    const budget = testBudget({ requestBytes: 1500, poolBytes: 0 });
     const first = new MessageFrames({ messageBytesMax: 1000 }, budget.open("client:1"), null);
     const second = new MessageFrames({ messageBytesMax: 1000 }, budget.open("client:2"), null);
     first.push(new Uint8Array(1000));

@@ -10,6 +10,7 @@ import {
   type RequestOp,
   SortOrder,
   SortTarget,
+  TxnRequest,
   WatchCreateRequest,
   type WatchResponse,
   watchService,
@@ -24,7 +25,7 @@ import { bytesOf } from "@quorate/testkit/text";
 const { range, rangeStream, put, txn, deleteRange } = kvService.methods;
 const { leaseGrant, leaseKeepAlive, leaseRevoke } = leaseService.methods;
 
-/** 1.75 MiB for responses, of which one may have 860 kB, and 512 KiB for requests. */
+/** Shares of 1.75 MiB for responses and 512 KiB for requests, in a pool of 3.5 MiB. */
 const small = { memoryBudgetBytes: 4 * 1024 * 1024, requestBytesMax: 32 * 1024 };
 const docs = { key: bytesOf("doc/"), rangeEnd: bytesOf("doc0") };
 
@@ -52,8 +53,8 @@ async function within(kit: ServerKit, holds: () => boolean, limitMs?: number): P
   await kit.until(() => {
     for (const server of kit.servers.values()) {
       const { shares } = server.environment.budget;
-      assert.ok(statistics(server).responseBytes <= shares.responseBytes);
-      assert.ok(statistics(server).requestBytes <= shares.requestBytes + shares.essentialBytes);
+      assert.ok(statistics(server).responseBytes <= shares.poolBytes);
+      assert.ok(statistics(server).requestBytes <= shares.poolBytes + shares.essentialBytes);
     }
     return holds();
   }, limitMs);
@@ -140,7 +141,7 @@ describe("large reads", () => {
     });
 
   test("that each need nearly all the memory complete one after the other, without a pause", async () => {
-    const { kit, server } = await start(40);
+    const { kit, server } = await start(170);
     const clients = times(6, (at) => new MeteredConnection(server, `greedy:${at}`));
     const calls = clients.flatMap((client) => [
       client.begin(range, docs),
@@ -179,7 +180,7 @@ describe("large reads", () => {
   });
 
   test("that can never fit are rejected with the limit and the remedy, and RangeStream serves them", async () => {
-    const { kit, light } = await start(60);
+    const { kit, light } = await start(180);
     const calls = [
       light.begin(range, docs),
       light.begin(range, { ...docs, sortOrder: SortOrder.DESCEND }),
@@ -189,16 +190,16 @@ describe("large reads", () => {
     for (const { status } of calls)
       assert.match(
         status ?? "",
-        /^8 .*would be too large: --memory-budget allows 860 kB .* limit, use RangeStream/,
+        /^8 .*would be too large: --memory-budget allows 3.6 MB .* limit, use RangeStream/,
       );
     const stream = light.begin(rangeStream, docs);
     await within(kit, () => stream.status === "0 ");
-    assert.equal(stream.received.flatMap(({ rangeResponse }) => rangeResponse?.kvs ?? []).length, 60);
+    assert.equal(stream.received.flatMap(({ rangeResponse }) => rangeResponse?.kvs ?? []).length, 180);
     await assertAllReturned(kit);
   });
 
   test("load no values that they do not return", async () => {
-    const { kit, light } = await start(60);
+    const { kit, light } = await start(180);
     const newest = { ...docs, sortOrder: SortOrder.DESCEND, sortTarget: SortTarget.MOD };
     // Each would exceed the budget if it kept the values that it passes.
     const reads = [
@@ -212,9 +213,9 @@ describe("large reads", () => {
       sizes.push([kvs.length, kvs[0]?.value.length]);
     }
     assert.deepEqual(sizes, [
-      [60, 0],
+      [180, 0],
       [1, 20_000],
-      [60, 0],
+      [180, 0],
     ]);
   });
 
@@ -265,7 +266,7 @@ describe("writes that return rows", () => {
   });
 
   test("are rejected without effect if the rows can never fit", async () => {
-    const { kit, server, light } = await start(60);
+    const { kit, server, light } = await start(180);
     const before = server.core.revision;
     const calls = [
       light.begin(txn, { success: [putOp("seen"), rangeOp(docs)] }),
@@ -276,18 +277,57 @@ describe("writes that return rows", () => {
     assert.equal(server.core.revision, before);
   });
 
+  /** Proposes a transaction that reads a key `count` times, right behind a put that makes the key large. */
+  async function outgrow(count: number) {
+    const { kit, server, light } = await start(0, ["a", "b", "c"]);
+    light.begin(put, { key: bytesOf("grows"), value: new Uint8Array(30_000) });
+    const reads = TxnRequest.create({ success: times(count / 10, () => rangeOp({ key: bytesOf("grows") })) });
+    const nested = times(10, (): RequestOp => ({ request: { case: "requestTxn", value: reads } }));
+    const call = light.begin(txn, { success: [putOp("seen"), ...nested] });
+    await kit.until(() => call.status !== null);
+    assert.deepEqual(await server.keys("seen"), ["seen"]);
+    await assertAllReturned(kit);
+    return call.status ?? "";
+  }
+
+  test("succeed if the rows outgrow the pool during apply", async () => {
+    assert.equal(await outgrow(150), "0 ");
+  });
+
   test("get a status that invites no retry if the rows outgrow the budget during apply", async () => {
+    assert.match(await outgrow(300), /^13 .*writes were applied/);
+  });
+
+  test("are rejected without effect if their own puts make the rows too large", async () => {
     const { kit, server, light } = await start(0);
-    const success = [
-      putOp("grows", new Uint8Array(30_000)),
-      ...times(100, () => rangeOp({ key: bytesOf("grows") })),
-    ];
+    const success = [putOp("g", new Uint8Array(30_000)), ...times(127, () => rangeOp({ key: bytesOf("g") }))];
     assert.match(
       await failureOf(kit.time.run(light.begin(txn, { success }).response())),
-      /^13 .*writes were applied/,
+      /^8 .*would be too large/,
     );
-    assert.deepEqual(await server.keys("grows"), ["grows"]);
-    await assertAllReturned(kit);
+    assert.deepEqual(await server.keys("g"), []);
+  });
+
+  test("are not charged for rows that a filter, an option or a condition leaves out", async () => {
+    const { kit, light } = await start(180);
+    for (const fields of [
+      { minModRevision: 180 },
+      { maxCreateRevision: 3 },
+      { keysOnly: true },
+      { countOnly: true },
+    ]) {
+      const request = { success: [putOp("seen"), rangeOp({ ...docs, ...fields })], failure: [rangeOp(docs)] };
+      assert.equal((await kit.time.run(light.begin(txn, request).response())).succeeded, true);
+    }
+  });
+
+  test("report their outcome to a handler whose call has ended", async () => {
+    const { kit, server } = await start(0, ["a", "b", "c"]);
+    await server.put("doc/1");
+    const account = server.environment.budget.open("gone:1");
+    const outcome = server.storeMember.execute({ kind: "delete-range", ...docs, prevKv: true }, { account });
+    account.close();
+    assert.equal((await kit.time.run(outcome)).ok, true);
   });
 });
 
@@ -323,7 +363,7 @@ describe("a flood of writes", () => {
     const { kit, server, light } = await start(0);
     await server.call(leaseGrant, { id: 7n, ttl: 60 });
     const greedy = new MeteredConnection(server, "greedy:1");
-    const calls = times(1000, (at) =>
+    const calls = times(1500, (at) =>
       greedy.begin(put, { key: bytesOf(`k/${at}`), value: new Uint8Array(1000) }),
     );
     const passing = [light.begin(put, { key: bytesOf("light") }), greedy.begin(leaseRevoke, { id: 7n })];
@@ -398,13 +438,15 @@ test("grants beyond the leases that the budget holds are rejected, those of a gr
   const greedy = new MeteredConnection(server, "greedy:1");
   const grant = (client: MeteredConnection, id: number) =>
     kit.time.run(client.begin(leaseGrant, { id: BigInt(id), ttl: 600 }).response());
-  for (let id = 1; id <= 112; id++) await grant(greedy, id);
-  assert.match(await failureOf(grant(greedy, 200)), /^8 .*112 leases, and --memory-budget leaves no more/);
-  for (let id = 113; id <= 128; id++) await grant(light, id);
+  for (let id = 1; id <= 1003; id++) await grant(greedy, id);
+  assert.match(await failureOf(grant(greedy, 2000)), /^8 .*1003 leases, and --memory-budget leaves no more/);
+  // The lease of a lock is short.
+  await kit.time.run(greedy.begin(leaseGrant, { id: 1004n, ttl: 15 }).response());
+  for (let id = 1005; id <= 1146; id++) await grant(new MeteredConnection(server, `light:${id}`), id);
   const late = new MeteredConnection(server, "late:1");
-  assert.match(await failureOf(grant(late, 200)), /^8 .*128 leases/);
+  assert.match(await failureOf(grant(late, 2000)), /^8 .*1146 leases/);
   await kit.time.run(light.begin(leaseRevoke, { id: 1n }).response());
-  assert.equal((await grant(late, 200)).id, 200n);
+  assert.equal((await grant(late, 2000)).id, 2000n);
 });
 
 test("a client's watches beyond its part of the budget are canceled, and another client can still watch", async () => {
@@ -412,15 +454,15 @@ test("a client's watches beyond its part of the budget are canceled, and another
   const create = { requestUnion: { case: "createRequest", value: WatchCreateRequest.create(docs) } } as const;
   const greedy = new MeteredConnection(server, "greedy:1");
   const stream = greedy.begin(watchService.methods.watch, create);
-  for (let at = 1; at < 200; at++) stream.send(create);
-  await kit.until(() => stream.received.length === 200);
+  for (let at = 1; at < 3300; at++) stream.send(create);
+  await kit.until(() => stream.received.length === 3300);
   assert.match(stream.received.at(-1)?.cancelReason ?? "", /watches that --memory-budget allows/);
   const other = light.begin(watchService.methods.watch, create);
   stream
     .send({ requestUnion: { case: "cancelRequest", value: { watchId: 0n } } })
     .send({ requestUnion: { case: "cancelRequest", value: { watchId: 1n } } })
     .send(create);
-  await kit.until(() => other.received.length === 1 && stream.received.length === 203);
+  await kit.until(() => other.received.length === 1 && stream.received.length === 3303);
   assert.deepEqual([other.received[0]?.canceled, stream.received.at(-1)?.canceled], [false, false]);
   await assertAllReturned(kit, greedy, light);
   assert.ok(server.environment.budget.heaviestClients(5).every(({ memoryBytes }) => memoryBytes === 0));
@@ -431,8 +473,8 @@ test("a light client can watch after many connections have each taken all the wa
   const create = { requestUnion: { case: "createRequest", value: WatchCreateRequest.create(docs) } } as const;
   for (let at = 0; at < 7; at++) {
     const stream = new MeteredConnection(server, `greedy:${at}`).begin(watchService.methods.watch, create);
-    for (let sent = 1; sent < 100; sent++) stream.send(create);
-    await kit.until(() => stream.received.length === 100);
+    for (let sent = 1; sent < 600; sent++) stream.send(create);
+    await kit.until(() => stream.received.length === 600);
   }
   const other = light.begin(watchService.methods.watch, create);
   await kit.until(() => other.received.length === 1);
@@ -444,7 +486,7 @@ describe("a large revision", () => {
     ({ requestUnion: { case: "createRequest", value: WatchCreateRequest.create(fields) } }) as const;
 
   test("reaches one watcher after the other if the budget cannot hold it for all, however late they start", async () => {
-    const { kit, server } = await start(35);
+    const { kit, server } = await start(100);
     const fields = { ...docs, prevKv: true, startRevision: server.core.revision + 1 };
     await server.call(deleteRange, docs);
     const streams: { received: readonly WatchResponse[] }[] = [];
@@ -454,13 +496,13 @@ describe("a large revision", () => {
       await kit.time.advance(20);
     }
     for (const client of clients) client.resume();
-    await within(kit, () => streams.every(({ received }) => received.at(-1)?.events.length === 35), 500);
+    await within(kit, () => streams.every(({ received }) => received.at(-1)?.events.length === 100), 500);
     assert.equal(statistics(server).droppedResponses, 0);
     await assertAllReturned(kit, ...clients);
   });
 
   test("that can never fit cancels only the watches that need all of it, with the limit and the remedy", async () => {
-    const { kit, server, light } = await start(60);
+    const { kit, server, light } = await start(180);
     const stream = light
       .begin(watchService.methods.watch, watchOf({ ...docs, prevKv: true }))
       .send(watchOf(docs))
@@ -471,9 +513,52 @@ describe("a large revision", () => {
     const last = (id: bigint) => stream.received.findLast(({ watchId }) => watchId === id);
     assert.match(
       last(0n)?.cancelReason ?? "",
-      /revision 62 exceed the 860 kB that --memory-budget .* prev_kv/,
+      /revision 182 exceed the 2.4 MB that --memory-budget .* prev_kv/,
     );
-    assert.deepEqual([last(1n)?.events.length, last(2n)?.events.length], [60, 1]);
+    assert.deepEqual([last(1n)?.events.length, last(2n)?.events.length], [180, 1]);
     await assertAllReturned(kit, light);
   });
+});
+
+test("connections that wait for their own unread responses keep no slot from another client", async () => {
+  const { kit, server, light } = await start(5);
+  const clients = times(10, (at) => new MeteredConnection(server, `greedy:${at}`, false));
+  for (let round = 0; round < 2; round++) {
+    for (const client of clients) client.begin(range, docs);
+    await kit.time.advance(50);
+  }
+  assert.equal(statistics(server).waiting.bulk, 10);
+  assert.equal((await kit.time.run(light.begin(range, docs).response(), 50)).kvs.length, 5);
+  await assertAllReturned(kit, ...clients);
+});
+
+test("an unread response of more than the share delays neither another client's list nor its own client's small events", async () => {
+  const { kit, server, light } = await start(120);
+  const slow = new MeteredConnection(server, "slow:1", false);
+  const list = slow.begin(range, docs);
+  await kit.time.advance(100);
+  const value = WatchCreateRequest.create({ key: bytesOf("lock") });
+  const stream = new MeteredConnection(server, slow.peer).begin(watchService.methods.watch, {
+    requestUnion: { case: "createRequest", value },
+  });
+  assert.equal(
+    (await kit.time.run(light.begin(range, { ...docs, limit: 10 }).response(), 50)).kvs.length,
+    10,
+  );
+  for (let at = 0; at < 2; at++) await server.put("lock");
+  await kit.until(() => stream.received.flatMap(({ events }) => events).length === 2, 50);
+  slow.resume();
+  assert.equal((await kit.time.run(list.response())).kvs.length, 120);
+});
+
+test("on a connection that has filled the pool, an open stream takes small messages, and a new one gets UNAVAILABLE", async () => {
+  const { kit, server, light } = await start(0);
+  const create = { requestUnion: { case: "createRequest", value: WatchCreateRequest.create(docs) } } as const;
+  const open = light.begin(watchService.methods.watch, create);
+  await kit.until(() => open.received.length === 1);
+  const account = server.environment.budget.open(light.peer);
+  while (account.take(1000));
+  open.send(create);
+  await kit.until(() => open.received.length === 2);
+  assert.match(light.begin(watchService.methods.watch, create).status ?? "", /^14 .*--memory-budget/);
 });

@@ -5,7 +5,8 @@
  * Each kind of read has its own slots, so that no kind can starve another and clients cannot starve the member's own work. The slots
  * that pin a view add up to 44. Outside of them, the snapshot for a follower, a defragmentation and short reads take one reader each.
  *
- * A client connection runs one long read at a time, and takes each step only when there is memory for its response.
+ * A client connection runs one long read at a time, and takes each step only when there is memory for its response. It waits
+ * for its client to read earlier responses before it takes a slot, never in one.
  */
 
 import {
@@ -120,7 +121,8 @@ export class LongReads {
 
   /** Resolves when a read may take its next step. @throws MemberError `aborted`, `stopped`; OverloadError */
   async nextStep(options: StoreCallOptions): Promise<void> {
-    await (options.account?.nextStep() ?? nextIteration(this.clock));
+    const { account } = options;
+    await (account?.nextStep(this.running.has(account)) ?? nextIteration(this.clock));
     this.check(options);
   }
 
@@ -170,6 +172,7 @@ export class LongReads {
     try {
       for (;;) {
         try {
+          if (!account.hasRoom) await account.nextStep();
           return await work();
         } catch (error) {
           if (error !== restartResponse) throw error;

@@ -83,9 +83,8 @@ export type StoreMemberDeps = {
 
 /** How far apply may lag behind the commit index, in entries, before requests are rejected (as in etcd). */
 const applyLagMax = 5000;
-/** Leases are held in memory, at about a tenth of this each. */
-const budgetBytesPerLease = 4096;
-/** The last eighth of the leases is for connections that have asked for fewer than this many. */
+/** The last eighth of the leases is for short ones, such as those of locks, and for connections that have asked for few. */
+const shortLeaseSeconds = 60;
 const fewLeases = 16;
 /** A random 63-bit id that is taken twice in a row means that something else is wrong. */
 const leaseIdTries = 8;
@@ -369,7 +368,7 @@ export class StoreMember {
    */
   async grantLease(id: bigint, ttlSeconds: number, options: StoreCallOptions = {}): Promise<Outcome> {
     if (ttlSeconds > leaseTtlSecondsMax) return { ok: false, code: "lease-ttl-too-large" };
-    if (options.account !== undefined) this.admitLease(options.account);
+    if (options.account !== undefined) this.admitLease(options.account, ttlSeconds);
     const clamped = clampLeaseTtl(ttlSeconds, this.deps.electionMinMs);
     for (let tries = 1; ; tries++) {
       const chosen = id === 0n ? this.freeLeaseId() : id;
@@ -380,12 +379,12 @@ export class StoreMember {
   }
 
   /** @throws OverloadError */
-  private admitLease(account: CallAccount): void {
-    const { client, shares } = account;
+  private admitLease(account: CallAccount, ttlSeconds: number): void {
+    const { client } = account;
     const { size } = this.store.leases;
-    const leasesMax =
-      (shares.totalBytes / budgetBytesPerLease) * (client.leaseGrants < fewLeases ? 1 : 7 / 8);
-    if (size + client.openWrites >= leasesMax) {
+    // Short leases leave half of that eighth, so that one client cannot take all.
+    const part = client.leaseGrants < fewLeases ? 1 : ttlSeconds <= shortLeaseSeconds ? 15 / 16 : 7 / 8;
+    if (size + client.openWrites >= account.leasesMax * part) {
       const reason = `the cluster has ${size} leases, and --memory-budget leaves no more for this connection; revoke or share leases, or raise the budget`;
       throw account.reject(new OverloadError("busy", reason));
     }

@@ -97,7 +97,9 @@ export class WriteQueue {
     // The client may have stopped reading while the write waited.
     return window
       .run(account, units + size.value / workUnitBytes, () =>
-        size.value > account.allowedBytes ? Promise.resolve(null) : propose(command, options, account),
+        size.value > account.allowedBytes
+          ? Promise.resolve(null)
+          : propose(command, options, { add: (bytes) => account.addApplied(bytes) }),
       )
       .then((outcome) => outcome ?? asBulk());
   }
@@ -110,13 +112,17 @@ export class WriteQueue {
     options: StoreCallOptions,
   ): Promise<Outcome> {
     const { longReads, store, propose } = this;
+    const estimate = async (branch: "larger" | "current"): Promise<number> => {
+      const steps = store.responseBytesInSteps(command, branch);
+      let size = steps.next();
+      for (; size.done !== true; size = steps.next()) await longReads.nextStep(options);
+      return size.value;
+    };
     const reserveAndPropose = async (): Promise<Outcome> => {
       const code = store.auth.authorize(options.principal ?? null, command);
       if (code !== null) return { ok: false, code };
-      const steps = store.responseBytesInSteps(command);
-      let size = steps.next();
-      for (; size.done !== true; size = steps.next()) await longReads.nextStep(options);
-      const expectedBytes = size.value;
+      const largerBytes = await estimate("larger");
+      const expectedBytes = account.fits(largerBytes) ? largerBytes : await estimate("current");
       if (!account.fits(expectedBytes)) throw account.responseError();
       for (let left = expectedBytes; left > 0; left -= account.stepBytes) {
         await longReads.nextStep(options);
@@ -126,7 +132,7 @@ export class WriteQueue {
       const add = (bytes: number): boolean => {
         const missingBytes = Math.max(0, bytes - spareBytes);
         spareBytes += missingBytes - bytes;
-        return account.add(missingBytes);
+        return account.addApplied(missingBytes);
       };
       return this.normal.run(account, units + expectedBytes / workUnitBytes, () =>
         propose(command, options, { add, expectedBytes }),

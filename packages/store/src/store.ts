@@ -491,12 +491,15 @@ export class Store {
     return hasKeys ? this.reads.costOf(command) : 1;
   }
 
-  /** Estimates the bytes of the rows that a command would return. @internal */
-  responseBytesInSteps(command: Command): Steps<number> {
-    return responseBytesInSteps(() => {
+  /** Estimates the bytes of the rows that a command would return, in its larger branch or in the one that it would take now. @internal */
+  responseBytesInSteps(command: Command, branch: "larger" | "current" = "larger"): Steps<number> {
+    const reader = () => {
       this.assertUsable();
       return this.state.keys.reader;
-    }, command);
+    };
+    return responseBytesInSteps(reader, command, (request) =>
+      branch === "larger" ? null : this.reads.succeedsNow(request, new Pace(this.settings.tuning.stepReads)),
+    );
   }
 
   private *readSteps<Request extends ReadRequest>(

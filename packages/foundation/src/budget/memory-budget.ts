@@ -4,9 +4,10 @@
 
 import { bytesText } from "../measurements.ts";
 import { ClientTable, type ClientUsage, type HeavyClient } from "./clients.ts";
-import { MemoryPool, ResidentShare } from "./memory-pool.ts";
+import { MemoryPool, type ResidentShare } from "./memory-pool.ts";
 import type { MemoryShares } from "./memory-shares.ts";
 import { OverloadError } from "./overload-error.ts";
+import { RequestWindow } from "./request-window.ts";
 import {
   type ResponseHolder,
   ResponseMemory,
@@ -36,12 +37,18 @@ export type BudgetStatistics = {
 
 /** About the work of one step of a large read. */
 const stepUnits = 500;
-/** About eight watches. */
+/** A connection whose requests hold no more than this is light. */
+const lightRequestBytes = 16 * 1024;
+/** The messages that an open stream may hold however full the pool is. */
+const streamMessageBytes = 2048;
+/** About sixteen watches. */
 const firstWatchesBytes = 16 * 1024;
 
 /** What the accounts of one member share. */
 type Shared = {
   readonly shares: MemoryShares;
+  readonly pool: MemoryPool;
+  readonly window: RequestWindow;
   readonly clients: ClientTable;
   readonly responses: ResponseMemory;
   readonly essential: TimeSlices;
@@ -49,13 +56,12 @@ type Shared = {
   readonly rejections: Record<WorkClass, number>;
   /** One error for all rejected requests: a stack trace would cost more than serving one. */
   readonly requestsFull: OverloadError;
-  requestBytes: number;
-  watchBytes: number;
 };
 
 /** The budget of one member. All its listeners share it. */
 export class MemoryBudget {
   readonly shares: MemoryShares;
+  readonly pool: MemoryPool;
   /** The registry's instances. */
   readonly registry: ResidentShare;
   private readonly clock: LoopClock;
@@ -69,15 +75,19 @@ export class MemoryBudget {
     onDropped: (client: ClientUsage, bytes: number) => void = () => undefined,
   ) {
     this.shares = shares;
-    this.registry = new ResidentShare(new MemoryPool(shares.totalBytes));
+    const pool = new MemoryPool(shares);
+    this.pool = pool;
+    this.registry = pool.registry;
     this.clock = clock;
     const normal = new TimeSlices(clock);
     this.shared = {
       shares,
+      pool,
+      window: new RequestWindow(clock, shares.requestBytes / 4),
       clients: new ClientTable(clock.now()),
       responses: new ResponseMemory({
         clock,
-        shares,
+        pool,
         isBusy: () => normal.waiting > 0,
         onDropped: ({ client, unsentBytes }) => {
           this.droppedResponses++;
@@ -90,30 +100,32 @@ export class MemoryBudget {
       rejections: { essential: 0, normal: 0, bulk: 0 },
       requestsFull: new OverloadError(
         "busy",
-        `this connection has used its part of the ${bytesText(shares.requestBytes)} that --memory-budget allows for unfinished requests; send fewer at once, and try again`,
+        `this connection has used its part of the ${bytesText(pool.requestBytesMax)} that --memory-budget allows for unfinished requests; send fewer at once, and try again`,
       ),
-      requestBytes: 0,
-      watchBytes: 0,
     };
   }
 
   /**
    * Opens the account of a call from `peer` (`address:port`). The caller must close it. `responseCopies` is how many times the size
-   * of its keys and values a response takes while it is encoded: by default the rows, and their message.
+   * of its keys and values a response takes while it is encoded: by default only the rows, which are encoded in pieces.
    */
-  open(peer: string, isEssential = false, responseCopies = 2): CallAccount {
+  open(peer: string, isEssential = false, responseCopies = 1): CallAccount {
     const nowMs = this.clock.now();
     const client = this.shared.clients.enter(peer, nowMs);
     return new CallAccount(this.shared, client, isEssential, responseCopies, nowMs);
   }
 
   statistics(): BudgetStatistics {
-    const { requestBytes, watchBytes, responses, essential, normal, rejections } = this.shared;
+    const { pool, window, responses, essential, normal, rejections } = this.shared;
     return {
-      requestBytes,
-      responseBytes: responses.usedBytes,
-      watchBytes,
-      waiting: { essential: essential.waiting, normal: normal.waiting, bulk: responses.waitingCalls },
+      requestBytes: pool.requestBytes,
+      responseBytes: pool.responseBytes,
+      watchBytes: pool.watches.usedBytes,
+      waiting: {
+        essential: essential.waiting,
+        normal: normal.waiting + window.waitingCalls,
+        bulk: responses.waitingCalls,
+      },
       rejections: { ...rejections },
       droppedResponses: this.droppedResponses,
       peakSliceUnits: Math.max(essential.peakUnits, normal.peakUnits),
@@ -147,6 +159,10 @@ export class CallAccount implements ResponseHolder {
   private readonly responseCopies: number;
   private watchBytes = 0;
   private isTooLarge = false;
+  private unchargedBytes = 0;
+  private isInWindow = false;
+  /** {@link take} never fails up to this many bytes. */
+  private assuredBytes = 0;
 
   /** Use {@link MemoryBudget.open}. */
   constructor(
@@ -173,6 +189,7 @@ export class CallAccount implements ResponseHolder {
     responses.releaseBuilt(this);
     responses.releaseUnsent(this);
     responses.withdraw(this, callEnded);
+    this.leaveWindow();
     clients.leave(this.client);
     this.onClose?.();
   }
@@ -191,6 +208,11 @@ export class CallAccount implements ResponseHolder {
     return this.shared.shares;
   }
 
+  /** The number of leases that fit the budget now. */
+  get leasesMax(): number {
+    return this.shared.pool.leasesMax;
+  }
+
   // --- requests
 
   /**
@@ -198,13 +220,44 @@ export class CallAccount implements ResponseHolder {
    * twice what is free, so there is always room for another.
    */
   take(bytes: number): boolean {
-    const { shared, client, isEssential } = this;
-    const { requestBytes, essentialBytes } = shared.shares;
-    const freeBytes = requestBytes + (isEssential ? essentialBytes : 0) - shared.requestBytes;
-    const heldBytes = isEssential ? client.essentialBytes : client.requestBytes;
-    if (bytes > freeBytes || heldBytes > 2 * freeBytes || this.isClosed) return false;
+    if (this.isClosed || (this.requestBytes + bytes > this.assuredBytes && !this.hasRoomFor(bytes)))
+      return false;
     this.changeRequest(bytes);
     return true;
+  }
+
+  private hasRoomFor(bytes: number): boolean {
+    const { client, isEssential } = this;
+    const { pool, shares } = this.shared;
+    if (pool.requestBytes + bytes <= shares.requestBytes / 2) return true;
+    const heldBytes = isEssential ? client.essentialBytes : client.requestBytes;
+    // Other uses may have grown since heavy clients borrowed, which must not shut out anybody else.
+    const limitBytes =
+      isEssential || heldBytes + bytes <= lightRequestBytes ? pool.requestBytesMax : pool.requestLimitBytes;
+    const freeBytes = limitBytes + (isEssential ? shares.essentialBytes : 0) - pool.requestBytes;
+    return bytes <= freeBytes && heldBytes <= 2 * freeBytes;
+  }
+
+  /** Lets an accepted stream receive small messages whatever else its connection does. */
+  assureMessages(): void {
+    this.assuredBytes = this.requestBytes + streamMessageBytes;
+  }
+
+  /**
+   * Announces a large request, once. Returns false if its client should be held back until `onAdmitted` is called. Bytes that arrive
+   * all the same are charged by {@link take}, as always.
+   */
+  expect(bytes: number, onAdmitted: () => void): boolean {
+    if (this.isEssential || this.isInWindow || this.isClosed) return true;
+    this.isInWindow = true;
+    return this.shared.window.enter(this, this.client, bytes, onAdmitted);
+  }
+
+  /** Makes room for the next large request, when this one has its outcome. */
+  leaveWindow(): void {
+    if (!this.isInWindow) return;
+    this.isInWindow = false;
+    this.shared.window.leave(this);
   }
 
   /** Releases bytes of the request early. */
@@ -222,23 +275,24 @@ export class CallAccount implements ResponseHolder {
 
   private changeRequest(bytes: number): void {
     this.requestBytes += bytes;
-    this.shared.requestBytes += bytes;
+    this.shared.pool.requestBytes += bytes;
     if (this.isEssential) this.client.essentialBytes += bytes;
     else this.client.requestBytes += bytes;
   }
 
   /**
-   * Charges an open watch, or releases one if `bytes` is negative. Returns false if it does not fit. The rule is that of {@link take},
-   * but a quarter of the share is kept for the first watches of each connection.
+   * Charges an open watch, or releases one if `bytes` is negative. Returns false if it does not fit. A client may hold eight times
+   * what is free, and some room is kept for the first watches of each connection.
    */
   chargeWatch(bytes: number): boolean {
     const { shared, client } = this;
-    const freeBytes = shared.shares.watcherBytes - shared.watchBytes;
-    const heldBytesMax = Math.max(firstWatchesBytes, 2 * (freeBytes - shared.shares.watcherBytes / 4));
+    const { watches } = shared.pool;
+    const freeBytes = watches.bytesMax - watches.usedBytes;
+    const heldBytesMax = Math.max(firstWatchesBytes, 8 * (freeBytes - shared.shares.watcherBytes / 4));
     if (this.isClosed || (bytes > 0 && (bytes > freeBytes || client.watchBytes > heldBytesMax))) return false;
     this.watchBytes += bytes;
     client.watchBytes += bytes;
-    shared.watchBytes += bytes;
+    watches.charge(bytes);
     return true;
   }
 
@@ -296,13 +350,13 @@ export class CallAccount implements ResponseHolder {
   }
 
   /**
-   * Resolves when the call may take one step of bulk work.
-   * @throws `restartResponse`, if it has charged rows; an AbortError if the call has ended
+   * Resolves when the call may take one step of bulk work. One that `hasBegun` does not wait for its client's other responses.
+   * @throws `restartResponse`, if it has begun or has charged rows; an AbortError if the call has ended
    */
-  nextStep(): Promise<void> {
+  nextStep(hasBegun = false): Promise<void> {
     if (this.isClosed) return Promise.reject(callEnded());
     this.client.work += stepUnits;
-    return this.shared.responses.nextStep(this);
+    return this.shared.responses.nextStep(this, hasBegun);
   }
 
   /** What {@link add} has counted. */
@@ -331,7 +385,7 @@ export class CallAccount implements ResponseHolder {
 
   /** Whether a response with this many bytes of keys and values can ever fit. If not, see {@link responseError}. */
   fits(bytes: number): boolean {
-    this.isTooLarge = bytes > this.largestBytes;
+    this.isTooLarge = bytes > smallResponseBytes && bytes > this.largestBytes;
     return !this.isTooLarge;
   }
 
@@ -339,6 +393,21 @@ export class CallAccount implements ResponseHolder {
   add(bytes: number): boolean {
     if (this.isClosed || !this.fits(this.builtBytes / this.responseCopies + bytes)) return false;
     return this.shared.responses.grow(this, bytes * this.responseCopies);
+  }
+
+  /**
+   * Like {@link add}, for the rows of a write that is being applied. That can neither wait nor be rejected, so it overdraws the pool.
+   * It fails only where responses would exceed the whole budget by half, which could end the process.
+   */
+  addApplied(bytes: number): boolean {
+    const { pool, shares, responses } = this.shared;
+    const chargedBytes = bytes * this.responseCopies;
+    // The handler of a call that has ended may still need the outcome, to undo the write.
+    if (this.isClosed) return (this.unchargedBytes += chargedBytes) <= shares.totalBytes;
+    const isSmall = this.rowBytes + bytes <= smallResponseBytes;
+    if (bytes > 0 && !isSmall && pool.responseBytes + chargedBytes > 1.5 * shares.totalBytes) return false;
+    responses.charge(this, chargedBytes);
+    return true;
   }
 
   /** The error for a failed {@link add} or {@link fits}. */

@@ -1,31 +1,72 @@
 /**
- * The pool from which every use of a member's memory budget borrows.
+ * The pool from which every use of a member's memory budget borrows. Each use always has its own share, so none can starve another,
+ * and may grow beyond that into what the others leave.
  */
+
+import type { MemoryShares } from "./memory-shares.ts";
+
+/** The memory of a lease, in the store and in the leader's timers. */
+const leaseBytes = 400;
+/** Small requests live on the JavaScript heap, which does not grow with the budget. */
+const borrowedRequestBytesMax = 512 * 1024 * 1024;
 
 /** The memory of one member that clients can fill. */
 export class MemoryPool {
-  readonly totalBytes: number;
-  /** State that stays until its owner removes it. Waiting does not free it. */
-  residentBytes = 0;
+  readonly shares: MemoryShares;
+  readonly registry: ResidentShare;
+  readonly watches: ResidentShare;
+  /** What requests may hold if nothing else is in the pool. */
+  readonly requestBytesMax: number;
+  requestBytes = 0;
+  responseBytes = 0;
+  /** Returns the number of leases. They are counted instead of charged, because any member may grant and revoke them. */
+  countLeases: () => number = () => 0;
 
-  constructor(totalBytes: number) {
-    this.totalBytes = totalBytes;
+  constructor(shares: MemoryShares) {
+    this.shares = shares;
+    this.registry = new ResidentShare(this, shares.totalBytes / 8);
+    this.watches = new ResidentShare(this, shares.watcherBytes);
+    this.requestBytesMax = Math.max(shares.requestBytes, Math.min(shares.poolBytes, borrowedRequestBytesMax));
+  }
+
+  /** What long-lived state leaves. Negative if stored state exceeds the pool. */
+  get unreservedBytes(): number {
+    const { shares, registry, watches } = this;
+    return shares.poolBytes - registry.usedBytes - watches.usedBytes - this.countLeases() * leaseBytes;
+  }
+
+  /** What requests may hold now. */
+  get requestLimitBytes(): number {
+    const leftBytes = Math.min(this.requestBytesMax, this.unreservedBytes - this.responseBytes);
+    return Math.max(this.shares.requestBytes, leftBytes);
+  }
+
+  /** What responses may hold, once the requests beyond their share have finished. */
+  get responseLimitBytes(): number {
+    return Math.max(this.shares.responseBytes, this.unreservedBytes);
+  }
+
+  /** The number of leases that fit now. */
+  get leasesMax(): number {
+    const bytes = this.unreservedBytes + this.countLeases() * leaseBytes;
+    return Math.floor(Math.max(this.shares.totalBytes / 8, bytes) / leaseBytes);
   }
 }
 
-/** The part of the pool that one kind of long-lived state has borrowed. */
+/** The part of the pool that one kind of long-lived state holds. Waiting does not free it, so what does not fit is rejected. */
 export class ResidentShare {
   usedBytes = 0;
   private readonly pool: MemoryPool;
+  private readonly ownBytes: number;
 
-  constructor(pool: MemoryPool) {
+  constructor(pool: MemoryPool, ownBytes: number) {
     this.pool = pool;
+    this.ownBytes = ownBytes;
   }
 
   /** What it may hold, beside the other long-lived state. */
   get bytesMax(): number {
-    const { totalBytes, residentBytes } = this.pool;
-    return Math.max(0, (totalBytes * 7) / 8 - (residentBytes - this.usedBytes));
+    return Math.max(this.ownBytes, this.usedBytes + this.pool.unreservedBytes);
   }
 
   /** Whether a client may add this many bytes. It charges nothing. A change that adds none is always admitted. */
@@ -36,6 +77,5 @@ export class ResidentShare {
   /** Charges bytes, or releases them if negative. It never fails, because stored and replicated state must be loaded. */
   charge(bytes: number): void {
     this.usedBytes += bytes;
-    this.pool.residentBytes += bytes;
   }
 }

@@ -4,9 +4,11 @@
 
 const mebibyte = 1024 * 1024;
 
-/** The bounds that derive from one budget, in bytes. Together they do not exceed it. */
+/** The bounds that derive from one budget, in bytes. Together the shares do not exceed it. */
 export type MemoryShares = {
   readonly totalBytes: number;
+  /** What requests, responses and long-lived state may hold together when they borrow; see `MemoryPool`. */
+  readonly poolBytes: number;
   /** Responses that are being built, or that their clients have not read yet. */
   readonly responseBytes: number;
   /** The part of `responseBytes` that must be free before a large response takes a step. It holds one step, as JSON. */
@@ -44,6 +46,7 @@ export function memoryShares(totalBytes: number, requestBytesMax: number): Memor
   const stepBytes = share(0.25, 2 * mebibyte);
   return {
     totalBytes,
+    poolBytes: share(56),
     responseBytes,
     responseReserveBytes: Math.max(Math.floor(responseBytes / 16), 5 * (requestBytesMax + stepBytes)),
     stepBytes,

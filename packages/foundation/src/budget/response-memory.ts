@@ -2,16 +2,17 @@
  * The memory of responses that are being built or have not been read, and the queue of bulk work that waits for it.
  *
  * 1. A small response never waits.
- * 2. A client may take a step towards a larger one while it holds less than what is left of half the memory. However many clients are
+ * 2. A client may take a step towards a larger one while it holds less than what is left of half the share. However many clients are
  *    greedy, there is room for one that is not (dynamic thresholds: Choudhury and Hahne, IEEE/ACM ToN 6(2), 1998).
  * 3. The oldest incomplete response that waits may use the other half. If the others are still in its way, the newest start again.
  * 4. While work waits, responses that are not being read are dropped, those of the heaviest client first.
- * 5. If the total exceeds the limit all the same, unread responses are dropped at once, in the same order.
+ * 5. If unread responses exceed the share all the same, they are dropped at once, in the same order.
+ * 6. One response at a time may outgrow half the share. It then borrows all its memory from the pool, and leaves the share to the others.
  */
 
 import { bytesText } from "../measurements.ts";
 import type { ClientUsage } from "./clients.ts";
-import type { MemoryShares } from "./memory-shares.ts";
+import type { MemoryPool } from "./memory-pool.ts";
 import { OverloadError } from "./overload-error.ts";
 import type { RowMemory } from "./row-memory.ts";
 import type { LoopClock } from "./time-slices.ts";
@@ -29,7 +30,7 @@ const checkEveryMs = 1000;
 /** After this many checks, a response that nobody reads is dropped even if it blocks only its own client. */
 const stalledChecksMax = 10;
 /** After this many checks of a full memory, responses that are read slowly are dropped too. */
-const fullChecksMax = 5;
+const fullChecksMax = 20;
 
 /** Tells a call that the memory of its incomplete response was taken away. The call must drop its rows, and start again. */
 export const restartResponse: Error = new Error("an older response needed the memory");
@@ -56,7 +57,7 @@ type Unsent = { readonly wire: ResponseWire; seenBytes: number; stalledChecks: n
 /** The dependencies of {@link ResponseMemory}. */
 export type ResponseMemoryDeps = {
   readonly clock: LoopClock;
-  readonly shares: MemoryShares;
+  readonly pool: MemoryPool;
   /** Whether normal work is waiting. */
   readonly isBusy: () => boolean;
   readonly onDropped: (holder: ResponseHolder) => void;
@@ -64,9 +65,9 @@ export type ResponseMemoryDeps = {
 
 /** The response memory of one member. */
 export class ResponseMemory {
-  usedBytes = 0;
-  /** The most that one response may take. */
-  readonly largestBytes: number;
+  private readonly pool: MemoryPool;
+  /** Rule 6. */
+  private borrower: ResponseHolder | null = null;
   private readonly deps: ResponseMemoryDeps;
   private readonly bytesMax: number;
   private readonly fullBytes: number;
@@ -76,18 +77,24 @@ export class ResponseMemory {
   private readonly incomplete = new Set<ResponseHolder>();
   /** The calls that wait for a step, by client, in the order of service. */
   private readonly waiting = new Map<ClientUsage, Map<ResponseHolder, PromiseWithResolvers<void>>>();
+  private unsentBytes = 0;
   private isScheduled = false;
   private yieldedIterations = 0;
   private cancelCheck: (() => void) | null = null;
   private fullChecks = 0;
 
   constructor(deps: ResponseMemoryDeps) {
-    const { responseBytes, responseReserveBytes } = deps.shares;
+    const { responseBytes, responseReserveBytes } = deps.pool.shares;
+    this.pool = deps.pool;
     this.deps = deps;
     this.bytesMax = responseBytes;
-    this.largestBytes = (responseBytes * 15) / 16;
     this.fullBytes = responseBytes - responseReserveBytes;
     this.sharedBytes = Math.min(responseBytes / 2, sharedBytesMax);
+  }
+
+  /** The most that one response may take. */
+  get largestBytes(): number {
+    return this.pool.responseLimitBytes - this.bytesMax / 16;
   }
 
   /** The number of calls that wait for a step. */
@@ -102,13 +109,19 @@ export class ResponseMemory {
     return !this.isFull && responseBytes <= Math.max(lightClientBytes, this.sharedBytes - this.usedBytes);
   }
 
-  /** Charges a growing response. Returns false, and charges nothing, if it does not fit even after rule 5. */
+  /** Charges a growing response. Returns false, and charges nothing, if it is not small and does not fit the pool. */
   grow(holder: ResponseHolder, bytes: number): boolean {
-    if (this.usedBytes + bytes > this.bytesMax) this.dropUnread(bytes);
-    if (this.usedBytes + bytes > this.bytesMax) return false;
+    const { pool } = this;
+    const isSmall = bytes <= 0 || holder.builtBytes + bytes <= smallResponseBytes;
+    if (!isSmall && pool.responseBytes + bytes > pool.responseLimitBytes) return false;
+    this.charge(holder, bytes);
+    return true;
+  }
+
+  /** Charges a growing response, whether it fits or not. */
+  charge(holder: ResponseHolder, bytes: number): void {
     holder.builtBytes += bytes;
     this.change(holder, bytes);
-    return true;
   }
 
   /** Releases a response that was encoded or abandoned. */
@@ -130,8 +143,9 @@ export class ResponseMemory {
     if (holder.unsentBytes === 0) this.unsent.set(holder, { wire, seenBytes: 0, stalledChecks: 0 });
     const difference = bytes - holder.unsentBytes;
     holder.unsentBytes = bytes;
+    this.unsentBytes += difference;
     this.change(holder, difference);
-    if (this.usedBytes > this.bytesMax) this.dropUnread(0);
+    if (this.unsentBytes - (this.borrower?.unsentBytes ?? 0) > this.bytesMax) this.dropUnread();
   }
 
   releaseUnsent(holder: ResponseHolder): void {
@@ -139,6 +153,7 @@ export class ResponseMemory {
     if (unsentBytes === 0) return;
     this.unsent.delete(holder);
     holder.unsentBytes = 0;
+    this.unsentBytes -= unsentBytes;
     this.change(holder, -unsentBytes);
   }
 
@@ -146,9 +161,9 @@ export class ResponseMemory {
    * Resolves when a call may take one step, in an event-loop iteration that no other step shares. Clients are served in turn.
    * @throws {@link restartResponse}
    */
-  nextStep(holder: ResponseHolder): Promise<void> {
-    if (holder.builtBytes > 0) this.incomplete.add(holder);
-    else holder.rowMemory?.forget();
+  nextStep(holder: ResponseHolder, hasBegun: boolean): Promise<void> {
+    if (hasBegun || holder.builtBytes > 0) this.incomplete.add(holder);
+    if (holder.builtBytes === 0) holder.rowMemory?.forget();
     const calls = this.waiting.get(holder.client) ?? new Map<ResponseHolder, PromiseWithResolvers<void>>();
     this.waiting.set(holder.client, calls);
     const step = calls.get(holder) ?? Promise.withResolvers<void>();
@@ -162,13 +177,30 @@ export class ResponseMemory {
     if (this.waiting.size > 0) this.takeWaiting(holder)?.reject(makeError());
   }
 
-  private get isFull(): boolean {
-    return this.usedBytes > this.fullBytes;
+  /** What counts against the share. */
+  private get usedBytes(): number {
+    return this.pool.responseBytes - this.borrowedBytes;
   }
 
-  private change({ client }: ResponseHolder, bytes: number): void {
-    client.responseBytes += bytes;
-    this.usedBytes += bytes;
+  private get borrowedBytes(): number {
+    return this.borrower === null ? 0 : this.borrower.builtBytes + this.borrower.unsentBytes;
+  }
+
+  private get isFull(): boolean {
+    return this.wouldBeFull(this.pool.responseBytes, this.borrowedBytes);
+  }
+
+  private wouldBeFull(bytes: number, borrowedBytes: number): boolean {
+    if (bytes <= this.fullBytes) return false;
+    const { responseLimitBytes, shares } = this.pool;
+    return bytes - borrowedBytes > this.fullBytes || bytes > responseLimitBytes - shares.responseReserveBytes;
+  }
+
+  private change(holder: ResponseHolder, bytes: number): void {
+    holder.client.responseBytes += bytes;
+    this.pool.responseBytes += bytes;
+    if (holder.builtBytes + holder.unsentBytes > this.bytesMax / 2) this.borrower ??= holder;
+    else if (this.borrower === holder) this.borrower = null;
     if (bytes < 0) this.schedule();
   }
 
@@ -215,19 +247,23 @@ export class ResponseMemory {
 
   /** Rule 3: the oldest incomplete response that waits, if it may take a step. */
   private oldestWithRoom(): ResponseHolder | undefined {
-    const [oldest, ...others] = [...this.incomplete].filter((one) => this.waiting.get(one.client)?.has(one));
+    const waiting = [...this.incomplete].filter((one) => this.waiting.get(one.client)?.has(one));
+    const oldest = waiting.find((one) => one === this.borrower) ?? waiting[0];
     if (oldest === undefined) return undefined;
-    const hasRoom = (usedBytes: number): boolean =>
-      usedBytes <= this.fullBytes || usedBytes - oldest.builtBytes <= this.bytesMax / 32;
+    // It may have outgrown half the share while another response borrowed.
+    this.change(oldest, 0);
+    const others = waiting.filter((one) => one !== oldest && one.builtBytes > 0);
+    const hasRoom = (bytes: number, borrowedBytes: number): boolean =>
+      !this.wouldBeFull(bytes, borrowedBytes) || bytes - oldest.builtBytes <= this.bytesMax / 32;
     // Any other memory is returned when its client has read it.
     let stuckBytes = others.reduce((sum, { builtBytes }) => sum + builtBytes, oldest.builtBytes);
     for (const newest of others.toReversed()) {
-      if (hasRoom(stuckBytes)) break;
+      if (hasRoom(stuckBytes, oldest === this.borrower ? oldest.builtBytes : 0)) break;
       stuckBytes -= newest.builtBytes;
       this.takeWaiting(newest)?.reject(restartResponse);
       this.releaseBuilt(newest);
     }
-    return hasRoom(this.usedBytes) ? oldest : undefined;
+    return hasRoom(this.pool.responseBytes, this.borrowedBytes) ? oldest : undefined;
   }
 
   /** Rule 4. */
@@ -250,15 +286,15 @@ export class ResponseMemory {
   fullError(): OverloadError {
     return new OverloadError(
       "busy",
-      `other responses occupy the ${bytesText(this.bytesMax)} that --memory-budget allows for them; try again, or read fewer keys at once`,
+      `other responses occupy the ${bytesText(this.pool.responseLimitBytes)} that --memory-budget allows for them; try again, or read fewer keys at once`,
     );
   }
 
   /** Rule 5. It frees a sixteenth, so that the next response does not have to sort again. */
-  private dropUnread(neededBytes: number): void {
+  private dropUnread(): void {
     for (const [holder, { wire }] of this.heaviestUnsent()) {
-      if (this.usedBytes + neededBytes <= this.largestBytes) return;
-      this.drop(holder, wire);
+      if (this.usedBytes <= (this.bytesMax * 15) / 16) return;
+      if (holder !== this.borrower) this.drop(holder, wire);
     }
   }
 

@@ -45,6 +45,7 @@ export type LinkMessage =
 
 const kinds = ["note", "start", "message", "consumed", "end", "cancel", "status"] as const;
 const lengthBytes = 4;
+const copiedBytesMax = 1024 * 1024;
 /** Above the largest response that any memory budget allows. */
 const messageBytesMax = 2 ** 31;
 
@@ -71,11 +72,18 @@ export class CallLink {
     socket.on("data", (bytes: Buffer) => this.read(bytes));
   }
 
-  /** The messages of one task leave in one write. */
+  /** The messages of one task leave in one write, unless that would copy a large frame. */
   send(message: LinkMessage): void {
-    if (this.outgoing.push(encodeMessage(message)) > 1) return;
+    const isFirst = this.outgoing.length === 0;
+    const frame = ("frame" in message ? message.frame : null) ?? noBytes;
+    this.outgoing.push(encodeHead(message, frame.length), frame);
+    if (!isFirst) return;
     queueMicrotask(() => {
-      if (this.socket.writable) this.socket.write(Buffer.concat(this.outgoing));
+      const { socket, outgoing } = this;
+      const pieces = outgoing.some(({ length }) => length > copiedBytesMax)
+        ? outgoing
+        : [Buffer.concat(outgoing)];
+      if (socket.writable) for (const bytes of pieces) socket.write(bytes);
       this.outgoing = [];
     });
   }
@@ -116,18 +124,14 @@ export class CallLink {
   }
 }
 
-function encodeMessage(message: LinkMessage): Uint8Array {
+/** Encodes all of a message but its frame, which comes last. */
+function encodeHead(message: LinkMessage, frameBytes: number): Uint8Array {
   const writer = new ByteWriter().u32be(0).u8(kinds.indexOf(message.kind)).varint(message.id);
   if (message.kind === "note") writer.raw(encodeText(JSON.stringify(message.note)));
   else if (message.kind === "start") for (const text of [message.path, ...message.headers]) writer.text(text);
-  else if (message.kind === "message") writer.raw(message.frame);
   else if (message.kind === "consumed") writer.varint(message.bytes);
-  else if (message.kind === "status")
-    writer
-      .varint(message.code)
-      .text(message.text)
-      .raw(message.frame ?? noBytes);
-  writeU32be(writer.bytes, 0, writer.length - lengthBytes);
+  else if (message.kind === "status") writer.varint(message.code).text(message.text);
+  writeU32be(writer.bytes, 0, writer.length - lengthBytes + frameBytes);
   return writer.view();
 }
 

@@ -64,7 +64,7 @@ class LocalWire implements CallWire {
     this.send({
       kind: "status",
       id: this.id,
-      frame: frame === null ? null : new Uint8Array(frame),
+      frame: frame === null || frame.length === frame.buffer.byteLength ? frame : new Uint8Array(frame),
       code,
       text,
     });

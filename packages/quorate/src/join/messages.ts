@@ -69,21 +69,28 @@ export const prefixBytes = 5;
 /** The application acknowledges a call's last message from this size on. */
 export const acknowledgedBytesMin = 16 * 1024;
 
-/** Sends the messages of one task as one array, because each transfer between threads wakes the other one. */
-export class Outbox<Message> {
+/** A frame of this size moves to the other thread instead of being copied. */
+const movedBytesMin = 1024 * 1024;
+
+/** Sends the messages of one task as one array, because each transfer between threads wakes the other one. It takes over their frames. */
+export class Outbox<Message extends ToThread | FromThread> {
   private readonly port: MessagePort | Worker;
   private messages: Message[] = [];
+  private moved: ArrayBuffer[] = [];
 
   constructor(port: MessagePort | Worker) {
     this.port = port;
   }
 
   send(message: Message): void {
+    const frame = "frame" in message ? message.frame : null;
+    if (frame !== null && frame.length >= movedBytesMin) this.moved.push(frame.buffer as ArrayBuffer);
     if (this.messages.push(message) === 1) systemClock.afterTask(() => this.flush());
   }
 
   flush(): void {
-    if (this.messages.length > 0) this.port.postMessage(this.messages, []);
+    if (this.messages.length > 0) this.port.postMessage(this.messages, this.moved);
+    this.moved = [];
     this.messages = [];
   }
 }

@@ -1,38 +1,80 @@
 /**
  * The application's side of calls to its embedded member.
+ *
+ * A thread has no flow control, so a burst of calls waits here. The member gets a window of them at a time.
  */
 
 import type { CallListener, Channel, ChannelCall } from "@quorate/client/channel";
+import { kvService, leaseService } from "@quorate/etcd-api";
 import { acknowledgedBytesMin, type CallRequest, type CallResponse, prefixBytes } from "./messages.ts";
 
-type OpenCall = { readonly listener: CallListener; isPaused: boolean; unacknowledgedBytes: number };
+type OpenCall = {
+  readonly id: number;
+  readonly listener: CallListener;
+  readonly lane: Lane | undefined;
+  /** Its requests, while it waits for its lane's window. */
+  held: CallRequest[] | null;
+  bytes: number;
+  isPaused: boolean;
+  unacknowledgedBytes: number;
+};
+
+/** Calls that keep their order. `next` walks `waiting` once: a new iterator would pass every deleted entry again. */
+type Lane = { sentBytes: number; readonly waiting: Set<OpenCall>; next: Iterator<OpenCall> | null };
+
+const { put, txn, deleteRange, range } = kvService.methods;
+const { leaseGrant, leaseRevoke, leaseTimeToLive } = leaseService.methods;
+/** Only calls that end by themselves can wait for each other. */
+const laneMethods = [[put, txn, deleteRange], [range, leaseTimeToLive], [leaseGrant], [leaseRevoke]];
+const windowBytes = 3 * 1024 * 1024;
+/** What a call takes at the member besides its request. */
+const callBytes = 2048;
 
 /** Carries calls to the member's thread. It lasts as long as the thread, also while the member restarts. */
 export class ThreadChannel implements Channel {
   acceptsCalls = true;
   private readonly send: (request: CallRequest) => void;
   private readonly calls = new Map<number, OpenCall>();
+  private readonly lanes = new Map<string, Lane>();
   private lastId = 0;
 
   constructor(send: (request: CallRequest) => void) {
     this.send = send;
+    for (const methods of laneMethods) {
+      const lane: Lane = { sentBytes: 0, waiting: new Set(), next: null };
+      for (const { path } of methods) this.lanes.set(path, lane);
+    }
   }
 
   start(path: string, metadata: readonly (readonly [string, string])[], listener: CallListener): ChannelCall {
     const id = ++this.lastId;
-    const call = { listener, isPaused: false, unacknowledgedBytes: 0 };
+    const lane = this.lanes.get(path);
+    const call: OpenCall = {
+      id,
+      listener,
+      lane,
+      held: null,
+      bytes: 0,
+      isPaused: false,
+      unacknowledgedBytes: 0,
+    };
     this.calls.set(id, call);
-    this.send({ kind: "start", id, path, headers: metadata.flat() });
+    if (lane !== undefined && lane.sentBytes >= windowBytes) {
+      call.held = [];
+      lane.waiting.add(call);
+    }
+    this.request(call, { kind: "start", id, path, headers: metadata.flat() }, callBytes);
     return {
       send: (message) => {
         const frame = new Uint8Array(prefixBytes + message.length);
         new DataView(frame.buffer).setUint32(1, message.length);
         frame.set(message, prefixBytes);
-        if (this.calls.has(id)) this.send({ kind: "message", id, frame });
+        this.request(call, { kind: "message", id, frame }, frame.length);
       },
-      end: () => this.send({ kind: "end", id }),
+      end: () => this.request(call, { kind: "end", id }, 0),
       cancel: () => {
-        if (this.calls.delete(id)) this.send({ kind: "cancel", id });
+        this.request(call, { kind: "cancel", id }, 0);
+        this.remove(call);
       },
       setPaused: (isPaused) => {
         call.isPaused = isPaused;
@@ -51,13 +93,42 @@ export class ThreadChannel implements Channel {
     if (response.kind === "message") {
       call.unacknowledgedBytes += response.frame.length;
       this.acknowledge(id, call);
-    } else if (this.calls.delete(id)) call.listener.onStatus(response.code, response.text);
+    } else if (this.remove(call)) call.listener.onStatus(response.code, response.text);
   }
 
   close(): void {
     this.acceptsCalls = false;
     for (const id of this.calls.keys()) this.send({ kind: "cancel", id });
     this.calls.clear();
+    this.lanes.clear();
+  }
+
+  private request(call: OpenCall, request: CallRequest, bytes: number): void {
+    if (!this.calls.has(call.id)) return;
+    call.bytes += bytes;
+    if (call.held !== null) {
+      call.held.push(request);
+      return;
+    }
+    if (call.lane !== undefined) call.lane.sentBytes += bytes;
+    this.send(request);
+  }
+
+  /** Forgets a call, and sends those that waited for its room. Returns whether it was open. */
+  private remove(call: OpenCall): boolean {
+    const { lane } = call;
+    if (!this.calls.delete(call.id)) return false;
+    if (lane === undefined || lane.waiting.delete(call)) return true;
+    lane.sentBytes -= call.bytes;
+    while (lane.sentBytes < windowBytes && lane.waiting.size > 0) {
+      lane.next ??= lane.waiting.values();
+      const next = lane.next.next().value as OpenCall;
+      lane.waiting.delete(next);
+      lane.sentBytes += next.bytes;
+      for (const request of next.held ?? []) this.send(request);
+      next.held = null;
+    }
+    return true;
   }
 
   private acknowledge(id: number, call: OpenCall): void {

@@ -3,7 +3,7 @@
  */
 
 import type { CallCodec } from "./call-codec.ts";
-import { type CallEnvironment, statusOf } from "./call-environment.ts";
+import { type CallEnvironment, statusOf, streamStatusOf } from "./call-environment.ts";
 import type { CallConnection, CallReceiver, CallWire } from "./call-wire.ts";
 import { type Decompress, decompressorOf } from "./compression.ts";
 import { jsonCodec } from "./json-codec.ts";
@@ -16,8 +16,9 @@ import { UnaryCall } from "./unary-call.ts";
 
 /** The memory of a call's objects. */
 const callBytes = 2048;
-/** A JSON response exists as rows, and in Base64 as text and as bytes. */
-const jsonCopies = 4;
+/** A stream's message is encoded as a whole, beside its rows, and as JSON also as text. It lacks the rows' overhead. */
+const protobufCopies = 1.5;
+const jsonCopies = 3;
 
 /** The request headers that the RPC server itself uses. */
 export type CallHead = {
@@ -70,13 +71,14 @@ export function acceptJsonCall(
 /** Opens the call's account, which the call must close. @throws RpcError, OverloadError */
 function makeContext(
   environment: CallEnvironment,
-  { method, isEssential = false }: Route,
+  { kind, method, isEssential = false }: Route,
   via: "grpc" | "gateway",
   { timeout, rawHeaders }: Pick<CallHead, "timeout" | "rawHeaders">,
   connection: CallConnection,
 ): RequestContext {
   const timeoutMs = timeoutOf(timeout);
-  const account = environment.budget.open(connection.peer, isEssential, connection.responseCopies);
+  const copies = kind === "unary" ? 1 : (connection.responseCopies ?? protobufCopies);
+  const account = environment.budget.open(connection.peer, isEssential, copies);
   try {
     let bytes = callBytes;
     for (const text of rawHeaders) bytes += text.length;
@@ -86,7 +88,7 @@ function makeContext(
     return context;
   } catch (error) {
     account.close();
-    throw error;
+    throw kind === "unary" ? error : streamStatusOf(environment, method.path, error);
   }
 }
 

@@ -21,6 +21,8 @@ export type FrameLimits = {
 export type MessageSource = {
   /** The number of buffered bytes. */
   readonly heldBytes: number;
+  /** The length of the incomplete message, if its encoding announces that. */
+  readonly announcedBytes?: number;
   /** Adds what arrived. @throws RpcError, OverloadError */
   push(bytes: Uint8Array): void;
   /**
@@ -57,6 +59,8 @@ export type CallCodec = {
   decodeInParts(route: Route, bytes: Uint8Array): Steps<object> | null;
   /** Encodes a large response in steps, so as not to block the event loop. Null for a small response. */
   encodeInParts(route: Route, message: object): Steps<Uint8Array> | null;
+  /** Prepares a unary response whose pieces are encoded only when they are taken. */
+  encodeInPieces(route: Route, message: object): Steps<Iterable<Uint8Array>>;
   /** The request to use when the client sends none, or null if one is required. */
   readonly nothing: Uint8Array | null;
   /** The status for a client that half-closes before its message is complete. */

@@ -100,7 +100,7 @@ function ownBudget(
   clock: Required<Clock>,
 ): MemoryBudget {
   const shares = memoryShares(Math.max(2 ** 32, memoryBudgetBytesMin(messageBytesMax)), messageBytesMax);
-  return new MemoryBudget({ ...shares, requestBytes: bufferedRequestBytesMax }, clock);
+  return new MemoryBudget({ ...shares, poolBytes: 0, requestBytes: bufferedRequestBytesMax }, clock);
 }
 
 /** Converts a thrown value to a status. An unexpected error is reported, and becomes UNKNOWN with its message. */
@@ -111,6 +111,13 @@ export function statusOf(environment: CallEnvironment, path: string, error: unkn
   if (error instanceof OverloadError) return new RpcError(RpcCode.resourceExhausted, error.message);
   environment.report(path, error);
   return known ?? new RpcError(RpcCode.unknown, errorMessage(error));
+}
+
+/** Like {@link statusOf}, for a stream. etcd's clients resume one after UNAVAILABLE, but give it up after RESOURCE_EXHAUSTED. */
+export function streamStatusOf(environment: CallEnvironment, path: string, error: unknown): RpcError {
+  const status = statusOf(environment, path, error);
+  const isLoad = error instanceof OverloadError && error.code === "busy";
+  return isLoad ? new RpcError(RpcCode.unavailable, status.message) : status;
 }
 
 /** Thousands of calls may end at once, and a stack trace for each would block the event loop. */

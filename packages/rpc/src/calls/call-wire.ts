@@ -11,7 +11,7 @@ export type CallConnection = {
   readonly peer: string;
   /** Common name of the client's verified certificate. */
   readonly certificateName: string | null;
-  /** How many copies of a response exist at once while it is encoded and sent; see `MemoryBudget.open`. */
+  /** How many times its rows a stream's message takes while it is encoded and sent; see `MemoryBudget.open`. */
   readonly responseCopies?: number;
   /** The server closed the connection after unanswered pings. The client may not have noticed. */
   isGivenUp?: boolean;
@@ -24,11 +24,17 @@ export type CallWire = {
    * `onDrain` follows.
    */
   write(frame: Uint8Array): boolean;
+  /** Sends a part of the only message, which `end` completes. Returns false if the next must wait for `onDrain`. */
+  writePiece?(bytes: Uint8Array): boolean;
   /** Ends the call: with a last message if there is one, then the status. */
   end(frame: Uint8Array | null, code: RpcCode, message: string): void;
   /** Pause and resume the delivery of received bytes. While paused, flow control stops the client. */
   pause(): void;
   resume(): void;
+  /** Stops the client, or lets it continue. Unlike with `pause`, bytes that are on their way may still be delivered. */
+  holdBack?(isHeld: boolean): void;
+  /** The length of the request, if its headers announce that. */
+  readonly announcedBytes?: number | undefined;
   /** Bytes that were written but not yet accepted by the connection. */
   readonly bufferedBytes: number;
   /** Whether the wire keeps no reference to a gRPC frame that it does not count as buffered. */

@@ -42,6 +42,11 @@ export class Http2Wire implements CallWire {
     return stream.bufferedBytes < this.sinkBytesMax;
   }
 
+  writePiece(bytes: Uint8Array): boolean {
+    this.write(bytes);
+    return this.bufferedBytes === 0;
+  }
+
   end(frame: Uint8Array | null, code: RpcCode, message: string): void {
     const { stream } = this;
     if (stream.isClosed) return;
@@ -51,6 +56,10 @@ export class Http2Wire implements CallWire {
     }
     if (!this.isResponded) this.respond();
     stream.end(frame, code === RpcCode.ok ? "usual-tail" : encodeBlock(statusFields(code, message)));
+  }
+
+  holdBack(isHeld: boolean): void {
+    this.stream.holdBack(isHeld);
   }
 
   pause(): void {

@@ -9,6 +9,7 @@ import {
   JsonError,
   type MessageType,
   toJson,
+  toJsonPieces,
   toJsonTextInParts,
 } from "@quorate/etcd-api";
 import type { CallAccount } from "@quorate/foundation";
@@ -40,6 +41,13 @@ export const jsonCodec: CallCodec = {
     bytes.length < longBytes ? null : decodeInParts(method.request, bytes),
   encodeInParts: ({ kind, method }, message) =>
     kind === "unary" && isLong(method.response, message) ? encodeInParts(method.response, message) : null,
+  *encodeInPieces({ method }, message) {
+    // This event-loop iteration has already built the response.
+    yield;
+    return (function* (): Generator<Uint8Array, void, void> {
+      for (const text of toJsonPieces(method.response, message)) yield Buffer.from(text);
+    })();
+  },
   nothing: emptyObject,
   incomplete: () =>
     new RpcError(RpcCode.invalidArgument, "unexpected EOF: the request ends within an object"),

@@ -2,7 +2,15 @@
  * gRPC's message encoding: protobuf, with a five-byte prefix that holds a compression flag and the length.
  */
 
-import { DecodeError, decode, isLong, type MessageType, sizeInParts, writeInParts } from "@quorate/etcd-api";
+import {
+  DecodeError,
+  decode,
+  isLong,
+  type MessageType,
+  sizeInParts,
+  toPieces,
+  writeInParts,
+} from "@quorate/etcd-api";
 import type { CallAccount } from "@quorate/foundation";
 import { BytePieces } from "./byte-pieces.ts";
 import type { CallCodec, FrameLimits, MessageSource, Steps } from "./call-codec.ts";
@@ -44,6 +52,22 @@ export const protobufCodec: CallCodec = {
   decodeInParts: () => null,
   encodeInParts: ({ method: { response } }, message) =>
     isLong(response, message) ? encodeFrameInParts(response, message) : null,
+  *encodeInPieces({ method: { response } }, message) {
+    const pieces = yield* toPieces(response, message);
+    return (function* (): Generator<Uint8Array, void, void> {
+      const prefix = Buffer.alloc(prefixBytes);
+      prefix.writeUInt32BE(
+        pieces.reduce((sum, { size }) => sum + size, 0),
+        1,
+      );
+      yield prefix;
+      for (const { size, write } of pieces) {
+        const bytes = allocate(size);
+        if (write(bytes) !== 0) throw changed(response.name);
+        yield bytes;
+      }
+    })();
+  },
   nothing: null,
   incomplete(heldBytes) {
     const what = heldBytes === 0 ? "no request message" : `${heldBytes} bytes of an unfinished message`;
@@ -56,20 +80,6 @@ function* encodeFrameInParts(type: MessageType<object>, message: object): Steps<
   yield;
   if ((yield* writeInParts(type, message, frame, frame.length)) !== prefixBytes) throw changed(type.name);
   return frame;
-}
-
-/** The prefix of a message of `size` bytes. */
-export function prefixOf(size: number): Uint8Array {
-  const prefix = Buffer.alloc(prefixBytes);
-  prefix.writeUInt32BE(size, 1);
-  return prefix;
-}
-
-/** Encodes a message of `size` bytes without a prefix. */
-export function encodePiece(type: MessageType<object>, message: object, size: number): Uint8Array {
-  const piece = allocate(size);
-  if (type.write(message, piece, size) !== 0) throw changed(type.name);
-  return piece;
 }
 
 /** The memory of a large frame that has been sent. Encoding into it is much faster than into memory that the CPU has not cached. */
@@ -123,6 +133,10 @@ export class MessageFrames implements MessageSource {
 
   get heldBytes(): number {
     return this.pieces.length;
+  }
+
+  get announcedBytes(): number {
+    return this.pieces.length < prefixBytes ? 0 : lengthAt(this.pieces.peek(prefixBytes));
   }
 
   push(bytes: Uint8Array): void {

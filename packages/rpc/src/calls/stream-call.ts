@@ -5,7 +5,7 @@
 import { type CancelTimer, workUnitBytes } from "@quorate/foundation";
 import type { ResponseSink, SharedFrames } from "./call.ts";
 import { type CallCodec, type MessageSource, runSteps } from "./call-codec.ts";
-import { type CallEnvironment, callCanceled, deadlineExceeded, statusOf } from "./call-environment.ts";
+import { type CallEnvironment, callCanceled, deadlineExceeded, streamStatusOf } from "./call-environment.ts";
 import type { CallReceiver, CallWire } from "./call-wire.ts";
 import type { Decompress } from "./compression.ts";
 import { recycleFrame } from "./protobuf-codec.ts";
@@ -57,6 +57,7 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
     this.context = context;
     this.wire = wire;
     this.startedAt = environment.clock.now();
+    context.account.assureMessages();
     const source = codec.makeSource(environment.frameLimits, context.account, decompress);
     this.requests = new RequestQueue<object>(source, codec, this, (message) => this.parse(message));
     this.cancelTimer =
@@ -227,7 +228,7 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
 
   private fail(error: unknown): void {
     if (this.isEnded) return;
-    const status = statusOf(this.environment, this.route.method.path, error);
+    const status = streamStatusOf(this.environment, this.route.method.path, error);
     this.finish(status.code, status);
     this.wire.end(null, status.code, status.message);
   }

@@ -4,19 +4,22 @@
  */
 
 import { type CancelTimer, workUnitBytes } from "@quorate/foundation";
+import { narrowWindowBytes } from "../http2/session-limits.ts";
 import { type CallCodec, type MessageSource, runSteps } from "./call-codec.ts";
 import { type CallEnvironment, callCanceled, deadlineExceeded, statusOf } from "./call-environment.ts";
 import type { TracedCall } from "./call-tracer.ts";
 import type { CallReceiver, CallWire } from "./call-wire.ts";
 import type { Decompress } from "./compression.ts";
-import { LongResponse, piecesOf } from "./long-response.ts";
-import { protobufCodec, recycleFrame } from "./protobuf-codec.ts";
+import { LongResponse } from "./long-response.ts";
+import { recycleFrame } from "./protobuf-codec.ts";
 import type { RequestContext } from "./request-context.ts";
 import { largeMessageBytes, type Route } from "./router.ts";
 import { RpcCode } from "./rpc-error.ts";
 
-/** A list with more rows than this, in bytes, is sent in pieces. */
+/** A response with more rows than this, in bytes, is sent in pieces. */
 const wholeBytesMax = 2 * 1024 * 1024;
+/** The assumed length of a large request that does not announce it. */
+const unannouncedBytes = 256 * 1024;
 
 /** A unary route. */
 type UnaryRoute = Extract<Route, { kind: "unary" }>;
@@ -59,6 +62,7 @@ export class UnaryCall implements CallReceiver {
     if (this.isStarted || this.isEnded) return;
     try {
       const message = this.nextMessage(bytes);
+      this.announce(message);
       if (message === null) {
         this.armRequestLimit();
         return;
@@ -112,6 +116,14 @@ export class UnaryCall implements CallReceiver {
     const message = this.source.next();
     if (message !== null) this.source.clear();
     return message;
+  }
+
+  /** Holds back the client of a large request until there is room. A complete one runs at once, and holds back those behind it. */
+  private announce(message: Uint8Array | null): void {
+    const { source, wire } = this;
+    const bytes = message?.length ?? source?.announcedBytes ?? wire.announcedBytes ?? unannouncedBytes;
+    if (bytes <= narrowWindowBytes || wire.holdBack === undefined) return;
+    if (!this.context.account.expect(bytes, () => wire.holdBack?.(false))) wire.holdBack(true);
   }
 
   private begin(message: Uint8Array): void {
@@ -207,8 +219,8 @@ export class UnaryCall implements CallReceiver {
     let frame: Uint8Array;
     try {
       const { account } = this.context;
-      const isLong = account.rowMemory?.isUsed === true && account.rowBytes > wholeBytesMax;
-      if (isLong && this.codec === protobufCodec && this.wire.copiesFrames === true) {
+      const isLong = account.rowBytes > Math.min(wholeBytesMax, account.shares.responseBytes / 8);
+      if (isLong && this.wire.writePiece !== undefined) {
         this.sendInPieces(response).catch((error: unknown) =>
           this.isEnded ? this.wire.abort?.() : this.fail(error),
         );
@@ -230,21 +242,20 @@ export class UnaryCall implements CallReceiver {
     this.send(frame);
   }
 
-  /** Only for rows in the call's own memory: others may keep more alive than they are charged for. */
   private async sendInPieces(response: object): Promise<void> {
     const { environment, route, wire } = this;
     const { account } = this.context;
-    const pieces = await runSteps(piecesOf(route.method.response, response), environment.clock);
+    const pieces = await runSteps(this.codec.encodeInPieces(route, response), environment.clock);
     if (this.isEnded) return;
-    const sending = new LongResponse(route.method.response, pieces, wire);
+    const sending = new LongResponse(wire);
     this.sending = sending;
     this.finish(RpcCode.ok);
-    environment.observer.sent(route, sending.totalBytes);
     const { rowMemory, rowBytes } = account;
     account.rowMemory = undefined;
     account.releaseBuilt();
-    account.holdUnsent(Math.max(rowBytes, sending.totalBytes), sending);
-    await sending.send(environment.clock);
+    account.holdUnsent(rowBytes, sending);
+    await sending.send(pieces, environment.clock);
+    environment.observer.sent(route, sending.writtenBytes);
     this.sending = null;
     rowMemory?.recycle();
     wire.end(null, RpcCode.ok, "");
@@ -280,6 +291,8 @@ export class UnaryCall implements CallReceiver {
   private finish(code: RpcCode, message = ""): void {
     this.isEnded = true;
     this.source?.clear();
+    this.context.account.leaveWindow();
+    this.wire.holdBack?.(false);
     this.cancelTimer?.();
     const durationMs = this.environment.clock.now() - this.context.account.openedAtMs;
     const { environment, route, context, traced } = this;

@@ -75,7 +75,7 @@ export class Gateway {
       respondWrongMethod(response, "POST");
       return;
     }
-    const wire = new GatewayWire(request, response, this.limits.sinkBytesMax);
+    const wire = new GatewayWire(request, response, this.limits);
     const { "grpc-timeout": timeout } = request.headers;
     const head = { timeout: typeof timeout === "string" ? timeout : null, rawHeaders: metadataOf(request) };
     wire.attach(acceptJsonCall(this.environment, route, head, peerOf(request.socket), wire));
@@ -93,7 +93,9 @@ export class Gateway {
     const webSocket = this.webSockets.accept(request, socket);
     if (webSocket === null) return false;
     const account = this.environment.budget.open(peerOf(request.socket), route.isEssential);
-    const wire = new GatewaySocket(webSocket, socket, account, sinkBytesMax);
+    account.assureMessages();
+    const overflowCode = route.kind === "unary" ? RpcCode.resourceExhausted : RpcCode.unavailable;
+    const wire = new GatewaySocket(webSocket, socket, account, sinkBytesMax, overflowCode);
     const token = tokenOf(request, acceptsCookie);
     const metadata = metadataOf(request);
     const rawHeaders = token === null ? metadata : ["authorization", token, ...metadata];
@@ -142,12 +144,12 @@ function streamError(code: RpcCode, message: string): string {
 class GatewayWire implements CallWire {
   private readonly request: HttpRequest;
   private readonly response: HttpResponse;
-  private readonly sinkBytesMax: number;
+  private readonly limits: RpcLimits;
 
-  constructor(request: HttpRequest, response: HttpResponse, sinkBytesMax: number) {
+  constructor(request: HttpRequest, response: HttpResponse, limits: RpcLimits) {
     this.request = request;
     this.response = response;
-    this.sinkBytesMax = sinkBytesMax;
+    this.limits = limits;
   }
 
   /** Starts delivering the body. A null receiver discards it. */
@@ -170,11 +172,29 @@ class GatewayWire implements CallWire {
     return this.response.writableLength;
   }
 
+  get announcedBytes(): number | undefined {
+    // A longer body is rejected when it has arrived, and must not fill the window until then.
+    return (
+      Math.min(Number(this.request.headers["content-length"]), this.limits.gatewayBodyBytesMax) || undefined
+    );
+  }
+
   write(frame: Uint8Array): boolean {
+    return this.writePiece(frame) || this.response.writableLength < this.limits.sinkBytesMax;
+  }
+
+  writePiece(bytes: Uint8Array): boolean {
     const { response } = this;
     if (response.writableEnded || response.destroyed) return true;
     if (!response.headersSent) this.respond();
-    return response.write(frame) || response.writableLength < this.sinkBytesMax;
+    return response.write(bytes);
+  }
+
+  holdBack(isHeld: boolean): void {
+    const { request } = this;
+    if (request.holdBack !== undefined) request.holdBack(isHeld);
+    else if (isHeld) request.pause();
+    else request.resume();
   }
 
   end(frame: Uint8Array | null, code: RpcCode, message: string): void {
@@ -221,13 +241,20 @@ class GatewaySocket implements CallWire {
   private readonly link: WebSocketLink;
   private readonly sinkBytesMax: number;
   private receiver: CallReceiver | null = null;
+  private isInMessage = false;
 
-  constructor(webSocket: WebSocket, socket: Duplex, account: CallAccount, sinkBytesMax: number) {
+  constructor(
+    webSocket: WebSocket,
+    socket: Duplex,
+    account: CallAccount,
+    sinkBytesMax: number,
+    overflowCode: RpcCode,
+  ) {
     this.sinkBytesMax = sinkBytesMax;
     this.link = new WebSocketLink(webSocket, socket, account, {
       onBytes: (bytes) => this.receiver?.onBytes(bytes),
       onDrain: () => this.receiver?.onDrain(),
-      onOverflow: () => this.end(null, RpcCode.resourceExhausted, account.requestError().message),
+      onOverflow: () => this.end(null, overflowCode, account.requestError().message),
       onClose: () => this.receiver?.onClose(),
     });
   }
@@ -245,9 +272,15 @@ class GatewaySocket implements CallWire {
     return this.link.send(withoutLineFeed(frame)) || this.link.bufferedBytes < this.sinkBytesMax;
   }
 
+  writePiece(bytes: Uint8Array): boolean {
+    this.isInMessage = true;
+    return this.link.send(bytes, false);
+  }
+
   end(frame: Uint8Array | null, code: RpcCode, message: string): void {
     if (code === RpcCode.ok) {
       if (frame !== null) this.link.send(withoutLineFeed(frame));
+      else if (this.isInMessage) this.link.send(new Uint8Array(0));
       this.link.close(CloseCode.normal);
       return;
     }

@@ -17,6 +17,8 @@ export type HttpRequest = Readable & {
   /** Alternating names and values. */
   readonly rawHeaders: readonly string[];
   readonly socket: Socket;
+  /** Over HTTP/2: see `CallWire.holdBack`. @internal */
+  readonly holdBack?: (isHeld: boolean) => void;
 };
 
 /** An HTTP/1.1 or HTTP/2 response. */

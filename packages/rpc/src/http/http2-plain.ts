@@ -49,6 +49,8 @@ export function servePlainWith(http: HttpHandler, limits: RpcLimits, { budget, c
       },
     });
     if (head.rawHeaders.includes("100-continue")) stream.respond(continueHeaders, false);
+    // From its first read on, a Readable delivers synchronously, so a handler can hold the client back before it gets more window.
+    request.read(0);
     http(request, response.asHttp());
   };
 }
@@ -75,6 +77,7 @@ function makeRequest(
     headers: headersOf(head.rawHeaders),
     rawHeaders: head.rawHeaders as string[],
     socket,
+    holdBack: (isHeld: boolean) => stream.holdBack(isHeld),
   });
 }
 

@@ -112,10 +112,10 @@ export class WebSocketLink {
     return this.webSocket.bufferedAmount;
   }
 
-  /** Sends a text message. Returns false when the connection's buffer is full. */
-  send(text: Uint8Array): boolean {
+  /** Sends a text message, or a fragment of one. Returns false when the connection's buffer is full. */
+  send(text: Uint8Array, isLast = true): boolean {
     if (this.webSocket.readyState !== this.webSocket.OPEN) return true;
-    this.webSocket.send(text, { binary: false });
+    this.webSocket.send(text, { binary: false, fin: isLast });
     return !this.socket.writableNeedDrain;
   }
 

@@ -29,6 +29,7 @@ export type StreamHost = {
   readonly sender: StreamSender;
   /** The receiver consumed `bytes`. */
   credit(stream: Http2Stream, bytes: number): void;
+  holdBack(stream: Http2Stream, isHeld: boolean): void;
   /** Resets the stream and notifies the client. */
   reset(stream: Http2Stream, code: ErrorCode): void;
 };
@@ -46,6 +47,8 @@ export class Http2Stream {
   receiveWindow: number;
   /** Bytes consumed but not yet credited by WINDOW_UPDATE. */
   uncreditedBytes = 0;
+  /** Whether it gets no further window. */
+  isHeldBack = false;
   /** The bytes still expected by the request's content-length, or −1 without one. */
   expectedBytes: number;
 
@@ -116,6 +119,11 @@ export class Http2Stream {
   /** Resets the stream. */
   reset(code: ErrorCode): void {
     if (!this.isClosed) this.host.reset(this, code);
+  }
+
+  /** Takes away the client's window, or returns it. Data that it has already sent is delivered. */
+  holdBack(isHeld: boolean): void {
+    if (isHeld !== this.isHeldBack && !this.isClosed) this.host.holdBack(this, isHeld);
   }
 
   /** Buffers incoming data. The client may send until its window is full. */

@@ -34,3 +34,5 @@ export type SessionShare = {
 export const idleFrameRate: Rate = { perSecond: 1000, burst: 10_000 };
 /** How long a client may take to acknowledge the ping before the final GOAWAY, and then to close its side. */
 export const leaveMs = 1000;
+/** The window of a new stream while its connection has streams that are held back. Requests up to this size are never held back. */
+export const narrowWindowBytes = 2048;

@@ -9,7 +9,7 @@
 import type { Duplex } from "node:stream";
 import { type Clock, RisingMap } from "@quorate/foundation";
 import { TokenBucket } from "../rate-limit.ts";
-import { FrameFlag, windowBytesDefault } from "./frame.ts";
+import { FrameFlag, SettingId, windowBytesDefault } from "./frame.ts";
 import type { DataSink } from "./frame-reader.ts";
 import type { BlockSink } from "./header-blocks.ts";
 import type { HeaderField } from "./header-table.ts";
@@ -19,7 +19,7 @@ import { ErrorCode, Http2Error } from "./http2-error.ts";
 import { Http2Stream, type StreamHost } from "./http2-stream.ts";
 import { HeadCache, makeRequestHead, problemOfTrailers, type RequestHead } from "./request-head.ts";
 import { Sender, type SenderOwner } from "./sender.ts";
-import { type SessionLimits, type SessionShare } from "./session-limits.ts";
+import { narrowWindowBytes, type SessionLimits, type SessionShare } from "./session-limits.ts";
 
 /** Receives new requests. */
 export type RequestSink = {
@@ -32,6 +32,8 @@ export type RequestSink = {
 const headersTooLarge = encodeBlock([[":status", "431"]]);
 /** The number of reset streams that are remembered. */
 const recentIdsMax = 1024;
+/** Windows stay narrow for this long after the last stream was held back, so that a steady load does not cause a flood of SETTINGS. */
+const narrowMs = 1000;
 
 /** The streams of one connection. */
 export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink {
@@ -54,6 +56,13 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
   private window: number;
   private uncreditedBytes = 0;
   private streamWindow: number;
+  /**
+   * How much less window the client has on each stream than `receiveWindow` says. The smaller window is not enforced, because data may
+   * be on its way; the memory budget charges whatever arrives.
+   */
+  private withheldBytes = 0;
+  private heldBackStreams = 0;
+  private heldBackAtMs = 0;
   /** The stream of the DATA frame that is being received. */
   private target: Http2Stream | null = null;
   private isTargetEnding = false;
@@ -200,10 +209,33 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
   credit(stream: Http2Stream, bytes: number): void {
     if (stream.isRemoteEnded || stream.isClosed) return;
     stream.uncreditedBytes += bytes;
-    if (stream.uncreditedBytes * 2 < this.limits.streamWindowBytes) return;
-    stream.receiveWindow += stream.uncreditedBytes;
-    this.sender.writer.windowUpdate(stream.id, stream.uncreditedBytes);
-    stream.uncreditedBytes = 0;
+    if (stream.isHeldBack) return;
+    // A stream that may send gets back what SETTINGS took from it. Afterwards it uses up that surplus first.
+    const dueBytes = stream.uncreditedBytes + this.withheldBytes;
+    if (dueBytes * 2 < this.limits.streamWindowBytes) return;
+    stream.receiveWindow += dueBytes;
+    this.sender.writer.windowUpdate(stream.id, dueBytes);
+    stream.uncreditedBytes -= dueBytes;
+    this.sender.scheduleFlush();
+  }
+
+  /**
+   * Only SETTINGS can shrink a window, and it does so for all streams (RFC 9113 §6.9.2). The connection's own window stays open, so that
+   * small requests and lease renewals pass those that are held back.
+   */
+  holdBack(stream: Http2Stream, isHeld: boolean): void {
+    stream.isHeldBack = isHeld;
+    this.heldBackStreams += isHeld ? 1 : -1;
+    this.heldBackAtMs = this.clock.now();
+    if (isHeld) this.withhold(Math.max(0, this.limits.streamWindowBytes - narrowWindowBytes));
+    else this.credit(stream, 0);
+  }
+
+  private withhold(bytes: number): void {
+    if (bytes === this.withheldBytes) return;
+    this.withheldBytes = bytes;
+    this.sender.writer.settings([SettingId.initialWindowSize, this.limits.streamWindowBytes - bytes]);
+    for (const stream of this.streams.values()) if (stream.uncreditedBytes !== 0) this.credit(stream, 0);
     this.sender.scheduleFlush();
   }
 
@@ -225,6 +257,12 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
     }
     this.lastStreamId = streamId;
     if (streamId > this.servedIdMax) return;
+    if (
+      this.withheldBytes > 0 &&
+      this.heldBackStreams === 0 &&
+      this.clock.now() - this.heldBackAtMs > narrowMs
+    )
+      this.withhold(0);
     const stream = new Http2Stream(
       streamId,
       this,
@@ -338,6 +376,7 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
   private close(stream: Http2Stream): void {
     if (stream.isClosed) return;
     stream.isClosed = true;
+    if (stream.isHeldBack) this.holdBack(stream, false);
     this.streams.take(stream.id);
     this.sender.forget(stream);
     stream.deliverClose();

@@ -85,8 +85,8 @@ const onlyGrpc: HttpHandler = (_request, response) => {
   response.end("only gRPC is served here; send HTTP requests to --listen-client-http-urls\n");
 };
 
-/** A response is copied twice more on its way to another thread. */
-const localConnection: CallConnection = { peer: "in-process:0", certificateName: null, responseCopies: 4 };
+/** An encoded response moves to the application's thread, and is the application's memory from then on. */
+const localConnection: CallConnection = { peer: "in-process:0", certificateName: null, responseCopies: 1 };
 
 const noUpgrades: UpgradeHandler = () => false;
 
@@ -119,7 +119,12 @@ export class RpcServer {
     const clock = seams?.clock ?? systemClock;
     this.seams = seams;
     this.options = options;
-    this.limits = { ...rpcLimitsDefault, ...options.limits };
+    // A client may send a whole window before it learns that it is held back.
+    const connectionWindowBytes = Math.min(
+      rpcLimitsDefault.connectionWindowBytes,
+      Math.floor((options.budget?.shares.requestBytes ?? Number.POSITIVE_INFINITY) / 4),
+    );
+    this.limits = { ...rpcLimitsDefault, connectionWindowBytes, ...options.limits };
     this.emit = options.onEvent ?? (() => undefined);
     const report = (path: string, error: unknown): void => this.emit({ kind: "handler-failed", path, error });
     this.environment = makeCallEnvironment({ ...options, clock, report }, this.limits);

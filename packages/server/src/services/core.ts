@@ -70,6 +70,7 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
     this.fillRandom = deps.fillRandom;
     this.wallNow = deps.wallNow;
     this.budget = deps.budget ?? null;
+    if (this.budget !== null) this.budget.pool.countLeases = () => deps.storeMember.store.leases.size;
     this.clusterId = deps.clusterId;
     this.memberId = BigInt(deps.storeMember.member.id);
     this.requestTimeoutMs = requestTimeoutMs(deps.settings);

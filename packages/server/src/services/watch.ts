@@ -24,7 +24,7 @@ import {
   type WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
-import { OverloadError } from "@quorate/foundation";
+import { OverloadError, smallResponseBytes } from "@quorate/foundation";
 import { nextIteration } from "@quorate/member";
 import type { CallContext, ResponseSink, Router, RpcError } from "@quorate/rpc";
 import type { WatchBatch } from "@quorate/store";
@@ -45,7 +45,7 @@ export const watchesMax = 100_000;
 export const watchKeyBytesMax = 64 * 1024 * 1024;
 
 /** The memory of an open watch: its objects here and in the store, and two copies of its keys. */
-const watchBytes = (keyBytes: number): number => 2048 + 2 * keyBytes;
+const watchBytes = (keyBytes: number): number => 1024 + 2 * keyBytes;
 const tooManyWatches = new OverloadError(
   "busy",
   "too few of the watches that --memory-budget allows are left for this connection; cancel unused ones, watch a prefix instead of many keys, or raise the budget",
@@ -310,6 +310,9 @@ class WatchStream {
     const watch = this.ready.values().next().value;
     if (account === undefined || watch === undefined || this.control.length > 0) return null;
     const bytes = watch.open.waitingBytes();
+    // A small event, such as the release of a lock, does not wait for large responses. A watch that lags may load more when polled.
+    const isKnown = bytes > 0 || this.progressOf(watch) !== null;
+    if (isKnown && bytes + this.sink.bufferedBytes <= smallResponseBytes) return null;
     if (bytes <= this.core.settings.requestBytesMax + account.stepBytes)
       return account.hasRoom || this.reservedFor !== null ? null : account.nextStep();
     this.reservedFor = watch;

@@ -194,6 +194,13 @@ export class OperationExecutor {
     return returned.isCut ? refused("response-too-large") : whole(response, pace);
   }
 
+  /** Whether a transaction's conditions hold now. Null if that takes more than one step to find out, or needs encrypted values. */
+  succeedsNow(request: TxnRequest, pace: Pace): boolean | null {
+    const path: Path = { turns: [], at: 0, hasReadEncrypted: false };
+    const { done: isDone } = this.choose({ ...request, success: [], failure: [] }, path, pace).next();
+    return isDone === true && !path.hasReadEncrypted ? path.turns[0] === true : null;
+  }
+
   /** Whether a revision cannot be read: compacted, or not there yet. */
   revisionRefusal(revision: number): RejectionCode | null {
     if (revision > this.keys.revision) return "future-revision";

@@ -346,7 +346,8 @@ function hasFilters(request: RangeRequest): boolean {
   );
 }
 
-function passes(request: RangeRequest, kv: KeyValue): boolean {
+/** Whether a row is within the request's bounds on revisions. */
+export function passes(request: RangeRequest, kv: Pick<KeyValue, "modRevision" | "createRevision">): boolean {
   return (
     (request.minModRevision === 0 || kv.modRevision >= request.minModRevision) &&
     (request.maxModRevision === 0 || kv.modRevision <= request.maxModRevision) &&

@@ -3,13 +3,21 @@
  * the command is proposed. The state may change before the command is applied, so the result is not a bound.
  */
 
-import { successorOf } from "@quorate/bytes";
+import { compareBytes, successorOf } from "@quorate/bytes";
 import { IndexCursor } from "../keys/index-cursor.ts";
-import { isLive } from "../keys/index-entry.ts";
-import { type KeyRange, keyRange } from "../keys/key-range.ts";
+import { type IndexEntry, isLive } from "../keys/index-entry.ts";
+import { keyRange } from "../keys/key-range.ts";
 import type { VersionReader } from "../keys/version-reader.ts";
 import { portionKeys, rowOverheadBytes, type Steps } from "../steps.ts";
-import type { Command, Operation } from "./request.ts";
+import { passes } from "./range.ts";
+import type {
+  Command,
+  DeleteRangeRequest,
+  Operation,
+  PutRequest,
+  RangeRequest,
+  TxnRequest,
+} from "./request.ts";
 
 /** Whether a command's response may contain rows. */
 export function returnsRows(command: Command | Operation): boolean {
@@ -26,15 +34,36 @@ export function returnsRows(command: Command | Operation): boolean {
   }
 }
 
-/** The bytes of the rows that a command would return now, in its larger branch. `reader` gives the current state at each step. */
-export function* responseBytesInSteps(reader: () => VersionReader, command: Command): Steps<number> {
+/** A put of at least this many bytes counts towards the later ranges of its transaction. */
+const largeValueBytes = 1024;
+
+/**
+ * The bytes of the rows that a command would return now. `reader` gives the current state at each step. `succeeds` chooses the branch
+ * of a transaction; if it returns null, the larger one counts.
+ */
+export function* responseBytesInSteps(
+  reader: () => VersionReader,
+  command: Command,
+  succeeds: (request: TxnRequest) => boolean | null,
+): Steps<number> {
   let examined = 0;
 
-  function* ofRange(range: KeyRange, rowsMax: number, withValues: boolean): Steps<number> {
+  function* ofSelection(request: RangeRequest | DeleteRangeRequest): Steps<number> {
+    const read = request.kind === "range" ? request : null;
+    const ofRow = (key: Uint8Array, entry: IndexEntry | null): number =>
+      isLive(entry) && (read === null || passes(read, entry))
+        ? rowOverheadBytes + key.length + (read?.keysOnly === true ? 0 : entry.valueBytes)
+        : 0;
+    if (request.rangeEnd.length === 0) return ofRow(request.key, reader().index.get(request.key));
+    const range = keyRange(request.key, request.rangeEnd);
+    // With a limit, the first keys stand for those that another order would select.
+    const rowsMax = read !== null && read.limit > 0 ? read.limit : Number.POSITIVE_INFINITY;
     let bytes = 0;
     let cursor = new IndexCursor(reader().index, range, false, false);
-    for (let rows = 0; rows < rowsMax && cursor.next(); rows++) {
-      bytes += rowOverheadBytes + cursor.key.length + (withValues ? cursor.entry.valueBytes : 0);
+    for (let rows = 0; rows < rowsMax && cursor.next(); ) {
+      const more = ofRow(cursor.key, cursor.entry);
+      bytes += more;
+      if (more > 0) rows++;
       if (++examined % portionKeys !== 0) continue;
       const low = successorOf(cursor.key);
       yield;
@@ -43,41 +72,41 @@ export function* responseBytesInSteps(reader: () => VersionReader, command: Comm
     return bytes;
   }
 
-  function ofKey(key: Uint8Array, withValue: boolean): number {
-    const entry = reader().index.get(key);
-    return isLive(entry) ? rowOverheadBytes + key.length + (withValue ? entry.valueBytes : 0) : 0;
+  /** How much the transaction's own puts add to a range. */
+  function* ofGrowth({ key, rangeEnd }: RangeRequest, puts: readonly PutRequest[]): Steps<number> {
+    const { low, high } = keyRange(key, rangeEnd);
+    let bytes = 0;
+    for (const put of puts) {
+      if (compareBytes(put.key, low) >= 0 && (high === null || compareBytes(put.key, high) < 0))
+        bytes += Math.max(0, put.value.length - (reader().index.get(put.key)?.valueBytes ?? 0));
+      if (++examined % portionKeys === 0) yield;
+    }
+    return bytes;
   }
 
-  function* ofAll(operations: readonly (Command | Operation)[]): Steps<number> {
+  function* ofAll(operations: readonly (Command | Operation)[], puts: PutRequest[]): Steps<number> {
     let bytes = 0;
     for (const operation of operations) {
       if (operation.kind === "txn") {
-        bytes += Math.max(yield* ofAll(operation.success), yield* ofAll(operation.failure));
+        const isSuccess = succeeds(operation);
+        if (isSuccess !== null) yield;
+        bytes += Math.max(
+          isSuccess === true ? 0 : yield* ofAll(operation.failure, puts),
+          isSuccess === false ? 0 : yield* ofAll(operation.success, puts),
+        );
       } else if (operation.kind === "put") {
-        if (operation.prevKv) bytes += ofKey(operation.key, true);
-      } else if (
-        operation.kind === "range"
-          ? !operation.countOnly
-          : operation.kind === "delete-range" && operation.prevKv
-      ) {
-        const { key, rangeEnd, limit = 0, keysOnly = false } = operation as Selection;
-        // With a limit, the first keys stand for those that another order would select.
-        const rowsMax = limit > 0 ? limit : Number.POSITIVE_INFINITY;
-        bytes +=
-          rangeEnd.length === 0
-            ? ofKey(key, !keysOnly)
-            : yield* ofRange(keyRange(key, rangeEnd), rowsMax, !keysOnly);
+        const entry = operation.prevKv ? reader().index.get(operation.key) : null;
+        if (isLive(entry)) bytes += rowOverheadBytes + operation.key.length + entry.valueBytes;
+        if (operation.value.length >= largeValueBytes) puts.push(operation);
+      } else if (operation.kind === "delete-range") {
+        if (operation.prevKv) bytes += yield* ofSelection(operation);
+      } else if (operation.kind === "range" && !operation.countOnly) {
+        bytes += yield* ofSelection(operation);
+        if (puts.length > 0 && !operation.keysOnly) bytes += yield* ofGrowth(operation, puts);
       }
     }
     return bytes;
   }
 
-  return yield* ofAll([command]);
+  return yield* ofAll([command], []);
 }
-
-type Selection = {
-  readonly key: Uint8Array;
-  readonly rangeEnd: Uint8Array;
-  readonly limit?: number;
-  readonly keysOnly?: boolean;
-};

@@ -22,7 +22,7 @@ import type { Outcome, Round, Workload } from "../../run/round.ts";
 
 const { put, range, txn } = kvService.methods;
 const requestBytesMax = 64 * 1024;
-/** Together about half of the largest response that the smallest budget allows. */
+/** Together about a fifth of the smallest budget's share for responses. */
 const documents = 10;
 const documentBytes = 16_000;
 const greedyClients = 3;
@@ -36,7 +36,7 @@ export const overloadWorkload: Workload = {
   percent: 0,
   needsInfrastructure: true,
   invariants: {
-    XO1: "requests and responses stay within their shares, and each iteration's work is bounded",
+    XO1: "requests and responses stay within the pool, and each iteration's work is bounded",
     XO2: "a member holds no memory for clients that have gone",
     XO3: "a response that had to wait for memory is complete",
     XO4: "a rejected write has no effect, and an acknowledged one has",
@@ -191,10 +191,7 @@ class Overload {
         const { shares } = budget;
         const { requestBytes, responseBytes, peakSliceUnits, waiting, droppedResponses } =
           budget.statistics();
-        if (
-          responseBytes > shares.responseBytes ||
-          requestBytes > shares.requestBytes + shares.essentialBytes
-        )
+        if (requestBytes + responseBytes > shares.poolBytes + shares.essentialBytes)
           round.fail(
             "XO1",
             `${name} holds ${requestBytes} bytes of requests and ${responseBytes} of responses`,
