@@ -109,6 +109,13 @@ test("an argument outside the types that has the intended effect causes a warnin
     warnings.includes('the option order of range should be "ascending", not "ASC"'),
     warnings.join("\n"),
   );
+  await client.put("d", "", { lease, ttlSeconds: 1 });
+  await client.put("d", "", { keepLease: true, ttlSeconds: 1 });
+  await client.put("e", "", { ttlSeconds: 0 });
+  assert.deepEqual(
+    (await client.getAll()).map((each) => each.lease),
+    [lease.id, 0n],
+  );
   for (const value of [["a"], [256], [0.5], new ArrayBuffer(1), 1])
     await assert.rejects(client.put("a", wrong(value)), { code: "invalid" });
   await assert.rejects(client.put("a", "", wrong(60)), { code: "invalid" });

@@ -5,7 +5,6 @@
 import { CompactionRequest, kvService, SortOrder } from "@quorate/etcd-api";
 import { checkInteger, checkOptions, type Rules, rule } from "../arguments.ts";
 import { type Caller, type CallOptions, callRules } from "../calls/caller.ts";
-import { ClientError } from "../client-error.ts";
 import { grantExpiringLease, ttlSecondsMax } from "./expiring-lease.ts";
 import { KeyValue } from "./key-value.ts";
 import {
@@ -13,6 +12,7 @@ import {
   type DeleteResult,
   deleteRequest,
   deleteRules,
+  needsOwnLease,
   type PutOptions,
   type PutResult,
   putRequest,
@@ -89,11 +89,9 @@ export async function write(
   options: WriteOptions,
 ): Promise<PutResult> {
   checkOptions("put", options, writeRules);
-  if (options.ttlSeconds === undefined) return put(caller, key, value, options);
-  const { ttlSeconds, ...rest } = options;
+  if (!needsOwnLease(options)) return put(caller, key, value, options);
+  const { ttlSeconds = 0, ...rest } = options;
   checkInteger("ttlSeconds", ttlSeconds, 1, ttlSecondsMax);
-  if (rest.lease !== undefined || rest.keepLease === true)
-    throw new ClientError("invalid", "ttlSeconds cannot be combined with lease or keepLease");
   const request = putRequest(key, value, rest);
   const lease = await grantExpiringLease(caller, ttlSeconds, rest);
   return readPut(await caller.unary(methods.put, { ...request, lease }, rest));
