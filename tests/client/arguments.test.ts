@@ -116,6 +116,8 @@ test("an argument outside the types that has the intended effect causes a warnin
     (await client.getAll()).map((each) => each.lease),
     [lease.id, 0n],
   );
+  const read = await Promise.all(["d", "e"].map<Promise<unknown>>(wrong(client.get.bind(client))));
+  assert.deepEqual(read, await client.getAll());
   for (const value of [["a"], [256], [0.5], new ArrayBuffer(1), 1])
     await assert.rejects(client.put("a", wrong(value)), { code: "invalid" });
   await assert.rejects(client.put("a", "", wrong(60)), { code: "invalid" });

@@ -115,7 +115,9 @@ export class Client implements AsyncDisposable {
 
   /** Reads one key. Resolves to null if the key does not exist. */
   get(key: Bytes, options: ReadOptions & CallOptions = {}): Promise<KeyValue | null> {
-    return kv.get(this.caller, key, options);
+    // As the callback of an array's `map`, this gets an index and the array.
+    // oxlint-disable-next-line prefer-rest-params -- the array is no part of the signature
+    return kv.get(this.caller, key, Array.isArray(arguments[2]) ? {} : options);
   }
 
   /** Reads a range of keys in one response. For large ranges use {@link iterate}. */
