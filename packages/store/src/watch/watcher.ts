@@ -2,8 +2,8 @@
  * One watch: its request, its undelivered events, and the bounded buffer between the state and its consumer.
  */
 
-import type { RevisionChanges, WatchEvent } from "../keys/change.ts";
-import type { KeyRange } from "../keys/key-range.ts";
+import { EventType, type RevisionChanges, type WatchEvent } from "../keys/change.ts";
+import { type KeyRange, rangeHolds } from "../keys/key-range.ts";
 
 /** The parameters of a watch (WatchCreateRequest). The server's stream handles IDs, fragments and `created`. */
 export type WatchRequest = {
@@ -124,8 +124,9 @@ export class Watcher {
     return this.groups.length;
   }
 
-  /** Whether this watch's filters accept a put or a deletion. */
-  wants(isDeletion: boolean): boolean {
+  /** Whether this watch's filters accept an event; `true` stands for any deletion, and `false` for any put. */
+  wants(event: WatchEvent | boolean): boolean {
+    const isDeletion = typeof event === "boolean" ? event : event.type === EventType.delete;
     return isDeletion ? !this.request.noDelete : !this.request.noPut;
   }
 
@@ -145,6 +146,25 @@ export class Watcher {
     this.events += group.events.length;
     this.bytes += bytes;
     this.nextRevision = group.revision + 1;
+  }
+
+  /** Whether the key is in this watch's range. */
+  holds(key: Uint8Array): boolean {
+    return rangeHolds(this.range, key);
+  }
+
+  /** @deprecated Use `hasRoom` and `append`, which accounts for the memory. */
+  offer(group: RevisionChanges, bytes: number): boolean {
+    if (!this.hasRoom(group.events)) return false;
+    const { nextRevision } = this;
+    this.append(group, bytes, { bytes: 0, holders: 1 });
+    this.nextRevision = nextRevision;
+    return true;
+  }
+
+  /** @deprecated Always null, because the hub keeps a partly read revision. */
+  get partial(): (RevisionChanges & { readonly next: number }) | null {
+    return null;
   }
 
   /** Takes everything out of the buffer. */
