@@ -25,8 +25,9 @@ export type AutoCompaction = (
   | { readonly mode: "revision"; readonly retention: number }
 ) & {
   /**
-   * Also compacts by bytes, whatever the mode retains: the history is limited to between an eighth and a quarter of the room below the
-   * quota. A member with a NOSPACE alarm compacts all history, and clears the alarm when a tenth of its quota is free. Default false,
+   * Also compacts by bytes. A mode's retention holds until three quarters of the quota are used. From there, and always in the mode
+   * `off`, the history is limited to between an eighth and a quarter of the room below the quota.
+   * A member with a NOSPACE alarm compacts all history, and clears the alarm when a tenth of its quota is free. Default false,
    * as in etcd.
    */
   readonly onQuota?: boolean;
@@ -53,6 +54,7 @@ export class AutoCompactor {
   private lastAtMs: number;
   /** The revision that is compacted next by bytes, and the bytes written up to it; null without `onQuota`. */
   private mark: { readonly revision: number; readonly bytes: number } | null = null;
+  private readonly hasRetention: boolean;
   private isReclaiming = false;
   private isStopped = false;
 
@@ -67,6 +69,7 @@ export class AutoCompactor {
     this.store = store;
     this.clock = clock;
     this.propose = propose;
+    this.hasRetention = setting.mode !== "off";
     this.lastAtMs = clock.now();
     if (setting.mode === "periodic") {
       const roundMs = Math.min(setting.retentionMs, hourMs);
@@ -116,7 +119,7 @@ export class AutoCompactor {
     if (this.isStopped || mark === null || writtenBytes - mark.bytes <= Math.max(0, store.roomBytes / 8))
       return;
     this.mark = { revision: store.revision, bytes: writtenBytes };
-    this.compact(mark.revision);
+    if (!this.hasRetention || store.roomBytes < store.usedBytes() / 3) this.compact(mark.revision);
   }
 
   /** A failure is made up for by the next compaction. */

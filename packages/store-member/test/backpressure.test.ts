@@ -162,6 +162,16 @@ for (const liveValues of [3, 60]) {
   });
 }
 
+test("onQuota: a retention holds while its history fits, and gives way before the quota", async () => {
+  const autoCompaction = { mode: "revision", retention: 10_000, onQuota: true } as const;
+  const all = await start({ store: { quotaBytes: 8 * mebibyte, autoCompaction } }, 20);
+  const leader = await all.leader();
+  await write(all, leader, { count: 55, width: 2 }, (number) => put(number % 3, 100_000));
+  assert.equal(leader.store.compactRevision, -1);
+  await write(all, leader, { count: 400, width: 2 }, (number) => put(number % 3, 100_000));
+  assert.deepEqual(alarmEvents(all), []);
+});
+
 test("onQuota: a follower compacts for its own smaller quota", async () => {
   const all = await start({ names: ["a", "b", "c"], store: { autoCompaction: onQuota } });
   const [host = assert.fail()] = all.cluster.followers();

@@ -568,7 +568,7 @@ export const schema = [
       default: "false",
       support: "quorate",
       feeds: "autoCompaction",
-      help: "also compact when the history takes a quarter of the room below the quota, and clear this member's NOSPACE alarm when space is back",
+      help: "also compact when the history takes a quarter of the room below the quota (with a retention: once the quota is 75% used), and clear this member's NOSPACE alarm when space is back",
     },
     {
       name: "watch-progress-notify-interval",
