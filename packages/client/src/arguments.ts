@@ -148,7 +148,14 @@ function wordOf(value: unknown): string {
 }
 
 /** A bare value in place of their options is meant as a revision, a TTL or a lease. */
-const methodsWithoutBareValue = new Set(["get", "put", "op.put", "a map's set", "a map's update"]);
+const methodsWithoutBareValue = new Set([
+  "get",
+  "put",
+  "op.put",
+  "a map's set",
+  "a map's update",
+  "a lock or an election",
+]);
 const warningsMax = 100;
 const warned = new Set<string>();
 
