@@ -10,7 +10,7 @@ import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { findFlag } from "@quorate/daemon/config";
 import { freePorts, scratch } from "@quorate/testkit";
-import { onlyMember, quorate } from "@quorate/testkit/fixtures/processes";
+import { program as launcher, onlyMember, quorate } from "@quorate/testkit/fixtures/processes";
 import type { Command } from "commander";
 import { makeWholeProgram } from "../../packages/cli/src/whole-program.ts";
 import { runCommand } from "../support/run-client-command.ts";
@@ -63,26 +63,27 @@ for (const released of releases) {
   });
 }
 
-test("an application written against 0.3.0 runs unchanged on the data that it left", async (context) => {
-  const dir = scratch(context);
-  const released = join(import.meta.dirname, "releases/557648e");
-  extract(released, "embedded.tar", dir);
-  // The application imports MAIN/dist/index.js.
-  mkdirSync(join(dir, "dist"));
-  writeFileSync(
-    join(dir, "dist/index.js"),
-    `export * from ${JSON.stringify(import.meta.resolve("../../packages/quorate/src/index.ts"))};`,
-  );
-  const { stdout } = await promisify(execFile)(
-    process.execPath,
-    [join(released, "embedded.mjs"), "check", dir],
-    {
-      env: { ...process.env, MAIN: dir },
-      signal: context.signal,
-    },
-  );
-  assert.match(stdout, /^ok: /m);
-});
+for (const released of releases.filter((folder) => existsSync(join(folder, "embedded.mjs"))))
+  test(`an application written against ${basename(released)} runs unchanged on the data that it left`, async (context) => {
+    const dir = scratch(context);
+    extract(released, "embedded.tar", dir);
+    // The application imports MAIN/dist/index.js, and runs MAIN/dist/main.js.
+    mkdirSync(join(dir, "dist"));
+    writeFileSync(
+      join(dir, "dist/index.js"),
+      `export * from ${JSON.stringify(import.meta.resolve("../../packages/quorate/src/index.ts"))};`,
+    );
+    writeFileSync(join(dir, "dist/main.js"), `import ${JSON.stringify(launcher)};`);
+    const { stdout } = await promisify(execFile)(
+      process.execPath,
+      [join(released, "embedded.mjs"), "check", dir],
+      {
+        env: { ...process.env, MAIN: dir },
+        signal: context.signal,
+      },
+    );
+    assert.match(stdout, /^ok: /m);
+  });
 
 type State = {
   readonly header: { readonly revision: number };
