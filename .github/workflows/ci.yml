@@ -23,7 +23,11 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
+          # The compatibility tests take past releases from the history.
+          fetch-depth: 0
           persist-credentials: false
+      # The checkout belongs to the runner's user, and the container runs as root.
+      - run: git config --global --add safe.directory '*'
       - run: .ci/run
 
   smoke:

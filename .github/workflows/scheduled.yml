@@ -20,7 +20,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The upgrade drill installs the last release from the history.
+          # The compatibility tests take past releases from the history.
           fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-go@v6
@@ -30,6 +30,8 @@ jobs:
       # The checkout belongs to the runner's user, and the container runs as root.
       - run: git config --global --add safe.directory '*'
       - run: .ci/run npm run test:drills
+      - run: .ci/run npm run test:releases -- --all
+        if: ${{ !cancelled() }}
 
   campaign:
     runs-on: ubuntu-latest

@@ -1,0 +1,90 @@
+/**
+ * The tests of past releases that fail with this code. Each entry gives the wrong result that was corrected, or the internal detail
+ * that the test assumed. Any other failure is a break: fix the code.
+ */
+
+import type { Exception } from "./verdict.ts";
+
+export const exceptions: readonly Exception[] = [
+  {
+    correctedResult:
+      "A second join() of one process was rejected as if another process had the data. Since 0.4.0 it shares the member.",
+    tests: {
+      "557648e:packages/cli/test/join.test.ts": [
+        "surfaces a crash of its thread, aborts every signal, and starts again with its data",
+      ],
+    },
+    error: /Missing expected rejection.*data-locked/s,
+  },
+  {
+    correctedResult:
+      "join() rejected peers without dataDir. Since 0.4.0 that starts a temporary replica, which waits for its peers.",
+    tests: {
+      "557648e:packages/cli/test/join.test.ts": ["rejects options that would split or expose a cluster"],
+    },
+    error: "hangs",
+  },
+  {
+    correctedResult:
+      "lock() failed with an unknown outcome when one response was lost. It repeats the request, and gets the lock.",
+    tests: {
+      "557648e:packages/client/test/lock.test.ts": [
+        "a key from a request that is applied after its wait failed does not block the queue",
+      ],
+    },
+    error: /Missing expected rejection/,
+  },
+  {
+    correctedResult: "The doctor called a cluster healthy whose members had all stopped.",
+    tests: {
+      "557648e:packages/doctor/test/diagnosis.test.ts": ["an order to end is no trouble"],
+      "557648e:packages/doctor/test/outcome.test.ts": ["healthy: a cluster that is shut down"],
+    },
+    error: /warning down: a b c|the cluster serves nothing/,
+  },
+  {
+    internalDetail: "No gRPC service is ever added.",
+    tests: {
+      "557648e:packages/etcd-api/test/service.test.ts": [
+        "no path is there twice, and every message of a service is listed",
+      ],
+      "557648e:packages/etcd-api/test/protobufjs.test.ts": ["against protobufjs", "google.protobuf.Any"],
+    },
+    error: /quorate\.archive\.|did not finish before its parent/,
+  },
+  {
+    internalDetail: 'A log message has the words "remove the data directory".',
+    tests: {
+      "557648e:packages/member/test/real-moved.test.ts": [
+        "a member that was removed while it was away learns it when it comes back",
+      ],
+    },
+    error: "hangs",
+  },
+  {
+    internalDetail: "An election timeout that a slow disk has raised returns to its setting within 1.4 s.",
+    tests: {
+      "557648e:packages/member/test/disk.test.ts": [
+        "election timeouts follow a disk that is slow, and come back when it is fast again",
+      ],
+    },
+    error: /!== 150/,
+  },
+  {
+    internalDetail: "A range reads the property `principal` of its options exactly four times.",
+    tests: {
+      "557648e:packages/store-member/test/auth.test.ts": [
+        "a range in many turns is not handed out when the permission goes on the way",
+      ],
+    },
+    error: /3 !== 4/,
+  },
+  {
+    internalDetail: "The Raft core's files are in raft/src, which holds for no built package.",
+    tests: {
+      "557648e:packages/raft/test/browser.test.ts": ["bundles without a module from outside its own sources"],
+      "0e20403:packages/raft/test/browser.test.ts": ["bundles without a module from outside its own sources"],
+    },
+    error: /package\/dist\//,
+  },
+];

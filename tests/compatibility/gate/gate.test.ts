@@ -1,0 +1,88 @@
+/** The gate selects tests by their imports, runs them against the given package, and accepts only the listed failures. */
+
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { scratch } from "@quorate/testkit";
+import { checkOut, previousRelease, release } from "../../support/previous-release.ts";
+import { readRedirects } from "./redirect.ts";
+import type { Result } from "./run-file.ts";
+import { selectTests } from "./selection.ts";
+import { type Exception, judge } from "./verdict.ts";
+
+test("a release that is not in the history is reported with the remedy", (context) => {
+  assert.throws(() => checkOut("0000000", scratch(context)), /release 0000000 .*git fetch --unshallow/s);
+});
+
+test("a file is selected only if it and the fixtures that it calls use published values", async (context) => {
+  const checkout = previousRelease(context);
+  const files = {
+    "fixture.ts": [
+      'import { connect } from "@quorate/client";',
+      'import { RpcServer } from "@quorate/rpc";',
+      "export const open = () => connect();",
+      "export const listen = () => RpcServer.start();",
+    ],
+    "public.test.ts": ['import { open } from "./fixture.ts";', "open();"],
+    "internal.test.ts": ['import { listen, open } from "./fixture.ts";', "open(listen());"],
+    "unrelated.test.ts": ["console.log();"],
+  };
+  mkdirSync(join(checkout, "tests/new"));
+  for (const [name, lines] of Object.entries(files))
+    writeFileSync(join(checkout, "tests/new", name), lines.join("\n"));
+  const selected = selectTests(checkout, await readRedirects(checkout));
+  assert.deepEqual(
+    [...selected].filter(([file]) => file.startsWith("tests/new/")),
+    [["tests/new/public.test.ts", ["tests/new/public.test.ts", "tests/new/fixture.ts"]]],
+  );
+  for (const file of ["client/lock", "quorate/join", "cli/command-kv", "packaging/package"])
+    assert.ok(selected.has(`tests/${file}.test.ts`), file);
+});
+
+test("a release's test fails the gate when the package returns a wrong result", (context) => {
+  const cwd = scratch(context);
+  mkdirSync(join(cwd, "package"));
+  writeFileSync(
+    join(cwd, "package/package.json"),
+    JSON.stringify({ type: "module", exports: { "./*": "./index.js" } }),
+  );
+  const reexports = ["bytes", "foundation"].map(
+    (name) => `export * from "${import.meta.resolve(`@quorate/${name}`)}";`,
+  );
+  writeFileSync(join(cwd, "package/index.js"), `${reexports.join("")} export const crc32 = () => 424242;`);
+  execFileSync("tar", ["-czf", "wrong.tgz", "package"], { cwd });
+  const args = [
+    join(import.meta.dirname, "main.ts"),
+    "--package",
+    "wrong.tgz",
+    `${release}:packages/bytes/test/checksum`,
+  ];
+  // With this variable, Node's test runner would take the gate for one of its own test files.
+  const env = { ...process.env, NODE_TEST_CONTEXT: undefined };
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd, env, encoding: "utf8" });
+  assert.match(stdout + stderr, /424242.*The gate failed/s);
+  assert.equal(status, 1);
+});
+
+test("an exception excuses only its own failure, and must match a test that fails", () => {
+  const failed: Result = { release: "r", file: "f", title: "one", outcome: "failed", error: "3 !== 4" };
+  const passed: Result = { ...failed, outcome: "passed", error: "" };
+  const problems = (results: Result[], changes: Partial<Pick<Exception, "tests" | "error">> = {}): string =>
+    judge(
+      results,
+      [{ internalDetail: "a count", tests: { "r:f": ["one"] }, error: /3 !== 4/, ...changes }],
+      new Map([["r:f", 'test("one")']]),
+    ).join();
+  assert.equal(problems([failed]), "");
+  assert.equal(problems([]), "");
+  assert.equal(problems([{ ...passed, title: "two" }], { error: "hangs" }), "");
+  assert.match(problems([{ ...failed, error: "timeout" }]), /^r:f: one\ntimeout$/);
+  assert.match(problems([failed, { ...failed, title: "two" }]), /^r:f: two/);
+  assert.match(problems([failed, { ...failed, release: "s" }]), /^s:f: one/);
+  assert.match(problems([passed]), /a test that passes/);
+  assert.match(problems([{ ...passed, title: "two" }]), /matches no test/);
+  assert.match(problems([passed], { tests: { "r:g": ["one"] } }), /matches no test/);
+  assert.match(problems([passed], { tests: { "r:f": ["two"] }, error: "hangs" }), /matches no test/);
+});

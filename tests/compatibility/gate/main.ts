@@ -1,0 +1,141 @@
+/**
+ * Runs the tests of the last two releases against the built package: `npm run test:releases`. README.md has the options and rules.
+ */
+
+import { execFileSync } from "node:child_process";
+import { existsSync, readFileSync, realpathSync, symlinkSync } from "node:fs";
+import { availableParallelism } from "node:os";
+import { join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import { scratch } from "@quorate/testkit";
+import { checkOut, lastReleases } from "../../support/previous-release.ts";
+import { exceptions } from "./exceptions.ts";
+import { readRedirects, redirect } from "./redirect.ts";
+import { type Result, runFile, type TestFile } from "./run-file.ts";
+import { selectTests } from "./selection.ts";
+import { judge, nameOf } from "./verdict.ts";
+
+const root = resolve(import.meta.dirname, "../../..");
+const place = realpathSync(scratch());
+const unpacked = join(place, "package");
+/** The tests of a release's package.test.ts that use its guides and examples. The others check how that release was packed. */
+const guideTitles = /snippet|guide's state machine|strict TypeScript program|programs embed|runs alone/;
+
+/** The tests of what applications call: the client, the root export, the adapters and discovery. */
+const applicationPattern =
+  /^\w+\/(?:client|quorate|adapters|discovery)\/|\/cli\/test\/(?:client|join|library)/;
+const examplePattern = /(?:\/package|examples|readme-snippets)\.test\.ts$/;
+
+async function prepare(release: string): Promise<(TestFile & { readonly isDefault: boolean })[]> {
+  const checkout = join(place, release);
+  const redirects = await readRedirects(checkout);
+  const tests = selectTests(checkout, redirects);
+  redirect(checkout, redirects, unpacked);
+  // Nearly every test uses the testkit, so a change to it would select them all.
+  const isChanged = (file: string): boolean =>
+    !/^packages\/testkit\/(?!test\/)/.test(file) &&
+    !(
+      existsSync(join(root, file)) &&
+      readFileSync(join(root, file)).equals(readFileSync(join(checkout, file)))
+    );
+  return Array.from(tests, ([file, used]) => ({
+    ...{ release, checkout, file },
+    ...(file.endsWith("/package.test.ts") && { titles: guideTitles }),
+    isDefault:
+      examplePattern.test(file) ||
+      exceptions.some((one) => nameOf({ release, file }) in one.tests) ||
+      ((release === lastReleases.at(-1) || applicationPattern.test(file)) && used.some(isChanged)),
+  }));
+}
+
+function pack(): string {
+  const output = execFileSync("npm", ["pack", "--silent", "--pack-destination", place], {
+    cwd: root,
+    encoding: "utf8",
+  });
+  // The output of the build comes before the name of the file.
+  return join(place, output.trim().split("\n").at(-1) ?? "");
+}
+
+/** Unpacks the package, and sets the variables through which the releases' tests find it. */
+function install(tarball: string): void {
+  execFileSync("tar", ["-xzf", tarball, "-C", place]);
+  symlinkSync(join(root, "node_modules"), join(unpacked, "node_modules"));
+  process.env["QUORATE_TARBALL"] = tarball;
+  process.env["TESTED_QUORATE"] = join(unpacked, "packages/cli/bin/quorate.js");
+  process.env["NODE_COMPILE_CACHE"] = join(place, "compile-cache");
+}
+
+function summarize(results: readonly Result[]): string {
+  return Array.from(
+    Map.groupBy(results, ({ outcome }) => outcome),
+    ([outcome, { length }]) => `${length} ${outcome}`,
+  ).join(", ");
+}
+
+async function runFiles(files: readonly TestFile[], jobs: number): Promise<Result[]> {
+  const all: Result[] = [];
+  const queue = files.values();
+  const work = async (): Promise<void> => {
+    for (const file of queue) {
+      const startMs = performance.now();
+      const results = await runFile(
+        file,
+        exceptions.flatMap(({ tests, error }) => (error === "hangs" ? (tests[nameOf(file)] ?? []) : [])),
+      );
+      const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
+      console.log(`${seconds.padStart(6)} s  ${nameOf(file)}: ${summarize(results)}`);
+      all.push(...results);
+      for (const { outcome, title } of results)
+        if (outcome === "failed") console.log(`          failed: ${title}`);
+    }
+  };
+  await Promise.all(Array.from({ length: jobs }, work));
+  return all;
+}
+
+async function main(): Promise<number> {
+  const flag = { type: "boolean", default: false } as const;
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
+    options: { all: flag, list: flag, package: { type: "string" }, jobs: { type: "string" } },
+  });
+  // Most of these tests wait for leases and elections.
+  const { jobs = String(Math.min(availableParallelism() + 2, 6)) } = values;
+  if (!/^[1-9]\d?$/.test(jobs)) throw new Error(`--jobs ${jobs} is not a number from 1 to 99`);
+  for (const release of lastReleases) checkOut(release, join(place, release));
+  install(resolve(values.package ?? pack()));
+  const selected = (await Promise.all(lastReleases.map(prepare))).flat();
+  const named = positionals.flatMap((part) => {
+    const matches = selected.filter((file) => nameOf(file).includes(part));
+    if (matches.length === 0)
+      throw new Error(`no selected test file has "${part}" in its name; --all --list prints the names`);
+    return matches;
+  });
+  const files =
+    named.length > 0 ? [...new Set(named)] : selected.filter(({ isDefault }) => values.all || isDefault);
+  if (values.list) {
+    console.log(files.map(nameOf).join("\n"));
+    return 0;
+  }
+  const results = await runFiles(files, Number(jobs));
+  const sources = selected.map(
+    (one) => [nameOf(one), readFileSync(join(one.checkout, one.file), "utf8")] as const,
+  );
+  const problems = judge(results, exceptions, new Map(sources));
+  for (const problem of problems) console.log(`\n✖ ${problem}`);
+  console.log(`\n${files.length} of ${selected.length} files: ${summarize(results)}.`);
+  console.log(
+    problems.length === 0
+      ? "The gate passed: every failure is a listed exception."
+      : `The gate failed. Problems: ${problems.length}. See tests/compatibility/gate/README.md.`,
+  );
+  return problems.length === 0 ? 0 : 1;
+}
+
+try {
+  process.exitCode = await main();
+} catch (error) {
+  console.error((error as Error).message);
+  process.exitCode = 2;
+}

@@ -1,0 +1,48 @@
+/** Compares the results of the releases' tests with the list of exceptions. */
+
+import type { Result } from "./run-file.ts";
+
+/** Tests of a release that are expected to fail for one reason. */
+export type Exception = {
+  /** For each file, as `RELEASE:PATH`, the titles of its tests. */
+  readonly tests: Readonly<Record<string, readonly string[]>>;
+  /** Matches the error with its stack, so that a test that fails in another way still fails the gate. A test that `hangs` is not run. */
+  readonly error: RegExp | "hangs";
+} & ({ readonly correctedResult: string } | { readonly internalDetail: string });
+
+/** The name of a test file, in the form that `git show` accepts. */
+export function nameOf({ release, file }: Pick<Result, "release" | "file">): string {
+  return `${release}:${file}`;
+}
+
+/**
+ * Returns a message for each failure that has no exception, and for each exception that has no failure.
+ * @param sources the text of each selected file, by name. A test that hangs must have its title there.
+ */
+export function judge(
+  results: readonly Result[],
+  exceptions: readonly Exception[],
+  sources: ReadonlyMap<string, string>,
+): string[] {
+  const failures = new Set(results.filter(({ outcome }) => outcome === "failed"));
+  const problems: string[] = [];
+  for (const { tests, error } of exceptions)
+    for (const [name, titles] of Object.entries(tests)) {
+      const ofFile = results.filter((result) => nameOf(result) === name);
+      // The file was left out of this run, or needs a program that is missing.
+      if (sources.has(name) && ofFile.every(({ outcome }) => outcome === "skipped")) continue;
+      for (const title of titles) {
+        if (error === "hangs" && sources.get(name)?.includes(JSON.stringify(title)) === true) continue;
+        const matches = ofFile.filter((result) => result.title === title);
+        for (const result of matches)
+          if (error !== "hangs" && error.test(result.error)) failures.delete(result);
+        if (matches.some(({ outcome }) => outcome !== "passed")) continue;
+        const problem = matches.length === 0 ? "matches no test" : "is for a test that passes";
+        problems.push(`${name}: the exception "${title}" ${problem}. Correct or remove it in exceptions.ts.`);
+      }
+    }
+  return [
+    ...Array.from(failures, (result) => `${nameOf(result)}: ${result.title}\n${result.error}`),
+    ...problems,
+  ];
+}
