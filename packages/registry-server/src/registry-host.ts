@@ -34,6 +34,8 @@ export type RegistryHostDeps = Pick<RegistrySeams, "clock" | "wallNow" | "random
   readonly metrics?: RegistryMeters;
   /** The budget to which instances are charged. Default: none. */
   readonly budget?: MemoryBudget;
+  /** The memory that instances may take even if the budget has less room. Default 0. */
+  readonly bytesMin?: number;
 };
 
 /** The registry of one server, running. */
@@ -92,6 +94,7 @@ export function assembleRegistry({
   onEvent,
   metrics,
   budget,
+  bytesMin = 0,
   ...seams
 }: RegistryHostDeps): RegistryHost {
   const { member } = storeMember;
@@ -114,7 +117,7 @@ export function assembleRegistry({
   const prober = metrics?.measured(seams.prober) ?? seams.prober;
   const catchUp = (): Promise<void> => consistent.catchUp();
   const node = new RegistryNode({ ...seams, prober, links, catchUp }, settings);
-  const memory = budget && new RegistryMemory(node, budget.registry);
+  const memory = budget && new RegistryMemory(node, budget.registry, bytesMin);
   metrics?.attach(node);
   storeMember.serveNeighbours((peer, bytes) => node.answer(peer, bytes));
   const { clock, wallNow } = seams;

@@ -18,9 +18,11 @@ const overdraftFraction = 1 / 8;
 export class RegistryMemory {
   private readonly node: RegistryNode;
   private readonly share: ResidentShare;
+  private readonly bytesMin: number;
   private overdraftBytes = 0;
 
-  constructor(node: RegistryNode, share: ResidentShare) {
+  constructor(node: RegistryNode, share: ResidentShare, bytesMin: number) {
+    this.bytesMin = bytesMin;
     this.node = node;
     this.share = share;
     const { directory } = node;
@@ -39,7 +41,7 @@ export class RegistryMemory {
     const { node, share } = this;
     const former = node.directory.instance(keyOf(registration));
     const growth = bytesOf(registration) - bytesOf(former);
-    if (share.admits(growth)) return;
+    if (share.admits(growth) || share.usedBytes + growth <= this.bytesMin) return;
     const isKnown = former !== null || node.record(registration.namespace, registration.id) !== null;
     if (!isKnown || this.overdraftBytes + growth > share.bytesMax * overdraftFraction)
       throw new OverloadError(

@@ -25,6 +25,8 @@ export type Tracing = { readonly calls: CallTracer; readonly member: MemberTrace
 
 /** Listeners for a server's logs, events and traces, and its behaviour on failure. */
 export type ServerOptions = StartLimits & {
+  /** The memory that the registry may take even if the budget has less room. Default 0. @internal */
+  readonly registryBytesMin?: number;
   /** Receives log lines, each with a stable code in `fields.event`. Default: none. */
   readonly log?: ServerLog;
   /** Returns the latest log lines, which `/debug/report` serves to administrators. Default: none. */

@@ -77,6 +77,12 @@ test("known instances cannot grow without a bound", async () => {
   await assert.rejects(fill(), full);
 });
 
+test("the registry of an embedded member may exceed a small budget, up to its own minimum", async () => {
+  const server = await startTestServer(await singleSettings(small), { registryBytesMin: 7 * 1024 * 1024 });
+  await assert.rejects((await clientOf(server)).fill(), full);
+  assert.ok(sizeAt(server) > 200);
+});
+
 test("a member with a small budget keeps all that its peer and its journal have, and lets instances restart", async () => {
   const [large, other] = await clusterSettings(["a", "b"]);
   assert.ok(large && other);

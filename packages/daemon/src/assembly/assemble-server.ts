@@ -240,6 +240,7 @@ async function assemble(
     const registry = await startRegistry({
       storeMember,
       budget,
+      bytesMin: options.registryBytesMin ?? 0,
       clock,
       wallNow,
       random,

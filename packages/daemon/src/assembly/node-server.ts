@@ -47,6 +47,7 @@ export async function startNodeServer(
   warnOfUnknownOptions<ServerOptions>("startServer", options, {
     log: true,
     recentLog: true,
+    registryBytesMin: true,
     onEvent: true,
     messageEvents: true,
     onStoreEvent: true,

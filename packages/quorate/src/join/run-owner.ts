@@ -112,6 +112,8 @@ async function startServer(
     { ...settings, memoryBudgetBytes, ...(settings.join === undefined && { clusterToken: standaloneToken }) },
     {
       ...{ ...options, log, exitOnFailure: false, messageEvents: false },
+      // Instances can neither wait nor be paged, so by default they get as much as in a server: 7/8 of half the memory.
+      registryBytesMin: settings.memoryBudgetBytes ? 0 : (memoryBudgetBytes * 7) / 4,
       recentLog: () => recent.lines(),
       onEvent: (event) => {
         events.take(event);

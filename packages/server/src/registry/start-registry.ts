@@ -22,7 +22,7 @@ export type RegistryServerSettings = {
 /** The dependencies of a server's registry. */
 export type StartRegistryDeps = Pick<
   RegistryHostDeps,
-  "storeMember" | "clock" | "wallNow" | "random" | "onEvent" | "metrics" | "budget"
+  "storeMember" | "clock" | "wallNow" | "random" | "onEvent" | "metrics" | "budget" | "bytesMin"
 > & {
   readonly settings: RegistryServerSettings;
   /** For health checks. Null selects Node's. */
