@@ -7,7 +7,7 @@
 import { bytesText, OverloadError, type ResidentShare } from "@quorate/foundation";
 import { keyOf, type Registration, type RegistryNode } from "@quorate/registry";
 
-/** The heap that an instance with its index entries, a check and a string take besides their text. */
+/** The heap that an instance, a check and a string take besides their text. These are low estimates, so that what fits is admitted. */
 const instanceBytes = 1024;
 const checkBytes = 384;
 const stringBytes = 24;
