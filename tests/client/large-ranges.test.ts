@@ -18,7 +18,7 @@ test("a map of several times the budget, whose large values follow small ones, c
   await using client = await connect({ endpoints: urls });
   const written = await client.map("m");
   for (let at = 100; at < 300; at++) await written.set(`${at}`, "x".repeat(at < 150 ? 1 : 40_000));
-  await written.close();
+  written.close();
   const prefix = "/quorate/map/";
   assert.equal((await client.map("m")).size, 200);
   const all = await client.getAll(prefix);

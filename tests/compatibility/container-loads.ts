@@ -48,12 +48,10 @@ const takeLock = (client: Client) =>
 
 /** Opens watches, and returns a function that writes their keys and waits for each event. */
 function openWatches(client: Client, count: number): () => Promise<void> {
-  const watch = (at: number) =>
-    client
-      .watch({ key: `watched/${at}`, startRevision: 1 })
-      .events()
-      [Symbol.asyncIterator]()
-      .next();
+  const watch = async (at: number): Promise<void> => {
+    for await (const { type } of client.watch({ key: `watched/${at}`, startRevision: 1 }).events())
+      if (type === "put") return;
+  };
   const seen = calls("watch", watch, count, count);
   return async () => {
     await calls("put a watched key", (at) => client.put(`watched/${at}`, "v"), count);
@@ -111,7 +109,7 @@ export const loads: Readonly<Record<string, (target: Target) => Promise<void>>> 
   async documents({ client, scale, op }) {
     const map = await client.map("documents");
     await calls("map.set", (at) => map.set(`d${at}`, "x".repeat(100_000)), 80 * scale, 2);
-    await map.close();
+    map.close();
     const prefix = "/quorate/map/";
     await calls("open the map", async () => (await client.map("documents")).close());
     await calls("iterate", async () => {

@@ -40,7 +40,7 @@ async function clientOf({ registry, callers }: Server) {
   return {
     ...{ caller, register },
     deregister: (id: string) => registry.deregister("default", id, { by: "test" }, caller),
-    async fill(changes: Partial<Registration> = {}) {
+    fill: async (changes: Partial<Registration> = {}) => {
       for (let at = 0; at < 300; at++) await register(`i${at}`, changes);
     },
   };
