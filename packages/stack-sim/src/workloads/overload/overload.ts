@@ -123,6 +123,15 @@ class Overload {
       );
     } else if (kind === "transactions") {
       const list = { request: { case: "requestRange", value: RangeRequest.create(all) } } as const;
+      // Its response exceeds every budget.
+      const lists = Array.from({ length: 60 }, () => list);
+      const rejected = this.write((value) =>
+        client.rpc(
+          txn,
+          TxnRequest.create({ success: [{ request: { case: "requestPut", value } }, ...lists] }),
+          once,
+        ),
+      );
       await times(6, () =>
         this.write(async (value) => {
           const request = TxnRequest.create({ success: [{ request: { case: "requestPut", value } }, list] });
@@ -130,6 +139,7 @@ class Overload {
           this.checkDocuments(listed?.case === "responseRange" ? listed.value : null);
         }),
       );
+      await rejected;
     } else {
       const value = WatchCreateRequest.create({ ...all, startRevision: 1 });
       await times(6, async () => {
