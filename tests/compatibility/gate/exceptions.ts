@@ -22,7 +22,7 @@ export const exceptions: readonly Exception[] = [
     tests: {
       "557648e:packages/cli/test/join.test.ts": ["rejects options that would split or expose a cluster"],
     },
-    error: "hangs",
+    error: "not run",
   },
   {
     correctedResult:
@@ -59,7 +59,7 @@ export const exceptions: readonly Exception[] = [
         "a member that was removed while it was away learns it when it comes back",
       ],
     },
-    error: "hangs",
+    error: "not run",
   },
   {
     internalDetail: "An election timeout that a slow disk has raised returns to its setting within 1.4 s.",
@@ -86,5 +86,49 @@ export const exceptions: readonly Exception[] = [
       "0e20403:packages/raft/test/browser.test.ts": ["bundles without a module from outside its own sources"],
     },
     error: /package\/dist\//,
+  },
+  {
+    internalDetail: "The workspace's sources compile. The gate has replaced parts of them.",
+    tests: {
+      "0e20403:tests/quorate/readme-snippets.test.ts": [
+        "released workspace exports still compile, except the aliases of higher packages",
+      ],
+    },
+    error: "not run",
+  },
+  {
+    correctedResult: "put() with both lease and ttlSeconds was rejected, although it worked in 0.3.0.",
+    tests: {
+      "0e20403:tests/client/coordination.test.ts": ["an invalid argument is named in the error"],
+      "0e20403:tests/quorate/join.test.ts": ["an invalid argument is named in the error"],
+    },
+    error: /ttlSeconds cannot be combined with lease/,
+  },
+  {
+    correctedResult: "getAll() of 6 MB was rejected as too large, although the member had accepted the data.",
+    tests: {
+      "0e20403:tests/quorate/memory-budget.test.ts": [
+        "lists of many times the budget complete through the thread and the gateway, and the metrics name their client",
+      ],
+    },
+    error: /Missing expected rejection/,
+  },
+  {
+    correctedResult:
+      "Locks that were held at once shared a lease, so revoking that of one released the others.",
+    tests: { "0e20403:tests/client/shared-lease.test.ts": ["the locks of a client share one lease per TTL"] },
+    error: /40 !== 2/,
+  },
+  {
+    internalDetail:
+      "A lease always outlives its lock or permit. It is kept for reuse only after a short hold.",
+    tests: {
+      "0e20403:tests/client/shared-lease.test.ts": [
+        "a client that closes revokes the leases that it no longer uses",
+        "the key of a lock that returns after its release is deleted",
+        "the key of a semaphore that returns after its release is deleted",
+      ],
+    },
+    error: "not run",
   },
 ];

@@ -77,12 +77,12 @@ test("an exception excuses only its own failure, and must match a test that fail
     ).join();
   assert.equal(problems([failed]), "");
   assert.equal(problems([]), "");
-  assert.equal(problems([{ ...passed, title: "two" }], { error: "hangs" }), "");
+  assert.equal(problems([{ ...passed, title: "two" }], { error: "not run" }), "");
   assert.match(problems([{ ...failed, error: "timeout" }]), /^r:f: one\ntimeout$/);
   assert.match(problems([failed, { ...failed, title: "two" }]), /^r:f: two/);
   assert.match(problems([failed, { ...failed, release: "s" }]), /^s:f: one/);
   assert.match(problems([passed]), /a test that passes/);
   assert.match(problems([{ ...passed, title: "two" }]), /matches no test/);
   assert.match(problems([passed], { tests: { "r:g": ["one"] } }), /matches no test/);
-  assert.match(problems([passed], { tests: { "r:f": ["two"] }, error: "hangs" }), /matches no test/);
+  assert.match(problems([passed], { tests: { "r:f": ["two"] }, error: "not run" }), /matches no test/);
 });

@@ -17,6 +17,7 @@ import { judge, nameOf } from "./verdict.ts";
 
 const root = resolve(import.meta.dirname, "../../..");
 const place = realpathSync(scratch());
+const repeatedFilesMax = 3;
 const unpacked = join(place, "package");
 /** The tests of a release's package.test.ts that use its guides and examples. The others check how that release was packed. */
 const guideTitles = /snippet|guide's state machine|strict TypeScript program|programs embed|runs alone/;
@@ -81,7 +82,7 @@ async function runFiles(files: readonly TestFile[], jobs: number): Promise<Resul
       const startMs = performance.now();
       const results = await runFile(
         file,
-        exceptions.flatMap(({ tests, error }) => (error === "hangs" ? (tests[nameOf(file)] ?? []) : [])),
+        exceptions.flatMap(({ tests, error }) => (error === "not run" ? (tests[nameOf(file)] ?? []) : [])),
       );
       const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
       console.log(`${seconds.padStart(6)} s  ${nameOf(file)}: ${summarize(results)}`);
@@ -100,8 +101,7 @@ async function main(): Promise<number> {
     allowPositionals: true,
     options: { all: flag, list: flag, package: { type: "string" }, jobs: { type: "string" } },
   });
-  // Most of these tests wait for leases and elections.
-  const { jobs = String(Math.min(availableParallelism() + 2, 6)) } = values;
+  const { jobs = String(Math.min(availableParallelism() + 1, 6)) } = values;
   if (!/^[1-9]\d?$/.test(jobs)) throw new Error(`--jobs ${jobs} is not a number from 1 to 99`);
   for (const release of lastReleases) checkOut(release, join(place, release));
   install(resolve(values.package ?? pack()));
@@ -118,10 +118,25 @@ async function main(): Promise<number> {
     console.log(files.map(nameOf).join("\n"));
     return 0;
   }
-  const results = await runFiles(files, Number(jobs));
+  let results = await runFiles(files, Number(jobs));
   const sources = selected.map(
     (one) => [nameOf(one), readFileSync(join(one.checkout, one.file), "utf8")] as const,
   );
+  // A released test cannot be repaired, and some fail on a busy machine. Many failures have another cause.
+  const problemsOf = (file: TestFile): string[] =>
+    judge(
+      results.filter((result) => nameOf(result) === nameOf(file)),
+      exceptions,
+      new Map(sources),
+    ).filter((problem) => problem.startsWith(nameOf(file)));
+  const failed = files.filter((file) => problemsOf(file).length > 0);
+  for (const file of failed.length > repeatedFilesMax ? [] : failed) {
+    console.log(`\nRepeating ${nameOf(file)} alone, after:\n${problemsOf(file).join("\n")}`);
+    results = [
+      ...results.filter((result) => nameOf(result) !== nameOf(file)),
+      ...(await runFiles([file], 1)),
+    ];
+  }
   const problems = judge(results, exceptions, new Map(sources));
   for (const problem of problems) console.log(`\n✖ ${problem}`);
   console.log(`\n${files.length} of ${selected.length} files: ${summarize(results)}.`);

@@ -47,17 +47,12 @@ export async function readRedirects(checkout: string): Promise<Redirect[]> {
  */
 export function redirect(checkout: string, redirects: readonly Redirect[], unpacked: string): void {
   symlinkSync(unpacked, join(checkout, "node_modules/quorate"));
-  // Tests compare the command's version with this manifest.
-  const manifestOf = (dir: string) =>
-    JSON.parse(readFileSync(join(dir, "package.json"), "utf8")) as { readonly version: string };
-  writeFileSync(
-    join(checkout, "package.json"),
-    JSON.stringify({ ...manifestOf(checkout), version: manifestOf(unpacked).version }),
-  );
-  // A value that several subpaths publish comes from the first.
-  const distinct = new Map(
-    redirects.toReversed().map((one) => [`${one.declaration.file} ${one.declaration.name}`, one]),
-  );
+  alignManifest(checkout, unpacked);
+  // A value that several subpaths publish comes from that of its own package, which is sorted last.
+  const isOwn = ({ declaration, specifier }: Redirect): boolean =>
+    specifier === `quorate/${declaration.file.split("/")[1]}`;
+  const sorted = redirects.toSorted((one, other) => Number(isOwn(one)) - Number(isOwn(other)));
+  const distinct = new Map(sorted.map((one) => [`${one.declaration.file} ${one.declaration.name}`, one]));
   for (const { declaration, specifier, name } of distinct.values()) {
     const [path, local] = [join(checkout, declaration.file), declaration.name];
     const source = readFileSync(path, "utf8");
@@ -70,5 +65,17 @@ export function redirect(checkout: string, redirects: readonly Redirect[], unpac
   writeFileSync(
     join(checkout, "packages/cli/src/main.ts"),
     `import ${JSON.stringify(join(unpacked, "dist/main.js"))};\n`,
+  );
+}
+
+/** Tests read the package's version, and the peers that a project must add to it, from the checkout's manifest. */
+function alignManifest(checkout: string, unpacked: string): void {
+  type Manifest = { version: string; dependencies?: object; peerDependencies: object };
+  const read = (dir: string) => JSON.parse(readFileSync(join(dir, "package.json"), "utf8")) as Manifest;
+  const [manifest, { version, dependencies = {} }] = [read(checkout), read(unpacked)];
+  const peers = Object.entries(manifest.peerDependencies).filter(([name]) => !(name in dependencies));
+  writeFileSync(
+    join(checkout, "package.json"),
+    JSON.stringify({ ...manifest, version, peerDependencies: Object.fromEntries(peers) }),
   );
 }
