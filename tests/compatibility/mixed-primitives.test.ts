@@ -1,16 +1,17 @@
-/** Every primitive on clients of the last release and of this one, which replace each other as in a rolling deploy. */
+/** Every primitive on replicas of the last two releases and of this one, which replace each other as in a rolling deploy. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
-import * as current from "@quorate/client";
-import { until } from "@quorate/testkit";
+import { type TestContext, test } from "node:test";
+import type { Client, ClientError, Hold } from "@quorate/client";
+import * as current from "@quorate/quorate";
+import { freePorts, scratch, until } from "@quorate/testkit";
 import { noEtcd, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { onlyInDrills } from "../support/drill.ts";
-import { previousRelease } from "../support/previous-release.ts";
+import { lastReleases, previousRelease } from "../support/previous-release.ts";
 
-const skip = onlyInDrills("it installs the last release");
 const quota = { limit: 150, windowMs: 365 * 86_400_000, timeoutMs: 30_000 };
 /** What every replica must have done before the next one is replaced. */
 const uses = ["lock", "election", "permit", "map", "counter", "rate limit"];
@@ -34,13 +35,7 @@ class Ledger {
   }
 }
 
-async function startReplica(
-  { connect }: typeof current,
-  endpoints: readonly string[],
-  replica: string,
-  ledger: Ledger,
-) {
-  const client = await connect({ endpoints, coordination: { replica } });
+async function startReplica(client: Client, replica: string, ledger: Ledger, isClientKept: boolean) {
   const onError = (error: Error): number => ledger.problems.push(`${replica}: ${error.message}`);
   const counts = new Map<string, number>();
   let isStopping = false;
@@ -50,17 +45,17 @@ async function startReplica(
         await action();
         counts.set(use, (counts.get(use) ?? 0) + 1);
       } catch (error) {
-        const isRefused = ["busy", "lock-timeout"].includes((error as current.ClientError).code);
+        const isRefused = ["busy", "lock-timeout"].includes((error as ClientError).code);
         if (use !== "try" || !isRefused) onError(error as Error);
       }
       await client.get("a round trip");
     }
   };
-  const guarded = (name: string, weight: number, limit: number) => (hold: Pick<current.Hold, "held">) =>
+  const guarded = (name: string, weight: number, limit: number) => (hold: Pick<Hold, "held">) =>
     ledger.hold(name, weight, limit, async () => {
       if (!(await client.txn().if(hold.held).commit()).succeeded) onError(new Error(`${name} is not held`));
     });
-  client.singleton(
+  const singleton = client.singleton(
     "one",
     ({ signal }) => {
       ledger.singletonHolders.add(replica);
@@ -68,7 +63,7 @@ async function startReplica(
     },
     { onError },
   );
-  client.schedule("tick", "* * * * * *", ({ slot }) => ledger.slots.push(slot.getTime()), {
+  const schedule = client.schedule("tick", "* * * * * *", ({ slot }) => ledger.slots.push(slot.getTime()), {
     delivery: "at-least-once",
     onError,
   });
@@ -94,37 +89,77 @@ async function startReplica(
   const stop = async (): Promise<void> => {
     isStopping = true;
     await loops;
-    await client.close();
+    if (isClientKept) await Promise.all([singleton.stop(), schedule.stop()]);
+    else await client.close();
   };
   return { counts, stop, [Symbol.asyncDispose]: stop };
 }
 
-for (const kind of ["quorate", "etcd"] as const)
-  test(`old and new replicas share every primitive on ${kind}`, {
-    skip: skip || (kind === "etcd" && noEtcd),
-    timeout: 600_000,
-  }, async (context) => {
-    const previous = (await import(
-      join(previousRelease(context), "packages/client/src/index.ts")
-    )) as typeof current;
-    await using cluster = await startTestbed(kind);
+async function load(context: TestContext, commit: string): Promise<typeof current> {
+  const packages = join(previousRelease(context, commit), "packages");
+  // In 0.3.0 the root export is part of the command's package.
+  return (await import(
+    join(packages, existsSync(join(packages, "quorate")) ? "quorate" : "cli", "src/index.ts")
+  )) as typeof current;
+}
+
+/** Forms one cluster that has a member of each version. */
+async function joinAll(context: TestContext, versions: readonly (typeof current)[]): Promise<Client[]> {
+  const ports = await freePorts(versions.length);
+  const options = {
+    peers: ports.map((port) => `127.0.0.1:${port}`),
+    expect: 3,
+    host: "127.0.0.1",
+    // A change of the leader would leave the outcome of some writes unknown.
+    server: { heartbeatMs: 200, electionMinMs: 2_000, electionMaxMs: 3_000 },
+  };
+  return Promise.all(
+    versions.map((version, at) =>
+      version.join({ ...options, port: ports[at], name: `m${at}`, dataDir: scratch(context) }),
+    ),
+  );
+}
+
+const drill = onlyInDrills("join() covers the same primitives");
+for (const [kind, skip] of [
+  ["join()", false],
+  ["quorate", drill],
+  ["etcd", drill || noEtcd],
+] as const)
+  test(`replicas of three versions share every primitive on ${kind}`, { skip }, async (context) => {
+    const versions = [...(await Promise.all(lastReleases.map((commit) => load(context, commit)))), current];
+    await using servers = new AsyncDisposableStack();
+    const isEmbedded = kind === "join()";
+    const members = isEmbedded ? await joinAll(context, versions) : [];
+    servers.defer(async () => void (await Promise.all(members.map((member) => member.close()))));
+    const endpoints = isEmbedded ? [] : servers.use(await startTestbed(kind)).endpoints;
     await using stack = new AsyncDisposableStack();
     const ledger = new Ledger();
     const running: Awaited<ReturnType<typeof startReplica>>[] = [];
-    // An upgrade, and a rollback.
-    for (const [index, age] of ["old", "old", "old", "new", "new", "new", "old", "old", "old"].entries()) {
-      const release = age === "old" ? previous : current;
-      running.push(stack.use(await startReplica(release, cluster.endpoints, `${age}-${index}`, ledger)));
+    const started: string[] = [];
+    // Indexes of `versions`. Clients go through an upgrade, a rollback, and a hand-over between each pair of versions.
+    for (const at of isEmbedded ? [0, 1, 2, 0, 1, 2] : [0, 0, 0, 2, 2, 2, 1, 0, 1, 2, 0, 0, 0]) {
+      const replica = `${lastReleases[at] ?? "current"}-${started.length}`;
+      started.push(replica);
+      // A member's next replica uses the same client, so the previous one stops first.
+      if (isEmbedded && running.length === 3) await running.shift()?.stop();
+      const client =
+        members[at] ?? (await (versions[at] ?? current).connect({ endpoints, coordination: { replica } }));
+      running.push(stack.use(await startReplica(client, replica, ledger, isEmbedded)));
       if (running.length > 3) await running.shift()?.stop();
       for (const { counts } of running) counts.clear();
       const slots = ledger.slots.length;
       const isServed = (): boolean =>
-        running.every(({ counts }) => uses.every((use) => (counts.get(use) ?? 0) >= 5));
-      await until(() => isServed() && ledger.slots.length >= slots + 2);
+        running.every(({ counts }) => uses.every((use) => (counts.get(use) ?? 0) >= (isEmbedded ? 2 : 5)));
+      await until(
+        () => isServed() && ledger.slots.length >= slots + 2,
+        () =>
+          `progress with ${replica}: ${JSON.stringify(running.map(({ counts }) => [...counts]))} ${ledger.problems.join()}`,
+      );
     }
     await stack.disposeAsync();
 
-    await using client = await current.connect({ endpoints: cluster.endpoints });
+    const client = members[2] ?? servers.use(await current.connect({ endpoints }));
     const { problems, slots, numbers } = ledger;
     assert.deepEqual(problems, []);
     assert.deepEqual(
@@ -134,7 +169,7 @@ for (const kind of ["quorate", "etcd"] as const)
     assert.equal(new Set(numbers).size, numbers.length);
     assert.equal((await client.map("sums")).get("sum"), ledger.updates);
     assert.ok(ledger.allowed > 0 && ledger.allowed <= quota.limit);
-    assert.ok(ledger.singletonHolders.has("new-4") && ledger.singletonHolders.has("old-6"));
+    for (const replica of started.slice(0, -2)) assert.ok(ledger.singletonHolders.has(replica), replica);
     for (const prefix of ["job/", "primary/", "/quorate/semaphore/", "/quorate/singleton/"])
       assert.equal(await client.count({ prefix }), 0, prefix);
     context.diagnostic(`${slots.length} slots, ${ledger.updates} updates, ${numbers.length} numbers`);

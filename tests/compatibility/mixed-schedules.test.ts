@@ -1,4 +1,4 @@
-/** One schedule on clients of the last release and of this one, as during a rolling deploy. */
+/** One schedule on clients of a past release and of this one, as during a rolling deploy. */
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -6,58 +6,59 @@ import { test } from "node:test";
 import * as current from "@quorate/client";
 import { until } from "@quorate/testkit";
 import { startTestbed } from "@quorate/testkit/fixtures/processes";
-import { previousRelease } from "../support/previous-release.ts";
+import { lastReleases, previousRelease } from "../support/previous-release.ts";
 
 const skip = process.env["QUORATE_LONG_TESTS"] !== "1" && "a drill: set QUORATE_LONG_TESTS=1";
 
-test("old and new replicas run no slot twice, and old ones obey a pause", {
-  skip,
-  timeout: 300_000,
-}, async (context) => {
-  const previous = (await import(
-    join(previousRelease(context, "557648e"), "packages/client/src/index.ts")
-  )) as typeof current;
-  await using cluster = await startTestbed("quorate", { members: 1 });
-  const runs: { readonly replica: string; readonly slotMs: number }[] = [];
-  const codes = new Set<unknown>();
-  await using stack = new AsyncDisposableStack();
-  async function start({ connect }: typeof current, replica: string): Promise<current.Schedule> {
-    const client = stack.use(await connect({ endpoints: cluster.endpoints, coordination: { replica } }));
-    return client.schedule(
-      "mixed",
-      "* * * * * *",
-      ({ slot }) => runs.push({ replica, slotMs: slot.getTime() }),
-      {
-        delivery: "at-least-once",
-        onError: (error) => codes.add((error as current.ClientError).code),
-      },
+for (const release of lastReleases)
+  test(`replicas of ${release} and new ones run no slot twice, and obey a pause`, {
+    skip,
+    timeout: 300_000,
+  }, async (context) => {
+    const previous = (await import(
+      join(previousRelease(context, release), "packages/client/src/index.ts")
+    )) as typeof current;
+    await using cluster = await startTestbed("quorate", { members: 1 });
+    const runs: { readonly replica: string; readonly slotMs: number }[] = [];
+    const codes = new Set<unknown>();
+    await using stack = new AsyncDisposableStack();
+    async function start({ connect }: typeof current, replica: string): Promise<current.Schedule> {
+      const client = stack.use(await connect({ endpoints: cluster.endpoints, coordination: { replica } }));
+      return client.schedule(
+        "mixed",
+        "* * * * * *",
+        ({ slot }) => runs.push({ replica, slotMs: slot.getTime() }),
+        {
+          delivery: "at-least-once",
+          onError: (error) => codes.add((error as current.ClientError).code),
+        },
+      );
+    }
+    const untilRuns = (more: number, count = runs.length) => until(() => runs.length >= count + more);
+
+    const old = await start(previous, "old");
+    await untilRuns(1);
+    const [first, second] = [await start(current, "new-1"), await start(current, "new-2")];
+    await untilRuns(4);
+    await first.pause();
+    const pausedFromMs = (await first.status()).next?.getTime() ?? assert.fail();
+    await until(() => Date.now() > pausedFromMs + 2_000);
+    const requestedMs = (await second.runNow()).getTime();
+    await until(async () => (await old.status()).runs.some(({ slot }) => slot.getTime() === requestedMs));
+    await first.stop();
+    await until(() => runs.some(({ slotMs }) => slotMs === requestedMs));
+    assert.equal(runs.filter(({ slotMs }) => slotMs >= pausedFromMs).length, 1);
+    await second.resume();
+    await second.stop();
+    await untilRuns(4);
+    await old.stop();
+
+    const slots = runs.map(({ slotMs }) => slotMs).filter((slotMs) => slotMs !== requestedMs);
+    assert.deepEqual(
+      slots,
+      slots.map((_, index) => (slots[0] ?? 0) + index * 1_000),
     );
-  }
-  const untilRuns = (more: number, count = runs.length) => until(() => runs.length >= count + more);
-
-  const old = await start(previous, "old");
-  await untilRuns(1);
-  const [first, second] = [await start(current, "new-1"), await start(current, "new-2")];
-  await untilRuns(4);
-  await first.pause();
-  const pausedFromMs = (await first.status()).next?.getTime() ?? assert.fail();
-  await until(() => Date.now() > pausedFromMs + 2_000);
-  const requestedMs = (await second.runNow()).getTime();
-  await until(async () => (await old.status()).runs.some(({ slot }) => slot.getTime() === requestedMs));
-  await first.stop();
-  await until(() => runs.some(({ slotMs }) => slotMs === requestedMs));
-  assert.equal(runs.filter(({ slotMs }) => slotMs >= pausedFromMs).length, 1);
-  await second.resume();
-  await second.stop();
-  await untilRuns(4);
-  await old.stop();
-
-  const slots = runs.map(({ slotMs }) => slotMs).filter((slotMs) => slotMs !== requestedMs);
-  assert.deepEqual(
-    slots,
-    slots.map((_, index) => (slots[0] ?? 0) + index * 1_000),
-  );
-  assert.deepEqual([runs.length, runs.at(-1)?.replica], [slots.length + 1, "old"]);
-  // The old replica takes the pause for a clock that is ahead.
-  assert.deepEqual([...codes], ["failed-precondition"]);
-});
+    assert.deepEqual([runs.length, runs.at(-1)?.replica], [slots.length + 1, "old"]);
+    // A replica of 0.3.0 takes the pause for a clock that is ahead.
+    assert.deepEqual([...codes], release === "557648e" ? ["failed-precondition"] : []);
+  });
