@@ -167,6 +167,44 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
       await (await behind).release();
     });
 
+    test(`a client with a long queue for a ${kind} takes more places beside one that has many`, async (context) => {
+      const [orderly, crowded] = [await open(context), await open(context)];
+      await acquire(orderly, "share");
+      void Promise.allSettled(range(20).map(() => acquire(orderly, "share")));
+      await untilKeys("share", 21);
+      void Promise.allSettled(range(100).map(() => acquire(crowded, "share")));
+      await untilKeys("share", 31);
+      await Promise.all([orderly.close(), crowded.close()]);
+    });
+
+    test(`a patient task with its own TTL gets a ${kind} that impatient tasks overload`, async (context) => {
+      const client = await open(context);
+      const first = await acquire(other, "patient");
+      const request = (ttlSeconds: number) => {
+        const abort = new AbortController();
+        const wait = acquire(client, "patient", { ttlSeconds, signal: abort.signal }).catch(() => null);
+        const cancel = (): Promise<unknown> => {
+          abort.abort();
+          return wait;
+        };
+        return { wait, cancel };
+      };
+      const early = range(12).map(() => request(60));
+      const patient = request(61);
+      let latest = request(62);
+      await Promise.all(early.map(({ cancel }) => cancel()));
+      for (const ttlSeconds of [63, 64]) {
+        const previous = latest;
+        latest = request(ttlSeconds);
+        await previous.cancel();
+      }
+      await first.release();
+      const held = await patient.wait;
+      assert.ok(held);
+      await latest.cancel();
+      await held.release();
+    });
+
     for (const after of ["an earlier grant", "a wait"])
       test(`a ${kind} has its whole TTL after ${after}`, async (context) => {
         const clock = new TestClock();
@@ -198,6 +236,14 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
       await kept.release();
     });
   }
+
+  test("in an outage, a try for a permit does not wait for the timeout of another task", async (context) => {
+    const [client, proxy] = await openThroughProxy(context, { requestTimeoutMs: 600_000 });
+    const semaphore = client.semaphore("stalled", { limit: 1 });
+    proxy.isSilent = true;
+    semaphore.acquire().catch(() => undefined);
+    await assert.rejects(semaphore.acquire({ waitMs: 0 }), { code: "no-quorum" });
+  });
 
   test("the audit of a reused lease deletes an earlier key, and keeps one that was attached later", async (context) => {
     const clock = new TestClock();

@@ -119,6 +119,7 @@ export class SemaphoreQueue {
         await deleteKey(caller, key, revision, limits);
       } else {
         queueKey.setStored(revision);
+        queueKey.queueLength = 1 + (isLong ? (this.openMirror?.size ?? 0) : keyValues.length);
         history.noteWrite(prefix, revision);
         if (isLong) return "waiting";
         const older = keyValues.filter(({ createRevision }) => createRevision < revision);

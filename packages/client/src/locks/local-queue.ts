@@ -3,8 +3,8 @@
  *
  * The places belong to the queue, and a granted place goes to the oldest task. Normally every task has a place, so all
  * processes are served in the order of their requests. A queue is crowded if it is long, or if more of its tasks give up
- * than are served. It then keeps only as many places as can hold at once, so that processes take turns, and a task that
- * gives up leaves its place to the next one, so that the place reaches the front although no single task waits that long.
+ * than are served. It then keeps only a few places, so that processes take turns, and a task that gives up leaves its
+ * place to the next one, so that the place reaches the front although no single task waits that long.
  */
 
 import type { Clock } from "@quorate/foundation";
@@ -32,10 +32,17 @@ export type LocalRequest = {
 
 /** A queue is crowded if it has this many more waiting tasks than permits, … */
 const placesMax = 32;
+/** … if its client has this many places that wait behind its own, over all names, … */
+const sparePlacesMax = 256;
 /** … or if this many more tasks have given up at its front than were served. */
 const giveUpsMax = 8;
 /** An attempt with less time could fail on a cluster that has recovered. */
 const attemptMsMin = 2_000;
+/** A late task waits no longer for the outcome of another's request, and then makes its own. */
+const stallMs = 500;
+
+/** See `sparePlacesMax`. */
+const sparePlaces = new WeakMap<Recipe["caller"], number>();
 
 type Waiter = {
   readonly request: LocalRequest;
@@ -69,6 +76,11 @@ export class LocalQueue {
   private storedWeight = 0;
   private giveUps = 0;
   private isCrowded = false;
+  /** The number of other clients' keys that the latest put has found. */
+  private otherKeys = 0;
+  /** The number of the latest task that a newer one has passed. That happens to no task twice. */
+  private passed = -1;
+  private cancelStall: (() => void) | null = null;
   /** Since when all attempts to put a key have found the cluster out of reach. */
   private outageSinceMs: number | null = null;
   private isAdvancing = false;
@@ -114,6 +126,8 @@ export class LocalQueue {
   private advance(): void {
     const blocked = this.openPlaces()?.request;
     if (blocked !== undefined && this.storedWeight + blocked.weight > blocked.limit) this.refuseLate();
+    if (blocked === undefined || this.late.size === 0 || this.hasOneKey) this.endStall();
+    else this.cancelStall ??= this.clock.setTimer(() => this.openLate(), stallMs);
     if (this.waiters.size > 0) return;
     this.outageSinceMs = null;
     if (this.places === 0) this.onEmpty();
@@ -123,12 +137,16 @@ export class LocalQueue {
   private openPlaces(): Waiter | undefined {
     const isOverloaded = this.giveUps >= giveUpsMax;
     for (let oldest = this.oldestPlaceless(); oldest !== undefined; oldest = this.oldestPlaceless()) {
-      this.isCrowded ||=
-        this.hasOneKey || isOverloaded || this.waiters.size > oldest.request.limit + placesMax;
+      const { limit, recipe } = oldest.request;
+      const isLong =
+        this.waiters.size > limit + placesMax || (sparePlaces.get(recipe.caller) ?? 0) >= sparePlacesMax;
+      this.isCrowded ||= this.hasOneKey || isOverloaded || isLong;
       // Under overload the oldest task is about to give up, and may have no heir. The newest has its whole wait left.
-      const newest = isOverloaded ? this.waiters.get(this.next - 1) : undefined;
+      const newest =
+        isOverloaded && this.passed !== oldest.number ? this.waiters.get(this.next - 1) : undefined;
       const waiter = newest?.place === null && !this.late.has(newest) ? newest : oldest;
       if (!this.mayOpen(waiter)) return oldest;
+      if (waiter !== oldest) this.passed = oldest.number;
       this.open(waiter);
     }
     this.isCrowded = false;
@@ -138,35 +156,62 @@ export class LocalQueue {
   private mayOpen(waiter: Waiter): boolean {
     const { weight, limit, recipe } = waiter.request;
     if (this.placedWeight + weight <= limit) return true;
-    if (this.late.has(waiter) || (this.isCrowded && this.placedWeight >= limit)) return false;
+    if (this.late.has(waiter) || (this.isCrowded && this.placedWeight >= this.crowdedWeight(limit)))
+      return false;
     // Concurrent puts can arrive in any order, which matters unless their tasks can exchange places.
     for (const place of this.entering) if (!place.suits(recipe)) return false;
     return true;
+  }
+
+  /**
+   * The weight of a crowded queue's places: what can hold at once, or half of the others' waiting keys, because a process
+   * with a place for every task would otherwise get almost all grants.
+   */
+  private crowdedWeight(limit: number): number {
+    if (this.hasOneKey) return limit;
+    return Math.max(limit, Math.floor(Math.min(placesMax, this.otherKeys - limit) / 2));
+  }
+
+  private openLate(): void {
+    this.endStall();
+    for (const waiter of this.late)
+      if (waiter.place === null && this.entering.size < waiter.request.limit + placesMax) this.open(waiter);
+  }
+
+  private endStall(): void {
+    this.cancelStall?.();
+    this.cancelStall = null;
   }
 
   private open(opener: Waiter): void {
     const { recipe, weight, limit, timeoutMs } = opener.request;
     const { next, outageSinceMs } = this;
     const startMs = this.clock.now();
+    const isSpare = this.placedWeight >= limit;
+    const count = (change: 1 | -1): void => {
+      this.places += change;
+      this.placedWeight += change * weight;
+      if (isSpare) sparePlaces.set(recipe.caller, (sparePlaces.get(recipe.caller) ?? 0) + change);
+    };
     const place = new Place(recipe, this.late.has(opener), {
-      onStored: () => {
+      onStored: (keys) => {
         this.storedWeight += weight;
         this.outageSinceMs = null;
         this.entering.delete(place);
+        this.otherKeys = keys - this.places;
+        this.endStall();
         this.openPlaces();
         this.refuseLate();
         this.refuseIfBlocked(place);
       },
       onLeaving: () => (this.storedWeight -= weight),
       onLeft: () => {
-        this.places--;
-        this.placedWeight -= weight;
+        count(-1);
         this.advanceSoon();
       },
     });
     place.requestsBefore = next;
-    this.places++;
-    this.placedWeight += weight;
+    count(1);
     this.entering.add(place);
     this.assign(opener, place);
     const onRefused = (): void => {
@@ -267,7 +312,7 @@ export class LocalQueue {
 
   /** The task that takes over a place, if the queue would otherwise open a new one at the back. */
   private heirOf(place: Place, { weight, limit }: LocalRequest): Waiter | undefined {
-    if (!this.isCrowded || this.placedWeight - weight >= limit) return undefined;
+    if (!this.isCrowded || this.placedWeight - weight >= this.crowdedWeight(limit)) return undefined;
     const from = this.oldestPlaceless()?.number ?? this.next;
     for (let number = from; number < Math.min(this.next, from + placesMax); number++) {
       const waiter = this.waiters.get(number);

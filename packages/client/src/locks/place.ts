@@ -29,8 +29,8 @@ export type Recipe = {
 
 /** The stages of a place, which continue after the grant. Each is reported at most once. */
 export type PlaceListener = {
-  /** The key is in the store. */
-  onStored(): void;
+  /** The key is in the store, whose queue has about this many keys. */
+  onStored(keys: number): void;
   /** The removal of a stored key has begun. */
   onLeaving(): void;
   /** The key is gone, or its removal continues in the background. */
@@ -129,7 +129,7 @@ export class Place {
     if (outcome === "refused") return null;
     this.isGranted = outcome === "granted";
     key.onLeaving = () => listener.onLeaving();
-    listener.onStored();
+    listener.onStored(key.queueLength);
     if (!this.isGranted) await recipe.wait(key, limits.signal);
     this.isGranted = true;
     await key.keyLease.refresh(limits);

@@ -48,6 +48,8 @@ export class QueueKey {
   readonly lease: Lease;
   /** The fencing token; 0 until the key is known to exist. */
   createRevision = 0;
+  /** About how many keys the queue had after the put. */
+  queueLength = 0;
   /** When the key became known to exist. */
   storedMs = 0;
   /** A put had an unknown outcome, so a copy of it may still arrive. */

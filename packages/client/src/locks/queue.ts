@@ -175,7 +175,8 @@ class FirstPosition implements Recipe {
       const result = await txn.commit(queueKey.putOptions(limits));
       if (result.succeeded) {
         queueKey.setStored(result.revision);
-        return result.results[1].count === 1 ? "granted" : "waiting";
+        queueKey.queueLength = result.results[1].count;
+        return queueKey.queueLength === 1 ? "granted" : "waiting";
       }
       const [found] = result.results;
       if (found === null) return "refused";
