@@ -80,14 +80,6 @@ export const exceptions: readonly Exception[] = [
     error: /3 !== 4/,
   },
   {
-    internalDetail: "The Raft core's files are in raft/src, which holds for no built package.",
-    tests: {
-      "557648e:packages/raft/test/browser.test.ts": ["bundles without a module from outside its own sources"],
-      "0e20403:packages/raft/test/browser.test.ts": ["bundles without a module from outside its own sources"],
-    },
-    error: /package\/dist\//,
-  },
-  {
     internalDetail: "The workspace's sources compile. The gate has replaced parts of them.",
     tests: {
       "0e20403:tests/quorate/readme-snippets.test.ts": [
@@ -120,8 +112,7 @@ export const exceptions: readonly Exception[] = [
     error: /40 !== 2/,
   },
   {
-    internalDetail:
-      "A lease always outlives its lock or permit. It is kept for reuse only after a short hold.",
+    internalDetail: "A lease always outlives its lock or permit. Only some are kept for reuse.",
     tests: {
       "0e20403:tests/client/shared-lease.test.ts": [
         "a client that closes revokes the leases that it no longer uses",

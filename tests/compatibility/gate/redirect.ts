@@ -56,7 +56,9 @@ export function redirect(checkout: string, redirects: readonly Redirect[], unpac
   for (const { declaration, specifier, name } of distinct.values()) {
     const [path, local] = [join(checkout, declaration.file), declaration.name];
     const source = readFileSync(path, "utf8");
-    const isExported = source.matchAll(declarationPattern(local)).some((match) => match[3] !== undefined);
+    const isExported = [...source.matchAll(declarationPattern(local))].some(
+      (match) => match[3] !== undefined,
+    );
     const renamed = source.replaceAll(declarationPattern(local), "$&Replaced");
     assert.notEqual(renamed, source, `${declaration.file} does not declare ${local}`);
     const link = `import { ${name} as ${local} } from "${specifier}";\n`;

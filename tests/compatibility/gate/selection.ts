@@ -16,6 +16,8 @@ const setUpNames = new Set([
   ...["hasData", "prepareDirectories", "readConfigText", "readGiven", "readSettings", "startFailure"],
   ...["makeCertificate", "makeKeys", "makeRevocationList", "systemClock", "writeEarlierFormat"],
 ]);
+/** Tests of a checkout rather than of a package: they read its Git history, or bundle its source folders. */
+const checkoutPattern = /^tests\/compatibility\/|\/browser\.test\.ts$/;
 const productPattern = /^packages\/(?!testkit\/)[^/]+\/src\//;
 const importPattern = /^(?:import|export) (?:\{([^}]*)\}|\* as (\w+)) from "((?:\.|@quorate\/)[^"]*)"/;
 const declaredPattern = /^(?:export )?(?:async )?(?:function\*?|const|let|class|type|interface) (\w+)/;
@@ -79,16 +81,13 @@ export function selectTests(checkout: string, redirects: readonly Redirect[]): M
           if (imports.has(word) || statements.has(word)) add(imports.get(word) ?? { file, name: word });
       }
     }
-    const files = new Set(uses.values().map(({ file }) => file));
+    const files = new Set([...uses.values()].map(({ file }) => file));
     return usesPackage ? [...files].filter((file) => !productPattern.test(file)) : null;
   }
 
   const glob = (pattern: string): string[] => globSync(pattern, { cwd: checkout }).toSorted();
   const selected = new Map(glob("{scripts,tests}/*/package.test.ts").map((test) => [test, [test]]));
-  // A release's own compatibility tests need a Git repository and fixed ports, and this checkout has their fixtures too.
-  for (const test of glob("{packages,tests}/**/*.test.ts").filter(
-    (path) => !path.startsWith("tests/compatibility/"),
-  )) {
+  for (const test of glob("{packages,tests}/**/*.test.ts").filter((path) => !checkoutPattern.test(path))) {
     const files = filesOf(test);
     if (files !== null) selected.set(test, files);
   }

@@ -18,7 +18,7 @@ export function nameOf({ release, file }: Pick<Result, "release" | "file">): str
 /** Whether a test in `source` has this title. A placeholder in a template stands for one word. */
 function declares(source: string, title: string): boolean {
   const words = title.split(" ");
-  return source.matchAll(/\btest\(\s*(["`])(.*?)\1/g).some(([, , declared = ""]) => {
+  return [...source.matchAll(/\btest\(\s*(["`])(.*?)\1/g)].some(([, , declared = ""]) => {
     const parts = declared.split(" ");
     return (
       parts.length === words.length && parts.every((part, at) => part === words[at] || part.startsWith("${"))
