@@ -20,8 +20,7 @@ const place = realpathSync(scratch());
 const repeatedFilesMax = 3;
 const unpacked = join(place, "package");
 /** The tests of a release's package.test.ts that use its guides and examples. The others check how that release was packed. */
-const guideTitles =
-  /snippet|guide's state machine|strict TypeScript program|programs embed|runs alone|for browsers/;
+const guideTitles = /snippet|guide's state machine|strict TypeScript program|programs embed|runs alone/;
 
 /** The tests of what applications call: the client, the root export, the adapters and discovery. */
 const applicationPattern =
