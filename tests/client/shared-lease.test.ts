@@ -224,7 +224,7 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
 
     test(`the stored lease of a ${kind} ends with it, and its revocation ends nothing else`, async (context) => {
       const client = await open(context, { random: () => 0.5 });
-      await (await acquire(client, "seen-first")).release();
+      await (await acquire(client, "seen-a")).release();
       const [released, revoked] = [await acquire(client, "seen-a"), await acquire(client, "seen-b")];
       const kept = await acquire(client, "seen-c");
       await other.put(`note/${kind}`, "", { lease: (await keys("seen-a"))[0]?.lease ?? 0n });
@@ -243,6 +243,51 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
     proxy.isSilent = true;
     semaphore.acquire().catch(() => undefined);
     await assert.rejects(semaphore.acquire({ waitMs: 0 }), { code: "no-quorum" });
+  });
+
+  test("a lease that was read from a lock's key never serves another name", async (context) => {
+    const clock = new TestClock();
+    const client = await open(context, { clock });
+    const ids: bigint[] = [];
+    for (let hold = 0; hold < 3; hold++)
+      await client.withLock("observed", async () => {
+        ids.push((await other.leader("observed"))?.lease ?? 0n);
+        clock.freeze(1);
+      });
+    assert.equal(ids[1], ids[2]);
+    const unrelated = await client.lock("unrelated");
+    for (const id of ids) await other.revokeLease(id);
+    assert.notEqual(await other.get(unrelated.key), null);
+  });
+
+  test("the places of a client's waiting tasks are bounded over all names", async (context) => {
+    const client = await open(context);
+    const request = (id: number) => client.lock(`bounded/${id % 20}`, { ttlSeconds: 600 });
+    const locks = range(600).map(request);
+    void Promise.allSettled(locks);
+    await Promise.all(locks.slice(0, 20));
+    await until(async () => (await other.count({ prefix: "bounded/" })) >= 20 + 256);
+    await client.lock("after the others");
+    assert.equal(await other.count({ prefix: "bounded/" }), 20 + 256);
+  });
+
+  test("a close completes a release that is in progress", async (context) => {
+    const client = await open(context);
+    await client.withLock("closing", () => other.get("work"));
+    const lock = await client.lock("closing");
+    await other.get("work");
+    await Promise.all([lock.release(), client.close()]);
+    assert.equal(await other.get(lock.key), null);
+  });
+
+  test("tasks that wait behind their own client queue again when their leases are lost", async (context) => {
+    const client = await open(context);
+    await client.lock("rejoin");
+    const waits = range(3).map((id) => client.withLock("rejoin", () => id));
+    await until(async () => (await other.count({ prefix: "rejoin/" })) === 4);
+    for (const { lease } of await other.getAll("rejoin/", { sortBy: "createRevision", order: "descending" }))
+      await other.revokeLease(lease);
+    assert.deepEqual(await Promise.all(waits), range(3));
   });
 
   test("the audit of a reused lease deletes an earlier key, and keeps one that was attached later", async (context) => {
@@ -387,9 +432,10 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
       });
 
       test(`the key of a ${kind} that returns after its release is deleted`, async (context) => {
-        const client = await open(context);
+        // No time passes, so the lease outlives the release.
+        const client = await open(context, { clock: new TestClock() });
         const options = { ttlSeconds: 8 };
-        const kept = await acquire(client, "audit-kept", options);
+        const kept = await acquire(client, "audit-kept", { ttlSeconds: 600 });
         const held = await acquire(client, "audit", options);
         const [stored] = await other.getAll(prefixOf("audit"));
         assert.ok(stored);
@@ -397,7 +443,7 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
         // As after a late request or a restore.
         await other.put(stored.key, stored.value, { lease: stored.lease });
         await (await acquire(other, "audit")).release();
-        kept.throwIfLost();
+        assert.ok((await other.txn().if(kept.held).commit()).succeeded);
       });
 
       test(`the holder of a ${kind} notices a restore that has its lease but not its key`, async (context) => {

@@ -120,12 +120,12 @@ export class Client implements AsyncDisposable {
     return kv.get(this.caller, key, Array.isArray(arguments[2]) ? {} : options);
   }
 
-  /** Reads a range of keys in one response. For large ranges use {@link iterate}. */
+  /** Reads a range of keys at one revision. To hold only a page in memory, use {@link iterate}. */
   range(selection: Selection, options: RangeOptions & CallOptions = {}): Promise<RangeResult> {
     return kv.range(this.caller, selection, options);
   }
 
-  /** Reads all keys with a prefix in one response. */
+  /** Reads all keys with a prefix at one revision. */
   async getAll(prefix: Bytes = "", options: RangeOptions & CallOptions = {}): Promise<readonly KeyValue[]> {
     return (await this.range({ prefix }, options)).keyValues;
   }

@@ -58,7 +58,11 @@ export class SemaphoreQueue {
       caller,
       id,
       createKey: async (limits) =>
-        new QueueKey(caller, await leasePool.take(demand.ttlSeconds, true, limits), toBytes(this.prefix)),
+        new QueueKey(
+          caller,
+          await leasePool.take(demand.ttlSeconds, this.prefix, limits),
+          toBytes(this.prefix),
+        ),
       put: (key, isTry, limits) => this.put(key, demand, isTry, limits),
       wait: (key, signal) => this.wait(key, signal),
       isBlocked: async (key, signal) => {
@@ -66,7 +70,7 @@ export class SemaphoreQueue {
         return !signal.aborted && !this.isDecided(key);
       },
       // A place can be lost while it waits, as after a pause of the process.
-      rejoinsAfter: ({ code }) => code === "lease-lost" || code === "lease-not-found",
+      alwaysRejoins: true,
     };
     return this.latestRecipe;
   }

@@ -23,8 +23,6 @@ export type LeaseExpiryListener = {
 const patienceMsMin = 200;
 /** … and no more. */
 const patienceMsMax = 5_000;
-/** A lease has its whole TTL if it was renewed within a fiftieth of it, and within this time. */
-const freshMsMax = 100;
 
 /** One lease, as long as it is ours. */
 export class LeaseExpiry {
@@ -38,13 +36,11 @@ export class LeaseExpiry {
   private readonly trustedShare: number;
   private ttlMs: number;
   /** When the request that holds now was sent. */
-  private heldSinceMs: number;
+  heldSinceMs: number;
   /** When the outstanding renewal was sent; null if there is none. */
   private sentMs: number | null = null;
   /** Whether the owner was notified that a renewal is due. */
   private isDue = false;
-  /** The callers of `refresh`, each with the earliest send time of a renewal that satisfies it. */
-  private readonly refreshes = new Map<() => void, number>();
   private cancelTimer: () => void = () => {};
 
   /** `sentMs`: when the grant was sent. The lease counts as held for `trustedShare` of its TTL. */
@@ -75,19 +71,9 @@ export class LeaseExpiry {
     return 0;
   }
 
-  /** Whether a renewal is due or outstanding. */
+  /** Whether a regular renewal is due or outstanding. */
   get isRenewing(): boolean {
     return this.isDue;
-  }
-
-  /** Renews the lease now, and resolves when that has succeeded or the lease has ended. Null if it has its whole TTL already. */
-  refresh(): Promise<void> | null {
-    const sinceMs = this.clock.now() - Math.min(freshMsMax, this.ttlMs / 50);
-    if (this.remainingMs() <= 0 || this.heldSinceMs >= sinceMs) return null;
-    return new Promise((resolve) => {
-      this.refreshes.set(resolve, sinceMs);
-      this.settleRefreshes();
-    });
   }
 
   /** A renewal is about to be sent. */
@@ -99,17 +85,22 @@ export class LeaseExpiry {
   /** Handles the response to a renewal. A TTL of zero means that the lease no longer exists. */
   answered(ttlSeconds: number): void {
     const sentMs = this.sentMs;
-    if (sentMs === null || this.remainingMs() <= 0) return;
+    if (sentMs === null) return;
+    this.sentMs = null;
+    this.isDue = false;
+    this.extend(ttlSeconds, sentMs);
+  }
+
+  /** {@link answered} for any renewal, which was sent at `sentMs`. */
+  extend(ttlSeconds: number, sentMs: number): void {
+    if (this.remainingMs() <= 0) return;
     if (ttlSeconds <= 0) {
       this.lose("it no longer exists on the server");
       return;
     }
-    this.heldSinceMs = sentMs;
+    this.heldSinceMs = Math.max(this.heldSinceMs, sentMs);
     this.ttlMs = ttlSeconds * 1_000 * this.trustedShare;
-    this.sentMs = null;
-    this.isDue = false;
     this.arm();
-    this.settleRefreshes();
   }
 
   /** The outstanding renewal will get no response. The owner sends another when it can. */
@@ -122,18 +113,6 @@ export class LeaseExpiry {
   release(error: ClientError): void {
     this.cancelTimer();
     if (!this.signal.aborted) this.controller.abort(error);
-    this.settleRefreshes();
-  }
-
-  private settleRefreshes(): void {
-    for (const [resolve, sinceMs] of this.refreshes) {
-      if (this.heldSinceMs < sinceMs && !this.signal.aborted) continue;
-      this.refreshes.delete(resolve);
-      resolve();
-    }
-    if (this.refreshes.size === 0 || this.isDue) return;
-    this.isDue = true;
-    this.owner.onDue(this);
   }
 
   private lose(why: string): void {

@@ -1,5 +1,5 @@
 /**
- * The keep-alive stream for all leases of a client. It is opened when a renewal is due, reopened at another endpoint
+ * A keep-alive stream for some of a client's leases. It is opened when a renewal is due, reopened at another endpoint
  * when it fails or stops responding, and closed when no lease is left.
  */
 
@@ -15,8 +15,10 @@ import type { LeaseExpiry } from "./lease-expiry.ts";
 
 type Open = { readonly endpoint: Endpoint; readonly stream: OpenStream<LeaseKeepAliveRequest> };
 
-/** Renews the leases of one client. */
+/** See the top of this file. */
 export class LeaseStream {
+  /** The number of its leases. */
+  leases = 0;
   private readonly caller: Caller;
   private open: Open | null = null;
   private isConnecting = false;
@@ -48,17 +50,16 @@ export class LeaseStream {
   }
 
   /** A lease is over; with the last one the stream is, too. */
-  forget(expiry: LeaseExpiry, isLast: boolean): void {
+  forget(expiry: LeaseExpiry): void {
     this.due.delete(expiry);
     this.sent.delete(expiry.id);
-    if (isLast) this.close();
+    if (--this.leases === 0) this.close();
   }
 
   /** Ends the stream. */
-  close(): void {
+  private close(): void {
     this.open?.stream.cancel();
     this.open = null;
-    this.failures = 0;
     this.due.clear();
     this.sent.clear();
   }

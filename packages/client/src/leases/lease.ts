@@ -2,7 +2,12 @@
  * Leases: granting, keep-alive, revocation and notification of loss.
  */
 
-import { LeaseGrantRequest, LeaseRevokeRequest, leaseService } from "@quorate/etcd-api";
+import {
+  LeaseGrantRequest,
+  LeaseKeepAliveRequest,
+  LeaseRevokeRequest,
+  leaseService,
+} from "@quorate/etcd-api";
 import { pause, toError } from "@quorate/foundation";
 import { checkOptions } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
@@ -93,13 +98,24 @@ export class Lease implements AsyncDisposable {
   }
 }
 
-type Entry = { readonly lease: Lease; readonly expiry: LeaseExpiry; readonly requestedSeconds: number };
+type Entry = {
+  readonly lease: Lease;
+  readonly expiry: LeaseExpiry;
+  readonly stream: LeaseStream;
+  readonly requestedSeconds: number;
+  /** The pending renewal of `refresh`. */
+  renewal?: { readonly startMs: number; readonly done: Promise<void> } | undefined;
+};
+
+/** The gRPC library sends one message per stream and event-loop iteration, so a busy process needs several streams. */
+const leasesPerStream = 16;
+const streamsMax = 32;
 
 /** All leases of a client. */
 export class LeaseHub {
   private readonly caller: Caller;
   private readonly trustedShare: number;
-  private readonly stream: LeaseStream;
+  private readonly streams: LeaseStream[] = [];
   private readonly held = new Map<Lease, Entry>();
   /** Cancels the replacement of a lost lease. */
   private readonly regrants = new Map<Lease, AbortController>();
@@ -112,7 +128,6 @@ export class LeaseHub {
   constructor(caller: Caller, trustedShare = 1) {
     this.caller = caller;
     this.trustedShare = trustedShare;
-    this.stream = new LeaseStream(caller);
   }
 
   /** Grants a lease and keeps it alive. */
@@ -133,10 +148,19 @@ export class LeaseHub {
     return this.keepAlive(id, ttl, sentMs, options);
   }
 
-  /** Resolves when the lease has its whole TTL, after a renewal if necessary. Throws ClientError. */
-  async refresh(lease: Lease, options: CallOptions): Promise<void> {
-    const renewed = this.held.get(lease)?.expiry.refresh();
-    if (renewed) await within(this.caller, renewed, "the lease was not renewed in time", options);
+  /**
+   * Resolves when the lease has its whole TTL. A renewal within the last `slackMs` counts, unless that is over a fifteenth of
+   * the TTL. Throws ClientError.
+   */
+  async refresh(lease: Lease, signal?: AbortSignal, slackMs = 100): Promise<void> {
+    lease.throwIfLost();
+    const entry = this.held.get(lease) as Entry;
+    const startMs = this.caller.settings.clock.now();
+    const sinceMs = startMs - Math.min(slackMs, (lease.ttlSeconds * 1_000) / 15);
+    if ((entry.renewal?.startMs ?? entry.expiry.heldSinceMs) < sinceMs)
+      entry.renewal = { startMs, done: this.renewOnce(entry, startMs) };
+    if (entry.renewal === undefined) return;
+    await within(this.caller, entry.renewal.done, "", { signal, timeoutMs: Number.POSITIVE_INFINITY });
     lease.throwIfLost();
   }
 
@@ -170,16 +194,48 @@ export class LeaseHub {
     return lease;
   }
 
+  /** Renews on a stream of its own, which neither waits behind the regular renewals nor delays them. */
+  private async renewOnce(entry: Entry, startMs: number): Promise<void> {
+    const { caller } = this;
+    const { id, signal } = entry.expiry;
+    let sentMs = startMs;
+    const onSend = (): void => {
+      sentMs = caller.settings.clock.now();
+    };
+    try {
+      const options = { signal, onSend, repeatable: true, requiresLeader: true };
+      const { ttl } = await caller.unary(
+        leaseService.methods.leaseKeepAlive,
+        LeaseKeepAliveRequest.create({ id }),
+        options,
+      );
+      entry.expiry.extend(ttl, sentMs);
+    } catch (error) {
+      if (!signal.aborted) throw error;
+    } finally {
+      if (entry.renewal?.startMs === startMs) entry.renewal = undefined;
+    }
+  }
+
+  private pickStream(): LeaseStream {
+    const { streams } = this;
+    const free = streams.find(({ leases }) => leases < leasesPerStream);
+    if (free === undefined && streams.length < streamsMax) streams.push(new LeaseStream(this.caller));
+    return free ?? streams.reduce((least, each) => (each.leases < least.leases ? each : least));
+  }
+
   private keepAlive(id: bigint, ttl: number, sentMs: number, options: LeaseOptions): Lease {
     const { clock } = this.caller.settings;
+    const stream = this.pickStream();
+    stream.leases++;
     const owner: LeaseExpiryListener = {
-      onDue: (expiry) => this.stream.renew(expiry),
-      onSilence: (expiry) => this.stream.giveUp(expiry),
+      onDue: (expiry) => stream.renew(expiry),
+      onSilence: (expiry) => stream.giveUp(expiry),
       onLost: (_, cause) => this.onLost(lease, options, cause),
     };
     const expiry = new LeaseExpiry(id, ttl, sentMs, clock, owner, this.trustedShare);
     const lease = new Lease(this, expiry, ttl);
-    this.held.set(lease, { lease, expiry, requestedSeconds: options.ttlSeconds });
+    this.held.set(lease, { lease, expiry, stream, requestedSeconds: options.ttlSeconds });
     return lease;
   }
 
@@ -202,7 +258,6 @@ export class LeaseHub {
     for (const controller of this.regrants.values()) controller.abort();
     this.regrants.clear();
     for (const { lease } of this.held.values()) this.release(lease, reason);
-    this.stream.close();
   }
 
   /** Stops renewing a lease without revoking it. `error` aborts its signal. */
@@ -213,7 +268,7 @@ export class LeaseHub {
     entry.expiry.release(
       error ?? new ClientError("lease-lost", `lease ${lease.id.toString(16)} was released`),
     );
-    this.stream.forget(entry.expiry, this.held.size === 0);
+    entry.stream.forget(entry.expiry);
   }
 
   private onLost(lease: Lease, options: LeaseOptions, error: ClientError): void {

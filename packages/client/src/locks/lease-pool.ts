@@ -3,11 +3,13 @@
  *
  * A grant is a third log entry, so a key that has lived only briefly is deleted instead, and its lease serves the next
  * key. That is done only if the program has not asked for the lease, no other key is attached to it, and no request that
- * names it can still arrive. An idle lease is not renewed.
+ * names it can still arrive. Another program may have read the ID from the key, and may yet revoke it, so the lease then
+ * stays with that queue. An idle lease is not renewed.
  */
 
 import { LeaseTimeToLiveRequest, leaseService } from "@quorate/etcd-api";
 import type { Caller, CallOptions } from "../calls/caller.ts";
+import { within } from "../calls/within.ts";
 import { toClientError } from "../client-error.ts";
 import { get } from "../keys/kv.ts";
 import { deleteKey } from "../leases/delete-key.ts";
@@ -15,6 +17,7 @@ import {
   closeTimeoutMs,
   type Lease,
   type LeaseHub,
+  releaseTimeoutMs,
   revokeLease,
   type SuspendedLease,
 } from "../leases/lease.ts";
@@ -22,12 +25,16 @@ import type { KeyLease, QueueKey } from "./queue-key.ts";
 
 /** The lease of a key that has lived longer is revoked. Also the longest time between two checks for attached keys. */
 const briefMs = 1_000;
-/** In less time, no other client can read a key and attach one to its lease. */
+/** A shorter hold is over before another client can read its key. */
 const instantMs = 0.5;
 const idleMax = 1_024;
 
-/** `checkedMs`: when the lease was last known to have no other keys. */
-type IdleLease = SuspendedLease & { readonly checkedMs: number };
+type IdleLease = SuspendedLease & {
+  /** When the lease was last known to have no other keys. */
+  readonly checkedMs: number;
+  /** The only queue that may use it, or null for any. */
+  readonly boundTo: string | null;
+};
 
 /** See the top of this file. */
 export class LeasePool {
@@ -35,21 +42,26 @@ export class LeasePool {
   readonly hub: LeaseHub;
   /** The most recently used lease is last. */
   private readonly idle: IdleLease[] = [];
+  /** When the latest keys were removed, by queue. */
+  private readonly removedMs = new Map<string, number>();
+  private readonly removals = new Set<Promise<void>>();
 
   constructor(caller: Caller, hub: LeaseHub) {
     this.caller = caller;
     this.hub = hub;
   }
 
-  /** Returns a lease for one key. Unless `mayReuse`, no other key has it before or afterwards. Throws ClientError. */
-  async take(ttlSeconds: number, mayReuse: boolean, options: CallOptions): Promise<KeyLease> {
-    const index = mayReuse ? this.idle.findLastIndex((idle) => idle.requestedSeconds === ttlSeconds) : -1;
+  /** Returns a lease for one key of a queue. Without a queue, no other key has it before or afterwards. Throws ClientError. */
+  async take(ttlSeconds: number, queue: string | null, options: CallOptions): Promise<KeyLease> {
+    const fits = (idle: IdleLease): boolean =>
+      idle.requestedSeconds === ttlSeconds && (idle.boundTo ?? queue) === queue;
+    const index = queue === null ? -1 : this.idle.findLastIndex(fits);
     const [idle] = index < 0 ? [] : this.idle.splice(index, 1);
     if (idle === undefined || !idle.isUsable())
-      return new PooledLease(this, await this.hub.grant({ ...options, ttlSeconds }), mayReuse, null);
-    const pooled = new PooledLease(this, idle.resume(), true, idle.checkedMs);
+      return new PooledLease(this, await this.hub.grant({ ...options, ttlSeconds }), queue, null);
+    const pooled = new PooledLease(this, idle.resume(), queue, idle);
     // The renewal runs beside the put, and is awaited at the grant.
-    pooled.refresh({}).catch(() => undefined);
+    pooled.refresh().catch(() => undefined);
     return pooled;
   }
 
@@ -58,18 +70,35 @@ export class LeasePool {
     if (this.idle.push(idle) > idleMax) this.idle.shift();
   }
 
+  /** Records a removal, and returns whether the queue is used often enough for a lease to be kept for it. */
+  isFrequent(queue: string, { ttlSeconds }: Lease): boolean {
+    const nowMs = this.caller.settings.clock.now();
+    const lastMs = this.removedMs.get(queue) ?? Number.NEGATIVE_INFINITY;
+    if (this.removedMs.size >= idleMax) this.removedMs.clear();
+    this.removedMs.set(queue, nowMs);
+    return nowMs - lastMs < ttlSeconds * 500;
+  }
+
+  /** Makes a close wait for a removal, which can take two requests. */
+  track(removal: Promise<void>): Promise<void> {
+    this.removals.add(removal);
+    return removal.finally(() => this.removals.delete(removal));
+  }
+
   /** Leaves all idle leases to expire. */
   clear(): void {
     this.idle.length = 0;
   }
 
-  /** Whether there is an idle lease. */
+  /** Whether there is an idle lease, or one whose key is being removed. */
   get hasUnused(): boolean {
-    return this.idle.some((idle) => idle.isUsable());
+    return this.removals.size > 0 || this.idle.some((idle) => idle.isUsable());
   }
 
-  /** Revokes the idle leases. Never rejects. */
+  /** Waits briefly for the removals in progress, and revokes the idle leases. Never rejects. */
   async revokeUnused(): Promise<void> {
+    const removed = Promise.allSettled(this.removals);
+    await within(this.caller, removed, "", { timeoutMs: releaseTimeoutMs }).catch(() => undefined);
     const usable = this.idle.splice(0).filter((idle) => idle.isUsable());
     const options = { timeoutMs: closeTimeoutMs, once: true };
     await Promise.allSettled(usable.map(({ id }) => revokeLease(this.caller, id, options)));
@@ -80,51 +109,40 @@ class PooledLease implements KeyLease {
   readonly lease: Lease;
   readonly isReused: boolean;
   private readonly pool: LeasePool;
-  private mayReuse: boolean;
+  /** Null once the lease must not be reused. */
+  private queue: string | null;
+  private boundTo: string | null;
   private isTidy: boolean;
   private checkedMs: number;
   private isPassedOn = false;
 
-  /** `checkedMs` is null for a new lease. */
-  constructor(pool: LeasePool, lease: Lease, mayReuse: boolean, checkedMs: number | null) {
+  /** `idle` is null for a new lease. */
+  constructor(pool: LeasePool, lease: Lease, queue: string | null, idle: IdleLease | null) {
     this.pool = pool;
     this.lease = lease;
-    this.mayReuse = mayReuse;
-    this.isReused = checkedMs !== null;
+    this.queue = queue;
+    this.boundTo = idle?.boundTo ?? null;
+    this.isReused = idle !== null;
     this.isTidy = !this.isReused;
-    this.checkedMs = checkedMs ?? pool.caller.settings.clock.now();
+    this.checkedMs = idle?.checkedMs ?? pool.caller.settings.clock.now();
   }
 
-  refresh(options: CallOptions): Promise<void> {
-    return this.pool.hub.refresh(this.lease, options);
+  refresh(signal?: AbortSignal, slackMs?: number): Promise<void> {
+    return this.pool.hub.refresh(this.lease, signal, slackMs);
   }
 
   expose(): Lease {
-    this.mayReuse = false;
+    this.queue = null;
     return this.isPassedOn ? this.pool.hub.ended(this.lease) : this.lease;
   }
 
   discard(): void {
-    this.mayReuse = false;
+    this.queue = null;
     this.pool.clear();
   }
 
-  async remove(key: QueueKey, options: CallOptions): Promise<void> {
-    const { pool, lease } = this;
-    if (await this.isReusableAfter(key, options)) {
-      await key.delete(options);
-      const suspended = this.mayReuse && !key.wasGone ? pool.hub.suspend(lease) : null;
-      if (suspended === null) return lease.revoke(options);
-      this.isPassedOn = true;
-      return pool.keep({ ...suspended, checkedMs: this.checkedMs });
-    }
-    // A revocation does not tell whether the key was still there.
-    if (key.isVerified && key.lostWith === null) key.wasGone = !(await key.exists(options));
-    await lease.revoke(options).catch((error: unknown) => {
-      // Another user has attached a key that this one may not delete. It expires with the lease.
-      if (toClientError(error).code !== "permission-denied") throw error;
-      return key.delete(options);
-    });
+  remove(key: QueueKey, options: CallOptions): Promise<void> {
+    return this.pool.track(this.deleteOrRevoke(key, options));
   }
 
   abandon({ createRevision, isInDoubt }: QueueKey): () => Promise<unknown> {
@@ -145,11 +163,34 @@ class PooledLease implements KeyLease {
     this.isTidy = true;
   }
 
+  private async deleteOrRevoke(key: QueueKey, options: CallOptions): Promise<void> {
+    const { pool, lease } = this;
+    if (await this.isReusableAfter(key, options)) {
+      await key.delete(options);
+      const suspended = this.queue !== null && !key.wasGone ? pool.hub.suspend(lease) : null;
+      if (suspended === null) return lease.revoke(options);
+      this.isPassedOn = true;
+      return pool.keep({ ...suspended, checkedMs: this.checkedMs, boundTo: this.boundTo });
+    }
+    // A revocation does not tell whether the key was still there.
+    if (key.isVerified && key.lostWith === null) key.wasGone = !(await key.exists(options));
+    pool.hub.release(lease);
+    await revokeLease(pool.caller, lease.id, options).catch((error: unknown) => {
+      // Another user has attached a key that this one may not delete. It expires with the lease.
+      if (toClientError(error).code !== "permission-denied") throw error;
+      return key.delete(options);
+    });
+  }
+
   private async isReusableAfter(key: QueueKey, options: CallOptions): Promise<boolean> {
     const nowMs = this.pool.caller.settings.clock.now();
     const livedMs = key.createRevision === 0 ? 0 : nowMs - key.storedMs;
-    if (!this.mayReuse || key.isInDoubt || key.lostWith !== null || livedMs > briefMs) return false;
-    if (livedMs < instantMs && nowMs - this.checkedMs < briefMs) return true;
+    if (this.queue === null || key.isInDoubt || key.lostWith !== null || livedMs > briefMs) return false;
+    const isFrequent = this.pool.isFrequent(this.queue, this.lease);
+    if (livedMs >= instantMs) {
+      if (!isFrequent) return false;
+      this.boundTo = this.queue;
+    } else if (nowMs - this.checkedMs < briefMs) return true;
     this.checkedMs = nowMs;
     try {
       return (await this.otherKeys(key, options)).length === 0;

@@ -11,7 +11,7 @@ import type { Clock } from "@quorate/foundation";
 import type { Cancellation } from "../abort.ts";
 import { type ClientError, isUnreachable, toClientError } from "../client-error.ts";
 import { setWaitTimer } from "../former-clock.ts";
-import { Place, type Recipe } from "./place.ts";
+import { isLoss, Place, type Recipe } from "./place.ts";
 import type { QueueKey } from "./queue-key.ts";
 
 /** A task's request. A lock has a weight and a limit of 1. */
@@ -229,7 +229,8 @@ export class LocalQueue {
         this.outageSinceMs ??= startMs;
       }
       const waiter = this.waiterAt.get(place) as Waiter;
-      if (waiter === opener && !recipe.rejoinsAfter?.(error)) return this.fail(waiter, error);
+      const rejoins = isLoss(error) && (isSpare || recipe.alwaysRejoins === true);
+      if (waiter === opener && !rejoins) return this.fail(waiter, error);
       this.assign(waiter, null);
       void this.withdraw(place, true);
     };

@@ -23,8 +23,8 @@ export type Recipe = {
   wait(key: QueueKey, signal: AbortSignal): Promise<void>;
   /** Confirms that others are ahead. With this method, a task is refused only after that, and not as soon as its time is over. */
   isBlocked?(key: QueueKey, signal: AbortSignal): Promise<boolean>;
-  /** Whether a task whose place has ended with this error takes a new one. */
-  rejoinsAfter?(error: ClientError): boolean;
+  /** A task whose place is lost takes a new one if it waited behind its own process; with this, every task does. */
+  readonly alwaysRejoins?: boolean;
 };
 
 /** The stages of a place, which continue after the grant. Each is reported at most once. */
@@ -36,6 +36,14 @@ export type PlaceListener = {
   /** The key is gone, or its removal continues in the background. */
   onLeft(): void;
 };
+
+/** The TTL of a free lock counts from its request, unless the put has taken longer than this. */
+const slowPutMs = 1_000;
+
+/** Whether the error means that a place's key or lease is gone. */
+export function isLoss({ code }: ClientError): boolean {
+  return code === "lease-not-found" || code === "lease-lost";
+}
 
 /** See the top of this file. */
 export class Place {
@@ -106,10 +114,10 @@ export class Place {
         return await this.contend(key, limits);
       } catch (cause) {
         const error = key.lostWith ?? toClientError(cause);
-        const isLeaseGone = error.code === "lease-not-found" || error.code === "lease-lost";
-        if (isLeaseGone) key.keyLease.discard();
+        if (isLoss(error)) key.keyLease.discard();
         // An idle lease may have been revoked, or lost in a restore. That is no concern of the task.
-        if (this.isWithdrawn || !isLeaseGone || !key.keyLease.isReused || key.createRevision > 0) throw error;
+        if (this.isWithdrawn || !isLoss(error) || !key.keyLease.isReused || key.createRevision > 0)
+          throw error;
         this.key = null;
         key.onLeft = () => undefined;
         void key.withdraw(true);
@@ -132,7 +140,8 @@ export class Place {
     listener.onStored(key.queueLength);
     if (!this.isGranted) await recipe.wait(key, limits.signal);
     this.isGranted = true;
-    await key.keyLease.refresh(limits);
+    await key.keyLease.refresh(limits.signal, outcome === "granted" ? slowPutMs : undefined);
+    if (outcome === "granted") key.storedMs = recipe.caller.settings.clock.now();
     check();
     return key;
   }

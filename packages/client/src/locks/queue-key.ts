@@ -24,8 +24,8 @@ export type KeyLease = {
   readonly lease: Lease;
   /** Whether an earlier key has had this lease. */
   readonly isReused: boolean;
-  /** Resolves when the lease has its whole TTL. */
-  refresh(options: CallOptions): Promise<void>;
+  /** Resolves when the lease has its whole TTL; see `LeaseHub.refresh`. */
+  refresh(signal?: AbortSignal, slackMs?: number): Promise<void>;
   /** Returns the lease for the program, which may attach keys to it or revoke it. */
   expose(): Lease;
   /** Records that the store may not have the lease. */
@@ -50,7 +50,7 @@ export class QueueKey {
   createRevision = 0;
   /** About how many keys the queue had after the put. */
   queueLength = 0;
-  /** When the key became known to exist. */
+  /** Since when the key has been waiting or held. */
   storedMs = 0;
   /** A put had an unknown outcome, so a copy of it may still arrive. */
   isInDoubt = false;

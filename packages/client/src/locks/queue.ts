@@ -158,7 +158,7 @@ class FirstPosition implements Recipe {
     // Observers see a leader's lease, so only a lock's may be reused.
     const keyLease =
       given === null
-        ? await this.deps.leasePool.take(this.ttlSeconds, this.value === null, limits)
+        ? await this.deps.leasePool.take(this.ttlSeconds, this.value === null ? keyId(prefix) : null, limits)
         : useGivenLease(caller, given, () => localQueues.get(given)?.has(keyId(prefix)) ?? false);
     return new QueueKey(caller, keyLease, prefix);
   }
@@ -213,7 +213,7 @@ class FirstPosition implements Recipe {
         if (kind !== "progress") break;
       signal.throwIfAborted();
       // The renewal runs beside the read, and is awaited at the grant.
-      keyLease.refresh({}).catch(() => undefined);
+      keyLease.refresh().catch(() => undefined);
     }
   }
 }

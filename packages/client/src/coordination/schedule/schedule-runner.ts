@@ -255,7 +255,7 @@ export class ScheduleRunner {
       );
     if (claimed !== null && candidacy !== null) {
       // A run starts with its whole TTL.
-      await coordinator.leases.refresh(candidacy.lease, { signal: this.closed, timeoutMs: writeTimeoutMs });
+      await coordinator.leases.refresh(candidacy.lease, this.closed);
       if (revision() !== modRevision || this.stopping !== null) return;
       txn = candidacy.addClaim(txn, claimed);
     }
