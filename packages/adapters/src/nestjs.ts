@@ -45,7 +45,7 @@ type Declaration = {
 
 type Instance = Record<string | symbol, unknown>;
 
-/** How long a job waits for the bootstrap of unrelated providers, and of those that its provider injects. */
+/** How long a job waits for the bootstrap of unrelated providers, and of its provider with those that it injects. */
 const unrelatedWaitMs = 10_000;
 const injectedWaitMs = 30_000;
 
@@ -103,7 +103,7 @@ export class QuorateModule {
     return {
       module: QuorateModule,
       global: true,
-      imports,
+      imports: [...imports, ...shutdownModules],
       providers: [
         {
           provide: Client,
@@ -130,11 +130,11 @@ async function toClient(source: ClientOptions | Client): Promise<Client> {
 }
 
 /**
- * Runs the decorated methods while all providers are alive. Nest calls the hooks of a global module first at the start and last at
- * the end, and has no hook after or before all others, so this wraps those of the providers.
+ * Runs the decorated methods while all providers are alive. Nest calls the hooks of a global module first at the start, and has no
+ * hook after all others, so this wraps those of the providers.
  *
  * A hook may itself wait for a job, which looks like a slow hook. So the longer the bootstrap takes, the fewer hooks a job waits
- * for: all, then those of its provider and what that injects, then only its provider's.
+ * for: all, then those of its provider and what that injects, then none.
  */
 class JobRunner {
   private readonly client: Client;
@@ -161,7 +161,7 @@ class JobRunner {
     this.jobs = jobs;
     for (const instance of staticInstancesOf(this.modules)) {
       if (instance instanceof JobRunner) continue;
-      const isWrapped = wrapHook(instance, "onApplicationBootstrap", async (hook) => {
+      const isWrapped = wrapBootstrap(instance, async (hook) => {
         try {
           await hook();
         } catch (error) {
@@ -171,14 +171,13 @@ class JobRunner {
         await this.noteStarted(instance);
       });
       if (isWrapped) this.starting.add(instance);
-      wrapHook(instance, "onModuleDestroy", (hook) => this.onModuleDestroy().then(hook));
     }
   }
 
   onApplicationBootstrap(): Promise<void> {
     this.timers = [
       setTimeout(() => this.waitOnlyFor((owner) => injectedBy(owner, this.modules)), unrelatedWaitMs),
-      setTimeout(() => this.waitOnlyFor((owner) => [owner]), injectedWaitMs),
+      setTimeout(() => this.waitOnlyFor(() => []), injectedWaitMs),
     ];
     return this.noteStarted(this);
   }
@@ -204,7 +203,7 @@ class JobRunner {
     const logger = new Logger(QuorateModule.name);
     const names = [...this.starting].map(({ constructor }) => constructor?.name).join(", ");
     logger.warn(
-      `onApplicationBootstrap has not ended in ${names}. The jobs of providers that are ready start now; a hook must not wait for a job of its own provider`,
+      `onApplicationBootstrap has not ended in ${names}. Jobs start without it, because it may be waiting for one. Move work that must precede every job to onModuleInit`,
     );
     this.awaitedBy = awaitedBy;
     void this.startReady().then(() => this.failure && logger.error(this.failure.message));
@@ -233,6 +232,30 @@ class JobRunner {
   }
 }
 
+/**
+ * Modules that stop the jobs before any provider is destroyed. Nest orders modules by their distance from the root, in a direction
+ * that depends on its version, so there is one at each end. A provider's own hook is no sign of a shutdown: programs call it to reconnect.
+ */
+const shutdownModules = [Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY].map(
+  (distance): DynamicModule => {
+    // oxlint-disable-next-line typescript/no-extraneous-class -- Nest identifies a module by its class
+    class QuorateShutdownModule {}
+    const useFactory = (modules: ModulesContainer): object => {
+      for (const each of modules.values())
+        if (each.metatype === QuorateShutdownModule) each.distance = distance;
+      const runners = () =>
+        [...staticInstancesOf(modules)].filter(
+          (each): each is Instance & JobRunner => each instanceof JobRunner,
+        );
+      return { onModuleDestroy: () => Promise.all(runners().map((runner) => runner.onModuleDestroy())) };
+    };
+    return {
+      module: QuorateShutdownModule,
+      providers: [{ provide: "shutdown", inject: [ModulesContainer], useFactory }],
+    };
+  },
+);
+
 /** The instances whose hooks Nest certainly calls. */
 function staticInstancesOf(modules: ModulesContainer): Set<Instance> {
   const instances = wrappersOf(modules)
@@ -259,15 +282,18 @@ function wrappersOf(modules: ModulesContainer) {
   ]);
 }
 
-/** Returns false if the instance has no such hook, or cannot be changed. */
-function wrapHook(
-  instance: Instance,
-  name: string,
-  around: (hook: () => unknown) => Promise<unknown>,
-): boolean {
+/** Wraps the first call of the bootstrap hook; later ones are the program's. Returns false if there is none, or it cannot be changed. */
+function wrapBootstrap(instance: Instance, around: (hook: () => unknown) => Promise<unknown>): boolean {
+  const name = "onApplicationBootstrap";
   const hook = instance[name];
   if (typeof hook !== "function") return false;
-  const wrapped = (): Promise<unknown> => around(() => Reflect.apply(hook, instance, []));
+  let wasCalled = false;
+  const wrapped = (...args: unknown[]): unknown => {
+    const call = (): unknown => Reflect.apply(hook, instance, args);
+    if (wasCalled) return call();
+    wasCalled = true;
+    return around(call);
+  };
   return Reflect.set(instance, name, wrapped) && instance[name] === wrapped;
 }
 

@@ -141,16 +141,17 @@ test("jobs start when all providers have bootstrapped, and not at all with runJo
   assert.deepEqual([seenAtBootstrap, await candidates()], [0, 1]);
 });
 
-test("a bootstrap hook that waits for jobs gets them, but none before its own provider is ready", async (context) => {
+test("a bootstrap hook that waits for jobs gets them, those of unrelated providers first", async (context) => {
   const client = await (await startTestServer(context)).connect();
   const ran: string[] = [];
   const [entered, migrated] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-  let next = Promise.withResolvers<void>();
+  const first = Promise.withResolvers<void>();
   const provider = (name: string, ...injected: object[]): (new () => object) => {
     class Jobs {
       work(): void {
         ran.push(name);
-        next.resolve();
+        first.resolve();
+        if (ran.length === 3) migrated.resolve();
       }
     }
     Reflect.defineMetadata("design:paramtypes", injected, Jobs);
@@ -166,16 +167,36 @@ test("a bootstrap hook that waits for jobs gets them, but none before its own pr
   context.mock.timers.enable({ apis: ["setTimeout"] });
   const starting = startApp(context, { imports: [QuorateModule.forRoot(client)], providers });
   await entered.promise;
-  for (const delayMs of [10_000, 20_000]) {
-    context.mock.timers.tick(delayMs);
-    await next.promise;
-    next = Promise.withResolvers();
-    assert.equal(await client.count({ prefix: "/quorate/singleton/" }), delayMs / 10_000);
-  }
+  context.mock.timers.tick(10_000);
+  await first.promise;
+  assert.deepEqual([await client.count({ prefix: "/quorate/singleton/" }), ran], [1, ["unrelated"]]);
+  context.mock.timers.tick(20_000);
   context.mock.timers.reset();
-  migrated.resolve();
-  await Promise.all([starting, next.promise]);
-  assert.deepEqual(ran, ["unrelated", "injecting", "own"]);
+  await starting;
+  assert.deepEqual(ran.toSorted(), ["injecting", "own", "unrelated"]);
+});
+
+test("jobs continue when the program calls a provider's hooks itself", async (context) => {
+  const client = await (await startTestServer(context)).connect();
+  const held = Promise.withResolvers<AbortSignal>();
+  class Database {
+    onApplicationBootstrap(failure?: Error): void {
+      if (failure) throw failure;
+    }
+    onModuleDestroy(): string {
+      return "disconnected";
+    }
+    async consume({ signal }: Hold): Promise<void> {
+      held.resolve(signal);
+      await once(signal, "abort");
+    }
+  }
+  decorate(Database, "consume", Singleton("consumer"));
+  const app = await startApp(context, { imports: [QuorateModule.forRoot(client)], providers: [Database] });
+  const signal = await held.promise;
+  assert.equal(app.get(Database).onModuleDestroy(), "disconnected");
+  assert.throws(() => app.get(Database).onApplicationBootstrap(new Error("reload")), /reload/);
+  assert.deepEqual([await client.count({ prefix: "/quorate/singleton/" }), signal.aborted], [1, false]);
 });
 
 test("an inherited job runs the subclass's method, and its error reaches Nest's logger", async (context) => {
