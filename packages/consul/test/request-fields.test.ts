@@ -94,6 +94,22 @@ test("a client's own field is accepted although its name is close to an absent o
   assert.partialDeepStrictEqual(await get("agent/service/close"), { ID: "close", Port: 0 });
 });
 
+test("a similar field is accepted if its value does not suit, or it is in lower case and not essential", async () => {
+  for (const fields of [
+    { metadata: { a: "b" } },
+    { tag: "a" },
+    { HealthCheck: { enabled: false } },
+    { Weight: 1 },
+  ])
+    assert.match(await put(register, { Name: "similar", ...fields }), /^200/);
+  for (const fields of [{ HTTPS: true }, { Service: "similar" }, { note: "a" }, { TLSServerCert: "a" }])
+    assert.match(await put(register, { Name: "similar", Check: { TTL: "1h", ...fields } }), /^200/);
+  const body = { ...node, Node: "h2", Service: { Service: "gone" }, Checks: [{ Name: "up" }] };
+  for (const path of ["catalog/register", "catalog/deregister"]) assert.match(await put(path, body), /^200/);
+  assert.deepEqual(await get("catalog/service/gone"), []);
+  assert.match(await put("catalog/deregister", { Node: "h1", service: "db" }), /^400/);
+});
+
 test("a definition that was read from the agent can be registered again without a warning", async () => {
   await put(register, { Name: "again", Port: 80, Address: "127.0.0.1", enable_tag_override: true });
   ignored.length = 0;

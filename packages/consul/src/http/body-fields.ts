@@ -13,6 +13,8 @@ const probe = `TTL HTTP TCP UDP GRPC H2PING AliasService AliasNode Interval Time
 const checkState = "CheckID Name Notes Status Output ServiceID";
 const checkExtras = `${common} ID Node ServiceName ServiceTags ServicePort Type Definition ExposedPort OutputMaxSize`;
 const check = knownFields(`${checkState} ${probe}`, checkExtras);
+/** A check within a service belongs to that service, and gets an ID by default. */
+const serviceCheck = knownFields(`Name Notes Status Output ${probe}`, `${checkExtras} ${checkState}`);
 const reportedCheck = knownFields(checkState, `${checkExtras} ${probe}`);
 
 const service = "ID Address Port Tags Meta Kind EnableTagOverride SocketPath";
@@ -25,7 +27,11 @@ const serviceParts = {
 
 /** The known fields, by kind of request. */
 export const bodyFields = {
-  service: knownFields(`Name ${service}`, serviceExtras, { ...serviceParts, Check: check, Checks: check }),
+  service: knownFields(`Name ${service}`, serviceExtras, {
+    ...serviceParts,
+    Check: serviceCheck,
+    Checks: serviceCheck,
+  }),
   check,
   checkUpdate: knownFields("Status Output"),
   catalogRegister: knownFields(

@@ -21,8 +21,13 @@ export type KnownFields = {
 /** Comparing names is expensive. Unknown fields beyond this number are not examined. */
 const unknownMax = 32;
 const nameCharsMax = 64;
-/** No other word is close to a name of this length. */
+/** No other word with the same letters is close to a name of this length. */
 const longNameChars = 12;
+
+/** Without one of these, an instance is unreachable or unchecked, or a request affects other data or lasts longer than intended. */
+const essentialNames =
+  /^(?:Address|Port|Checks?|TTL|Deregister.*|(?:Service|Check)?ID|Behavior|Key|Value|Index|Session)$/;
+const flagNames = /TLS$|Skip|^(?:En|Dis)able/;
 
 /** Other names for known fields, each with the type of the field's value. */
 const synonyms: ReadonlyMap<string, readonly [name: string, type: string]> = new Map([
@@ -70,7 +75,7 @@ export function findUnknownFields(body: unknown, fields: KnownFields): readonly 
       const inner = known.byName.get("*") ?? known.byName.get(nameOf(name));
       if (inner === undefined && isFilled(field) && unknown.length < unknownMax) {
         const meant = intendedName(name, field, known.used);
-        if (meant !== null && !present.has(stemOf(meant)))
+        if (meant !== null && !present.has(stemOf(meant)) && fits(field, meant, known))
           throw badRequest(
             `Request decode failed: unknown field ${JSON.stringify(place + name)}; did you mean "${meant}"?`,
           );
@@ -86,9 +91,25 @@ export function findUnknownFields(body: unknown, fields: KnownFields): readonly 
 function intendedName(name: string, value: unknown, names: readonly string[]): string | null {
   const given = nameOf(name);
   const [synonym = "", type] = synonyms.get(given) ?? [];
-  if (names.includes(synonym) && typeof value === type) return synonym;
-  const near = nearest(given, names);
+  // Consul capitalizes its names, so one in lower case is more likely the client's own.
+  const candidates = /^[A-Z]/.test(name) ? names : names.filter((each) => essentialNames.test(each));
+  if (candidates.includes(synonym) && typeof value === type) return synonym;
+  const near = nearest(given, candidates);
   return near !== null && isTypo(given, nameOf(near)) ? near : null;
+}
+
+/** Whether a value could have been meant for the known field. */
+function fits(value: unknown, name: string, known: KnownFields): boolean {
+  if ((typeof value === "boolean") !== flagNames.test(name)) return false;
+  if (name.endsWith("ID")) return typeof value === "string";
+  const inner = known.byName.get(nameOf(name));
+  if (!inner || inner.byName.has("*")) return true;
+  return [value]
+    .flat()
+    .some(
+      (item) =>
+        typeof item === "object" && Object.keys(item ?? {}).some((key) => inner.byName.has(nameOf(key))),
+    );
 }
 
 /**
@@ -96,11 +117,10 @@ function intendedName(name: string, value: unknown, names: readonly string[]): s
  * to make another word: `IP`, `pid`, `Mode`, `ipAddress`.
  */
 function isTypo(given: string, known: string): boolean {
-  if (known.length >= longNameChars) return true;
   if (given[0] !== known[0] || /\d$/.test(given)) return false;
   const hasLettersOf = (word: string, other: string): boolean =>
     other.split("").every((letter) => word.includes(letter));
-  if (given.length < known.length) return hasLettersOf(known, given);
+  if (given.length < known.length || known.length >= longNameChars) return hasLettersOf(known, given);
   if (given.length === known.length) return hasLettersOf(known, given) && hasLettersOf(given, known);
   return known.length > 2 && given.length === known.length + 1 && hasLettersOf(given, known);
 }
