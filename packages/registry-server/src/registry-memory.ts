@@ -7,10 +7,12 @@
 import { bytesText, OverloadError, type ResidentShare } from "@quorate/foundation";
 import { keyOf, type Registration, type RegistryNode } from "@quorate/registry";
 
-/** The heap that an instance, a check and a string take besides their text. These are low estimates, so that what fits is admitted. */
-const instanceBytes = 1024;
-const checkBytes = 384;
-const stringBytes = 24;
+/** The resident memory that an instance, a check and a string take besides their text. */
+const instanceBytes = 2688;
+const checkBytes = 1472;
+const stringBytes = 32;
+/** A container of 256 MiB has room for 160 MiB of instances, and a pool of 112 MiB. With this part charged, both fill together. */
+const chargedFraction = 112 / 160;
 /** The part of the share by which known IDs may exceed it, so that a client that leaks IDs does not stop other services' restarts. */
 const overdraftFraction = 1 / 8;
 
@@ -52,7 +54,7 @@ export class RegistryMemory {
   }
 }
 
-/** Estimates the heap of an instance. It ignores what the registry adds, so a repeated registration does not grow. */
+/** The charge for an instance. It ignores what the registry adds, so a repeated registration does not grow. */
 function bytesOf(instance: Registration | null): number {
   if (instance === null) return 0;
   const { namespace, service, id, address, zone, node, tags, meta, taggedAddresses, attributes } = instance;
@@ -60,7 +62,7 @@ function bytesOf(instance: Registration | null): number {
   for (const pairs of [meta, taggedAddresses, attributes]) bytes += textBytes(Object.entries(pairs));
   for (const check of instance.checks)
     bytes += checkBytes + textBytes([check.id, check.name, check.notes, check.output, check.probe]);
-  return bytes;
+  return Math.ceil(bytes * chargedFraction);
 }
 
 /** V8 stores a string with one byte per character, unless it has any beyond Latin-1. */

@@ -71,6 +71,24 @@ for (const mode of ["ap", "cp"] as const)
     await register("new");
   });
 
+test("the budget admits small and large instances in the proportion of their measured memory", async () => {
+  // A container of 256 MiB has 32 times this budget.
+  for (const [length, fitting] of [
+    [0, 32_798],
+    [60, 8_498],
+  ] as const) {
+    const server = await startTestServer(await singleSettings(small));
+    const { register } = await clientOf(server);
+    const changes = { tags: tags.slice(0, length).map((tag) => tag.slice(0, 200)) };
+    await assert.rejects(async () => {
+      for (let at = 0; at < 300; at++)
+        await Promise.all("abcdefgh".split("").map((id) => register(id + at, changes)));
+    }, full);
+    const ratio = (sizeAt(server) * 32) / fitting;
+    assert.ok(ratio >= 1 && ratio < 1.2, `${ratio}`);
+  }
+});
+
 test("known instances cannot grow without a bound", async () => {
   const { fill } = await clientOf(await startTestServer(await singleSettings(small)));
   await fill({ tags: [] });
@@ -78,7 +96,7 @@ test("known instances cannot grow without a bound", async () => {
 });
 
 test("the registry of an embedded member may exceed a small budget, up to its own minimum", async () => {
-  const server = await startTestServer(await singleSettings(small), { registryBytesMin: 7 * 1024 * 1024 });
+  const server = await startTestServer(await singleSettings(small), { registryBytesMin: 6 * 1024 * 1024 });
   await assert.rejects((await clientOf(server)).fill(), full);
   assert.ok(sizeAt(server) > 200);
 });
