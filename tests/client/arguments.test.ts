@@ -122,3 +122,11 @@ test("an argument outside the types that has the intended effect causes a warnin
     await assert.rejects(client.put("a", wrong(value)), { code: "invalid" });
   await assert.rejects(client.put("a", "", wrong(60)), { code: "invalid" });
 });
+
+test("revoke, revokeLease and leader accept null for their options", async () => {
+  const cluster = await startCluster(["a"]);
+  await using client = await connect({ endpoints: cluster.members[0].server.urls });
+  await (await client.lease({ ttlSeconds: 600 })).revoke(wrong(null));
+  await client.revokeLease((await client.lease({ ttlSeconds: 600 })).id, wrong(null));
+  assert.deepEqual([await client.leaseIds(), await client.leader("none", wrong(null))], [[], null]);
+});

@@ -101,6 +101,11 @@ export const rule = {
     (check: Rule): Rule =>
     (name, value) =>
       Number.isNaN(value) ? warnOfValue(name, value, "a number") : check(name, value),
+  /** Also allows what an empty variable or `condition && value` gives, for a method that reads it as no value. */
+  orFalsy:
+    (check: Rule): Rule =>
+    (name, value) =>
+      (value as unknown) ? check(name, value) : value === "" || warnOfValue(name, value, "undefined"),
   integer: (name: string, value: unknown): void => {
     if (!Number.isSafeInteger(value))
       throw new ClientError("invalid", `${name} must be an integer, not ${describe(value)}`);
@@ -156,6 +161,8 @@ const methodsWithoutBareValue = new Set([
   "a map's update",
   "a lock or an election",
 ]);
+/** These only copy their options, so null does no harm. */
+const methodsWithNull = new Set(["revoke", "revokeLease", "leader"]);
 const warningsMax = 100;
 const warned = new Set<string>();
 
@@ -167,7 +174,11 @@ export function checkOptions<Options extends object>(
 ): void {
   if (typeof options !== "object" || options === null) {
     const given: unknown = options;
-    if (given === null || given === undefined || (given && methodsWithoutBareValue.has(method)))
+    if (
+      (given === null && !methodsWithNull.has(method)) ||
+      given === undefined ||
+      (given && methodsWithoutBareValue.has(method))
+    )
       throw new ClientError("invalid", `the options of ${method} must be an object, not ${describe(given)}`);
     // A method that is used as a callback gets an array's index or a signal's name.
     return warnOnce(`${method} ignores options that are not an object`);
@@ -177,7 +188,7 @@ export function checkOptions<Options extends object>(
     if (value === undefined || value === null) continue;
     const check: true | Rule | null = Object.hasOwn(rules, name) ? rules[name as keyof Options] : null;
     if (check === null) warnOfOption(method, name, Object.keys(rules));
-    else if (check === checkFunction && value === false)
+    else if (check === checkFunction && !value)
       warnOfValue(`the option ${name} of ${method}`, value, "a function");
     else if (check !== true) check(`the option ${name} of ${method}`, value as never);
   }

@@ -14,8 +14,9 @@ test("a map's value is rejected if JSON would leave out the contents of an objec
   const foreign: unknown = runInNewContext("new Map([[1, 2]])");
   for (const part of [
     new Headers({ a: "1" }),
-    new FormData(),
-    new WeakMap(),
+    new URLSearchParams("a=1"),
+    new Blob(["a"]),
+    new (class extends Price {})(),
     [1].values(),
     new Price(),
     foreign,
@@ -33,4 +34,16 @@ test("a map's value may have empty objects, instances with properties, and toJSO
     Object.assign(new Price(), { a: 1 }),
   ];
   assert.equal(encodeJson(parts, "it"), '[{},{},{},1,"a:b",{"a":1}]');
+});
+
+test("a map's value may have objects that lose no data as {}", () => {
+  class Preferences {
+    declare theme?: string;
+    get isDark(): boolean {
+      return this.theme === "dark";
+    }
+  }
+  for (const part of [new Headers(), new FormData(), new Preferences(), new WeakMap(), AbortSignal.abort()])
+    assert.equal(encodeJson({ part }, "it"), '{"part":{}}');
+  assert.throws(() => encodeJson(new WeakMap(), "it"), { code: "invalid" });
 });

@@ -31,14 +31,14 @@ export type ServiceOptions = {
 };
 
 export const serviceRules: Rules<ServiceOptions> = {
-  tags: rule.texts,
+  tags: rule.orFalsy(rule.texts),
   meta(name, meta: object) {
     if (typeof meta !== "object" || Symbol.iterator in meta)
       throw new ClientError("invalid", `${name} must be a plain object, such as { track: "canary" }`);
     for (const [key, value] of Object.entries(meta)) rule.text(`"${key}" in ${name}`, value);
   },
-  zone: rule.text,
-  balance: rule.choice(["least-pending", "weighted"], /^least/i),
+  zone: rule.orFalsy(rule.text),
+  balance: rule.orFalsy(rule.choice(["least-pending", "weighted"], /^least/i)),
   dialTimeoutMs: rule.numeric,
   timeoutMs: rule.numeric,
   listTimeoutMs: rule.numeric,
@@ -78,7 +78,7 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
     const { service } = list;
     this.name = service;
     this.list = list;
-    const [tags, meta] = [[...(options.tags ?? [])], Object.entries(options.meta ?? {})];
+    const [tags, meta] = [[...(options.tags || [])], Object.entries(options.meta ?? {})];
     const conditions = [...tags.map((tag) => `the tag ${tag}`), ...meta.map((entry) => entry.join("="))];
     const matches = (instance: ServiceInstance): boolean =>
       tags.every((tag) => instance.tags.includes(tag)) &&

@@ -82,3 +82,12 @@ test("numbers given as text, as from the environment, have their effect", async 
   const call = service.call(() => new Promise(() => undefined), { triesMax: "1" } as never);
   await assert.rejects(call, /did not respond within 20 ms/);
 });
+
+test("an option that is empty or false counts as no value", async (context) => {
+  const { registry } = open(context, urlsOf(await startMembers(1)));
+  await registry.register({ ...web, id: "one", tags: "", onLost: "" } as never);
+  for (const none of ["", false]) {
+    const service = registry.service("web", { zone: none, balance: none, tags: none } as never);
+    assert.deepEqual(await service.call(async ({ id, tags }) => [id, tags]), ["one", []]);
+  }
+});

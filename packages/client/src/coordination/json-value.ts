@@ -3,10 +3,13 @@
  */
 
 import { isBoxedPrimitive } from "node:util/types";
+import { warnOnce } from "../arguments.ts";
 import { ClientError } from "../client-error.ts";
 
 /** Classes whose contents JSON leaves out. */
 const opaqueClasses = [Map, Set, Promise, Error, RegExp, ArrayBuffer];
+/** Classes that hold no readable data. A value that has one as a property is complete without it. */
+const accessoryClasses = /^(?:Weak(?:Map|Set)|Abort(?:Signal|Controller)|Intl\.(?:\w+Format|Collator))$/;
 
 /** Encodes a value. A Date becomes its ISO text. Throws ClientError `invalid` for what JSON would drop or distort. */
 export function encodeJson(value: unknown, subject: string): string {
@@ -27,7 +30,11 @@ export function encodeJson(value: unknown, subject: string): string {
         reject(`it has a ${typeof part}`);
       const opaque = opaqueClasses.find((kind) => part instanceof kind);
       if (opaque !== undefined) reject(`it has an instance of ${opaque.name}`);
-      if (hasHiddenContents(part)) reject(`it has an instance of ${classOf(part)}, which would become {}`);
+      if (!hasHiddenContents(part)) return part;
+      const name = classOf(part);
+      if (original === value || !accessoryClasses.test(name))
+        reject(`it has an instance of ${name}, which would become {}`);
+      warnOnce(`${subject} has an instance of ${name}, which is stored as {}`, name);
       return part;
     });
   } catch (error) {
@@ -36,17 +43,31 @@ export function encodeJson(value: unknown, subject: string): string {
   }
 }
 
-/** Whether an object has no properties of its own, but shows contents through its class: as an iterable, a built-in, or getters. */
+/** Whether an object has no properties of its own, but holds contents: as an iterable, a built-in, or behind getters. */
 function hasHiddenContents(part: unknown): part is object {
   if (typeof part !== "object" || part === null || Array.isArray(part) || isBoxedPrimitive(part))
     return false;
   if (Object.keys(part).length > 0) return false;
-  if (Symbol.iterator in part || Symbol.asyncIterator in part || tagOf(part) !== "Object") return true;
-  const inherited = Object.getOwnPropertyDescriptors(Reflect.getPrototypeOf(part) ?? {});
-  return Object.entries(inherited).some(
-    ([name, descriptor]) =>
-      name !== "__proto__" && "get" in descriptor && Reflect.get(part, name) !== undefined,
-  );
+  // Reading an iterator would consume it.
+  if (Symbol.iterator in part)
+    return "next" in part || (part as Iterable<unknown>)[Symbol.iterator]().next().done !== true;
+  return Symbol.asyncIterator in part || tagOf(part) !== "Object" || hasPrivateState(part);
+}
+
+/** A getter that only computes from properties also has a result for a blank object of the class. */
+function hasPrivateState(part: object): boolean {
+  const blank = Object.create(Reflect.getPrototypeOf(part)) as object;
+  const read = (from: object, name: string): unknown => {
+    try {
+      return Reflect.get(from, name);
+    } catch {
+      return undefined;
+    }
+  };
+  for (let type = Reflect.getPrototypeOf(part); type !== null; type = Reflect.getPrototypeOf(type))
+    for (const name of Object.getOwnPropertyNames(type))
+      if (read(blank, name) === undefined && read(part, name) !== undefined) return true;
+  return false;
 }
 
 function tagOf(part: object): string {

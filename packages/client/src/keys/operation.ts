@@ -96,7 +96,7 @@ export function needsOwnLease(options: PutOptions & { readonly ttlSeconds?: numb
   const { ttlSeconds, lease, keepLease } = options;
   if (ttlSeconds === undefined) return false;
   if (lease || keepLease) warnOnce("put ignores ttlSeconds, because the key expires with its lease");
-  else if ([null, false, 0, -1, Infinity].includes(ttlSeconds))
+  else if ([null, false, "", 0, -1, Infinity].includes(ttlSeconds))
     warnOnce(`put ignores ttlSeconds: ${ttlSeconds}; the key does not expire`);
   else return true;
   return false;

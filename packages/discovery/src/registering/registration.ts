@@ -79,7 +79,14 @@ export type RegisterOptions = InstanceDescription & {
 };
 
 const descriptionRules: Rules<InstanceDescription> = {
-  ...{ tags: rule.texts, meta: true, weight: true, warningWeight: true, zone: rule.text, addresses: true },
+  ...{
+    tags: rule.orFalsy(rule.texts),
+    meta: true,
+    weight: true,
+    warningWeight: true,
+    zone: rule.text,
+    addresses: true,
+  },
 };
 
 /** For the warning about a misspelled option, which would leave an instance without its checks or its role. */
@@ -91,7 +98,7 @@ export const registerOptionNames: Rules<RegisterOptions> = {
     onLost: rule.function,
     onRegistered: rule.function,
     inBackground: rule.exactFlag,
-    timeoutMs: rule.orNaN(rule.numeric),
+    timeoutMs: rule.orFalsy(rule.numeric),
   },
 };
 
@@ -374,14 +381,14 @@ export class Registration implements AsyncDisposable {
 
   private application(): Application {
     const { address, port, checks = [], role = "", stopMs = 0, usesOwnTtlChecks = false } = this.options;
-    const { tags = [], meta = {}, weight = 1, warningWeight = weight, addresses = {} } = this.description;
+    const { tags, meta = {}, weight = 1, warningWeight = weight, addresses = {} } = this.description;
     const registration = RegistrationMessage.create({
       namespace: this.context.namespace,
       service: this.service,
       id: this.id,
       address,
       port,
-      tags,
+      tags: tags || [],
       meta: Object.entries(meta).map(([key, value]) => ({ key, value })),
       taggedAddresses: Object.entries(addresses).map(([name, place]) => ({ name, ...place })),
       weight,
