@@ -24,7 +24,7 @@ export type {
 
 const fakeDatePollMs = 250;
 /** The real time that a member gets to respond after fake time has passed a deadline. */
-const responseMs = 1_000;
+export const responseMs = 1_000;
 
 /** Converts the `clock` option. An object that has both sets of methods is used through `nowMs` and `after`. */
 export function toClock(option: Clock | FormerClock | undefined): Clock {

@@ -126,7 +126,7 @@ export type Settings = {
   readonly credentials: Credentials | null;
   readonly dialTimeoutMs: number;
   readonly requestTimeoutMs: number;
-  /** Whether the program has set `requestTimeoutMs`, which then follows fake timers. */
+  /** Whether the program has set `requestTimeoutMs`, which fake timers then end sooner. */
   readonly isRequestTimeoutChosen?: boolean;
   readonly keepaliveTimeMs: number;
   readonly keepaliveTimeoutMs: number;

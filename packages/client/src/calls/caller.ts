@@ -8,7 +8,7 @@ import { pause } from "@quorate/foundation";
 import { checkOptions, type Rules, rule } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { asUnknown, ClientError, closedError, toClientError } from "../client-error.ts";
-import { hasFakeTimers, setWaitTimer } from "../former-clock.ts";
+import { hasFakeTimers, responseMs, setWaitTimer } from "../former-clock.ts";
 import type { Settings } from "../settings.ts";
 import { Balancer } from "./balancer.ts";
 import type { CallMetadata, DuplexStream } from "./connection.ts";
@@ -67,6 +67,8 @@ export type InnerOptions = CallOptions & {
 
 /** An attempt with less time would probably time out, which hides the known error and makes the outcome of a write unknown. */
 const attemptMsMin = 50;
+/** Fake time often passes the default timeout by accident, so the call gets enough real time for an election. */
+const defaultTimeoutGraceMs = 3_000;
 /** How often one call gets another token. */
 const renewalsMax = 3;
 
@@ -352,13 +354,8 @@ export class Caller {
     return (Number.isNaN(timeoutMs) ? null : timeoutMs) ?? this.settings.requestTimeoutMs;
   }
 
-  private needsFakeTimeout({ timeoutMs, onFailure }: InnerOptions): boolean {
-    const { clock, isRequestTimeoutChosen } = this.settings;
-    return (
-      hasFakeTimers(clock) &&
-      onFailure === undefined &&
-      (timeoutMs !== undefined || isRequestTimeoutChosen === true)
-    );
+  private needsFakeTimeout({ onFailure }: InnerOptions): boolean {
+    return hasFakeTimers(this.settings.clock) && onFailure === undefined;
   }
 
   /** Ends a call when a test's fake timers have passed its timeout, with the error that real time would give. */
@@ -374,7 +371,9 @@ export class Caller {
     const onFailure = (error: ClientError): void => {
       if (!signal.aborted) last = error;
     };
-    const cancel = setWaitTimer(this.settings.clock, () => late.abort(), timeoutMs);
+    const isChosen = options.timeoutMs !== undefined || this.settings.isRequestTimeoutChosen === true;
+    const graceMs = isChosen ? responseMs : defaultTimeoutGraceMs;
+    const cancel = setWaitTimer(this.settings.clock, () => late.abort(), timeoutMs, graceMs);
     try {
       return await call({ ...options, signal, onFailure });
     } catch (cause) {

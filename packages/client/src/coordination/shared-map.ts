@@ -6,6 +6,7 @@ import { pause } from "@quorate/foundation";
 import { checkFunction, checkInteger, checkOptions, checkText, type Rules } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { ClientError, toClientError } from "../client-error.ts";
+import { hasFakeTimers, responseMs, setWaitTimer } from "../former-clock.ts";
 import { grantExpiringLease, ttlSecondsMax } from "../keys/expiring-lease.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { get, put, remove } from "../keys/kv.ts";
@@ -18,6 +19,7 @@ import { busyError, explain } from "./errors.ts";
 import { encodeJson, freeze } from "./json-value.ts";
 import { type KeyChange, Mirror } from "./mirror.ts";
 import { type StandardSchema, validate } from "./standard-schema.ts";
+import { WriteOrder } from "./write-order.ts";
 
 /** Options of `map`. */
 export type SharedMapOptions<Value, Input = Value> = {
@@ -73,8 +75,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   private readonly cache = new Map<string, Value>();
   private readonly changeListeners = new Set<(change: MapChange<Value>) => unknown>();
   private readonly staleListeners = new Set<(isStale: boolean) => unknown>();
-  /** The latest write of each key that has one in progress. */
-  private readonly writes = new Map<string, Promise<unknown>>();
+  private readonly order: WriteOrder;
   private wasStale = true;
   private cancelTimer: () => void = () => undefined;
 
@@ -109,6 +110,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     this.coordinator = coordinator;
     this.subject = `map "${name}"`;
     this.options = options;
+    this.order = new WriteOrder(coordinator.clock, this.subject);
     this.leases = new EntryLeases(coordinator.caller);
     this.mirror = new Mirror(coordinator, this.prefix, {
       probeEveryMs: this.staleAfterMs / 3,
@@ -157,7 +159,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
       // The value is copied now, even if the write has to wait.
       const encoding = this.encode(key, value);
       encoding.catch(() => undefined);
-      const { revision } = await this.inTurn(key, async () => {
+      const { revision } = await this.order.write(key, async () => {
         const { text } = await encoding;
         return this.withLease(key, options, async (lease) => ({
           ...(await put(this.coordinator.caller, storeKey, text, lease === null ? {} : { lease })),
@@ -172,7 +174,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   async delete(key: string): Promise<boolean> {
     let hasExisted = false;
     await this.write(key, async (storeKey) => {
-      const { deleted, revision } = await this.inTurn(key, () =>
+      const { deleted, revision } = await this.order.write(key, () =>
         remove(this.coordinator.caller, storeKey, {}),
       );
       hasExisted = deleted > 0;
@@ -184,7 +186,8 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   /**
    * Replaces an entry atomically, and resolves to its new value. `change` gets the store's current value, and returns
    * undefined to delete the entry. It is called again if another replica wrote in between, so it must have no side effects.
-   * `change` must not wait for another write of the same key, which waits for this one.
+   * `change` must not wait for another update of the same key. A set or a delete of the key goes first if `change` makes it, or
+   * has taken 5 s.
    * @throws the error of `change`; ClientError `busy` if other writers prevail for the client's `requestTimeoutMs`
    */
   async update(
@@ -196,7 +199,9 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     let result: Value | undefined;
     await this.write(key, async (storeKey) => {
       checkOptions("a map's update", options, { ttlSeconds: true });
-      const { revision, value } = await this.inTurn(key, () => this.swap(key, storeKey, change, options));
+      const { revision, value } = await this.order.update(key, () =>
+        this.swap(key, storeKey, change, options),
+      );
       result = value;
       return revision;
     });
@@ -254,21 +259,6 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     }
   }
 
-  /** Orders the writes of one key. Without a quorum they fail together, not one by one. */
-  private async inTurn<Result>(key: string, start: () => Promise<Result>): Promise<Result> {
-    const writing = (this.writes.get(key) ?? Promise.resolve()).then(start, (cause: unknown) => {
-      if (!(cause instanceof ClientError) || explain(cause, this.subject).code !== "no-quorum")
-        return start();
-      throw new ClientError("unavailable", "the write before this one has failed", { cause });
-    });
-    this.writes.set(key, writing);
-    try {
-      return await writing;
-    } finally {
-      if (this.writes.get(key) === writing) this.writes.delete(key);
-    }
-  }
-
   private async swap(
     key: string,
     storeKey: string,
@@ -280,7 +270,8 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     const endMs = clock.now() + requestTimeoutMs;
     let current = await get(caller, storeKey, {});
     for (let conflicts = 0; ; conflicts++) {
-      const input = await change(await this.decode(key, current).catch(() => undefined));
+      const value = await this.decode(key, current).catch(() => undefined);
+      const input = await this.order.change(key, () => change(value));
       if (input === undefined && current === null) return { revision: null, value: undefined };
       const next = input === undefined ? null : await this.encode(key, input);
       const { modRevision = 0, lease: currentLease = 0n } = current ?? {};
@@ -407,10 +398,22 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   private checkStaleness(): void {
     this.cancelTimer();
     const freshMs = this.freshMs();
-    if (freshMs > 0) this.cancelTimer = this.coordinator.clock.setTimer(() => this.checkStaleness(), freshMs);
+    if (freshMs > 0)
+      this.cancelTimer = setWaitTimer(this.coordinator.clock, () => void this.expire(), freshMs, 0);
     if (this.wasStale === freshMs <= 0) return;
     this.wasStale = freshMs <= 0;
     if (!this.mirror.signal.aborted) this.emit(this.staleListeners, this.wasStale);
+  }
+
+  /** If only fake time has passed, the map stays fresh provided that the store confirms it promptly. */
+  private async expire(): Promise<void> {
+    const { mirror } = this;
+    const { confirmedMs } = mirror;
+    if (hasFakeTimers(this.coordinator.clock) && !this.isStale)
+      await mirror.sync(responseMs).catch(() => {
+        if (mirror.confirmedMs === confirmedMs) mirror.confirmedMs = Number.NEGATIVE_INFINITY;
+      });
+    this.checkStaleness();
   }
 
   private emit<Event>(listeners: ReadonlySet<(event: Event) => unknown>, event: Event): void {

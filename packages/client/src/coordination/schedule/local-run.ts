@@ -4,6 +4,7 @@
 
 import { onAbort } from "../../abort.ts";
 import { ClientError } from "../../client-error.ts";
+import { waitClock } from "../../former-clock.ts";
 import type { Lease } from "../../leases/lease.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { messageOf } from "../errors.ts";
@@ -107,7 +108,7 @@ export class LocalRun {
     const subject = (): string =>
       `the run of ${this.deps.subject} for ${new Date(this.run.slot).toISOString()}`;
     if (timeoutMs !== undefined)
-      return coordinator.clock.setTimer(() => {
+      return waitClock(coordinator.clock).setTimer(() => {
         const error = new ClientError("timeout", `${subject()} has exceeded timeoutMs, ${timeoutMs} ms`);
         report(error);
         this.finish("failed", error.message, error);

@@ -1,0 +1,100 @@
+/**
+ * Orders a map's writes of each key by their calls.
+ *
+ * An update calls the program's function, which may wait for a later write. So a set or a delete goes first if that function
+ * makes it, or has stalled. The update stays atomic: its comparison fails, and it calls the function again.
+ */
+
+import { AsyncLocalStorage } from "node:async_hooks";
+import type { CancelTimer, Clock } from "@quorate/foundation";
+import { warnOnce } from "../arguments.ts";
+import { ClientError } from "../client-error.ts";
+import { explain } from "./errors.ts";
+
+/** What the next write waits for, by key. */
+type Queues = Map<string, Promise<unknown>>;
+
+/** A running function of an update, with the writes that it makes. */
+type Change = { readonly startMs: number; readonly writes: Queues };
+
+const stallMs = 5_000;
+
+/** See the top of this file. */
+export class WriteOrder {
+  private readonly clock: Clock;
+  private readonly subject: string;
+  private readonly writes: Queues = new Map();
+  /** Updates always wait for each other, because they would only make each other fail. */
+  private readonly updates: Queues = new Map();
+  private readonly changes = new Map<string, Change>();
+  private readonly calling = new AsyncLocalStorage<Change>();
+
+  constructor(clock: Clock, subject: string) {
+    this.clock = clock;
+    this.subject = subject;
+  }
+
+  /** Runs a set or a delete. */
+  write<Result>(key: string, start: () => Promise<Result>): Promise<Result> {
+    const change = this.changes.get(key);
+    const isNested = change !== undefined && change === this.calling.getStore();
+    return this.enqueue(isNested ? change.writes : this.writes, key, start);
+  }
+
+  /** Runs an update, which calls the program's function through {@link change}. */
+  async update<Result>(key: string, start: () => Promise<Result>): Promise<Result> {
+    const { updating } = await this.enqueue(this.writes, key, async () => {
+      const started = { updating: this.enqueue(this.updates, key, start) };
+      const stalled = Promise.withResolvers<void>();
+      await Promise.race([started.updating, stalled.promise]).finally(this.onStall(key, stalled.resolve));
+      return started;
+    });
+    return updating;
+  }
+
+  /** Calls the function of the key's running update. */
+  async change<Result>(key: string, call: () => Result | Promise<Result>): Promise<Result> {
+    const change: Change = { startMs: this.clock.now(), writes: new Map() };
+    this.changes.set(key, change);
+    try {
+      return await this.calling.run(change, call);
+    } finally {
+      this.changes.delete(key);
+      // On Node 22, an enabled storage slows down every promise of the process.
+      if (this.changes.size === 0) this.calling.disable();
+    }
+  }
+
+  private onStall(key: string, listener: () => void): CancelTimer {
+    let cancel: CancelTimer | undefined;
+    const check = (): void => {
+      const nowMs = this.clock.now();
+      const leftMs = (this.changes.get(key)?.startMs ?? nowMs) + stallMs - nowMs;
+      if (leftMs >= 1) {
+        cancel = this.clock.setTimer(check, leftMs);
+        return;
+      }
+      warnOnce(
+        `the function of an update of ${this.subject} has taken ${stallMs} ms; later sets and deletes of its key go first, and later updates keep waiting`,
+      );
+      listener();
+    };
+    check();
+    return () => cancel?.();
+  }
+
+  /** Without a quorum, the writes of a key fail together, not one by one. */
+  private async enqueue<Result>(queues: Queues, key: string, start: () => Promise<Result>): Promise<Result> {
+    const writing = (queues.get(key) ?? Promise.resolve()).then(start, (cause: unknown) => {
+      if (!(cause instanceof ClientError) || explain(cause, this.subject).code !== "no-quorum")
+        return start();
+      throw new ClientError("unavailable", "the write before this one has failed", { cause });
+    });
+    queues.set(key, writing);
+    try {
+      return await writing;
+    } finally {
+      if (queues.get(key) === writing) queues.delete(key);
+    }
+  }
+}
