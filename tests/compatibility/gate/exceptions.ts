@@ -122,4 +122,13 @@ export const exceptions: readonly Exception[] = [
     },
     error: "not run",
   },
+  {
+    internalDetail: "The compile cache has more than ten files. The server is bundled as one script.",
+    tests: {
+      "557648e:packages/cli/test/serve-process.test.ts": [
+        "a member saves its compile cache without having to exit",
+      ],
+    },
+    error: "not run",
+  },
 ];

@@ -44,7 +44,7 @@ async function prepare(release: string): Promise<(TestFile & { readonly isDefaul
     ...(file.endsWith("/package.test.ts") && { titles: guideTitles }),
     isDefault:
       examplePattern.test(file) ||
-      exceptions.some((one) => nameOf({ release, file }) in one.tests) ||
+      exceptions.some((one) => one.error !== "not run" && nameOf({ release, file }) in one.tests) ||
       ((release === lastReleases.at(-1) || applicationPattern.test(file)) && used.some(isChanged)),
   }));
 }

@@ -6,7 +6,7 @@ import type { Result } from "./run-file.ts";
 export type Exception = {
   /** For each file, as `RELEASE:PATH`, the titles of its tests. */
   readonly tests: Readonly<Record<string, readonly string[]>>;
-  /** Matches the error with its stack, so that a test that fails in another way still fails the gate. A test that would hang, or fails only sometimes, is `not run`. */
+  /** Matches the error with its stack, so that a test that fails in another way still fails the gate. A test that would hang, is slow, or fails only sometimes is `not run`. */
   readonly error: RegExp | "not run";
 } & ({ readonly correctedResult: string } | { readonly internalDetail: string });
 
@@ -41,7 +41,8 @@ export function judge(
     for (const [name, titles] of Object.entries(tests)) {
       const ofFile = results.filter((result) => nameOf(result) === name);
       // The file was left out of this run, or needs a program that is missing.
-      if (sources.has(name) && ofFile.every(({ outcome }) => outcome === "skipped")) continue;
+      if (error !== "not run" && sources.has(name) && ofFile.every(({ outcome }) => outcome === "skipped"))
+        continue;
       for (const title of titles) {
         if (error === "not run" && declares(sources.get(name) ?? "", title)) continue;
         const matches = ofFile.filter((result) => result.title === title);
