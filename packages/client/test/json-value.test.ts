@@ -16,7 +16,7 @@ test("a map's value is rejected if JSON would leave out the contents of an objec
     new Headers({ a: "1" }),
     new URLSearchParams("a=1"),
     new Blob(["a"]),
-    new (class extends Price {})(),
+    Object.setPrototypeOf(new Price(), Object.create(Price.prototype) as object) as object,
     [1].values(),
     new Price(),
     foreign,
@@ -46,4 +46,16 @@ test("a map's value may have objects that lose no data as {}", () => {
   for (const part of [new Headers(), new FormData(), new Preferences(), new WeakMap(), AbortSignal.abort()])
     assert.equal(encodeJson({ part }, "it"), '{"part":{}}');
   assert.throws(() => encodeJson(new WeakMap(), "it"), { code: "invalid" });
+});
+
+test("an instance with only private fields is rejected as a map's value, and causes a warning within one", (context) => {
+  class Account {
+    readonly #cents = 1;
+    balance(): number {
+      return this.#cents;
+    }
+  }
+  const warn = context.mock.method(process, "emitWarning");
+  assert.throws(() => encodeJson(new Account(), "it"), { code: "invalid" });
+  assert.deepEqual([encodeJson([new Account()], "it"), warn.mock.callCount()], ["[{}]", 1]);
 });

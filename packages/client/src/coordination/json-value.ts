@@ -30,9 +30,11 @@ export function encodeJson(value: unknown, subject: string): string {
         reject(`it has a ${typeof part}`);
       const opaque = opaqueClasses.find((kind) => part instanceof kind);
       if (opaque !== undefined) reject(`it has an instance of ${opaque.name}`);
-      if (!hasHiddenContents(part)) return part;
+      if (!hasNoProperties(part)) return part;
+      const isHidden = hasHiddenContents(part);
+      if (!isHidden && !hasPrivateFields(part.constructor)) return part;
       const name = classOf(part);
-      if (original === value || !accessoryClasses.test(name))
+      if (original === value || (isHidden && !accessoryClasses.test(name)))
         reject(`it has an instance of ${name}, which would become {}`);
       warnOnce(`${subject} has an instance of ${name}, which is stored as {}`, name);
       return part;
@@ -43,11 +45,23 @@ export function encodeJson(value: unknown, subject: string): string {
   }
 }
 
-/** Whether an object has no properties of its own, but holds contents: as an iterable, a built-in, or behind getters. */
-function hasHiddenContents(part: unknown): part is object {
+function hasNoProperties(part: unknown): part is object {
   if (typeof part !== "object" || part === null || Array.isArray(part) || isBoxedPrimitive(part))
     return false;
-  if (Object.keys(part).length > 0) return false;
+  return Object.keys(part).length === 0;
+}
+
+/** Only the source of a class shows its private fields. They may be data, or the internals of an accessory such as a logger. */
+function hasPrivateFields(type: unknown): boolean {
+  if (typeof type !== "function") return false;
+  return (
+    /this\.#\w+\b(?!\()/.test(Function.prototype.toString.call(type)) ||
+    hasPrivateFields(Reflect.getPrototypeOf(type))
+  );
+}
+
+/** Whether an object shows contents through its class: as an iterable, a built-in, or getters. */
+function hasHiddenContents(part: object): boolean {
   // Reading an iterator would consume it.
   if (Symbol.iterator in part)
     return "next" in part || (part as Iterable<unknown>)[Symbol.iterator]().next().done !== true;
