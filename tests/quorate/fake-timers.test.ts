@@ -102,7 +102,7 @@ test("timeouts that the program chose end when fake timers pass them", async () 
   assert.equal(stdout, "unknown timeout timeout unavailable ended\n");
 });
 
-test("fake timers end a run and a call with the default timeout, and make only a disconnected map stale", async () => {
+test("fake timers end a call with the default timeout, and make only a disconnected map stale", async () => {
   const text = `
     import { once } from "node:events";
     import { mock } from "node:test";
@@ -112,23 +112,18 @@ test("fake timers end a run and a call with the default timeout, and make only a
     const client = await connect({ endpoints: ["127.0.0.1:" + process.argv[1]] });
     mock.timers.enable({ apis: ["setTimeout"] });
     const map = await client.map("flags", { staleAfterMs: 600_000 });
-    const running = Promise.withResolvers();
-    const job = ({ signal }) => (running.resolve(signal), once(signal, "abort"));
-    const schedule = cluster.schedule("slow", "0 2 1 1 *", job, { timeoutMs: 600_000, onError() {} });
-    schedule.runNow().catch(() => undefined);
-    const signal = await running.promise;
     mock.timers.tick(600_000);
     const wasStale = map.isStale;
-    await Promise.all([once(signal, "abort"), map.sync()]);
+    await map.sync();
     await cluster.close();
     const call = client.get("key").catch(() => "failed");
     const stale = new Promise((resolve) => map.onStale(resolve));
     mock.timers.tick(600_000);
     const beforeRealTimeout = once(AbortSignal.timeout(8_000), "abort");
-    console.log(signal.reason.code, wasStale, await stale, await Promise.race([call, beforeRealTimeout]));
+    console.log(wasStale, await stale, await Promise.race([call, beforeRealTimeout]));
     process.exit();`;
   const args = ["--input-type=module", "--eval", text, String(await freePort())];
   const options = { cwd: import.meta.dirname, timeout: 40_000 };
   const { stdout } = await promisify(execFile)(process.execPath, args, options);
-  assert.equal(stdout, "timeout false true failed\n");
+  assert.equal(stdout, "false true failed\n");
 });

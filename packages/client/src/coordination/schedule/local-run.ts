@@ -4,7 +4,6 @@
 
 import { onAbort } from "../../abort.ts";
 import { ClientError } from "../../client-error.ts";
-import { waitClock } from "../../former-clock.ts";
 import type { Lease } from "../../leases/lease.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { messageOf } from "../errors.ts";
@@ -108,7 +107,7 @@ export class LocalRun {
     const subject = (): string =>
       `the run of ${this.deps.subject} for ${new Date(this.run.slot).toISOString()}`;
     if (timeoutMs !== undefined)
-      return waitClock(coordinator.clock).setTimer(() => {
+      return coordinator.clock.setTimer(() => {
         const error = new ClientError("timeout", `${subject()} has exceeded timeoutMs, ${timeoutMs} ms`);
         report(error);
         this.finish("failed", error.message, error);
