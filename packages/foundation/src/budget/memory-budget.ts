@@ -41,7 +41,7 @@ const stepUnits = 500;
 const lightRequestBytes = 16 * 1024;
 /** The messages that an open stream may hold however full the pool is. */
 const streamMessageBytes = 2048;
-/** About sixteen watches. */
+/** About a dozen watches. */
 const firstWatchesBytes = 16 * 1024;
 
 /** What the accounts of one member share. */

@@ -45,7 +45,7 @@ export const watchesMax = 100_000;
 export const watchKeyBytesMax = 64 * 1024 * 1024;
 
 /** The memory of an open watch: its objects here and in the store, and two copies of its keys. */
-const watchBytes = (keyBytes: number): number => 1024 + 2 * keyBytes;
+const watchBytes = (keyBytes: number): number => 1200 + 2 * keyBytes;
 const tooManyWatches = new OverloadError(
   "busy",
   "too few of the watches that --memory-budget allows are left for this connection; cancel unused ones, watch a prefix instead of many keys, or raise the budget",
