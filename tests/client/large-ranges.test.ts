@@ -36,6 +36,18 @@ test("a map of several times the budget, whose large values follow small ones, c
   assert.equal(exported.code, 0, exported.stderr.join());
 });
 
+test("iterate reads a range of up to one page in one request, which no compaction can fail", async () => {
+  const { urls } = await startTestServer(await singleSettings({}));
+  await using client = await connect({ endpoints: urls });
+  await Promise.all(Array.from({ length: 100 }, (_, at) => client.put(`d/${at}`, new Uint8Array(220_000))));
+  for (const options of [{}, { pageSize: 0 }]) {
+    let count = 0;
+    for await (const _ of client.iterate({ prefix: "d/" }, options))
+      if (count++ === 0) await client.compact((await client.put("later", "")).revision);
+    assert.equal(count, 100);
+  }
+});
+
 onBothServers("paged ranges", {}, (start) => {
   test("equal the server's own response, with any order, limit and filter, and survive a compaction", async () => {
     await using cluster = await start();

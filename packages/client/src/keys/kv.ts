@@ -28,7 +28,7 @@ import {
   readRange,
   readRules,
 } from "./operation.ts";
-import { type RangeCall, rangePages, sizeOf, wholeRange } from "./range-pages.ts";
+import { type RangeCall, rangePages, wholeRange } from "./range-pages.ts";
 import { type Bytes, checkSelection, type Selection } from "./selection.ts";
 
 const { methods } = kvService;
@@ -125,13 +125,12 @@ export async function compact(caller: Caller, revision: number, options: Compact
 /** Options of `iterate`. Paged reads support neither sorting nor filters. */
 export type IterateOptions = CallOptions &
   Pick<RangeOptions, "revision" | "serializable" | "keysOnly"> & {
-    /** The most keys per request; default 1,000. Pages of large values have fewer. */
+    /** Keys per request; default 1,000. Pages have fewer once a response has been too large. */
     readonly pageSize?: number;
   };
 
 const iterateRules: Rules<IterateOptions> = { ...getRules, keysOnly: rule.flag, pageSize: rule.integer };
 const defaultPageSize = 1_000;
-const readAheadBytesMax = 16 * 1024 * 1024;
 
 /**
  * Yields all keys in order, a page at a time, at the first page's revision regardless of concurrent writes. Throws
@@ -145,22 +144,12 @@ export async function* iterate(
   checkOptions("iterate", options, iterateRules);
   checkSelection("iterate", selection);
   const { pageSize = defaultPageSize } = options;
-  const keysMax = pageSize > 0 ? pageSize : Number.POSITIVE_INFINITY;
-  const ready: KeyValue[] = [];
-  let bytes = 0;
+  const keysMax = pageSize > 0 ? pageSize : 2 ** 31;
   const [call, request] = [rangeCall(caller, options), rangeRequest(selection, options)];
   // JavaScript callers can pass an order, in which one page does not continue another.
   const pages =
     request.sortOrder === SortOrder.NONE
-      ? rangePages(call, request, keysMax)
+      ? rangePages(call, request, keysMax, "full")
       : [await wholeRange(call, { ...request, limit: 0 })];
-  for await (const page of pages) {
-    for (const wire of page.kvs) ready.push(new KeyValue(wire));
-    bytes += sizeOf(page.kvs);
-    // The first pages are short. Reading ahead keeps a compaction from failing a slow loop over a small range.
-    if (ready.length < keysMax && bytes < readAheadBytesMax) continue;
-    bytes = 0;
-    yield* ready.splice(0);
-  }
-  yield* ready;
+  for await (const page of pages) for (const wire of page.kvs) yield new KeyValue(wire);
 }

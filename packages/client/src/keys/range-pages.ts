@@ -25,27 +25,31 @@ const limitStep = 8;
 const restartsMax = 3;
 
 /** The bytes of keys and values. */
-export function sizeOf(kvs: readonly KeyValue[]): number {
+function sizeOf(kvs: readonly KeyValue[]): number {
   return kvs.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
 }
 
 /**
  * Yields at least one page, of at most `keysMax` keys, in key order. The request must not sort; its limit is ignored.
+ * `full` pages have `keysMax` keys until one is too large, so no compaction can fail the read of a range that fits one.
  * @throws whatever `call` throws
  */
 export async function* rangePages(
   call: RangeCall,
   request: RangeRequest,
   keysMax = 10_000,
+  size: "estimated" | "full" = "estimated",
 ): AsyncGenerator<RangeResponse, void, undefined> {
   let { key, revision } = request;
-  for (let limit = Math.min(firstLimit, keysMax); ; ) {
+  let isFull = size === "full";
+  for (let limit = isFull ? keysMax : Math.min(firstLimit, keysMax); ; ) {
     let page: RangeResponse;
     try {
       page = await call({ ...request, key, revision, limit });
     } catch (error) {
       if (limit === 1 || !hasCode(error, "too-large")) throw error;
-      limit = Math.ceil(limit / limitStep);
+      limit = Math.min(Math.ceil(limit / limitStep), isFull ? firstLimit : limit);
+      isFull = false;
       continue;
     }
     // As in etcd, zero and negative revisions mean the newest.
@@ -54,6 +58,7 @@ export async function* rangePages(
     const last = page.kvs.at(-1);
     if (!page.more || last === undefined) return;
     key = keyAfter(last.key);
+    if (isFull) continue;
     const fitting = Math.floor((page.kvs.length * pageBytes) / sizeOf(page.kvs));
     limit = Math.max(1, Math.min(keysMax, fitting, limit * limitStep));
   }
