@@ -87,3 +87,20 @@ test("a free lock: a retry at another member keeps it when the first call cleans
   await kit.time.advance(10_000);
   assert.deepEqual(await leader.keys("l/"), ["l/2"]);
 });
+
+test("a free lock: a cancelled call leaves no key while a member has never started", async () => {
+  const kit = new ServerKit({ names: ["a", "b", "c"] });
+  const peers = { a: "a:2380", b: "b:2380", c: "c:2380" };
+  await kit.time.run(Promise.all(["a", "b"].map((member) => kit.start(member, { peers }))));
+  await kit.time.advance(2000);
+  await kit.leader.call(leaseService.methods.leaseGrant, { id: 2n, ttl: 1000 });
+  for (const server of kit.servers.values()) {
+    const { revision } = kit.leader.core;
+    const call = server.begin(lock, { name, lease: 2n });
+    await kit.time.advance(0.1);
+    call.cancel();
+    await failureOf(kit.time.run(call.response));
+    await kit.until(() => kit.leader.core.revision === revision + 2);
+    assert.deepEqual(await kit.leader.keys("l/"), []);
+  }
+});
