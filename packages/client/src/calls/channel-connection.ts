@@ -56,6 +56,8 @@ export type ConnectionOptions = {
 const reconnectMs = 100;
 /** The library gives up an attempt to connect after this long. */
 const connectTimeoutMs = 20_000;
+/** A channel must not reuse the memory of a message of this size. */
+const uncopiedBytesMin = 1024 * 1024;
 
 /** A connection that opens a new channel whenever it has none. */
 export class ChannelConnection implements Connection {
@@ -105,7 +107,13 @@ export class ChannelConnection implements Connection {
     let response: Response | null = null;
     const call = this.start(method.path, headers, {
       onMessage: (bytes) => {
-        response = decode(method.response, new Uint8Array(bytes));
+        // The values are views of the message. A copy keeps them from holding on to a larger buffer.
+        const { buffer, byteOffset, length } = bytes;
+        const isCopied = length < uncopiedBytesMin || 2 * length < buffer.byteLength;
+        response = decode(
+          method.response,
+          isCopied ? new Uint8Array(bytes) : new Uint8Array(buffer, byteOffset, length),
+        );
       },
       onStatus: (code, text) =>
         code === 0 && response !== null ? resolve(response) : reject(this.errorOf(code, text)),

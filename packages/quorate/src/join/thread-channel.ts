@@ -5,13 +5,13 @@
  */
 
 import type { CallListener, Channel, ChannelCall } from "@quorate/client/channel";
-import { kvService, leaseService } from "@quorate/etcd-api";
+import { decode, kvService, leaseService, RangeRequest } from "@quorate/etcd-api";
 import { acknowledgedBytesMin, type CallRequest, type CallResponse, prefixBytes } from "./messages.ts";
 
 type OpenCall = {
   readonly id: number;
   readonly listener: CallListener;
-  readonly lane: Lane | undefined;
+  lane: Lane | undefined;
   /** Its requests, while it waits for its lane's window. */
   held: CallRequest[] | null;
   bytes: number;
@@ -21,6 +21,8 @@ type OpenCall = {
 
 /** Calls that keep their order. `next` walks `waiting` once: a new iterator would pass every deleted entry again. */
 type Lane = { sentBytes: number; readonly waiting: Set<OpenCall>; next: Iterator<OpenCall> | null };
+
+const newLane = (): Lane => ({ sentBytes: 0, waiting: new Set(), next: null });
 
 const { put, txn, deleteRange, range } = kvService.methods;
 const { leaseGrant, leaseRevoke, leaseTimeToLive } = leaseService.methods;
@@ -36,12 +38,14 @@ export class ThreadChannel implements Channel {
   private readonly send: (request: CallRequest) => void;
   private readonly calls = new Map<number, OpenCall>();
   private readonly lanes = new Map<string, Lane>();
+  /** For reads that find their lane full: of one key or of a range, each linearizable or serializable. */
+  private readonly readLanes = Array.from({ length: 4 }, newLane);
   private lastId = 0;
 
   constructor(send: (request: CallRequest) => void) {
     this.send = send;
     for (const methods of laneMethods) {
-      const lane: Lane = { sentBytes: 0, waiting: new Set(), next: null };
+      const lane = newLane();
       for (const { path } of methods) this.lanes.set(path, lane);
     }
   }
@@ -70,6 +74,7 @@ export class ThreadChannel implements Channel {
         new DataView(frame.buffer).setUint32(1, message.length);
         frame.set(message, prefixBytes);
         this.request(call, { kind: "message", id, frame }, frame.length);
+        if (path === range.path && call.held !== null) this.sortRead(call, message);
       },
       end: () => this.request(call, { kind: "end", id }, 0),
       cancel: () => {
@@ -114,12 +119,26 @@ export class ThreadChannel implements Channel {
     this.send(request);
   }
 
+  /** Makes a read wait only for its own kind, so that neither large ranges nor a lost quorum block the others. */
+  private sortRead(call: OpenCall, message: Uint8Array): void {
+    if (call.lane?.waiting.delete(call) !== true) return;
+    const { rangeEnd, serializable } = decode(RangeRequest, message);
+    call.lane = this.readLanes[(rangeEnd.length === 0 ? 0 : 2) + Number(serializable)] as Lane;
+    call.lane.waiting.add(call);
+    this.sendWaiting(call.lane);
+  }
+
   /** Forgets a call, and sends those that waited for its room. Returns whether it was open. */
   private remove(call: OpenCall): boolean {
     const { lane } = call;
     if (!this.calls.delete(call.id)) return false;
     if (lane === undefined || lane.waiting.delete(call)) return true;
     lane.sentBytes -= call.bytes;
+    this.sendWaiting(lane);
+    return true;
+  }
+
+  private sendWaiting(lane: Lane): void {
     while (lane.sentBytes < windowBytes && lane.waiting.size > 0) {
       lane.next ??= lane.waiting.values();
       const next = lane.next.next().value as OpenCall;
@@ -128,7 +147,6 @@ export class ThreadChannel implements Channel {
       for (const request of next.held ?? []) this.send(request);
       next.held = null;
     }
-    return true;
   }
 
   private acknowledge(id: number, call: OpenCall): void {
