@@ -152,3 +152,17 @@ test("large requests are admitted as others end, and when those have stalled", (
   clock.advanceSync(2000);
   assert.deepEqual(admitted, [0, 2, 3]);
 });
+
+test("slow uploads that fill the window, on one connection or many, hold back no smaller request of another client", () => {
+  for (const connections of [1, 100]) {
+    const budget = testBudget({}, new TestClock());
+    const bytes = budget.shares.requestBytes / 16;
+    const uploads = Array.from({ length: 100 }, (_, at) => budget.open(`slow:${at % connections}`));
+    assert.ok(uploads.filter((account) => account.expect(bytes, () => undefined)).length < 25);
+    for (let at = 0; at < 100; at++) {
+      const account = budget.open("fast:1");
+      assert.ok(account.expect(bytes / 2, () => undefined));
+      account.close();
+    }
+  }
+});

@@ -39,6 +39,13 @@ const times = <Value>(count: number, make: (at: number) => Value): Value[] =>
   Array.from({ length: count }, (_, at) => make(at));
 const statistics = (server: TestServer) => server.environment.budget.statistics();
 
+/** Gives a simulated member a process of this size, in which calls take three times their charge. */
+function limitProcess(server: TestServer, bytes: number): void {
+  const { pool } = server.environment.budget;
+  pool.measureFill = (moreBytes) =>
+    (3 * (pool.requestBytes + pool.watches.usedBytes) + pool.responseBytes + moreBytes) / bytes;
+}
+
 /** A cluster with `count` documents of 20 kB. */
 async function start(count: number, names = ["a"], settings: Partial<ServerSettings> = {}) {
   const kit = await ServerKit.started({ names, settings: { ...small, ...settings } });
@@ -48,13 +55,22 @@ async function start(count: number, names = ["a"], settings: Partial<ServerSetti
   return { kit, server, light: new MeteredConnection(server, "light:1") };
 }
 
-/** Advances the time until `holds`, and asserts at every step that the budget holds. */
-async function within(kit: ServerKit, holds: () => boolean, limitMs?: number): Promise<void> {
+/** Advances the time until `holds`, and asserts at every step that each use is within its share, unless it `borrows` from the pool. */
+async function within(
+  kit: ServerKit,
+  holds: () => boolean,
+  limitMs?: number,
+  borrows?: "requests" | "responses",
+): Promise<void> {
   await kit.until(() => {
     for (const server of kit.servers.values()) {
       const { shares } = server.environment.budget;
-      assert.ok(statistics(server).responseBytes <= shares.poolBytes);
-      assert.ok(statistics(server).requestBytes <= shares.poolBytes + shares.essentialBytes);
+      const { requestBytes, responseBytes } = statistics(server);
+      assert.ok(responseBytes <= (borrows === "responses" ? shares.poolBytes : shares.responseBytes));
+      assert.ok(
+        requestBytes <=
+          (borrows === "requests" ? shares.poolBytes : shares.requestBytes) + shares.essentialBytes,
+      );
     }
     return holds();
   }, limitMs);
@@ -147,7 +163,7 @@ describe("large reads", () => {
       client.begin(range, docs),
       client.begin(txn, { success: [putOp("seen"), rangeOp(docs)] }),
     ]);
-    await within(kit, () => calls.every(({ status }) => status !== null), 500);
+    await within(kit, () => calls.every(({ status }) => status !== null), 500, "responses");
     assert.deepEqual(new Set(calls.map(({ status }) => status)), new Set(["0 "]));
     await assertAllReturned(kit);
   });
@@ -186,7 +202,7 @@ describe("large reads", () => {
       light.begin(range, { ...docs, sortOrder: SortOrder.DESCEND }),
       light.begin(txn, { success: [rangeOp(docs)] }),
     ];
-    await within(kit, () => calls.every(({ status }) => status !== null));
+    await within(kit, () => calls.every(({ status }) => status !== null), undefined, "responses");
     for (const { status } of calls)
       assert.match(
         status ?? "",
@@ -278,8 +294,9 @@ describe("writes that return rows", () => {
   });
 
   /** Proposes a transaction that reads a key `count` times, right behind a put that makes the key large. */
-  async function outgrow(count: number) {
+  async function outgrow(count: number, processBytes = Number.POSITIVE_INFINITY) {
     const { kit, server, light } = await start(0, ["a", "b", "c"]);
+    limitProcess(server, processBytes);
     light.begin(put, { key: bytesOf("grows"), value: new Uint8Array(30_000) });
     const reads = TxnRequest.create({ success: times(count / 10, () => rangeOp({ key: bytesOf("grows") })) });
     const nested = times(10, (): RequestOp => ({ request: { case: "requestTxn", value: reads } }));
@@ -291,11 +308,11 @@ describe("writes that return rows", () => {
   }
 
   test("succeed if the rows outgrow the pool during apply", async () => {
-    assert.equal(await outgrow(150), "0 ");
+    for (const count of [150, 300]) assert.equal(await outgrow(count), "0 ");
   });
 
-  test("get a status that invites no retry if the rows outgrow the budget during apply", async () => {
-    assert.match(await outgrow(300), /^13 .*writes were applied/);
+  test("get a status that invites no retry if the rows outgrow the process during apply", async () => {
+    assert.match(await outgrow(300, 6_000_000), /^13 .*writes were applied/);
   });
 
   test("are rejected without effect if their own puts make the rows too large", async () => {
@@ -367,7 +384,12 @@ describe("a flood of writes", () => {
       greedy.begin(put, { key: bytesOf(`k/${at}`), value: new Uint8Array(1000) }),
     );
     const passing = [light.begin(put, { key: bytesOf("light") }), greedy.begin(leaseRevoke, { id: 7n })];
-    await within(kit, () => [...calls, ...passing].every(({ status }) => status !== null));
+    await within(
+      kit,
+      () => [...calls, ...passing].every(({ status }) => status !== null),
+      undefined,
+      "requests",
+    );
     assert.deepEqual(
       passing.map(({ status }) => status),
       ["0 ", "0 "],
@@ -496,7 +518,12 @@ describe("a large revision", () => {
       await kit.time.advance(20);
     }
     for (const client of clients) client.resume();
-    await within(kit, () => streams.every(({ received }) => received.at(-1)?.events.length === 100), 500);
+    await within(
+      kit,
+      () => streams.every(({ received }) => received.at(-1)?.events.length === 100),
+      500,
+      "responses",
+    );
     assert.equal(statistics(server).droppedResponses, 0);
     await assertAllReturned(kit, ...clients);
   });
@@ -561,4 +588,73 @@ test("on a connection that has filled the pool, an open stream takes small messa
   open.send(create);
   await kit.until(() => open.received.length === 2);
   assert.match(light.begin(watchService.methods.watch, create).status ?? "", /^14 .*--memory-budget/);
+});
+
+describe("a process with less memory than the budget assumes", () => {
+  const create = { requestUnion: { case: "createRequest", value: WatchCreateRequest.create(docs) } } as const;
+
+  test("stops new streams first, serves their client's puts and another's watch, and recovers", async () => {
+    const { kit, server, light } = await start(0, ["a"], { memoryBudgetBytes: 32 << 20 });
+    limitProcess(server, 12_000_000);
+    const greedy = new MeteredConnection(server, "greedy:1");
+    let status: string | null = null;
+    while (status === null) {
+      const stream = greedy.begin(watchService.methods.watch, create);
+      await kit.until(() => stream.status !== null || stream.received.length === 1);
+      status = stream.status;
+    }
+    assert.match(status, /^14 .*near the memory limit/);
+    await kit.time.run(greedy.begin(put, { key: bytesOf("k") }).response());
+    const other = light.begin(watchService.methods.watch, create);
+    await kit.until(() => other.received[0]?.canceled === false);
+    await assertAllReturned(kit, greedy, light);
+    const again = times(20, () =>
+      new MeteredConnection(server, greedy.peer).begin(watchService.methods.watch, create),
+    );
+    await kit.until(() => again.every(({ received }) => received[0]?.canceled === false));
+  });
+
+  test("rejects the excess of a burst without effect", async () => {
+    const { kit, server, light } = await start(0);
+    limitProcess(server, 6_000_000);
+    const value = new Uint8Array(20_000);
+    const calls = times(120, (at) =>
+      new MeteredConnection(server, `one:${at}`).begin(put, { key: bytesOf(`k/${at}`), value }),
+    );
+    assert.match(calls.at(-1)?.status ?? "", /^8 .*near the memory limit/);
+    await kit.time.run(light.begin(put, { key: bytesOf("light") }).response());
+    await kit.until(() => calls.every(({ status }) => status !== null));
+    const written = calls.flatMap(({ status }, at) => (status === "0 " ? [`k/${at}`] : []));
+    assert.deepEqual(await server.keys("k/"), written.sort());
+  });
+
+  test("rejects rows that it cannot hold before a write has an effect, and serves smaller lists in turn", async () => {
+    const { kit, server, light } = await start(120);
+    limitProcess(server, 1_500_000);
+    const calls = [light.begin(range, docs), light.begin(deleteRange, { ...docs, prevKv: true })];
+    await kit.until(() => calls.every(({ status }) => status !== null));
+    for (const { status } of calls) assert.match(status ?? "", /^8 .*too little free memory/);
+    const lists = times(6, (at) =>
+      new MeteredConnection(server, `one:${at}`).begin(range, { ...docs, limit: 50 }),
+    );
+    for (const list of lists) assert.equal((await kit.time.run(list.response())).count, 120);
+  });
+});
+
+test("slow readers of large lists that fill the share are not dropped, and delay no read of one large key", async () => {
+  const { kit, server, light } = await start(0, ["a"], {
+    memoryBudgetBytes: 64 << 20,
+    requestBytesMax: 1 << 20,
+  });
+  for (let at = 0; at < 110; at++)
+    await server.call(put, { key: bytesOf(`doc/${at}`), value: new Uint8Array(100_000) });
+  const clients = times(4, (at) => new MeteredConnection(server, `slow:${at}`, false));
+  const lists = clients.map((client) => client.begin(range, docs));
+  for (let round = 0; round < 12; round++) {
+    await kit.time.advance(2500);
+    await kit.time.run(light.begin(range, { key: bytesOf("doc/1") }).response(), 50);
+    for (const list of lists) list.read();
+  }
+  for (const client of clients) client.resume();
+  for (const list of lists) assert.equal((await kit.time.run(list.response())).kvs.length, 110);
 });

@@ -10,11 +10,16 @@
 const modules = process.getBuiltinModule("node:module");
 const path = process.getBuiltinModule("node:path");
 
-/** Flags of Node for a process that runs a member. */
-export const memberNodeFlags: readonly string[] = [
-  "--initial-old-space-size=128",
-  "--max-semi-space-size=16",
-];
+const memoryBytes = Math.min(
+  process.constrainedMemory() || Number.POSITIVE_INFINITY,
+  process.getBuiltinModule("node:os").totalmem(),
+);
+
+/** Flags of Node for a process that runs a member. A small container has no room for that much garbage. */
+export const memberNodeFlags: readonly string[] =
+  memoryBytes < 512 * 1024 * 1024
+    ? ["--initial-old-space-size=64", "--max-semi-space-size=4"]
+    : ["--initial-old-space-size=128", "--max-semi-space-size=16"];
 /** Variables of its environment. */
 export const memberEnvironment: Readonly<Record<string, string>> = { MALLOC_ARENA_MAX: "2" };
 

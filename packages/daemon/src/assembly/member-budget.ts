@@ -5,6 +5,7 @@
 import { bytesText, MemoryBudget, memoryBudgetBytesMin, memoryShares } from "@quorate/foundation";
 import type { MemberClock } from "@quorate/member";
 import { defaultMemoryBudgetBytes, LineLimit, type Logger, type ServerSettings } from "@quorate/server";
+import { memoryGauge } from "./memory-gauge.ts";
 
 /** The other half is for Node itself, garbage that is not collected yet, and the database's pages. */
 const defaultFraction = 1 / 2;
@@ -28,12 +29,20 @@ export function makeBudget(
       ? defaultMemoryBudgetBytes(defaultFraction, requestBytesMax)
       : Math.max(simulatedBudgetBytes, bytesMin));
   const lines = new LineLimit(() => clock.now());
-  return new MemoryBudget(memoryShares(totalBytes, requestBytesMax), clock, ({ peer, user }, bytes) => {
-    if (lines.take(peer) === null) return;
-    log(
-      "response-dropped",
-      `dropped a response of ${bytesText(bytes)} that its client did not read, because other calls need the memory; fix the client, or raise --memory-budget`,
-      { peer, bytes, ...(user === null ? {} : { user }) },
-    );
-  });
+  const budget = new MemoryBudget(
+    memoryShares(totalBytes, requestBytesMax),
+    clock,
+    ({ peer, user }, bytes) => {
+      if (lines.take(peer) === null) return;
+      log(
+        "response-dropped",
+        `dropped a response of ${bytesText(bytes)} that its client did not read, because other calls need the memory; fix the client, or raise --memory-budget`,
+        { peer, bytes, ...(user === null ? {} : { user }) },
+      );
+    },
+  );
+  // Other runtimes only imitate V8's statistics and flags.
+  if (measuresProcess && !("bun" in process.versions || "deno" in process.versions))
+    budget.pool.measureFill = memoryGauge(defaultMemoryBudgetBytes(1, 0));
+  return budget;
 }

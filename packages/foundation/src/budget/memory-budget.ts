@@ -56,6 +56,7 @@ type Shared = {
   readonly rejections: Record<WorkClass, number>;
   /** One error for all rejected requests: a stack trace would cost more than serving one. */
   readonly requestsFull: OverloadError;
+  readonly memoryFull: OverloadError;
 };
 
 /** The budget of one member. All its listeners share it. */
@@ -98,6 +99,10 @@ export class MemoryBudget {
       essential: new TimeSlices(clock),
       normal,
       rejections: { essential: 0, normal: 0, bulk: 0 },
+      memoryFull: new OverloadError(
+        "busy",
+        "the member is near the memory limit of its container or heap; send fewer requests at once, close unused streams, or give it more memory",
+      ),
       requestsFull: new OverloadError(
         "busy",
         `this connection has used its part of the ${bytesText(pool.requestBytesMax)} that --memory-budget allows for unfinished requests; send fewer at once, and try again`,
@@ -158,8 +163,8 @@ export class CallAccount implements ResponseHolder {
   private readonly slices: TimeSlices;
   private readonly responseCopies: number;
   private watchBytes = 0;
-  private isTooLarge = false;
-  private unchargedBytes = 0;
+  private exceeded: "budget" | "process" | null = null;
+  private appliedBytes = 0;
   private isInWindow = false;
   /** {@link take} never fails up to this many bytes. */
   private assuredBytes = 0;
@@ -229,6 +234,7 @@ export class CallAccount implements ResponseHolder {
   private hasRoomFor(bytes: number): boolean {
     const { client, isEssential } = this;
     const { pool, shares } = this.shared;
+    if (!this.affords("heavy", bytes)) return false;
     if (pool.requestBytes + bytes <= shares.requestBytes / 2) return true;
     const heldBytes = isEssential ? client.essentialBytes : client.requestBytes;
     // Other uses may have grown since heavy clients borrowed, which must not shut out anybody else.
@@ -236,6 +242,19 @@ export class CallAccount implements ResponseHolder {
       isEssential || heldBytes + bytes <= lightRequestBytes ? pool.requestBytesMax : pool.requestLimitBytes;
     const freeBytes = limitBytes + (isEssential ? shares.essentialBytes : 0) - pool.requestBytes;
     return bytes <= freeBytes && heldBytes <= 2 * freeBytes;
+  }
+
+  /**
+   * Whether the process has the memory for this call to go on, or to stay open if it is `lasting`; see {@link requestError}. A few calls
+   * always may, because they can free memory.
+   */
+  affords(use: "lasting" | "heavy", bytes = 0): boolean {
+    const { client, isEssential } = this;
+    const { pool, shares } = this.shared;
+    if (pool.affords(use, bytes) || pool.requestBytes + bytes <= shares.essentialBytes) return true;
+    const isLight = (isEssential ? client.essentialBytes : client.requestBytes) + bytes <= lightRequestBytes;
+    if (use === "lasting") return isLight && pool.affords("heavy");
+    return (isLight && isEssential) || ((isLight || isEssential) && pool.affords("light"));
   }
 
   /** Lets an accepted stream receive small messages whatever else its connection does. */
@@ -270,7 +289,8 @@ export class CallAccount implements ResponseHolder {
 
   /** The error for a failed {@link take}. */
   requestError(): OverloadError {
-    return this.reject(this.shared.requestsFull);
+    const { pool, requestsFull, memoryFull } = this.shared;
+    return this.reject(pool.affords("lasting") ? requestsFull : memoryFull);
   }
 
   private changeRequest(bytes: number): void {
@@ -290,6 +310,8 @@ export class CallAccount implements ResponseHolder {
     const freeBytes = watches.bytesMax - watches.usedBytes;
     const heldBytesMax = Math.max(firstWatchesBytes, 8 * (freeBytes - shared.shares.watcherBytes / 4));
     if (this.isClosed || (bytes > 0 && (bytes > freeBytes || client.watchBytes > heldBytesMax))) return false;
+    if (bytes > 0 && !shared.pool.affords(client.watchBytes > firstWatchesBytes ? "lasting" : "heavy", bytes))
+      return false;
     this.watchBytes += bytes;
     client.watchBytes += bytes;
     watches.charge(bytes);
@@ -369,14 +391,18 @@ export class CallAccount implements ResponseHolder {
     return this.shared.responses.largestBytes / this.responseCopies;
   }
 
-  /** Charges, in steps, until the call holds `bytes` of keys and values or {@link largestBytes}. Rejects if the call ends. */
+  /** Charges, in steps, until the call holds `bytes` of keys and values or {@link largestBytes}. Rejects if the call ends, or the process lacks the memory. */
   async reserve(bytes: number): Promise<void> {
     const missingBytes = (): number =>
       Math.floor(Math.min(bytes, this.largestBytes) - this.builtBytes / this.responseCopies);
+    const { pool, responses, memoryFull } = this.shared;
+    if (!pool.affordsResponse(Math.min(bytes, this.largestBytes) * this.responseCopies))
+      throw this.reject(memoryFull, "bulk");
     while (missingBytes() > 0) {
       try {
         await this.nextStep();
-        this.add(Math.min(missingBytes(), this.stepBytes));
+        if (!this.isClosed)
+          responses.grow(this, Math.min(missingBytes(), this.stepBytes) * this.responseCopies);
       } catch (error) {
         if (error !== restartResponse) throw error;
       }
@@ -385,8 +411,11 @@ export class CallAccount implements ResponseHolder {
 
   /** Whether a response with this many bytes of keys and values can ever fit. If not, see {@link responseError}. */
   fits(bytes: number): boolean {
-    this.isTooLarge = bytes > smallResponseBytes && bytes > this.largestBytes;
-    return !this.isTooLarge;
+    this.exceeded = null;
+    if (bytes <= smallResponseBytes) return true;
+    if (bytes > this.largestBytes) this.exceeded = "budget";
+    else if (!this.shared.pool.affordsResponse(bytes * this.responseCopies)) this.exceeded = "process";
+    return this.exceeded === null;
   }
 
   /** Charges keys and values that the response keeps; negative if it drops some. If that fails, see {@link responseError}. */
@@ -397,16 +426,14 @@ export class CallAccount implements ResponseHolder {
 
   /**
    * Like {@link add}, for the rows of a write that is being applied. That can neither wait nor be rejected, so it overdraws the pool.
-   * It fails only where responses would exceed the whole budget by half, which could end the process.
+   * It fails only where the process itself has no memory left.
    */
   addApplied(bytes: number): boolean {
-    const { pool, shares, responses } = this.shared;
-    const chargedBytes = bytes * this.responseCopies;
+    const { pool, responses } = this.shared;
+    this.appliedBytes += bytes;
+    if (bytes > 0 && this.appliedBytes > smallResponseBytes && !pool.affords("light", bytes)) return false;
     // The handler of a call that has ended may still need the outcome, to undo the write.
-    if (this.isClosed) return (this.unchargedBytes += chargedBytes) <= shares.totalBytes;
-    const isSmall = this.rowBytes + bytes <= smallResponseBytes;
-    if (bytes > 0 && !isSmall && pool.responseBytes + chargedBytes > 1.5 * shares.totalBytes) return false;
-    responses.charge(this, chargedBytes);
+    if (!this.isClosed) responses.charge(this, bytes * this.responseCopies);
     return true;
   }
 
@@ -414,8 +441,11 @@ export class CallAccount implements ResponseHolder {
   responseError(): Error {
     const { responses } = this.shared;
     if (this.isClosed) return callEnded();
-    if (!this.isTooLarge) return this.reject(responses.fullError(), "bulk");
-    const reason = `--memory-budget allows ${bytesText(this.largestBytes)} for one response; read the keys in pages with a limit, use RangeStream, or raise the budget`;
+    if (this.exceeded === null) return this.reject(responses.fullError(), "bulk");
+    const reason =
+      this.exceeded === "process"
+        ? "the member has too little free memory; read the keys in pages with a limit, use RangeStream, or give the member more memory"
+        : `--memory-budget allows ${bytesText(this.largestBytes)} for one response; read the keys in pages with a limit, use RangeStream, or raise the budget`;
     return this.reject(new OverloadError("too-large", reason), "bulk");
   }
 

@@ -10,6 +10,14 @@ const leaseBytes = 400;
 /** Small requests live on the JavaScript heap, which does not grow with the budget. */
 const borrowedRequestBytesMax = 512 * 1024 * 1024;
 
+/**
+ * The measured fill at which each use stops growing, whatever its share. Long-lived state stops first, so that its clients can still
+ * make calls, and light clients stop last.
+ */
+const fillMax = { lasting: 0.85, heavy: 0.92, light: 1.05 } as const;
+/** While there is room, the fill is measured once per this many bytes. */
+const measuredEveryBytes = 256 * 1024;
+
 /** The memory of one member that clients can fill. */
 export class MemoryPool {
   readonly shares: MemoryShares;
@@ -21,12 +29,40 @@ export class MemoryPool {
   responseBytes = 0;
   /** Returns the number of leases. They are counted instead of charged, because any member may grant and revoke them. */
   countLeases: () => number = () => 0;
+  /** Returns the memory that the process really uses, plus `moreBytes`, as a fraction of what it can safely use. */
+  measureFill: (moreBytes: number) => number = () => 0;
+  private fill = 0;
+  private unmeasuredBytes = 0;
 
   constructor(shares: MemoryShares) {
     this.shares = shares;
     this.registry = new ResidentShare(this, shares.totalBytes / 8);
     this.watches = new ResidentShare(this, shares.watcherBytes);
     this.requestBytesMax = Math.max(shares.requestBytes, Math.min(shares.poolBytes, borrowedRequestBytesMax));
+  }
+
+  /** Whether the process has the memory for a use to grow. `bytes` only decides how soon that is measured again. */
+  affords(use: keyof typeof fillMax, bytes = 0): boolean {
+    this.noteGrowth(this.fill > fillMax[use] ? measuredEveryBytes : Math.max(256, bytes));
+    return this.fill <= fillMax[use];
+  }
+
+  /** Whether the process has the memory for a response of this size, once the others have been sent. */
+  affordsResponse(bytes: number): boolean {
+    if (bytes <= this.shares.responseReserveBytes) return true;
+    const moreBytes = bytes - this.responseBytes;
+    return (
+      (moreBytes <= this.shares.stepBytes && this.affords("heavy")) ||
+      this.measureFill(moreBytes) <= fillMax.heavy
+    );
+  }
+
+  /** Measures the fill if that is due. */
+  noteGrowth(bytes: number): void {
+    this.unmeasuredBytes += bytes;
+    if (this.unmeasuredBytes < measuredEveryBytes) return;
+    this.unmeasuredBytes = 0;
+    this.fill = this.measureFill(0);
   }
 
   /** What long-lived state leaves. Negative if stored state exceeds the pool. */
@@ -48,7 +84,7 @@ export class MemoryPool {
 
   /** The number of leases that fit now. */
   get leasesMax(): number {
-    const bytes = this.unreservedBytes + this.countLeases() * leaseBytes;
+    const bytes = this.affords("heavy") ? this.unreservedBytes + this.countLeases() * leaseBytes : 0;
     return Math.floor(Math.max(this.shares.totalBytes / 8, bytes) / leaseBytes);
   }
 }
@@ -71,7 +107,7 @@ export class ResidentShare {
 
   /** Whether a client may add this many bytes. It charges nothing. A change that adds none is always admitted. */
   admits(bytes: number): boolean {
-    return bytes <= 0 || this.usedBytes + bytes <= this.bytesMax;
+    return bytes <= 0 || (this.usedBytes + bytes <= this.bytesMax && this.pool.affords("heavy", bytes));
   }
 
   /** Charges bytes, or releases them if negative. It never fails, because stored and replicated state must be loaded. */

@@ -7,6 +7,15 @@ import { FairQueue, type QueueEntry } from "./fair-queue.ts";
 
 /** If no admitted request ends for this long, they stop counting: their clients have stalled, or they wait for a lock. */
 const stalledMs = 1000;
+/**
+ * Slow uploads can fill the window for long. Requests of this many windows may therefore pass it, and each client may take one part in
+ * {@link passingParts} of what is left of them, so a smaller request always finds room.
+ */
+const passingWindows = 6;
+const passingParts = 8;
+
+/** A request that found the window full. */
+type Excess = { readonly client: object; readonly bytes: number; readonly hasPassed: boolean };
 
 /** A window of requests, from their first bytes to their status, and the fair queue before it. A request is any object. */
 export class RequestWindow {
@@ -15,6 +24,9 @@ export class RequestWindow {
   private readonly queue = new FairQueue<() => void>();
   private readonly waiting = new Map<object, QueueEntry<() => void>>();
   private readonly admitted = new Map<object, number>();
+  private readonly excess = new Map<object, Excess>();
+  private readonly excessBytes = new WeakMap<object, number>();
+  private passingBytes = 0;
   private bytes = 0;
   private hasMoved = false;
   private cancelCheck: CancelTimer | null = null;
@@ -34,6 +46,14 @@ export class RequestWindow {
       this.admit(request, bytes);
       return true;
     }
+    const clientBytes = (this.excessBytes.get(client) ?? 0) + bytes;
+    const hasPassed = clientBytes * passingParts <= passingWindows * this.bytesMax - this.passingBytes;
+    this.excessBytes.set(client, clientBytes);
+    this.excess.set(request, { client, bytes, hasPassed });
+    if (hasPassed) {
+      this.passingBytes += bytes;
+      return true;
+    }
     const entry = this.queue.push(client, bytes, () => {
       this.waiting.delete(request);
       this.admit(request, bytes);
@@ -46,6 +66,12 @@ export class RequestWindow {
 
   /** Removes a request, whether it was admitted or still waits. */
   leave(request: object): void {
+    const excess = this.excess.get(request);
+    if (excess !== undefined) {
+      this.excess.delete(request);
+      this.excessBytes.set(excess.client, (this.excessBytes.get(excess.client) ?? 0) - excess.bytes);
+      if (excess.hasPassed) this.passingBytes -= excess.bytes;
+    }
     const entry = this.waiting.get(request);
     if (entry !== undefined) entry.item = null;
     this.waiting.delete(request);

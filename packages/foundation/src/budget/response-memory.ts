@@ -31,6 +31,12 @@ const checkEveryMs = 1000;
 const stalledChecksMax = 10;
 /** After this many checks of a full memory, responses that are read slowly are dropped too. */
 const fullChecksMax = 20;
+/**
+ * The time before a drop is multiplied for each of these in the largest unread response. The kernel buffers this much, and so hides the
+ * progress of a slow reader for seconds.
+ */
+const patienceBytes = 4 * 1024 * 1024;
+const patienceMax = 5;
 
 /** Tells a call that the memory of its incomplete response was taken away. The call must drop its rows, and start again. */
 export const restartResponse: Error = new Error("an older response needed the memory");
@@ -106,7 +112,15 @@ export class ResponseMemory {
 
   /** Whether a client may take a step now (rule 2). */
   hasRoom({ responseBytes }: ClientUsage): boolean {
-    return !this.isFull && responseBytes <= Math.max(lightClientBytes, this.sharedBytes - this.usedBytes);
+    if (!this.isFull) return responseBytes <= Math.max(lightClientBytes, this.sharedBytes - this.usedBytes);
+    // Slow readers can keep the share full for long. A client that holds nothing then gets a step from half of the reserve.
+    const { pool } = this;
+    const reserveBytes = pool.shares.responseReserveBytes;
+    return (
+      responseBytes === 0 &&
+      this.unsentBytes > Math.max(reserveBytes, patienceBytes) &&
+      !this.wouldBeFull(pool.responseBytes - reserveBytes / 2, this.borrowedBytes)
+    );
   }
 
   /** Charges a growing response. Returns false, and charges nothing, if it is not small and does not fit the pool. */
@@ -120,6 +134,7 @@ export class ResponseMemory {
 
   /** Charges a growing response, whether it fits or not. */
   charge(holder: ResponseHolder, bytes: number): void {
+    if (bytes > 0) this.pool.noteGrowth(bytes);
     holder.builtBytes += bytes;
     this.change(holder, bytes);
   }
@@ -191,6 +206,7 @@ export class ResponseMemory {
   }
 
   private wouldBeFull(bytes: number, borrowedBytes: number): boolean {
+    if (bytes > this.bytesMax / 8 && !this.pool.affords("lasting")) return true;
     if (bytes <= this.fullBytes) return false;
     const { responseLimitBytes, shares } = this.pool;
     return bytes - borrowedBytes > this.fullBytes || bytes > responseLimitBytes - shares.responseReserveBytes;
@@ -270,12 +286,15 @@ export class ResponseMemory {
   private readonly check = (): void => {
     this.cancelCheck = null;
     this.fullChecks = this.isFull ? this.fullChecks + 1 : 0;
-    for (const [holder, unsent] of this.heaviestUnsent()) {
+    const heaviest = this.heaviestUnsent();
+    const largestBytes = heaviest[0]?.[0].unsentBytes ?? 0;
+    const patience = Math.min(patienceMax, Math.ceil(largestBytes / patienceBytes));
+    for (const [holder, unsent] of heaviest) {
       const { bufferedBytes } = unsent.wire;
       unsent.stalledChecks = bufferedBytes === unsent.seenBytes ? unsent.stalledChecks + 1 : 0;
       unsent.seenBytes = bufferedBytes;
       const isInTheWay = this.isFull
-        ? unsent.stalledChecks > 0 || this.fullChecks >= fullChecksMax
+        ? unsent.stalledChecks >= patience || this.fullChecks >= patience * fullChecksMax
         : unsent.stalledChecks >= stalledChecksMax && !this.hasRoom(holder.client);
       if (isInTheWay) this.drop(holder, unsent.wire);
     }

@@ -82,7 +82,8 @@ function makeContext(
   try {
     let bytes = callBytes;
     for (const text of rawHeaders) bytes += text.length;
-    if (!account.take(bytes)) throw account.requestError();
+    if (!account.take(bytes) || (kind !== "unary" && !account.affords("lasting")))
+      throw account.requestError();
     const context = new RequestContext(method.path, via, timeoutMs, rawHeaders, connection, account);
     if (via === "grpc") checkOrigin(environment, context);
     return context;

@@ -140,8 +140,13 @@ export class UnaryCall implements CallReceiver {
 
   private identifyLater(units: number, message: Uint8Array): void {
     this.armDeadline();
-    this.context.account
-      .runLater(units, () => this.identify(message))
+    const { account } = this.context;
+    account
+      .runLater(units, () => {
+        // A decoded request can take many times the memory of its message.
+        if (!account.affords("heavy", message.length)) throw account.requestError();
+        this.identify(message);
+      })
       .catch((error: unknown) => this.fail(error));
   }
 

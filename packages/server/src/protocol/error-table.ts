@@ -96,7 +96,7 @@ const rows = {
   /** Not in etcd. The code must not invite a retry, nor claim that the request had no effect. */
   txnResponseTooLarge: [
     RpcCode.internal,
-    "txn response is too large; its writes were applied, so do not repeat it. The keys grew beyond what --memory-budget allows after it was admitted; read them separately",
+    "txn response is too large; its writes were applied, so do not repeat it. The keys grew beyond the memory of the member after it was admitted; read them separately",
   ],
   unknownMethod: [unknown, "unknown method"],
 } as const satisfies Record<string, readonly [RpcCode, string]>;

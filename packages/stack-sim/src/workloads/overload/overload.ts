@@ -36,7 +36,7 @@ export const overloadWorkload: Workload = {
   percent: 0,
   needsInfrastructure: true,
   invariants: {
-    XO1: "requests and responses stay within the pool, and each iteration's work is bounded",
+    XO1: "responses stay within their share, requests and responses within the pool, and each iteration's work is bounded",
     XO2: "a member holds no memory for clients that have gone",
     XO3: "a response that had to wait for memory is complete",
     XO4: "a rejected write has no effect, and an acknowledged one has",
@@ -201,7 +201,10 @@ class Overload {
         const { shares } = budget;
         const { requestBytes, responseBytes, peakSliceUnits, waiting, droppedResponses } =
           budget.statistics();
-        if (requestBytes + responseBytes > shares.poolBytes + shares.essentialBytes)
+        if (
+          responseBytes > shares.responseBytes ||
+          requestBytes + responseBytes > shares.poolBytes + shares.essentialBytes
+        )
           round.fail(
             "XO1",
             `${name} holds ${requestBytes} bytes of requests and ${responseBytes} of responses`,
