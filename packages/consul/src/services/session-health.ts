@@ -69,13 +69,18 @@ export class CatalogHealth implements SessionHealth {
     return this.catalog.nodes.ofCluster.find(({ node: { Node } }) => Node === node);
   }
 
-  /** The services of a node, followed by floating ones with one of the checks that were registered there and have moved. */
+  /** The services of a node that may have one of the checks, followed by floating ones that were registered there and have moved. */
   private services(node: string, checks: readonly string[]): readonly Instance[] {
     const { catalog } = this;
     const [found, member] = [catalog.nodes.find(node), this.member(node)];
-    const there = found === null ? [] : catalog.on(found);
+    const wanted = new Set(checks);
+    // Describing every service of a large node would take as much memory again as the registry.
+    const there = (found === null ? [] : catalog.on(found)).filter(
+      (each) =>
+        each.maintenance !== null || each.flapping !== null || each.checks.some(({ id }) => wanted.has(id)),
+    );
     const known = new Set(there.flatMap((each) => each.checks.map(({ id }) => id)));
-    const moved = [...new Set(checks)]
+    const moved = [...wanted]
       .flatMap((id) => (known.has(id) ? [] : catalog.named(`check ${id}`)))
       .filter((each) => isTakenOver(each) && homeMemberOf(each) === member?.id);
     return [...there, ...moved];
