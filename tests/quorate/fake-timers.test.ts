@@ -127,3 +127,25 @@ test("fake timers end a call with the default timeout, and make only a disconnec
   const { stdout } = await promisify(execFile)(process.execPath, args, options);
   assert.equal(stdout, "false true failed\n");
 });
+
+test("fake timers end the wait for a lock, although its holder releases right afterwards", async () => {
+  const text = `
+    import { mock } from "node:test";
+    const cluster = await (await import("@quorate/quorate")).join();
+    const held = await cluster.lock("job");
+    mock.timers.enable({ apis: ["setTimeout"] });
+    const waited = cluster.lock("job", { waitMs: 60_000 }).then(() => "granted", (error) => error.code);
+    while ((await cluster.count({ prefix: "job/" })) < 2);
+    await cluster.put("after the waiter's response", "");
+    mock.timers.tick(60_000);
+    await held.release();
+    console.log(await waited);
+    await cluster.close();`;
+  const options = { cwd: import.meta.dirname, timeout: 25_000 };
+  const { stdout } = await promisify(execFile)(
+    process.execPath,
+    ["--input-type=module", "--eval", text],
+    options,
+  );
+  assert.equal(stdout, "lock-timeout\n");
+});

@@ -10,7 +10,7 @@
 import type { Clock } from "@quorate/foundation";
 import type { Cancellation } from "../abort.ts";
 import { type ClientError, isUnreachable, toClientError } from "../client-error.ts";
-import { setWaitTimer } from "../former-clock.ts";
+import { hasFakeTimers, setWaitTimer } from "../former-clock.ts";
 import { isLoss, Place, type Recipe } from "./place.ts";
 import type { QueueKey } from "./queue-key.ts";
 
@@ -108,8 +108,7 @@ export class LocalQueue {
       this.waiters.set(waiter.number, waiter);
       cancellation.listener = (reason) => this.giveUp(waiter, reason);
       if (waitMs <= 0) this.late.add(waiter);
-      else if (Number.isFinite(waitMs))
-        waiter.cancelTimer = setWaitTimer(this.clock, () => this.expire(waiter), waitMs);
+      else if (Number.isFinite(waitMs)) waiter.cancelTimer = this.setDeadline(waiter);
     });
   }
 
@@ -250,6 +249,23 @@ export class LocalQueue {
     this.giveUps = Math.max(0, this.giveUps - 1);
     this.remove(winner);
     winner.resolve(key);
+  }
+
+  /** Returns the function that cancels the deadline. */
+  private setDeadline(waiter: Waiter): () => void {
+    const { clock } = this;
+    const { waitMs, refusal } = waiter.request;
+    const cancel = setWaitTimer(clock, () => this.expire(waiter), waitMs);
+    if (!hasFakeTimers(clock)) return cancel;
+    // After a jump of fake time, only a request that may be about to succeed gets real time for its response.
+    const refuseIfWaiting = (): unknown =>
+      (waiter.place?.isWaiting ?? this.storedWeight >= waiter.request.limit) &&
+      this.giveUp(waiter, refusal());
+    const cancelAtOnce = setWaitTimer(clock, refuseIfWaiting, waitMs, 0);
+    return () => {
+      cancel();
+      cancelAtOnce();
+    };
   }
 
   private expire(waiter: Waiter): void {

@@ -65,6 +65,11 @@ export class Place {
     this.listener = listener;
   }
 
+  /** Whether the key is stored, and not known to be granted. */
+  get isWaiting(): boolean {
+    return Boolean(this.key?.createRevision) && !this.isGranted;
+  }
+
   /** Whether a task with this recipe can take the place over. */
   suits({ caller, id }: Recipe): boolean {
     return !this.isTry && caller === this.recipe.caller && id === this.recipe.id;
