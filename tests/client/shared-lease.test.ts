@@ -290,23 +290,23 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
     assert.deepEqual(await Promise.all(waits), range(3));
   });
 
-  test("the audit of a reused lease deletes an earlier key, and keeps one that was attached later", async (context) => {
-    const clock = new TestClock();
-    const client = await open(context, { clock });
-    const options = { ttlSeconds: 60 };
-    const earlier = await client.withLock("earlier", ({ key }) => other.get(key), options);
-    assert.ok(earlier);
-    // As after a restore.
-    await other.put(earlier.key, "", { lease: earlier.lease });
-    const lock = await client.lock("later", options);
-    await other.put("address", "", { lease: earlier.lease });
-    for (let step = 0; step < 3; step++) {
-      clock.advanceSync(20_000);
-      await until(() => lock.lease.remainingMs() === 60_000);
-    }
-    await until(async () => (await other.get(earlier.key)) === null);
-    assert.notEqual(await other.get("address"), null);
-  });
+  for (const [kind, { acquire, prefixOf }] of Object.entries(kinds))
+    test(`the audit of a ${kind}'s reused lease deletes an earlier key, and no other`, async (context) => {
+      const clock = new TestClock();
+      const client = await open(context, { clock });
+      const options = { ttlSeconds: 60 };
+      const first = await acquire(client, "earlier", options);
+      const [earlier] = await other.getAll(prefixOf("earlier"));
+      assert.ok(earlier);
+      await first.release();
+      // As after a restore.
+      await other.put(earlier.key, "", { lease: earlier.lease });
+      const { held } = await acquire(client, "later", options);
+      await other.put("address", "", { lease: earlier.lease });
+      while ((await client.get(earlier.key)) !== null) clock.advanceSync(500);
+      assert.notEqual(await other.get("address"), null);
+      assert.ok((await other.txn().if(held).commit()).succeeded);
+    });
 
   test("the lease of a released lock or a former leader is not that of the next lock", async (context) => {
     const client = await open(context, { clock: new TestClock() });

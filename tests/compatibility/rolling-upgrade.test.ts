@@ -8,7 +8,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { type Client, ClientError, createClient } from "@quorate/client";
 import { freePorts, type Subprocess, scratch, until } from "@quorate/testkit";
 import { program, quorate } from "@quorate/testkit/fixtures/processes";
-import { previousRelease, release } from "../support/previous-release.ts";
+import { lastReleases, previousRelease } from "../support/previous-release.ts";
 import { runCommand } from "../support/run-client-command.ts";
 
 const skip =
@@ -127,11 +127,12 @@ async function upgrade(context: TestContext, previous: string, isSelfForming: bo
   context.diagnostic(`${expected.length} acknowledged writes are on every member`);
 }
 
-test(`a rolling upgrade from ${release} keeps every member and every acknowledged write`, {
-  skip,
-}, async (context) => {
-  const previous = join(previousRelease(context), "packages/cli/bin/quorate.js");
-  const options = { timeout: 300_000 };
-  await context.test("with a static member list", options, (inner) => upgrade(inner, previous, false));
-  await context.test("with --join", options, (inner) => upgrade(inner, previous, true));
-});
+for (const release of lastReleases)
+  test(`a rolling upgrade from ${release} keeps every member and every acknowledged write`, {
+    skip,
+  }, async (context) => {
+    const previous = join(previousRelease(context, release), "packages/cli/bin/quorate.js");
+    const options = { timeout: 300_000 };
+    await context.test("with a static member list", options, (inner) => upgrade(inner, previous, false));
+    await context.test("with --join", options, (inner) => upgrade(inner, previous, true));
+  });

@@ -20,6 +20,7 @@ import type { PackageTestContext } from "./client-package.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 const exec = promisify(execFile);
+const installedBytesMax = 120_000_000;
 
 const fixture = (name: string): string => readFileSync(join(import.meta.dirname, "hosts", name), "utf8");
 const guide = [...readFileSync(join(root, "docs/guide-testing.md"), "utf8").matchAll(/^```js\n(.*?)^```/gms)]
@@ -125,8 +126,10 @@ export function describeHosts(context: PackageTestContext): void {
         cwd = await install("commonjs", [], { "program.js": program });
       });
 
-      test("the installation has the libraries that released programs import, and not AWS's SDK", async () => {
+      test("the installation takes at most 120 MB, has the libraries that released programs import, and not AWS's SDK", async () => {
         assert.deepEqual(globSync("node_modules/@aws-sdk/*", { cwd }), []);
+        const { stdout } = await exec("du", ["-sk", "node_modules"], { cwd });
+        assert.ok(Number.parseInt(stdout, 10) * 1024 <= installedBytesMax, stdout);
         const program = `for (const name of ["@grpc/grpc-js", "@opentelemetry/sdk-trace", "yaml"]) require(name);`;
         await exec(process.execPath, ["--eval", program], { cwd });
       });

@@ -8,7 +8,7 @@ import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { isInstalled, Subprocess, scratch } from "@quorate/testkit";
 import { onlyInDrills } from "../support/drill.ts";
-import { previousRelease } from "../support/previous-release.ts";
+import { builtRelease, lastReleases } from "../support/previous-release.ts";
 
 const isolated = ["--user", "--map-root-user", "--net", "--mount"];
 const skip =
@@ -48,7 +48,8 @@ test("deploys of the installed package", { skip, timeout: 1_800_000 }, async (co
   await context.test("pm2 reload keeps one singleton running, and fails no write", (inner) =>
     runDrill(inner, "pm2", project),
   );
-  await context.test("replicas of the last release are replaced in place and by temporary ones", (inner) =>
-    runDrill(inner, "upgrade", project, join(previousRelease(inner), "packages/quorate/src/index.ts")),
-  );
+  for (const release of lastReleases)
+    await context.test(`replicas of ${release} are replaced in place and by temporary ones`, (inner) =>
+      runDrill(inner, "upgrade", project, join(builtRelease(inner, release), "dist/index.js")),
+    );
 });

@@ -1,6 +1,6 @@
 /**
  * The tests of past releases that fail with this code. Each entry gives the wrong result that was corrected, or the internal detail
- * that the test assumed. Any other failure is a break: fix the code.
+ * that the test assumed, or how two releases contradict each other. Any other failure is a break: fix the code.
  */
 
 import type { Exception } from "./verdict.ts";
@@ -17,7 +17,7 @@ export const exceptions: readonly Exception[] = [
     error: /Missing expected rejection.*data-locked/s,
   },
   {
-    correctedResult:
+    conflictOfReleases:
       "join() rejected peers without dataDir. Since 0.4.0 that starts a temporary replica, which waits for its peers.",
     tests: {
       "557648e:packages/cli/test/join.test.ts": ["rejects options that would split or expose a cluster"],

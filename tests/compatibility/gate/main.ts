@@ -130,7 +130,7 @@ async function main(): Promise<number> {
       new Map(sources),
     ).filter((problem) => problem.startsWith(nameOf(file)));
   const failed = files.filter((file) => problemsOf(file).length > 0);
-  for (const file of failed.length > repeatedFilesMax ? [] : failed) {
+  for (const file of values.all || failed.length > repeatedFilesMax ? [] : failed) {
     console.log(`\nRepeating ${nameOf(file)} alone, after:\n${problemsOf(file).join("\n")}`);
     results = [
       ...results.filter((result) => nameOf(result) !== nameOf(file)),

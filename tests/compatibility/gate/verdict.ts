@@ -8,7 +8,11 @@ export type Exception = {
   readonly tests: Readonly<Record<string, readonly string[]>>;
   /** Matches the error with its stack, so that a test that fails in another way still fails the gate. A test that would hang, is slow, or fails only sometimes is `not run`. */
   readonly error: RegExp | "not run";
-} & ({ readonly correctedResult: string } | { readonly internalDetail: string });
+} & (
+  | { readonly correctedResult: string }
+  | { readonly internalDetail: string }
+  | { readonly conflictOfReleases: string }
+);
 
 /** The name of a test file, in the form that `git show` accepts. */
 export function nameOf({ release, file }: Pick<Result, "release" | "file">): string {

@@ -28,11 +28,11 @@ export async function checkImpatience(round: Round, name: string): Promise<void>
   for (const client of [web, worker]) await run(client, () => undefined);
   // Work outlasts the requests to the store, however slow the network is.
   const workMs = 100 + Math.ceil(round.nowMs - startMs);
-  const waitMs = Math.ceil(workMs * random.pick([0.5, 1.5, 3]));
+  const waitMs = Math.ceil(workMs * random.pick([0.4, 0.5, 1.5, 3]));
   const usesSignal = random.chance(500_000);
   const grants = { web: 0, worker: 0 };
   const errors: Error[] = [];
-  const [warmUpRounds, rounds] = [6, 16];
+  const [warmUpRounds, rounds] = [6, 22];
   let elapsedRounds = 0;
   const request = async (who: keyof typeof grants, limits: Limits): Promise<void> => {
     const work = (): Promise<void> => {
@@ -47,7 +47,8 @@ export async function checkImpatience(round: Round, name: string): Promise<void>
   const loop = async (): Promise<void> => {
     while (isRunning()) await request("worker", {});
   };
-  const tasks = [loop()];
+  // With two patient tasks, a place reaches the front only if it lasts for a whole hold.
+  const tasks = [loop(), loop()];
   for (; isRunning(); elapsedRounds += 1 / 8) {
     const abort = new AbortController();
     if (usesSignal) tasks.push(round.sleep(waitMs).then(() => abort.abort()));

@@ -77,7 +77,7 @@ async function checkHealed(
   if (round.random.chance(400_000))
     await round.insist(() => checkProgress(contention, `${round.prefix}script${++attempts}`));
   for (const script of [checkImpatience, checkWholeTtl])
-    if (round.random.chance(250_000))
+    if (round.random.chance(400_000))
       await round.insist(() => script(round, `${round.prefix}script${++attempts}`));
   await round.insist(() => client.delete({ prefix: round.prefix }));
 }
