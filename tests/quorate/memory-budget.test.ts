@@ -91,3 +91,12 @@ test("a transaction that returns most of the budget arrives whole over every tra
     assert.ok(Buffer.concat(deleted.value.prevKvs.map(({ value }) => value)).equals(Buffer.concat(values)));
   }
 });
+
+test("a revocation does not pass its client's earlier puts with the lease", async () => {
+  await using cluster = await join({ server: { memoryBudgetBytes: 48 << 20 } });
+  const { id } = await cluster.lease({ ttlSeconds: 600 });
+  const options = { timeoutMs: 60_000 };
+  const puts = Array.from({ length: 1600 }, (_, at) => cluster.put(`l/${at}`, "", { ...options, lease: id }));
+  await Promise.all([...puts, cluster.revokeLease(id, options)]);
+  assert.equal(await cluster.count({ prefix: "l/" }), 0);
+});

@@ -3,7 +3,14 @@
  * here.
  */
 
-import { AuthenticateRequest, authService, type Method, registryService } from "@quorate/etcd-api";
+import {
+  AuthenticateRequest,
+  authService,
+  type LeaseRevokeRequest,
+  leaseService,
+  type Method,
+  registryService,
+} from "@quorate/etcd-api";
 import { pause } from "@quorate/foundation";
 import { checkOptions, type Rules, rule } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
@@ -13,6 +20,7 @@ import type { Settings } from "../settings.ts";
 import { Balancer } from "./balancer.ts";
 import type { CallMetadata, DuplexStream } from "./connection.ts";
 import { canceledError, type Endpoint, encodeToBuffer } from "./endpoint.ts";
+import { LeasedPuts } from "./leased-puts.ts";
 import { followsWatches, isRepeatable, needsLeader } from "./repeatable.ts";
 import { TokenSource } from "./token.ts";
 
@@ -84,6 +92,8 @@ export class Caller {
   readonly lifetime: AbortSignal;
   /** The number of successful calls that needed a leader. An increase shows that an outage is over. */
   leaderResponses = 0;
+  /** @internal */
+  readonly leasedPuts = new LeasedPuts();
   private readonly closing = new AbortController();
   private readonly tokens: TokenSource | null;
   /** A server has rejected a call that had no token: older releases take no password with a registry call. */
@@ -109,6 +119,12 @@ export class Caller {
     const plan = this.plan(method, request, options);
     const message = encodeToBuffer(method, request);
     if (this.starting.size > 0 && followsWatches(method, request)) await this.watchesStarted(method, plan);
+    if (method.path === leaseService.methods.leaseRevoke.path) {
+      const [{ id }, { clock }] = [request as LeaseRevokeRequest, this.settings];
+      // The other half of the time is for the revocation itself.
+      const waitMs = this.leftMs(plan) / 2;
+      if (this.leasedPuts.has(id)) await this.leasedPuts.ended(id, clock, waitMs, options.signal);
+    }
     const tried = new Set<Endpoint>();
     let renewals = 0;
     let wasUnknown = false;

@@ -69,7 +69,10 @@ export async function put(
   value: Bytes,
   options: PutOptions & CallOptions,
 ): Promise<PutResult> {
-  return readPut(await caller.unary(methods.put, putRequest(key, value, options), options));
+  const request = putRequest(key, value, options);
+  const response = caller.unary(methods.put, request, options);
+  if (request.lease !== 0n) caller.leasedPuts.add(request.lease, response);
+  return readPut(await response);
 }
 
 /** Options of the client's `put`. */
