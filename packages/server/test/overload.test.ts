@@ -658,3 +658,11 @@ test("slow readers of large lists that fill the share are not dropped, and delay
   for (const client of clients) client.resume();
   for (const list of lists) assert.equal((await kit.time.run(list.response())).kvs.length, 110);
 });
+
+test("large puts that wait for their turn count once, so a burst of three quarters of the pool is served", async () => {
+  const { kit, server } = await start(0, ["a"], { requestBytesMax: 128 * 1024 });
+  const request = { key: bytesOf("k"), value: new Uint8Array(100_000) };
+  const calls = times(27, (at) => new MeteredConnection(server, `one:${at}`).begin(put, request));
+  await kit.until(() => calls.every(({ status }) => status !== null));
+  assert.deepEqual(new Set(calls.map(({ status }) => status)), new Set(["0 "]));
+});

@@ -90,7 +90,8 @@ export class WriteQueue {
     options: StoreCallOptions,
   ): Promise<Outcome> {
     const { propose } = this;
-    if (!returnsRows(command)) return window.run(account, units, () => propose(command, options));
+    if (!returnsRows(command))
+      return window.run(account, units, () => propose(command, options), command.kind === "put");
     const size = this.store.responseBytesInSteps(command).next();
     const asBulk = () => this.runBulk(command, units, account, options);
     if (size.done !== true || size.value > account.allowedBytes) return asBulk();
@@ -166,7 +167,12 @@ class WriteWindow {
     return this.units < this.unitsMax && this.queue.size === 0;
   }
 
-  run<Value>(account: CallAccount, cost: number, propose: () => Promise<Value>): Promise<Value> {
+  run<Value>(
+    account: CallAccount,
+    cost: number,
+    propose: () => Promise<Value>,
+    isPut = false,
+  ): Promise<Value> {
     // Whole numbers, so that the sum returns to zero. Reads of the past have no known cost.
     const units = Math.max(1, Math.round(Math.min(cost, 16 * this.unitsMax)));
     const { client } = account;
@@ -174,8 +180,8 @@ class WriteWindow {
     // The only write of its connection would be next anyway. In the queue, it would wait for one more round trip.
     if (units <= smallWriteUnits && client.openWrites === 0 && this.passingUnits < this.unitsMax)
       return this.track(client, units, propose(), this.clock.now(), true);
-    // A decoded transaction takes about as much memory as its message.
-    const decodedBytes = units > smallWriteUnits ? account.requestBytes : 0;
+    // A decoded transaction takes about as much memory as its message. The value of a put is a view of it.
+    const decodedBytes = units > smallWriteUnits && !isPut ? account.requestBytes : 0;
     if (decodedBytes > 0 && !account.take(decodedBytes)) return Promise.reject(account.requestError());
     const deadlineMs = this.clock.now() + slotWaitMs;
     client.openWrites++;
