@@ -130,3 +130,13 @@ test("revoke, revokeLease and leader accept null for their options", async () =>
   await client.revokeLease((await client.lease({ ttlSeconds: 600 })).id, wrong(null));
   assert.deepEqual([await client.leaseIds(), await client.leader("none", wrong(null))], [[], null]);
 });
+
+test("lock works as an array's callback, with waitMs: false, and with any TTL beside a lease", async () => {
+  const cluster = await startCluster(["a"]);
+  await using client = await connect({ endpoints: cluster.members[0].server.urls });
+  await Promise.all(["a", "b"].map<Promise<unknown>>(wrong(client.lock.bind(client))));
+  await assert.rejects(client.lock("b", wrong({ waitMs: false })), { code: "lock-timeout" });
+  const lease = await client.lease({ ttlSeconds: 600 });
+  const { key } = await client.lock("c", wrong({ lease, ttlSeconds: "30" }));
+  assert.equal((await client.get(key))?.lease, lease.id);
+});

@@ -220,7 +220,8 @@ export class Client implements AsyncDisposable {
 
   /** Acquires a distributed lock. Resolves when the lock is held. */
   lock(name: Bytes, options: LockOptions = {}): Promise<Lock> {
-    return lock(this.deps, name, options);
+    // oxlint-disable-next-line prefer-rest-params -- as in `get`
+    return lock(this.deps, name, Array.isArray(arguments[2]) ? {} : options);
   }
 
   /**

@@ -103,13 +103,15 @@ export async function acquireFirstPosition(
 
 function checkQueueOptions(options: QueueOptions): void {
   checkOptions<QueueOptions>("a lock or an election", options, {
-    ttlSeconds: rule.integer,
+    ttlSeconds: options?.lease ? true : rule.integer,
     lease: (_, lease: Lease) => {
       if (typeof lease.throwIfLost !== "function")
         throw new ClientError("invalid", "the option lease must be a result of client.lease(), not its ID");
     },
     waitMs: (_, waitMs: number) =>
-      (typeof waitMs === "number" && !Number.isNaN(waitMs)) || checkInteger("waitMs", waitMs, 0),
+      (waitMs as unknown) === false ||
+      (typeof waitMs === "number" && !Number.isNaN(waitMs)) ||
+      checkInteger("waitMs", waitMs, 0),
     signal: rule.signal,
   });
 }
