@@ -212,6 +212,12 @@ onBothServers("locks and elections", {}, (start) => {
     await outcome;
   });
 
+  test("work that commits and unlocks in one guarded transaction succeeds", async () => {
+    const work = (lock: Lock) =>
+      lock.guard(client.txn()).do(op.put("result", ""), op.delete(lock.key)).commit();
+    assert.ok((await client.withLock("unlocks", work)).succeeded);
+  });
+
   test("a caller's lease can back several locks, and survives their release", async () => {
     await using lease = await client.lease({ ttlSeconds: 30 });
     const locks = [await client.lock("many/1", { lease }), await client.lock("many/2", { lease })];

@@ -16,7 +16,7 @@ import { checkOptions } from "../arguments.ts";
 import { type Caller, type CallOptions, callRules, type InnerOptions } from "../calls/caller.ts";
 import { ClientError } from "../client-error.ts";
 import { expect, type Operation, op, type Results, revisionOf } from "./operation.ts";
-import { type Bytes, type Selection, toBytes, toWireRange } from "./selection.ts";
+import { type Bytes, keyId, type Selection, toBytes, toWireRange } from "./selection.ts";
 
 type Operations = readonly Operation<unknown>[];
 
@@ -92,7 +92,9 @@ export class Txn<Then extends Operations = readonly [], Else extends Operations 
       const { revision, succeeded } = await this.else(read).commit(options);
       return { revision, succeeded, results: [] } as unknown as TxnResult<Then, Else>;
     }
-    return this.read(await this.caller.unary(kvService.methods.txn, this.toRequest(), options));
+    const result = this.read(await this.caller.unary(kvService.methods.txn, this.toRequest(), options));
+    if (result.succeeded) for (const each of this.compares) successListeners.get(each)?.(this.success);
+    return result;
   }
 
   private read({ header, succeeded, responses }: TxnResponse): TxnResult<Then, Else> {
@@ -104,6 +106,16 @@ export class Txn<Then extends Operations = readonly [], Else extends Operations 
     const results = operations.map((operation, index) => operation.read(responses[index]?.response ?? null));
     return { revision: revisionOf(header), succeeded, results } as unknown as TxnResult<Then, Else>;
   }
+}
+
+const successListeners = new WeakMap<Compare, (operations: Operations) => void>();
+
+/** Calls the listener when a transaction with this comparison has deleted the compared key. */
+export function onGuardedDeletion(guard: Compare, listener: () => void): void {
+  successListeners.set(guard, (operations) => {
+    for (const { request } of operations)
+      if (request.case === "requestDeleteRange" && keyId(request.value.key) === keyId(guard.key)) listener();
+  });
 }
 
 /** Creates an empty transaction. */

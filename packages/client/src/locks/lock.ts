@@ -4,6 +4,7 @@
 
 import { checkFunction } from "../arguments.ts";
 import type { Bytes } from "../keys/selection.ts";
+import { onGuardedDeletion } from "../keys/txn.ts";
 import type { HeldPosition, QueuePosition } from "./position.ts";
 import { acquireFirstPosition, type QueueDeps, type QueueOptions } from "./queue.ts";
 import { goneError } from "./queue-key.ts";
@@ -50,10 +51,14 @@ export async function withLock<T>(
   const acquired = await acquireFirstPosition(deps, name, null, options);
   const { queueKey } = acquired;
   queueKey.isVerified = true;
+  // The work may commit and unlock in one transaction, which proves that it still had the lock.
+  let hasUnlocked = false;
+  onGuardedDeletion(acquired.position.held, () => (hasUnlocked = true));
   let result: T;
   {
     await using held = toLock(acquired);
     result = await work(held);
+    if (hasUnlocked) return result;
     held.throwIfLost();
   }
   if (queueKey.wasGone) throw goneError(queueKey.key);
