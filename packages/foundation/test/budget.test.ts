@@ -10,7 +10,7 @@ test("the shares of any budget add up to no more than the budget, and hold the l
       const bytes = factor * memoryBudgetBytesMin(requestBytesMax);
       const { totalBytes, poolBytes, responseReserveBytes, ...shares } = memoryShares(bytes, requestBytesMax);
       assert.ok(Object.values(shares).reduce((sum, share) => sum + share) <= totalBytes);
-      assert.ok(poolBytes <= totalBytes);
+      assert.ok(poolBytes + shares.essentialBytes <= totalBytes);
       assert.ok(shares.requestBytes >= 4 * requestBytesMax && shares.proposalBytes >= 1.5 * requestBytesMax);
       assert.ok(shares.responseBytes - responseReserveBytes >= 8 * requestBytesMax);
     }
