@@ -90,3 +90,69 @@ test("unfinished bodies that fill the budget leave room for the leader's address
   for (const socket of sockets) socket.destroy();
   await until(isEmpty);
 });
+
+/** Registers 60 instances of `web`, each with large tags and metadata, and a small one of `db`. */
+async function fillRegistry(url: string): Promise<void> {
+  const register = async (service: object): Promise<void> => {
+    const body = JSON.stringify(service);
+    const response = await fetch(`${url}/v1/agent/service/register`, { method: "PUT", body });
+    assert.equal(response.status, 200, await response.text());
+  };
+  const texts = (count: number, prefix: string, length: number) =>
+    Array.from({ length: count }, (_, at) => `${prefix}-${at}é"😀`.padEnd(length, "x"));
+  await register({ Name: "db" });
+  for (let at = 0; at < 60; at++)
+    await register({
+      Name: "web",
+      ID: `web-${at}`,
+      Tags: texts(100, String(at), 190),
+      Meta: Object.fromEntries(texts(40, "meta", 500).entries()),
+      Check: { TTL: "1h", Status: "passing" },
+    });
+}
+
+const registryLists = [
+  "/v1/catalog/services",
+  "/v1/catalog/service/web",
+  "/v1/health/service/web",
+  "/v1/health/state/any",
+  "/v1/agent/services",
+  "/v1/agent/checks",
+  "/v1/agent/health/service/name/web",
+  "/prometheus/targets",
+];
+
+test("a registry read that the process has no memory for gets 413 with the remedy, and a small one is served", async () => {
+  const { budget, url } = await start(0);
+  await fillRegistry(url);
+  budget.pool.measureFill = () => 1.2;
+  for (const path of [...registryLists, "/eureka/apps"]) {
+    const response = await fetch(url + path);
+    assert.equal(response.status, 413, path);
+    assert.match(await response.text(), /one service.*more memory/);
+  }
+  assert.equal((await fetch(`${url}/v1/health/service/db`)).status, 200);
+  const other = budget.open("127.0.0.1:1", false, 1);
+  other.holdUnsent(1 << 20, { bufferedBytes: 1 << 20, abort: () => undefined });
+  assert.equal((await fetch(`${url}/v1/agent/services`)).status, 429, "while another response is unsent");
+  other.close();
+});
+
+test("a registry read that fits only once is served whole and uncompressed", async () => {
+  const { budget, url } = await start(0);
+  await fillRegistry(url);
+  const marginBytes = budget.shares.totalBytes / 4;
+  for (const path of registryLists) {
+    budget.pool.measureFill = () => 0;
+    const pretty = await (await fetch(`${url}${path}?pretty`)).text();
+    assert.ok(pretty === `${JSON.stringify(JSON.parse(pretty), null, 4)}\n`, path);
+    assert.equal(new Set(pretty.match(/(?<=web-)\d+|\d+(?=-99é)/g)).size, 60, path);
+    const expected = JSON.stringify(JSON.parse(pretty));
+    const freeBytes = Buffer.byteLength(expected);
+    budget.pool.measureFill = (moreBytes) => (moreBytes + marginBytes) / freeBytes;
+    await until(() => budget.pool.responseBytes === 0);
+    const response = await fetch(url + path);
+    assert.equal(response.headers.get("content-encoding"), null, path);
+    assert.ok((await response.text()) === expected, path);
+  }
+});

@@ -162,7 +162,8 @@ export class BlockingQueries {
   private async finish(request: ConsulRequest, resource: Resource, after: number): Promise<ConsulResponse> {
     const shared = this.look(request, resource);
     const { index, answer } = await shared.look;
-    shared.answer ??= Promise.resolve(answer());
+    // A rejection is shared too, because finding that a response is too large takes time.
+    shared.answer ??= new Promise((resolve) => resolve(answer()));
     const { status, headers, body } = await shared.answer;
     const { answered } = resource;
     if (answered !== undefined) request.head.onClose(() => answered(index));

@@ -13,6 +13,7 @@ import type { MemberClock } from "@quorate/member";
 import type { HttpRequest, HttpResponse } from "@quorate/server";
 import type { Api } from "./api.ts";
 import { encodeAnswer } from "./compression.ts";
+import { canAllocate } from "./registry-response.ts";
 import type { RequestHead } from "./request.ts";
 import { type ConsulResponse, textResponse } from "./response.ts";
 
@@ -54,7 +55,7 @@ export async function serveRequest(
   }
   const openAccount = () => budget.open(plainHead.peer, found.route.isEssential, responseCopies);
   const account = openAccount();
-  const head = { ...plainHead, account, openAccount };
+  const head = { ...plainHead, account, openAccount, pool: budget.pool };
   head.onClose(() => account.close());
   if (!account.take(requestBytes + head.url.length)) {
     respond(request, response, textResponse(429, account.requestError().message));
@@ -78,7 +79,9 @@ export async function serveRequest(
       () => null,
     );
     if (answer === null || response.destroyed) return;
-    const backlogBytesMax = budget.shares.responseReserveBytes;
+    // gzip holds its output twice, and that may be as large as the body.
+    const canCompress = canAllocate(budget.pool, 2 * answer.body.length);
+    const backlogBytesMax = canCompress ? budget.shares.responseReserveBytes : 0;
     const encoded = await encodeAnswer(answer, head.headers["accept-encoding"], backlogBytesMax);
     const send = (): void => {
       respond(request, response, encoded, api.isClosing);

@@ -2,7 +2,7 @@
  * A request as routes see it, with the parameters that all of them have in common.
  */
 
-import { type CallAccount, parseDurationMs } from "@quorate/foundation";
+import { type CallAccount, type MemoryBudget, parseDurationMs } from "@quorate/foundation";
 import { parseBody } from "./fields.ts";
 import { badRequest } from "./response.ts";
 import { findUnknownFields, type KnownFields } from "./unknown-fields.ts";
@@ -25,6 +25,8 @@ export type RequestHead = {
   readonly account?: CallAccount;
   /** Opens another account for the same client, for a read that may outlive the request. @internal */
   readonly openAccount?: () => CallAccount;
+  /** The member's memory. @internal */
+  readonly pool?: MemoryBudget["pool"];
 };
 
 /** The required consistency. `default` and `consistent` are linearizable; `stale` is this member's current state. */

@@ -4,8 +4,9 @@
  */
 
 import type { Instance } from "@quorate/registry";
+import { encodeBody, registryResponse } from "../http/registry-response.ts";
 import type { ConsulRequest } from "../http/request.ts";
-import { badRequest, jsonResponse } from "../http/response.ts";
+import { badRequest } from "../http/response.ts";
 import type { Route } from "../http/routes.ts";
 import { clusterService } from "../services/catalog.ts";
 import { type CatalogRoutesDeps, readableSpellings } from "../services/catalog-routes.ts";
@@ -77,21 +78,21 @@ export function prometheusRoutes({ catalog, api, callerOf }: PrometheusRoutesDep
       method: "GET",
       path: "/prometheus/targets",
       handle: async (request) => {
+        // Labels copy the tags, so they exist only while their target is encoded.
         const groups = (await find(request)).map((target) => ({
-          targets: [placeOf(target)],
-          labels: labelsOf(target),
+          toJSON: () => ({ targets: [placeOf(target)], labels: labelsOf(target) }),
         }));
-        return jsonResponse(groups, request.isPretty);
+        return registryResponse(request, groups);
       },
     },
     {
       method: "GET",
       path: "/eureka/apps",
-      handle: async (request) => ({
-        status: 200,
-        headers: { "Content-Type": "application/xml" },
-        body: Buffer.from(eurekaApps(await find(request))),
-      }),
+      handle: async (request) => {
+        const targets = await find(request);
+        const body = encodeBody(request, () => eurekaApps(targets));
+        return { status: 200, headers: { "Content-Type": "application/xml" }, body };
+      },
     },
   ];
 }
@@ -139,12 +140,15 @@ const eurekaStatus: Readonly<Record<Target["health"], string>> = {
 };
 
 /** All instances as Eureka lists them: an application for each service. */
-function eurekaApps(targets: readonly Target[]): string {
+function* eurekaApps(targets: readonly Target[]): Generator<string> {
   const services = Map.groupBy(targets, ({ service }) => service.Service.toUpperCase());
-  const applications = [...services].map(([name, instances]) =>
-    element("application", element("name", text(name)) + instances.map(eurekaInstance).join("")),
-  );
-  return `<?xml version="1.0" encoding="UTF-8"?>\n${element("applications", applications.join(""))}\n`;
+  yield '<?xml version="1.0" encoding="UTF-8"?>\n<applications>';
+  for (const [name, instances] of services) {
+    yield `<application>${element("name", text(name))}`;
+    for (const instance of instances) yield eurekaInstance(instance);
+    yield "</application>";
+  }
+  yield "</applications>\n";
 }
 
 function eurekaInstance({ service, node, health, instance }: Target): string {

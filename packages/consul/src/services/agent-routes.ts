@@ -9,6 +9,7 @@ import type { RegistryCaller } from "@quorate/server";
 import type { Resource } from "../http/blocking.ts";
 import { bodyFields } from "../http/body-fields.ts";
 import { Fields } from "../http/fields.ts";
+import { registryResponse } from "../http/registry-response.ts";
 import type { ConsulRequest } from "../http/request.ts";
 import {
   badRequest,
@@ -114,18 +115,15 @@ export function agentRoutes({ catalog, registrar, api, callerOf }: AgentRoutesDe
       const services = own.map((instance) => describeService(instance, catalog.nodes.of(instance)));
       const kept = new Set(keep(request, shapes.service, services));
       const entries = own.map((instance, at) => [instance, services[at]] as const);
-      return jsonResponse(
+      return registryResponse(
+        request,
         byId(entries.filter(([, service]) => service !== undefined && kept.has(service))),
-        request.isPretty,
       );
     }),
     get("/v1/agent/service/:id", (request, caller) => oneService(catalog, registrar, request, caller)),
     get("/v1/agent/checks", (request) => {
       const checks = keep(request, shapes.check, ownChecks(catalog));
-      return jsonResponse(
-        Object.fromEntries(checks.map((check) => [check.CheckID, check])),
-        request.isPretty,
-      );
+      return registryResponse(request, Object.fromEntries(checks.map((check) => [check.CheckID, check])));
     }),
     get("/v1/agent/health/service/id/:id", (request, caller) => {
       const instance = knownService(registrar, named(request, "service ID"), caller);
@@ -242,7 +240,7 @@ function healthAnswer(
         );
   return isText
     ? textResponse(statusOf[worst], worst)
-    : jsonResponse(value(found), request.isPretty, statusOf[worst]);
+    : registryResponse(request, value(found), statusOf[worst]);
 }
 
 function knownService(registrar: Registrar, id: string, caller: RegistryCaller): Instance | null {

@@ -8,6 +8,7 @@ import type { Shape } from "../filter/filter.ts";
 import type { Resource } from "../http/blocking.ts";
 import { bodyFields } from "../http/body-fields.ts";
 import { Fields } from "../http/fields.ts";
+import { registryResponse } from "../http/registry-response.ts";
 import type { ConsulRequest } from "../http/request.ts";
 import { badRequest, ConsulError, jsonResponse } from "../http/response.ts";
 import type { Route } from "../http/routes.ts";
@@ -302,7 +303,7 @@ function resourceOf(
       index: index(),
       newest: indexes.latest * watched.length + lagMax,
       answer: () => {
-        const answer = jsonResponse(value(spellings()), request.isPretty);
+        const answer = registryResponse(request, value(spellings()));
         const headers = { ...answer.headers, ...stalenessHeaders(request, api.standing(serviceNamespace)) };
         return { ...answer, headers };
       },
