@@ -1,4 +1,4 @@
-/** Real processes of the last release are replaced one at a time, while a client of each member writes. */
+/** Real processes of a past release are replaced one at a time, while a client of each member writes. */
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -11,8 +11,7 @@ import { program, quorate } from "@quorate/testkit/fixtures/processes";
 import { lastReleases, previousRelease } from "../support/previous-release.ts";
 import { runCommand } from "../support/run-client-command.ts";
 
-const skip =
-  process.env["QUORATE_LONG_TESTS"] === undefined ? `a drill: it installs release ${release}` : false;
+const skip = process.env["QUORATE_LONG_TESTS"] === undefined ? "a drill: it runs past releases" : false;
 const names = ["a", "b", "c"];
 /** Each step waits for this many writes through each member, so that logs are compacted during the upgrade. */
 const snapshotCount = 50;
