@@ -73,6 +73,29 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     });
   });
 
+  test("a release is repeated after errors that are not transient", async (context) => {
+    await using cluster = await start();
+    const { endpoints } = cluster;
+    const clock = new TestClock();
+    const client = await clientFor(context, { endpoints, clock });
+    const { key, release } = await client.lock("job", { ttlSeconds: 3_600 });
+    await client.auth.addUser("root", "secret");
+    await client.auth.grantRole("root", "root");
+    await client.auth.enable();
+    const root = await clientFor(context, {
+      endpoints,
+      credentials: { username: "root", password: "secret" },
+    });
+    const isStored = async (): Promise<boolean> => {
+      clock.advanceSync(500);
+      return (await root.get(key)) !== null;
+    };
+    await assert.rejects(release(), { isTransient: false });
+    for (let step = 0; step < 20; step++) await isStored();
+    await root.auth.disable();
+    await until(async () => !(await isStored()));
+  });
+
   test("a run that holds up later slots for a minute is reported", async (context) => {
     await using cluster = await start();
     // Only the timer of the report is shortened.

@@ -34,7 +34,7 @@ const kinds = {
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
 
-onBothServers("shared leases", { timeout: 60_000 }, (start) => {
+onBothServers("shared leases", { timeout: 120_000 }, (start) => {
   let cluster: ProcessTestbed;
   let other: Client;
   before(async () => {

@@ -171,10 +171,17 @@ export class LocalQueue {
     return Math.max(limit, Math.floor(Math.min(placesMax, this.otherKeys - limit) / 2));
   }
 
+  /** Opens places for the late tasks that wait for a put with a longer timeout than their own. */
   private openLate(): void {
     this.endStall();
-    for (const waiter of this.late)
-      if (waiter.place === null && this.entering.size < waiter.request.limit + placesMax) this.open(waiter);
+    let longestMs = 0;
+    for (const place of this.entering)
+      longestMs = Math.max(longestMs, this.waiterAt.get(place)?.request.timeoutMs ?? 0);
+    for (const waiter of this.late) {
+      const { timeoutMs, limit } = waiter.request;
+      if (waiter.place === null && timeoutMs < longestMs && this.entering.size < limit + placesMax)
+        this.open(waiter);
+    }
   }
 
   private endStall(): void {

@@ -174,6 +174,7 @@ export class QueueKey {
   /** Repeats the removal until its outcome is known, or the client is closed. */
   private async removeLater(): Promise<void> {
     const { lifetime, settings } = this.caller;
+    const expiryMs = settings.clock.now() + this.lease.ttlSeconds * 1_000;
     this.completion = this.keyLease.abandon(this);
     for (let failures = 1; this.completion !== null; failures++) {
       await pause(settings.clock, backOffMs(failures, settings.random), lifetime);
@@ -182,7 +183,8 @@ export class QueueKey {
         await this.complete();
       } catch (error) {
         // As without a permission, only the end of the lease may help.
-        if (!toClientError(error).isTransient && !this.lease.isHeld()) return;
+        const hasEnded = !this.lease.isHeld() && settings.clock.now() > expiryMs;
+        if (hasEnded && !toClientError(error).isTransient) return;
       }
     }
   }
