@@ -59,6 +59,7 @@ test("every command and flag that a message mentions exists", () => {
         "cli/src/sim/worker-pool.ts",
         "cli/src/serve/node-settings.ts",
         "cli/src/serve/v8-settings.ts",
+        "daemon/src/assembly/memory-gauge.ts",
         "cli/src/client-commands/doctor/read-logs.ts",
       ].includes(file)
     )
