@@ -78,7 +78,7 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     const { endpoints } = cluster;
     const clock = new TestClock();
     const client = await clientFor(context, { endpoints, clock });
-    const { key, release } = await client.lock("job", { ttlSeconds: 3_600 });
+    const lock = await client.lock("job", { ttlSeconds: 3_600 });
     await client.auth.addUser("root", "secret");
     await client.auth.grantRole("root", "root");
     await client.auth.enable();
@@ -88,9 +88,9 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     });
     const isStored = async (): Promise<boolean> => {
       clock.advanceSync(500);
-      return (await root.get(key)) !== null;
+      return (await root.get(lock.key)) !== null;
     };
-    await assert.rejects(release(), { isTransient: false });
+    await assert.rejects(lock.release(), { isTransient: false });
     for (let step = 0; step < 20; step++) await isStored();
     await root.auth.disable();
     await until(async () => !(await isStored()));
