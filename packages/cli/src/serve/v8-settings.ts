@@ -18,6 +18,8 @@ export function applyV8Settings(): void {
   // Calls in flight often outlive one collection. V8 would then allocate all later ones among the old objects, where they keep
   // what they point to alive long after their response.
   setFlagsFromString("--no-allocation-site-pretenuring");
+  // By default the heap grows to four times its live objects between collections, far beyond the memory budget under overload.
+  setFlagsFromString("--heap-growing-percent=40");
   // A lightly loaded member takes hours to run a function a few thousand times. The cheap optimizing compiler repays its cost
   // early, and the expensive one only under a heavy load. The defaults are 400, 500 and 3,000.
   setFlagsFromString("--invocation-count-for-maglev=150");

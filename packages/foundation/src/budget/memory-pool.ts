@@ -9,6 +9,8 @@ import type { MemoryShares } from "./memory-shares.ts";
 const leaseBytes = 400;
 /** Small requests live on the JavaScript heap, which does not grow with the budget. */
 const borrowedRequestBytesMax = 512 * 1024 * 1024;
+/** Requests borrow less while responses are backed up, because they would only wait, and lengthen garbage collections. */
+const responseWeight = 5;
 
 /**
  * The measured fill at which each use stops growing, whatever its share. Long-lived state stops first, so that its clients can still
@@ -73,7 +75,10 @@ export class MemoryPool {
 
   /** What requests may hold now. */
   get requestLimitBytes(): number {
-    const leftBytes = Math.min(this.requestBytesMax, this.unreservedBytes - this.responseBytes);
+    const leftBytes = Math.min(
+      this.requestBytesMax,
+      this.unreservedBytes - responseWeight * this.responseBytes,
+    );
     return Math.max(this.shares.requestBytes, leftBytes);
   }
 
