@@ -6,7 +6,15 @@ import { once } from "node:events";
 import { after, before, suite, type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { promisify } from "node:util";
-import { type Client, type ClientError, type ClientOptions, connect, type Hold } from "@quorate/client";
+import {
+  type Client,
+  type ClientError,
+  type ClientOptions,
+  connect,
+  type Hold,
+  type Lock,
+  op,
+} from "@quorate/client";
 import { until } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
@@ -323,6 +331,85 @@ onBothServers("shared leases", { timeout: 120_000 }, (start) => {
     const client = await open(context, { clock: new TestClock() });
     const work = client.withLock("read", (lock) => other.delete(lock.key).then(() => lock.lease));
     await assert.rejects(work, { code: "lease-lost" });
+  });
+
+  for (const state of ["free", "held", "out of reach"])
+    test(`a waitMs that ends between the lease and the key of a lock that is ${state}`, async (context) => {
+      const time = new TestClock();
+      const leased = Promise.withResolvers<void>();
+      const setTimer = (callback: () => void, delayMs: number): (() => void) => {
+        // Only the renewal of the new lease is this far away.
+        if (delayMs > 900_000) leased.resolve();
+        return time.setTimer(callback, delayMs);
+      };
+      const [client, proxy] = await openThroughProxy(context, { clock: { now: () => time.now(), setTimer } });
+      if (state === "held") await other.lock(`distant ${state}`);
+      const outcome = client.lock(`distant ${state}`, { waitMs: 600, ttlSeconds: 3_000 }).then(
+        () => "granted",
+        (error: unknown) => (error as ClientError).code,
+      );
+      await nextTurn();
+      time.advanceSync(400);
+      await leased.promise;
+      proxy.isSilent = state === "out of reach";
+      await nextTurn();
+      time.advanceSync(proxy.isSilent ? 600 : 400);
+      await nextTurn();
+      time.advanceSync(1);
+      assert.equal(await outcome, state === "free" ? "granted" : "lock-timeout");
+    });
+
+  const deletions: Record<string, (client: Client, lock: Lock) => Promise<unknown>> = {
+    key: (client, { key }) => client.delete(key),
+    prefix: (client) => client.delete({ prefix: "unlock/" }),
+    transaction: (client, { key }) =>
+      client
+        .txn()
+        .do(client.txn().do(op.delete(key)).nested())
+        .commit(),
+  };
+  for (const [by, unlock] of Object.entries(deletions))
+    test(`work that deletes its lock by ${by} succeeds only if it has held it until its last step`, async (context) => {
+      const clock = new TestClock();
+      const client = await open(context, { clock });
+      await client.withLock("unlock", (lock) => unlock(client, lock));
+      const continues = async (lock: Lock): Promise<void> => {
+        await unlock(client, lock);
+        clock.advanceSync(10);
+      };
+      await assert.rejects(client.withLock("unlock", continues), { code: "lease-lost" });
+      const isLate = async (lock: Lock): Promise<void> => {
+        await other.delete(lock.key);
+        await other.put("unlock/next", "");
+        await unlock(client, lock);
+      };
+      await assert.rejects(client.withLock("unlock", isLate), { code: "lease-lost" });
+      await other.delete("unlock/next");
+    });
+
+  for (const source of ["lock", "key"])
+    test(`keys on a lease that was read from the ${source} outlast the lock's key until the release`, async (context) => {
+      const client = await open(context);
+      const lock = await client.lock("outlast");
+      const lease = source === "lock" ? lock.lease.id : ((await other.get(lock.key))?.lease ?? 0n);
+      await other.put("outlasting", "", { lease });
+      await other.delete(lock.key);
+      await until(() => lock.signal.aborted);
+      await client.withLock("outlast", () => undefined, { waitMs: 0 });
+      assert.ok(lock.lease.isHeld());
+      assert.notEqual(await other.get("outlasting"), null);
+      await lock.release();
+      assert.equal(await other.get("outlasting"), null);
+    });
+
+  test("a lease that is first read after the release has its real ID, and ends", async (context) => {
+    const client = await open(context, { clock: new TestClock() });
+    const lock = await client.lock("afterwards", { ttlSeconds: 600 });
+    const stored = await other.get(lock.key);
+    await lock.release();
+    assert.equal(lock.lease.id, stored?.lease);
+    assert.notEqual((await client.lock("afterwards", { ttlSeconds: 600 })).lease.id, lock.lease.id);
+    await until(async () => !(await other.leaseIds()).includes(lock.lease.id));
   });
 
   test("a lock treats `lease: null` as no lease", async (context) => {

@@ -20,7 +20,8 @@ import type { Settings } from "../settings.ts";
 import { Balancer } from "./balancer.ts";
 import type { CallMetadata, DuplexStream } from "./connection.ts";
 import { canceledError, type Endpoint, encodeToBuffer } from "./endpoint.ts";
-import { LeasedPuts } from "./leased-puts.ts";
+import { LeasedWrites } from "./leased-writes.ts";
+import { OwnDeletions } from "./own-deletions.ts";
 import { followsWatches, isRepeatable, needsLeader } from "./repeatable.ts";
 import { TokenSource } from "./token.ts";
 
@@ -93,7 +94,9 @@ export class Caller {
   /** The number of successful calls that needed a leader. An increase shows that an outage is over. */
   leaderResponses = 0;
   /** @internal */
-  readonly leasedPuts = new LeasedPuts();
+  readonly leasedWrites = new LeasedWrites();
+  /** @internal */
+  readonly ownDeletions = new OwnDeletions();
   private readonly closing = new AbortController();
   private readonly tokens: TokenSource | null;
   /** A server has rejected a call that had no token: older releases take no password with a registry call. */
@@ -117,13 +120,24 @@ export class Caller {
     if (this.needsFakeTimeout(options))
       return this.withFakeTimeout(method.name, options, (inner) => this.unary(method, request, inner));
     const plan = this.plan(method, request, options);
-    const message = encodeToBuffer(method, request);
+    const response = this.send(method, request, encodeToBuffer(method, request), plan, options);
+    this.leasedWrites.track(method, request, response);
+    return await response;
+  }
+
+  private async send<Request extends object, Response extends object>(
+    method: Method<Request, Response>,
+    request: Request,
+    message: Buffer,
+    plan: Plan,
+    options: InnerOptions,
+  ): Promise<Response> {
     if (this.starting.size > 0 && followsWatches(method, request)) await this.watchesStarted(method, plan);
     if (method.path === leaseService.methods.leaseRevoke.path) {
       const [{ id }, { clock }] = [request as LeaseRevokeRequest, this.settings];
       // The other half of the time is for the revocation itself.
       const waitMs = this.leftMs(plan) / 2;
-      if (this.leasedPuts.has(id)) await this.leasedPuts.ended(id, clock, waitMs, options.signal);
+      if (this.leasedWrites.has(id)) await this.leasedWrites.ended(id, clock, waitMs, options.signal);
     }
     const tried = new Set<Endpoint>();
     let renewals = 0;
@@ -136,6 +150,7 @@ export class Caller {
         const response = await this.attempt(method, message, endpoint, plan, token);
         this.balancer.succeeded(endpoint);
         if (plan.requiresLeader) this.leaderResponses++;
+        this.ownDeletions.report(method, request, response);
         return response;
       } catch (cause) {
         const error = toClientError(cause);

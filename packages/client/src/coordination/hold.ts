@@ -5,6 +5,7 @@
 import type { Compare } from "@quorate/etcd-api";
 import { isError } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
+import { dependOnLease } from "../calls/leased-writes.ts";
 import type { ClientError } from "../client-error.ts";
 import type { Bytes } from "../keys/selection.ts";
 import { compare } from "../keys/txn.ts";
@@ -49,7 +50,7 @@ export function createHold(
   const hold: Hold = {
     signal,
     fencingToken,
-    held: compare.createRevision(key).equals(fencingToken),
+    held: dependOnLease(compare.createRevision(key).equals(fencingToken), lease.id),
     throwIfLost() {
       // Reading the clock aborts the signal of a lease that has expired.
       lease.isHeld();

@@ -69,10 +69,7 @@ export async function put(
   value: Bytes,
   options: PutOptions & CallOptions,
 ): Promise<PutResult> {
-  const request = putRequest(key, value, options);
-  const response = caller.unary(methods.put, request, options);
-  if (request.lease !== 0n) caller.leasedPuts.add(request.lease, response);
-  return readPut(await response);
+  return readPut(await caller.unary(methods.put, putRequest(key, value, options), options));
 }
 
 /** Options of the client's `put`. */

@@ -185,8 +185,10 @@ export class LeaseHub {
     };
   }
 
-  /** An ended lease that stands for one whose ID has passed to another user. The store does not know its ID. */
-  ended({ id, ttlSeconds }: Lease): Lease {
+  /** Returns a released lease, or a stand-in with an unknown ID while a revocation of the real one would hit another user. */
+  ended(released: Lease): Lease {
+    const { id, ttlSeconds } = released;
+    if (![...this.held.keys()].some((each) => each.id === id)) return released;
     const lease = this.keepAlive(id ^ (1n << 62n), ttlSeconds, this.caller.settings.clock.now(), {
       ttlSeconds,
     });

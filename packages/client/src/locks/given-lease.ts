@@ -29,6 +29,7 @@ export function useGivenLease(caller: Caller, lease: Lease, isUsed: () => boolea
     isReused: false,
     refresh: () => Promise.resolve(),
     expose: () => lease,
+    hasOtherUses: () => Promise.resolve(false),
     discard: () => undefined,
     tidy: () => Promise.resolve(),
     async remove(key, options) {

@@ -70,6 +70,16 @@ export class LeasePool {
     if (this.idle.push(idle) > idleMax) this.idle.shift();
   }
 
+  /** Ends the reuse of a released key's lease, and returns it for the program; see `LeaseHub.ended`. */
+  takeBack(lease: Lease): Lease {
+    const index = this.idle.findIndex(({ id }) => id === lease.id);
+    if (index < 0) return this.hub.ended(lease);
+    this.idle.splice(index, 1);
+    // After a failure the lease expires.
+    this.track(revokeLease(this.caller, lease.id, { timeoutMs: releaseTimeoutMs })).catch(() => undefined);
+    return lease;
+  }
+
   /** Records a removal, and returns whether the queue is used often enough for a lease to be kept for it. */
   isFrequent(queue: string, { ttlSeconds }: Lease): boolean {
     const nowMs = this.caller.settings.clock.now();
@@ -115,6 +125,7 @@ class PooledLease implements KeyLease {
   private isTidy: boolean;
   private checkedMs: number;
   private isPassedOn = false;
+  private isExposed = false;
 
   /** `idle` is null for a new lease. */
   constructor(pool: LeasePool, lease: Lease, queue: string | null, idle: IdleLease | null) {
@@ -133,7 +144,13 @@ class PooledLease implements KeyLease {
 
   expose(): Lease {
     this.queue = null;
-    return this.isPassedOn ? this.pool.hub.ended(this.lease) : this.lease;
+    this.isExposed = true;
+    return this.isPassedOn ? this.pool.takeBack(this.lease) : this.lease;
+  }
+
+  async hasOtherUses(key: QueueKey): Promise<boolean> {
+    const others = this.isExposed ? [] : await this.otherKeys(key, { timeoutMs: releaseTimeoutMs });
+    return this.isExposed || others.length > 0;
   }
 
   discard(): void {

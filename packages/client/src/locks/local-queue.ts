@@ -277,7 +277,17 @@ export class LocalQueue {
 
   private expire(waiter: Waiter): void {
     const { request, place } = waiter;
-    if (request.recipe.isBlocked === undefined) return this.giveUp(waiter, request.refusal());
+    if (request.recipe.isBlocked === undefined) {
+      // Only some requests need a new lease or a renewal, so these must not use up the time for a free lock.
+      const mayBeFree =
+        place !== null && (this.entering.has(place) ? this.storedWeight === 0 : !place.isWaiting);
+      const leftMs = mayBeFree
+        ? place.progressMs + Math.min(request.waitMs, attemptMsMin) - this.clock.now()
+        : 0;
+      if (leftMs < 1) return this.giveUp(waiter, request.refusal());
+      waiter.cancelTimer?.();
+      waiter.cancelTimer = this.clock.setTimer(() => this.expire(waiter), leftMs);
+    }
     this.late.add(waiter);
     if (place === null) this.advanceSoon();
     else this.refuseIfBlocked(place);

@@ -54,13 +54,28 @@ export async function withLock<T>(
   // The work may commit and unlock in one transaction, which proves that it still had the lock.
   let hasUnlocked = false;
   onGuardedDeletion(acquired.position.held, () => (hasUnlocked = true));
+  // Any other deletion by this client may be another task's, so it counts only if the work ends with it.
+  const { caller } = deps;
+  let latestDeletion = 0;
+  let finalDeletion: number;
+  const stopListening = caller.ownDeletions.listen(queueKey.key, (revision) => {
+    latestDeletion = revision;
+    caller.settings.clock.setTimer(() => (latestDeletion = 0), 0);
+  });
   let result: T;
   {
     await using held = toLock(acquired);
-    result = await work(held);
+    try {
+      result = await work(held);
+    } finally {
+      stopListening();
+    }
     if (hasUnlocked) return result;
     held.throwIfLost();
+    finalDeletion = latestDeletion;
   }
-  if (queueKey.wasGone) throw goneError(queueKey.key);
-  return result;
+  if (!queueKey.wasGone) return result;
+  const before = { revision: finalDeletion - 1 };
+  if (finalDeletion > 0 && (await queueKey.exists(before).catch(() => false))) return result;
+  throw goneError(queueKey.key);
 }

@@ -50,6 +50,8 @@ export class Place {
   readonly isTry: boolean;
   /** The number of requests that the local queue had received when the place was last known not to be granted. */
   requestsBefore = 0;
+  /** When the place got its lease, and then when it became first. One more request follows each. */
+  progressMs = Number.NEGATIVE_INFINITY;
   private readonly recipe: Recipe;
   private readonly listener: PlaceListener;
   /** Ends the present attempt. */
@@ -86,8 +88,9 @@ export class Place {
   async isBlocked(): Promise<boolean> {
     const { key, recipe, attempt } = this;
     if (key === null || this.isGranted) return false;
+    if (recipe.isBlocked === undefined) return !this.isTry;
     try {
-      return (await recipe.isBlocked?.(key, attempt.signal)) === true && !this.isGranted;
+      return (await recipe.isBlocked(key, attempt.signal)) && !this.isGranted;
     } catch (error) {
       // `enter` reports these outcomes.
       if (attempt.signal.aborted || this.isGranted) return false;
@@ -113,6 +116,7 @@ export class Place {
       const limits = { timeoutMs: Math.max(1, endMs - clock.now()), signal: attempt.signal };
       const key = await this.recipe.createKey(limits);
       this.key = key;
+      this.progressMs = clock.now();
       key.onLeft = () => this.listener.onLeft();
       key.whenLost((reason) => attempt.abort(reason));
       try {
@@ -145,6 +149,7 @@ export class Place {
     listener.onStored(key.queueLength);
     if (!this.isGranted) await recipe.wait(key, limits.signal);
     this.isGranted = true;
+    this.progressMs = recipe.caller.settings.clock.now();
     await key.keyLease.refresh(limits.signal, outcome === "granted" ? slowPutMs : undefined);
     if (outcome === "granted") key.storedMs = recipe.caller.settings.clock.now();
     check();

@@ -6,6 +6,7 @@ import type { Compare } from "@quorate/etcd-api";
 import { pause } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
+import { dependOnLease } from "../calls/leased-writes.ts";
 import { ClientError, toClientError } from "../client-error.ts";
 import { get } from "../keys/kv.ts";
 import type { Operation } from "../keys/operation.ts";
@@ -58,7 +59,7 @@ const rewatchMs = 1000;
 /** Holds a key that is first in its queue. */
 export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueKey): HeldPosition {
   const { key, lease, createRevision: fencingToken } = queueKey;
-  const held = compare.createRevision(key).equals(fencingToken);
+  const held = dependOnLease(compare.createRevision(key).equals(fencingToken), lease.id);
   const ended = new AbortController();
   const { signal } = ended;
   let exposed: Lease | null = null;
@@ -77,7 +78,7 @@ export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueK
   onAbort(signal, caller.settings.clock.setTimer(watchKey, watchAfterMs));
   queueKey.whenLost((reason) => {
     ended.abort(reason);
-    void queueKey.withdraw(false);
+    void queueKey.vacate();
   });
   const position: QueuePosition = {
     key,

@@ -9,6 +9,7 @@ import { backOffMs } from "../backoff.ts";
 import type { Caller, CallOptions, InnerOptions } from "../calls/caller.ts";
 import { ClientError, toClientError } from "../client-error.ts";
 import { get } from "../keys/kv.ts";
+import type { ReadOptions } from "../keys/operation.ts";
 import { toBytes } from "../keys/selection.ts";
 import { deleteKey } from "../leases/delete-key.ts";
 import { type Lease, releaseTimeoutMs } from "../leases/lease.ts";
@@ -28,6 +29,8 @@ export type KeyLease = {
   refresh(signal?: AbortSignal, slackMs?: number): Promise<void>;
   /** Returns the lease for the program, which may attach keys to it or revoke it. */
   expose(): Lease;
+  /** Whether the removal of the key would end a lease that the program has read, or attached keys to. */
+  hasOtherUses(key: QueueKey): Promise<boolean>;
   /** Records that the store may not have the lease. */
   discard(): void;
   /** Removes the key, and whatever ends with it. */
@@ -134,6 +137,15 @@ export class QueueKey {
     this.reportLeft();
   }
 
+  /** Frees the place of a holder's lost key. A lease with other uses lasts until {@link remove}. Never rejects. */
+  async vacate(): Promise<void> {
+    this.reportLeaving();
+    // A late copy of the put could bring the key back, and block the queue for as long as the lease lasts.
+    const mayLast = this.lease.isHeld() && !this.isInDoubt;
+    if (mayLast && (await this.keyLease.hasOtherUses(this).catch(() => false))) this.reportLeft();
+    else await this.withdraw(false);
+  }
+
   /** Deletes the key alone, if it is known to exist. Throws ClientError. */
   async delete(options: CallOptions): Promise<void> {
     const { caller, key, createRevision } = this;
@@ -146,7 +158,7 @@ export class QueueKey {
   }
 
   /** Whether the store still has the key. Throws ClientError. */
-  async exists(options: CallOptions): Promise<boolean> {
+  async exists(options: ReadOptions & CallOptions): Promise<boolean> {
     return (await get(this.caller, this.key, options))?.createRevision === this.createRevision;
   }
 
@@ -154,7 +166,7 @@ export class QueueKey {
     this.isLeaving = true;
     this.forgetLease();
     this.cancelAudit();
-    this.onLeaving();
+    this.reportLeaving();
     try {
       if (this.lease.isHeld()) await this.keyLease.remove(this, options);
       else void this.removeLater();
@@ -164,6 +176,11 @@ export class QueueKey {
     } finally {
       this.reportLeft();
     }
+  }
+
+  private reportLeaving(): void {
+    this.onLeaving();
+    this.onLeaving = () => undefined;
   }
 
   private reportLeft(): void {

@@ -42,7 +42,10 @@ export type QueueOptions = {
   readonly ttlSeconds?: number;
   /** An existing lease to use instead of a new one. It is not revoked afterwards. */
   readonly lease?: Lease;
-  /** Maximum time to wait; 0: do not wait. Default: no limit. */
+  /**
+   * Maximum time to wait; 0: do not wait. Default: no limit. While nobody is known to be ahead, each request to the
+   * cluster gets this time, up to 2 s.
+   */
   readonly waitMs?: number;
   /** Cancels the wait with ClientError `canceled`. */
   readonly signal?: AbortSignal;

@@ -1,0 +1,83 @@
+/**
+ * Keeps a revocation behind the same client's earlier writes that depend on its lease. A member serves revocations first, which would fail them.
+ */
+
+import { type Compare, kvService, type Method, type PutRequest, type TxnRequest } from "@quorate/etcd-api";
+import type { Clock } from "@quorate/foundation";
+import { onAbort } from "../abort.ts";
+
+/** A revocation stops waiting if no write ends for this long, so that a lost response does not delay it. */
+const stalledMs = 3000;
+
+/** Stands for the lease of a put that keeps whichever its key has. */
+const anyLease = 0n;
+
+const guardLeases = new WeakMap<Compare, bigint>();
+
+/** Records that a comparison fails once the lease is revoked, and returns it. */
+export function dependOnLease(guard: Compare, lease: bigint): Compare {
+  guardLeases.set(guard, lease);
+  return guard;
+}
+
+/** The writes in progress, by lease. */
+export class LeasedWrites {
+  private readonly open = new Map<bigint, Set<Promise<unknown>>>();
+
+  /** Records a call until it ends, if it depends on a lease. */
+  track({ path }: Pick<Method, "path">, request: object, call: Promise<unknown>): void {
+    if (path === kvService.methods.put.path) this.addPut(request as PutRequest, call);
+    else if (path === kvService.methods.txn.path) this.addTxn(request as TxnRequest, call);
+  }
+
+  private addPut({ lease, ignoreLease }: PutRequest, write: Promise<unknown>): void {
+    if (ignoreLease) this.add(anyLease, write);
+    else if (lease) this.add(lease, write);
+  }
+
+  private addTxn({ compare, success, failure }: TxnRequest, write: Promise<unknown>): void {
+    for (const each of compare) {
+      const lease = each.targetUnion?.case === "lease" ? each.targetUnion.value : guardLeases.get(each);
+      if (lease) this.add(lease, write);
+    }
+    for (const { request } of [...success, ...failure]) {
+      if (request?.case === "requestPut") this.addPut(request.value, write);
+      else if (request?.case === "requestTxn") this.addTxn(request.value, write);
+    }
+  }
+
+  private add(lease: bigint, write: Promise<unknown>): void {
+    const writes = this.open.get(lease) ?? new Set();
+    if (writes.has(write)) return;
+    this.open.set(lease, writes.add(write));
+    const remove = (): void => {
+      writes.delete(write);
+      if (writes.size === 0) this.open.delete(lease);
+    };
+    write.then(remove, remove);
+  }
+
+  has(lease: bigint): boolean {
+    return this.open.has(lease) || this.open.has(anyLease);
+  }
+
+  /** Resolves when the lease's present writes have ended or stalled, after `waitMs`, or when the signal is aborted. */
+  async ended(lease: bigint, clock: Clock, waitMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const writes = [lease, anyLease].flatMap((id) => [...(this.open.get(id) ?? [])]);
+    let pending = writes.length;
+    const settled = Promise.allSettled(writes.map((write) => write.finally(() => pending--)));
+    const deadlineMs = clock.now() + waitMs;
+    const { promise, resolve } = Promise.withResolvers<unknown>();
+    let cancelTimer = (): void => undefined;
+    const check = (formerSize: number): void => {
+      const [size, leftMs] = [pending, deadlineMs - clock.now()];
+      if (size === formerSize || leftMs <= 0) resolve(null);
+      else cancelTimer = clock.setTimer(() => check(size), Math.min(stalledMs, leftMs));
+    };
+    check(0);
+    const release = onAbort(signal, () => resolve(null));
+    await Promise.race([promise, settled]);
+    cancelTimer();
+    release();
+  }
+}
