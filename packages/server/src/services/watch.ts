@@ -16,15 +16,13 @@
  */
 
 import {
-  aborted,
   FilterType,
-  untilAborted,
   WatchCreateRequest,
   type WatchRequest,
   type WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
-import { OverloadError, smallResponseBytes } from "@quorate/foundation";
+import { OverloadError, sliceUnits, smallResponseBytes } from "@quorate/foundation";
 import { nextIteration } from "@quorate/member";
 import type { CallContext, ResponseSink, Router, RpcError } from "@quorate/rpc";
 import type { WatchBatch } from "@quorate/store";
@@ -39,6 +37,7 @@ import {
 } from "../protocol/watch-responses.ts";
 import type { ServerCore } from "./core.ts";
 import type { LeaderGuard } from "./leader-guard.ts";
+import { WatchCloser } from "./watch-closer.ts";
 
 /** The maximum watches on one stream, and the maximum bytes of their keys. Further watches are rejected. */
 export const watchesMax = 100_000;
@@ -46,6 +45,8 @@ export const watchKeyBytesMax = 64 * 1024 * 1024;
 
 /** The memory of an open watch: its objects here and in the store, and two copies of its keys. */
 const watchBytes = (keyBytes: number): number => 1200 + 2 * keyBytes;
+/** Shared, because even an empty array takes about 200 bytes. */
+const noRangeEnd = new Uint8Array(0);
 const tooManyWatches = new OverloadError(
   "busy",
   "too few of the watches that --memory-budget allows are left for this connection; cancel unused ones, watch a prefix instead of many keys, or raise the budget",
@@ -55,6 +56,11 @@ const tooManyWatches = new OverloadError(
 const messageOverheadBytes = 512 * 1024;
 /** How long one stream may work before it yields to others. */
 const stepMsMax = 5;
+/**
+ * Resuming this many watches counts as a whole time slice, because they catch up outside the slices. A busy member would otherwise
+ * accept them faster than it serves them.
+ */
+const resumedPerSlice = 64;
 /** Batches of a watch that may become one. */
 const pollsMax = 4;
 const progressIntervalMsMin = 100;
@@ -82,19 +88,23 @@ type StreamWatch = {
 
 /** Registers the service. */
 export function registerWatch(router: Router, core: ServerCore, guard: LeaderGuard): void {
+  const closer = new WatchCloser(core.clock);
   router.duplex(watchService.methods.watch, (requests, context, sink) =>
-    guard.run(context, (guarded) => new WatchStream(core, guarded, sink).run(requests)),
+    guard.run(context, (guarded) => new WatchStream(core, closer, guarded, sink).run(requests)),
   );
 }
 
 /** One stream of a client. */
 class WatchStream {
   private readonly core: ServerCore;
+  private readonly closer: WatchCloser;
   private readonly context: CallContext;
   private readonly sink: ResponseSink<WatchResponse>;
   private readonly watches = new Map<bigint, StreamWatch>();
   private nextId = 0n;
   private keyBytes = 0;
+  /** The resumed watches that no time slice has counted yet. */
+  private resumed = 0;
   private control: WatchResponse[] = [];
   /** Watches with pending events, longest waiting first. */
   private readonly ready = new Set<StreamWatch>();
@@ -114,8 +124,14 @@ class WatchStream {
   /** Wakes the reader when the responses are written. */
   private proceed: (() => void) | null = null;
 
-  constructor(core: ServerCore, context: CallContext, sink: ResponseSink<WatchResponse>) {
+  constructor(
+    core: ServerCore,
+    closer: WatchCloser,
+    context: CallContext,
+    sink: ResponseSink<WatchResponse>,
+  ) {
     this.core = core;
+    this.closer = closer;
     this.context = context;
     this.sink = sink;
   }
@@ -124,17 +140,22 @@ class WatchStream {
   async run(requests: AsyncIterable<WatchRequest>): Promise<void> {
     const { signal } = this.context;
     const unsubscribe = this.core.access.onChange(() => this.wakeUp());
-    const failed = Promise.withResolvers<never>();
-    this.write().catch(failed.reject);
-    const over = this.read(requests, signal).then(() => aborted(signal));
-    over.catch(() => undefined);
+    const iterator = requests[Symbol.asyncIterator]();
     try {
-      await Promise.race([over, failed.promise]);
+      // Not `untilAborted`, which takes memory for as long as the stream is open.
+      await new Promise((resolve, reject) => {
+        signal.throwIfAborted();
+        signal.addEventListener("abort", resolve, { once: true });
+        this.write().catch(reject);
+        this.read(iterator).catch(reject);
+      });
     } catch (error) {
       if (!signal.aborted) throw error;
     } finally {
       unsubscribe();
       this.close();
+      // Not awaited: a generator handles `return` only after its pending message arrives.
+      iterator.return?.().catch(() => undefined);
     }
     throw etcdError("watchCanceled");
   }
@@ -142,7 +163,7 @@ class WatchStream {
   private close(): void {
     this.isClosed = true;
     this.cancelTimer?.();
-    for (const { open } of this.watches.values()) open.cancel();
+    for (const { open } of this.watches.values()) this.closer.close(open);
     this.watches.clear();
     this.ready.clear();
     this.control = [];
@@ -152,24 +173,36 @@ class WatchStream {
 
   // --- requests
 
-  private async read(requests: AsyncIterable<WatchRequest>, signal: AbortSignal): Promise<void> {
-    for await (const { requestUnion } of untilAborted(requests, signal)) {
-      switch (requestUnion?.case) {
-        case "createRequest":
-          this.create(requestUnion.value);
-          break;
-        case "cancelRequest":
-          this.cancel(requestUnion.value.watchId);
-          break;
-        case "progressRequest":
-          this.isProgressRequested = this.watches.size > 0;
-          break;
-        default:
-        // A request of a newer client: passed over, as etcd does.
-      }
-      this.wakeUp();
+  private async read(requests: AsyncIterator<WatchRequest>): Promise<void> {
+    // In a callback, so that this function does not keep the last request while it waits.
+    while (!this.isClosed && (await requests.next().then((result) => this.handle(result)))) {
       while (this.control.length > 0 && !this.isClosed) await this.written();
+      if (this.resumed < resumedPerSlice) continue;
+      this.resumed = 0;
+      await this.context.account?.run(sliceUnits, () => undefined);
     }
+  }
+
+  /** Returns false at the end of the requests or of the stream. */
+  private handle(next: IteratorResult<WatchRequest>): boolean {
+    if (next.done === true || this.isClosed) return false;
+    const { requestUnion } = next.value;
+    switch (requestUnion?.case) {
+      case "createRequest":
+        this.create(requestUnion.value);
+        if (requestUnion.value.startRevision > 0) this.resumed++;
+        break;
+      case "cancelRequest":
+        this.cancel(requestUnion.value.watchId);
+        break;
+      case "progressRequest":
+        this.isProgressRequested = this.watches.size > 0;
+        break;
+      default:
+      // A request of a newer client: passed over, as etcd does.
+    }
+    this.wakeUp();
+    return true;
   }
 
   private written(): Promise<void> {
@@ -196,7 +229,8 @@ class WatchStream {
       return refuse(`${etcdPrefix}too many watches on the stream`);
     let watch: StreamWatch | null = null;
     // Copied, because a watch outlives the message that created it.
-    const [key, rangeEnd] = [request.key.slice(), request.rangeEnd.slice()];
+    const key = request.key.slice();
+    const rangeEnd = request.rangeEnd.length === 0 ? noRangeEnd : request.rangeEnd.slice();
     const open = core.storeMember.watch(
       {
         key,

@@ -19,7 +19,8 @@ export class WatchGroup {
   /** The memory of the selected events, each counted once. */
   eventBytes = 0;
   private references = 0;
-  private readonly byKey = new ByteTree<Set<Watcher>>();
+  /** Most keys have one watcher, and a set would take as much memory as that. */
+  private readonly byKey = new ByteTree<Watcher | Set<Watcher>>();
   private readonly byRange = new IntervalIndex<Watcher>();
   private readonly found: Watcher[] = [];
   private readonly noteFound = (watcher: Watcher): void => void this.found.push(watcher);
@@ -39,9 +40,10 @@ export class WatchGroup {
       watcher.indexId = this.byRange.add(watcher.range, watcher);
       return;
     }
-    const others = this.byKey.get(watcher.range.low);
-    if (others === undefined) this.byKey.set(watcher.range.low, new Set([watcher]));
-    else others.add(watcher);
+    const others = this.byKey.get(watcher.low);
+    if (others === undefined) this.byKey.set(watcher.low, watcher);
+    else if (others instanceof Set) others.add(watcher);
+    else this.byKey.set(watcher.low, new Set([others, watcher]));
   }
 
   remove(watcher: Watcher): void {
@@ -52,14 +54,16 @@ export class WatchGroup {
       this.byRange.remove(watcher.range, watcher.indexId);
       return;
     }
-    const others = this.byKey.get(watcher.range.low);
-    others?.delete(watcher);
-    if (others?.size === 0) this.byKey.delete(watcher.range.low);
+    const others = this.byKey.get(watcher.low);
+    const isLast = others instanceof Set ? others.delete(watcher) && others.size === 0 : others === watcher;
+    if (isLast) this.byKey.delete(watcher.low);
   }
 
   /** The watchers whose range holds a key. */
   holding(key: Uint8Array): readonly Watcher[] {
-    if (this.byKey.size > 0) this.byKey.get(key)?.forEach(this.noteFound);
+    const ofKey = this.byKey.size > 0 ? this.byKey.get(key) : undefined;
+    if (ofKey instanceof Set) ofKey.forEach(this.noteFound);
+    else if (ofKey !== undefined) this.found.push(ofKey);
     if (this.byRange.size > 0) this.byRange.stab(key, this.noteFound);
     // Most keys have none, and then nothing is allocated.
     return this.found.length === 0 ? noWatchers : this.found.splice(0);

@@ -3,7 +3,7 @@
  */
 
 import { EventType, type RevisionChanges, type WatchEvent } from "../keys/change.ts";
-import { type KeyRange, rangeHolds } from "../keys/key-range.ts";
+import { type KeyRange, keyRange, rangeHolds } from "../keys/key-range.ts";
 
 /** The parameters of a watch (WatchCreateRequest). The server's stream handles IDs, fragments and `created`. */
 export type WatchRequest = {
@@ -76,7 +76,8 @@ export type Charge = { bytes: number; holders: number };
 /** A watch on a hub. Made by `WatchHub.watch`, driven by it; the consumer calls `poll`. */
 export class Watcher {
   readonly request: WatchRequest;
-  readonly range: KeyRange;
+  /** The first key of its range. */
+  readonly low: Uint8Array;
   /** First revision that counts: earlier ones are not this watch's. */
   readonly startRevision: number;
   /** Next revision that was neither handed out, nor buffered, nor found without a match. Its group may be further. */
@@ -96,6 +97,8 @@ export class Watcher {
   indexId = 0;
   /** One for each revision in the buffer. */
   charges: Charge[] = [];
+  /** Null for a single key, whose upper bound would be a fifth of the watch's memory. */
+  private readonly interval: KeyRange | null;
   private readonly limits: WatchLimits;
   private groups: RevisionChanges[] = [];
   private events = 0;
@@ -104,9 +107,14 @@ export class Watcher {
   constructor(request: WatchRequest, range: KeyRange, startRevision: number, limits: WatchLimits) {
     this.request = request;
     this.limits = limits;
-    this.range = range;
+    this.low = range.low;
+    this.interval = request.rangeEnd.length === 0 ? null : range;
     this.startRevision = startRevision;
     this.nextRevision = startRevision;
+  }
+
+  get range(): KeyRange {
+    return this.interval ?? keyRange(this.low, this.request.rangeEnd);
   }
 
   /** Events in the buffer. */
