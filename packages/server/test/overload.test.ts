@@ -16,6 +16,7 @@ import {
   watchService,
 } from "@quorate/etcd-api";
 import { sliceUnits } from "@quorate/foundation";
+import { nextIteration } from "@quorate/member";
 import type { ServerSettings } from "@quorate/server";
 import { MeteredConnection } from "@quorate/testkit/fixtures/server/metered-connection";
 import { failureOf, ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
@@ -315,6 +316,16 @@ describe("writes that return rows", () => {
     assert.match(await outgrow(300, 6_000_000), /^13 .*writes were applied/);
   });
 
+  test("succeed within the reserve if the process fills up after they were admitted", async () => {
+    const { kit, server } = await start(5, ["a"], { memoryBudgetBytes: 256 * 1024 * 1024 });
+    const { budget } = server.environment;
+    const account = budget.open("light:2");
+    const outcome = server.storeMember.execute({ kind: "delete-range", ...docs, prevKv: true }, { account });
+    budget.pool.measureFill = () => 2;
+    budget.pool.noteGrowth(budget.shares.totalBytes);
+    assert.equal((await kit.time.run(outcome)).ok, true);
+  });
+
   test("are rejected without effect if their own puts make the rows too large", async () => {
     const { kit, server, light } = await start(0);
     const success = [putOp("g", new Uint8Array(30_000)), ...times(127, () => rangeOp({ key: bytesOf("g") }))];
@@ -501,6 +512,38 @@ test("a light client can watch after many connections have each taken all the wa
   const other = light.begin(watchService.methods.watch, create);
   await kit.until(() => other.received.length === 1);
   assert.equal(other.received[0]?.cancelReason, "");
+});
+
+describe("5,000 watches on 10 streams", () => {
+  async function open(startRevision: number) {
+    const { kit, server, light } = await start(1, ["a"], { memoryBudgetBytes: 256 * 1024 * 1024 });
+    const value = WatchCreateRequest.create({ key: bytesOf("quiet"), startRevision });
+    const create = { requestUnion: { case: "createRequest", value } } as const;
+    const { watches } = server.storeMember.store;
+    const before = watches.size;
+    for (const stream of times(10, () => light.begin(watchService.methods.watch, create)))
+      times(499, () => stream.send(create));
+    const iterationsUntil = async (count: number): Promise<number> => {
+      let iterations = 0;
+      for (; watches.size !== before + count && iterations < 1000; iterations++)
+        await nextIteration(server.core.clock);
+      assert.equal(watches.size, before + count);
+      return iterations;
+    };
+    return { light, iterationsUntil: (count: number) => kit.time.run(iterationsUntil(count)) };
+  }
+
+  test("are cancelled over several event-loop iterations when their connection closes", async () => {
+    const { light, iterationsUntil } = await open(0);
+    await iterationsUntil(5000);
+    light.close();
+    assert.ok((await iterationsUntil(0)) >= 4);
+  });
+
+  test("are resumed at fewer than 100 per event-loop iteration", async () => {
+    const { iterationsUntil } = await open(1);
+    assert.ok((await iterationsUntil(5000)) > 50);
+  });
 });
 
 describe("a large revision", () => {

@@ -431,7 +431,11 @@ export class CallAccount implements ResponseHolder {
   addApplied(bytes: number): boolean {
     const { pool, responses } = this.shared;
     this.appliedBytes += bytes;
-    if (bytes > 0 && this.appliedBytes > smallResponseBytes && !pool.affords("light", bytes)) return false;
+    // `fits` admits a response within the reserve without measuring.
+    const isAssured =
+      this.appliedBytes <= smallResponseBytes ||
+      pool.responseBytes + bytes <= pool.shares.responseReserveBytes;
+    if (bytes > 0 && !isAssured && !pool.affords("light", bytes)) return false;
     // The handler of a call that has ended may still need the outcome, to undo the write.
     if (!this.isClosed) responses.charge(this, bytes * this.responseCopies);
     return true;
