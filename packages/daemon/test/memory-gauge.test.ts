@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import { memoryGauge } from "../src/assembly/memory-gauge.ts";
 
 const mebibyte = 1024 * 1024;
@@ -13,4 +14,22 @@ test("the memory gauge counts buffers that are held or announced, but no garbage
   assert.ok(measureFill(0) < 0.75);
   assert.ok(measureFill(700 * mebibyte) > 1);
   assert.equal(held.length, 1);
+});
+
+test("the memory gauge collects a large heap in the background, and follows the charges meanwhile", {
+  timeout: 30_000,
+}, async ({ signal }) => {
+  let chargedBytes = 0;
+  const numbers = Array.from({ length: mebibyte / 8 }, () => 0.5);
+  const heap = Array.from({ length: 128 }, () => numbers.slice());
+  const measureFill = memoryGauge(1024 * mebibyte, () => chargedBytes);
+  const measure = (): number => measureFill(800 * mebibyte);
+  heap.length = 48;
+  const withGarbage = measure();
+  assert.ok(withGarbage > 1, "it has not stalled to collect");
+  chargedBytes = -80 * mebibyte;
+  assert.ok(measure() < withGarbage - 0.08);
+  chargedBytes = 0;
+  while (measure() > 1) await nextIteration(undefined, { signal });
+  assert.equal(heap.length, 48);
 });

@@ -41,8 +41,11 @@ export function makeBudget(
       );
     },
   );
+  const { pool } = budget;
+  const chargedBytes = (): number =>
+    pool.requestBytes + pool.responseBytes + pool.shares.poolBytes - pool.unreservedBytes;
   // Other runtimes only imitate V8's statistics and flags.
   if (measuresProcess && !("bun" in process.versions || "deno" in process.versions))
-    budget.pool.measureFill = memoryGauge(defaultMemoryBudgetBytes(1, 0));
+    pool.measureFill = memoryGauge(defaultMemoryBudgetBytes(1, 0), chargedBytes);
   return budget;
 }

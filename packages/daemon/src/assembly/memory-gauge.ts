@@ -3,6 +3,7 @@
  * process within its container or within V8's heap limit.
  */
 
+import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { isMainThread } from "node:worker_threads";
@@ -16,12 +17,20 @@ const threadCollectedFillMin = 0.4;
 const collectedGrowth = 0.1;
 /** Without growth, collections take one part in this many of the time. */
 const pausesPerCollection = 20;
+/** Collecting at once stalls the member for 1 to 3 ms per MiB of heap, so a larger heap could cost an election. */
+const stalledHeapBytesMax = 40 * 1024 * 1024;
+/** The most fill that is taken for garbage while a collection runs. */
+const presumedGarbage = 0.15;
 
 /**
  * Returns a function for `MemoryPool.measureFill`, for a process that may use `limitBytes`. Near the limit it collects garbage, and
- * reports only what survived, so that no call is rejected because of garbage.
+ * reports only what survived, so that garbage does not cause rejections. A large heap is collected in the background. Until that ends,
+ * the change in `chargedBytes` stands for the change in what survives.
  */
-export function memoryGauge(limitBytes: number): (moreBytes: number) => number {
+export function memoryGauge(
+  limitBytes: number,
+  chargedBytes: () => number = () => 0,
+): (moreBytes: number) => number {
   const bytesMax = Math.max(0.6 * limitBytes, (15 / 16) * limitBytes - unmeasuredBytes);
   const collectedBytesMin = bytesMax * (isMainThread ? collectedFillMin : threadCollectedFillMin);
   // V8 gives up before its limit, which includes the young generation.
@@ -29,19 +38,38 @@ export function memoryGauge(limitBytes: number): (moreBytes: number) => number {
   const fillOf = ({ bytes, heapBytes }: Usage, moreBytes: number): number =>
     Math.max((bytes + moreBytes) / bytesMax, heapBytes / heapBytesMax);
   let live = readUsage();
+  let liveChargedBytes = 0;
   let staleAtMs = 0;
+  let isCollecting = false;
+  const noteLive = (usage: Usage): void => {
+    live = usage;
+    liveChargedBytes = chargedBytes();
+  };
+  const collect = (): void => {
+    const startMs = performance.now();
+    isCollecting = true;
+    collectGarbage(() => {
+      isCollecting = false;
+      noteLive(readUsage());
+      staleAtMs = startMs + pausesPerCollection * (performance.now() - startMs);
+    });
+  };
   return (moreBytes) => {
     const now = readUsage();
-    if (now.bytes < live.bytes) live = now;
+    if (now.bytes < live.bytes) noteLive(now);
     const isHigh = fillOf(now, moreBytes) > collectedFillMin;
     const hasGrown = fillOf(now, 0) > fillOf(live, 0) + collectedGrowth;
-    const startMs = performance.now();
-    if (isHigh ? hasGrown || startMs > staleAtMs : hasGrown && now.bytes > collectedBytesMin) {
-      collectGarbage();
-      live = readUsage();
-      staleAtMs = startMs + pausesPerCollection * (performance.now() - startMs);
-    }
-    return fillOf(isHigh ? live : now, moreBytes);
+    const isDue = isHigh
+      ? hasGrown || performance.now() > staleAtMs
+      : hasGrown && now.bytes > collectedBytesMin;
+    if (isDue && !isCollecting) collect();
+    if (!isHigh || !isCollecting) return fillOf(isHigh ? live : now, moreBytes);
+    const change = chargedBytes() - liveChargedBytes;
+    const expected = {
+      bytes: Math.min(now.bytes, live.bytes + change),
+      heapBytes: Math.min(now.heapBytes, live.heapBytes + change),
+    };
+    return Math.max(fillOf(expected, moreBytes), fillOf(now, 0) - presumedGarbage);
   };
 }
 
@@ -53,15 +81,35 @@ function readUsage(): Usage {
   return { bytes: heap.used_heap_size + heap.external_memory, heapBytes: heap.used_heap_size };
 }
 
-let collect = globalThis.gc;
+let gc = globalThis.gc;
 
-function collectGarbage(): void {
-  if (collect === undefined) {
+/** Collects a small heap at once, and a large one incrementally. */
+function collectGarbage(onCollected: () => void): void {
+  if (gc === undefined) {
     setFlagsFromString("--expose-gc");
-    collect = runInNewContext("globalThis.gc") as typeof collect;
+    gc = runInNewContext("globalThis.gc") as typeof gc;
     setFlagsFromString("--no-expose-gc");
   }
-  collect?.();
-  // V8 frees buffers in the background, and waits for that at its next collection.
-  collect?.({ type: "minor" });
+  const finish = (): void => {
+    // V8 frees buffers in the background, and waits for that at its next collection.
+    gc?.({ type: "minor" });
+    onCollected();
+  };
+  if (readUsage().heapBytes > stalledHeapBytesMax) gc?.({ type: "minor" });
+  if (readUsage().heapBytes <= stalledHeapBytesMax) {
+    gc?.();
+    finish();
+    return;
+  }
+  const observer = new PerformanceObserver((list) => {
+    const entries = list.getEntries() as { readonly detail?: NodeGCPerformanceDetail }[];
+    if (!entries.some(({ detail }) => detail?.kind === constants.NODE_PERFORMANCE_GC_MAJOR)) return;
+    observer.disconnect();
+    finish();
+  });
+  observer.observe({ type: "gc" });
+  // Node has no call that starts incremental marking. With this flag, V8 starts it after a minor collection.
+  setFlagsFromString("--stress-incremental-marking");
+  gc?.({ type: "minor" });
+  setFlagsFromString("--no-stress-incremental-marking");
 }
