@@ -7,9 +7,7 @@ import type { StoreHost } from "@quorate/store-member/node";
 import type { Objects } from "./format/objects.ts";
 import type { CompleteSettings } from "./settings.ts";
 
-export type ArchiveLog = (
-  ...line: CodedLine<Extract<LogEventCode, `archive-${string}` | "join-waiting">>
-) => void;
+export type ArchiveLog = (...line: CodedLine<Extract<LogEventCode, `archive-${string}`>>) => void;
 
 /** The member that an archive belongs to. */
 export type ArchiveMember = {
@@ -20,6 +18,8 @@ export type ArchiveMember = {
   readonly addresses: readonly string[];
   /** Empty if it finds its cluster by name; otherwise its machine and directory. */
   readonly place: string;
+  /** A short hash of its cluster secret and token, which nodes need in order to join it. */
+  readonly deployment: string;
   /** The release of Quorate. */
   readonly release: string;
   readonly interfaceAddresses: () => readonly string[];

@@ -1,8 +1,9 @@
 /**
- * The archive of one server: it wraps the start of the member, and then runs beside it.
+ * The archive of one server: it takes part in the start of the member, and then runs beside it.
  */
 
 import { resolve, sep } from "node:path";
+import type { Recovery } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
 import type { StoreHost } from "@quorate/store-member/node";
 import { ArchiveError } from "./archive-error.ts";
@@ -10,11 +11,12 @@ import type { Bucket } from "./buckets/bucket.ts";
 import { openBucket } from "./buckets/open-bucket.ts";
 import type { ArchiveContext, ArchiveMember } from "./context.ts";
 import { Objects } from "./format/objects.ts";
-import { type StartMember, startMember } from "./recovery/member-start.ts";
+import { ArchiveRecovery } from "./recovery/archive-recovery.ts";
 import { type ArchiveSettings, completeSettings } from "./settings.ts";
 import { Archiver } from "./writer/archiver.ts";
 
 export class MemberArchive {
+  readonly recovery: Recovery;
   private readonly context: ArchiveContext;
 
   /**
@@ -40,11 +42,7 @@ export class MemberArchive {
         `the archive ${objects.bucket.name} would be lost with the data directory; put it on another volume`,
       );
     this.context = { ...member, host, settings, objects };
-  }
-
-  /** Starts the member, after any recovery that is due. @throws ArchiveError; whatever `start` throws */
-  startMember<Started>(start: StartMember<Started>, signal: AbortSignal | undefined): Promise<Started> {
-    return startMember(this.context, start, signal);
+    this.recovery = new ArchiveRecovery(this.context);
   }
 
   /** Call before the member serves clients. */

@@ -8,7 +8,15 @@ import { credentials } from "./s3-stand-in.ts";
 
 const host = makeNodeStoreHost();
 const member = {
-  ...{ name: "a", dataDir: "/data", logDir: "/data/log", addresses: [], place: "", release: "test" },
+  ...{
+    name: "a",
+    dataDir: "/data",
+    logDir: "/data/log",
+    addresses: [],
+    deployment: "",
+    place: "",
+    release: "test",
+  },
   ...{ interfaceAddresses: () => [], log: () => undefined, hasFixedPeers: false },
 };
 const url = "/archive";

@@ -4,9 +4,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Client, type ClientOptions, createClient } from "@quorate/client";
 import { readSettings } from "@quorate/daemon";
-import { RestartWatch, type Server, startSimulatedServer } from "@quorate/daemon/assembly";
+import { type Server, startSimulatedServer, supervise } from "@quorate/daemon/assembly";
 import { readArguments } from "@quorate/daemon/config";
 import { toError } from "@quorate/foundation";
+import type { SourcedEvent } from "@quorate/member";
 import { exportArchive, type RestoreArchiveOptions, restoreArchive } from "@quorate/operations";
 import { operationHostOn } from "@quorate/operations/on-host";
 import { MachineClock, MachineDisk, ProcessGate } from "@quorate/sim";
@@ -371,29 +372,31 @@ export class Machine {
       if (gate.isAlive && level !== "debug")
         site.lines.push(`${(site.nowMs / 1000).toFixed(3)} ${name}: ${text}`);
     };
-    const watch = new RestartWatch();
-    let server: Server;
-    try {
-      server = await startSimulatedServer(
-        host,
-        archive === null ? settings : { ...settings, archive: { url, ...archive } },
-        { log: { write }, onEvent: (event) => watch.take(event), messageEvents: false },
-        this.tuning,
-        this.bucketOf(gate),
-      );
-    } catch (error) {
-      if (watch.isNeeded) return this.serve(gate, host);
-      throw error;
-    }
-    this.server = server;
-    void server.failed
-      .then(async (error) => {
-        if (!gate.isAlive) return;
-        this.server = null;
-        await server.stop().catch(() => undefined);
-        if (!watch.isNeeded) throw error;
-        await this.serve(gate, host);
-      })
-      .catch((error: unknown) => write("error", `exited: ${toError(error).message}`));
+    const started = Promise.withResolvers<void>();
+    const onEvent = ({ event }: SourcedEvent): void => {
+      if (event.kind === "join-waiting") write("info", event.reason);
+    };
+    void supervise({
+      start: (options) =>
+        startSimulatedServer(
+          host,
+          archive === null ? settings : { ...settings, archive: { url, ...archive } },
+          { ...options, log: { write }, onEvent, messageEvents: false },
+          this.tuning,
+          this.bucketOf(gate),
+        ),
+      serve: async (server) => {
+        this.server = server;
+        started.resolve();
+        await server.failed;
+        if (gate.isAlive) this.server = null;
+      },
+    }).then(async (result) => {
+      if (!("error" in result)) return;
+      if (result.kind === "failed") await result.server.stop().catch(() => undefined);
+      write("error", `exited: ${toError(result.error).message}`);
+      started.reject(result.error);
+    });
+    return started.promise;
   }
 }

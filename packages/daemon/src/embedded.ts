@@ -16,9 +16,8 @@ export { failureReasonOf } from "./failure-reason.ts";
 export { EventLog } from "./log/event-log.ts";
 export { RecentLines } from "./log/recent-lines.ts";
 export { untilCurrent } from "./readiness.ts";
-export { RemovalWatch } from "./removal-watch.ts";
-export { RestartWatch } from "./restart-watch.ts";
 export { prepareDirectories } from "./settings/data-directory.ts";
+export { type Ending, supervise } from "./supervisor.ts";
 
 /** The settings that `startServer` accepts. */
 export type StartServerSettings = Partial<Omit<ServerSettings, "join">> & {

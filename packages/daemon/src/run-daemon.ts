@@ -19,12 +19,11 @@ import { EventLog } from "./log/event-log.ts";
 import { type Log, openLog } from "./log/log.ts";
 import { RecentLines } from "./log/recent-lines.ts";
 import { untilCurrent } from "./readiness.ts";
-import { RemovalWatch } from "./removal-watch.ts";
-import { RestartWatch } from "./restart-watch.ts";
 import { openServiceManager, type ServiceManager } from "./service-manager.ts";
 import { hasData, prepareDirectories } from "./settings/data-directory.ts";
 import { readSettings, type ServeSettings } from "./settings/settings.ts";
 import { startFailure } from "./start-failure.ts";
+import { type Ending, type SupervisorDeps, supervise } from "./supervisor.ts";
 
 /** How often the service manager's start timeout is extended. */
 const extendEveryMs = 10_000;
@@ -135,106 +134,113 @@ type RunDeps = {
   readonly tracing: OpenTracing | null;
 };
 
-/** Runs a server, and a new one whenever it has failed for a repair or a recovery, which the start performs. */
+/** Runs the member under the supervisor, and reports how it has ended. */
 async function runServers(deps: RunDeps): Promise<DaemonOutcome> {
-  const { host, settings, log, tracing } = deps;
+  const { settings, log, events, tracing, stopRequested } = deps;
   const endClockCheck = settings.timeServer === null ? null : watchClock(settings.timeServer, log);
-  let reload = (): void => undefined;
-  host.onReload(() => reload());
-  let isLoaded = false;
-  const run: RunHooks = {
-    onReload: (listener) => (reload = listener),
-    onLoaded() {
-      if (!isLoaded) host.onLoaded?.();
-      isLoaded = true;
-    },
-  };
-  let outcome = await runServer(deps, run, host.earlyPorts);
-  while (outcome === "restart") outcome = await runServer(deps, run);
-  if (outcome !== "ended") return outcome;
+  const service = new Service(deps);
+  const stopping = new AbortController();
+  // A stop during a start needs no graceful shutdown: no request has been acknowledged yet.
+  const interrupted = new Promise<null>((resolve) => {
+    void stopRequested.then(() => {
+      if (service.isStarting) resolve(null);
+      stopping.abort();
+    });
+  });
+  const result = await Promise.race([
+    interrupted,
+    supervise({ start: service.start, serve: service.serve, signal: stopping.signal }),
+  ]);
+  service.close();
+  if (result === null) return { kind: "stopped" };
+  if (result.kind === "failed") return reportFailedMember(deps, result.error);
+  if (result.kind === "start-failed" && !service.isRejectedAsRemoved)
+    return reportFailedStart(deps, result.error, events.failureCause);
+  if (result.kind !== "stopped" && service.isStarting) logRemoval(deps);
   endClockCheck?.();
   await Promise.race([tracing?.close(), new Promise((end) => setTimeout(end, lastTracesMs))]);
   log.write("stopped", "stopped");
   return { kind: "stopped" };
 }
 
-/** The host's hooks, which take one listener for the whole process. */
-type RunHooks = Required<Pick<DaemonHost, "onReload" | "onLoaded">>;
+/** Connects each server to the log, the service manager and the process. */
+class Service {
+  isStarting = false;
+  /** A peer can reject a member before it runs. That ends the process like any other removal. */
+  isRejectedAsRemoved = false;
+  private readonly deps: RunDeps;
+  private readonly extension: NodeJS.Timeout;
+  private starting: Promise<Server> | null = null;
+  private isLoaded = false;
+  private isReady = false;
 
-/** Starts, runs and stops one server. A stop during the start needs no graceful shutdown: no request has been acknowledged yet. */
-async function runServer(
-  deps: RunDeps,
-  hooks: RunHooks,
-  earlyPorts?: EarlyPorts,
-): Promise<DaemonOutcome | "ended" | "restart"> {
-  const { settings, log, recent, audit, events, stopRequested, manager, tracing } = deps;
-  const restart = new RestartWatch();
-  const removal = new RemovalWatch();
-  const leaving = Promise.race([
-    stopRequested,
-    removal.removed.then(() => {
-      log.write(
-        "removed",
-        `this member was removed from the cluster and is shutting down. ${settings.server.join === undefined ? "To rejoin, it must be added again with an empty data directory" : "At its next start it joins with a new ID"}`,
-      );
-      return null;
-    }),
-  ]);
-  const starting = startNodeServer(
-    settings.server,
-    {
-      ...(tracing === null ? {} : { tracing }),
-      log: log.forServer,
-      recentLog: () => recent.lines(),
-      onEvent: (event) => {
-        if (event.source === "raft" && event.event.kind === "started") hooks.onLoaded();
-        restart.take(event);
-        events.take(event);
-        removal.take(event);
-      },
-      messageEvents: false,
-      onStoreEvent: (event) => events.take({ source: "store", event }),
-      ...(audit === null ? {} : { onAudit: (record) => audit.write(record) }),
-      exitOnFailure: false,
-    },
-    settings.consul,
-    earlyPorts,
-  );
-  let isReady = false;
-  // A member may need a new key to become ready, so a reload waits only for the start. A failed start is reported below.
-  hooks.onReload(() => {
-    const notified = isReady ? manager : null;
-    notified?.reloading();
-    void starting
-      .then((started) => started.reloadEncryptionKeys())
-      .then(
-        () => notified?.ready(),
-        () => undefined,
-      );
-  });
-  const extension = setInterval(() => {
-    if (!events.isWaiting) manager.extendStart(3 * extendEveryMs);
-  }, extendEveryMs);
-  let server: Server | null;
-  try {
-    server = await Promise.race([starting, leaving]);
-  } catch (error) {
-    clearInterval(extension);
-    return restart.isNeeded ? "restart" : reportFailedStart(deps, error, events.failureCause);
+  constructor(deps: RunDeps) {
+    const { host, events, manager } = deps;
+    this.deps = deps;
+    host.onReload(() => this.reload());
+    this.extension = setInterval(() => {
+      if (!this.isReady && !events.isWaiting) manager.extendStart(3 * extendEveryMs);
+    }, extendEveryMs);
   }
-  if (server === null) return { kind: "stopped" };
-  const { storeMember } = server;
-  events.name(() => storeMember.member.members());
-  events.watchAlarms(() => storeMember.store.alarms);
-  removal.identify(storeMember.member.id);
-  const over = new AbortController();
-  const ending = Promise.race([server.failed, leaving]);
-  const { member } = storeMember;
-  const leaderKnown = member.isIsolated ? Promise.resolve() : events.leaderKnown;
-  const current = leaderKnown.then(() => untilCurrent(storeMember, over.signal));
-  let end = await Promise.race([ending, current]);
-  clearInterval(extension);
-  if (end === undefined) {
+
+  readonly start: SupervisorDeps["start"] = (options) => {
+    const { host, settings, log, recent, audit, events, tracing } = this.deps;
+    this.isStarting = true;
+    this.isReady = false;
+    events.forgetServer();
+    this.starting = startNodeServer(
+      settings.server,
+      {
+        ...options,
+        ...(tracing === null ? {} : { tracing }),
+        log: log.forServer,
+        recentLog: () => recent.lines(),
+        onEvent: (sourced) => {
+          const { source, event } = sourced;
+          if (source === "raft" && event.kind === "started" && !this.isLoaded) {
+            this.isLoaded = true;
+            host.onLoaded?.();
+          }
+          if (event.kind === "refused-by-peer" && event.cause === "removed") this.isRejectedAsRemoved = true;
+          events.take(sourced);
+        },
+        messageEvents: false,
+        onStoreEvent: (event) => events.take({ source: "store", event }),
+        ...(audit === null ? {} : { onAudit: (record) => audit.write(record) }),
+        exitOnFailure: false,
+      },
+      settings.consul,
+      this.starting === null ? host.earlyPorts : null,
+    );
+    return this.starting;
+  };
+
+  readonly serve = async (server: Server, ending: Promise<Ending>): Promise<void> => {
+    const { events, manager } = this.deps;
+    const { storeMember } = server;
+    const { member } = storeMember;
+    this.isStarting = false;
+    events.name(() => member.members());
+    events.watchAlarms(() => storeMember.store.alarms);
+    const over = new AbortController();
+    const leaderKnown = member.isIsolated ? Promise.resolve() : events.leaderKnown;
+    const current = leaderKnown.then(() => untilCurrent(storeMember, over.signal));
+    if ((await Promise.race([ending, current])) === undefined) this.reportReady(server);
+    const { kind } = await ending;
+    over.abort();
+    if (kind === "restart") return;
+    if (kind === "removed") logRemoval(this.deps);
+    this.close();
+    events.stopReminding();
+    manager.stopping();
+  };
+
+  close(): void {
+    clearInterval(this.extension);
+  }
+
+  private reportReady({ storeMember: { member }, urls }: Server): void {
+    const { host, log, manager } = this.deps;
     if (member.isIsolated)
       log.write(
         "isolated",
@@ -243,25 +249,31 @@ async function runServer(
     else
       log.write("ready", "ready to serve client requests", {
         memberId: member.id.toString(16),
-        clientUrls: server.urls,
+        clientUrls: urls,
       });
     manager.ready();
-    isReady = true;
-    deps.host.onReady?.();
-    end = await ending;
+    this.isReady = true;
+    host.onReady?.();
   }
-  over.abort();
-  if (end instanceof Error && restart.isNeeded) {
-    // It releases its files and ports even if its database takes no last commit.
-    await server.stop().catch(() => undefined);
-    events.forgetServer();
-    return "restart";
+
+  /** A member may need a new key to become ready, so a reload waits only for the start. A failed start is reported elsewhere. */
+  private reload(): void {
+    const notified = this.isReady ? this.deps.manager : null;
+    notified?.reloading();
+    void this.starting
+      ?.then((started) => started.reloadEncryptionKeys())
+      .then(
+        () => notified?.ready(),
+        () => undefined,
+      );
   }
-  events.stopReminding();
-  manager.stopping();
-  if (end instanceof Error) return reportFailedMember(deps, end);
-  await server.stop();
-  return "ended";
+}
+
+function logRemoval({ log, settings }: RunDeps): void {
+  log.write(
+    "removed",
+    `this member was removed from the cluster and is shutting down. ${settings.server.join === undefined ? "To rejoin, it must be added again with an empty data directory" : "At its next start it joins with a new ID"}`,
+  );
 }
 
 /** How long a shutdown waits for the last traces to be exported. */

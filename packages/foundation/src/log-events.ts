@@ -37,6 +37,44 @@ export const failureReasons = {
 
 export type FailureReason = keyof typeof failureReasons;
 
+/** Why a member takes a step of its life cycle: the `reason` field of `join-waiting`, `identity-conflict` and `data-set-aside`. */
+export const lifeCycleReasons = {
+  member: "The member has its data, and nothing keeps it out",
+  forced: "An operator has ordered a new cluster",
+  isolated: "An operator has isolated the member",
+  damaged: "The member's data are damaged",
+  removed: "The cluster has removed this member",
+  outdated: "Another cluster has taken the place of this member's",
+  copy: "Another process had this member's ID, so the data directory is a copy",
+  replaced: "A rescued or forced cluster has removed this member",
+  moved: "The member has a new address, and checks that no other process has its ID",
+  accused: "A peer reports that this member was removed, and the member checks that",
+  "unfinished-restore": "A restore or a rescue was interrupted",
+  "unfinished-download": "An automatic restore from the archive was interrupted",
+  "unfinished-set-aside": "The renaming of a former member's data was interrupted",
+  "peers-unknown": "The other nodes have not been polled yet",
+  "no-cluster": "No cluster exists, and the founders have not agreed on one yet",
+  "cluster-found": "A cluster responds, and has not added this node yet",
+  "no-quorum": "The cluster has lost its majority",
+  "ambiguous-cluster": "The addresses to join lead to a cluster that may be another one, or to two",
+  "unidentified-peer": "A process at an address to join rejects this node, or does not respond",
+  "cluster-seen": "A cluster has responded earlier, and does not now",
+  "silent-peers": "Addresses to join are silent or may be missing, and could belong to a cluster",
+  "second-cluster": "Two clusters of one deployment are serving",
+  "older-cluster": "This cluster of temporary replicas gives way to an older one",
+  "archive-unknown": "No new cluster begins while the archive cannot be read",
+  "archive-unusable": "The archive's settings or permissions are wrong",
+  "archive-needs-restore": "The archive holds a cluster that only an operator may restore",
+  "archive-of-other-deployment": "The archive belongs to nodes with another cluster secret or token",
+  "archive-leased": "A cluster holds the lease on the archive",
+  "archive-released": "The archive's owner has stopped in order",
+  "archive-expired": "No leader has renewed the lease on the archive",
+  "archive-ahead": "The lease on the archive is over, and the archive has more than this member",
+  "archive-has-successor": "Another node has recovered the cluster from the archive",
+} as const;
+
+export type LifeCycleReason = keyof typeof lifeCycleReasons;
+
 /** A level, a meaning, and the fields that every line with the code has. */
 type Declaration = readonly [level: LogEventLevel, meaning: string, ...fields: string[]];
 

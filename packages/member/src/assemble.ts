@@ -24,6 +24,9 @@ import { decodePromises, decodeQuestion, encodeMessage } from "./forming/message
 import { type Entrance, Newcomer } from "./forming/newcomer.ts";
 import { type BootstrapGuard, type FormingSettings, namesToJoin } from "./forming/settings.ts";
 import { memberIdOf } from "./identity.ts";
+import { untilMayFound, whileEmpty } from "./life-cycle/entrance.ts";
+import type { Decision, LifeCycle } from "./life-cycle/life-cycle.ts";
+import { type MemberOutcome, RestartRequest } from "./life-cycle/outcome.ts";
 import { Engine } from "./loop/engine.ts";
 import { LinkErrors } from "./loop/link-errors.ts";
 import { Scrubber } from "./loop/scrubber.ts";
@@ -129,6 +132,8 @@ export type MemberSeams = {
   readonly inquire?: (address: string, question: Uint8Array) => Promise<Inquired>;
   /** Required if `join` has names. @internal */
   readonly forming?: SelfForming & { readonly record: RecordFile; readonly close?: () => void };
+  /** Absent if the member has no data directory. Required if `join` has names. @internal */
+  readonly life?: LifeCycle;
   /** Absent if the transport cannot reach other clusters. @internal */
   readonly guard?: IdentityGuard;
   /**
@@ -167,7 +172,7 @@ async function assemble<Result>(
   settings: MemberSettings<Result>,
   seams: MemberSeams,
 ): Promise<Member<Result>> {
-  const { forming = null } = seams;
+  const { forming = null, life } = seams;
   const token = settings.token ?? "quorate";
   const derivedId = memberIdOf(token, settings.name);
   const id = seams.id ?? settings.id ?? derivedId;
@@ -180,6 +185,7 @@ async function assemble<Result>(
   };
   const gate = new Gate();
   const { promise: failed, resolve: reportFailure } = Promise.withResolvers<Error>();
+  const outcome = Promise.withResolvers<MemberOutcome>();
   seams.transport.start(gate.handlers());
   let log: MemberLog | null = null;
   try {
@@ -192,7 +198,7 @@ async function assemble<Result>(
     const limits = completeLimits(settings.limits ?? {});
     const timing = resolveTiming(settings.profile ?? "default", settings.timing);
     // The members of a restored cluster are given.
-    const isSelfForming = forming !== null && settings.origin === undefined;
+    const isSelfForming = forming !== null && life !== undefined && settings.origin === undefined;
     const needsPortRecorded = forming === null && seams.isPortChosen === true;
     const infos = isSelfForming
       ? []
@@ -219,12 +225,13 @@ async function assemble<Result>(
       onWaiting: (unheard, otherList) =>
         emit({ source: "member", event: { kind: "bootstrap-waiting", unheard, otherList } }),
     });
-    const onWaiting = (reason: string, isConflict: boolean): void =>
+    const onWaiting = ({ reason: cause, text }: Decision): void =>
       emit({
         source: "member",
-        event: isConflict
-          ? { kind: "membership", step: "identity-conflict", message: reason }
-          : { kind: "join-waiting", reason },
+        event:
+          cause === "ambiguous-cluster"
+            ? { kind: "membership", step: "identity-conflict", message: text, cause }
+            : { kind: "join-waiting", reason: text, cause },
       });
     const { clock, random, wallNow } = seams;
     const opened = isSelfForming
@@ -233,6 +240,7 @@ async function assemble<Result>(
           settings,
           new Newcomer({
             ...forming,
+            life,
             clock,
             random,
             wallNow,
@@ -243,7 +251,7 @@ async function assemble<Result>(
           gate,
         )
       : {
-          ...(await openLog(seams.logPlace, settings, bootstrap, gate)),
+          ...(await openLog(seams, settings, bootstrap, gate, onWaiting)),
           founders: settings.join === true ? null : infos,
         };
     log = opened.log;
@@ -282,11 +290,20 @@ async function assemble<Result>(
       events: emit,
       messageEvents: settings.messageEvents ?? true,
       onFailure: (error) => {
-        damage.noteFailure(error, () => reportFailure(error));
+        damage.noteFailure(error, (isRepairable) => {
+          outcome.resolve({
+            kind: isRepairable || error.cause instanceof RestartRequest ? "restart" : "failed",
+            error,
+          });
+          reportFailure(error);
+        });
         void closeLinks(seams);
       },
     });
     const damage = new DamageWatch(engine, seams.repairs ?? null);
+    void engine.conditions.removal.promise.then(() => outcome.resolve({ kind: "removed" }));
+    if (life !== undefined)
+      life.running = { isIsolated: () => engine.conditions.isIsolated, isDamaged: () => damage.isStopping };
     tracer?.attach(id, (peer, type, bytes) => seams.transport.note(peer, type, bytes));
     const server = new PeerServer(
       engine,
@@ -320,6 +337,8 @@ async function assemble<Result>(
       listeners,
       close,
       failed,
+      outcome: outcome.promise,
+      life: life ?? null,
       needsPortRecorded,
     });
   } catch (error) {
@@ -334,10 +353,11 @@ async function assemble<Result>(
  * yields the cluster incarnation. The same applies to an existing log that was never written to.
  */
 async function openLog<Result>(
-  place: LogPlace,
-  { stateMachine, join, origin, bootstrapGuard }: MemberSettings<Result>,
+  { logPlace: place, life, clock }: MemberSeams,
+  { stateMachine, join, origin, bootstrapGuard, signal }: MemberSettings<Result>,
   bootstrap: Bootstrap,
   gate: Gate,
+  onWaiting: (step: Decision) => void,
 ): Promise<{ readonly log: MemberLog; readonly incarnation: number | null; readonly isNew: boolean }> {
   const log = await place.open();
   if (log !== null && (join === true || !isUntouched(log))) return { log, incarnation: null, isNew: false };
@@ -346,8 +366,14 @@ async function openLog<Result>(
     else checkOrigin(stateMachine.durable ?? null, origin);
     const guard = origin === undefined ? bootstrapGuard : undefined;
     await guard?.enter();
-    gate.noteEmpty(bootstrap);
-    const found = await bootstrap.find();
+    const empty = origin === undefined ? life : undefined;
+    const found = await whileEmpty(empty, signal, async () => {
+      gate.noteEmpty(bootstrap);
+      const incarnation = await bootstrap.find();
+      if (empty !== undefined && join !== true)
+        await untilMayFound(empty, incarnation, clock, onWaiting, signal);
+      return incarnation;
+    });
     const objection = join === true ? null : (guard?.objection(found) ?? null);
     if (objection !== null) throw definiteError("refused", objection);
     return { log: log ?? (await place.create()), incarnation: found, isNew: true };
@@ -364,8 +390,8 @@ type OpenedLog = Awaited<ReturnType<typeof openLog>> & {
 
 /** Opens the log of a self-forming member. A node that has never taken part first founds a cluster or joins one. */
 async function openOrEnter<Result>(
-  { id, logPlace, transport, forming }: MemberSeams,
-  { stateMachine, bootstrapGuard }: MemberSettings<Result>,
+  { id, logPlace, transport, forming, life }: MemberSeams,
+  { stateMachine, bootstrapGuard, signal }: MemberSettings<Result>,
   newcomer: Newcomer,
   gate: Gate,
 ): Promise<OpenedLog> {
@@ -378,7 +404,7 @@ async function openOrEnter<Result>(
   checkNewMember(stateMachine);
   await bootstrapGuard?.enter();
   gate.noteNewcomer(newcomer);
-  const entrance: Entrance = await newcomer.run();
+  const entrance: Entrance = await whileEmpty(life, signal, () => newcomer.run());
   const members = "founders" in entrance ? entrance.founders : entrance.members;
   transport.setPeers(new Map(members.map((member) => [member.id, member.addresses])));
   return {

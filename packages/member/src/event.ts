@@ -3,6 +3,7 @@
  * it. Events of the core and the links use the same sink and are marked by `source`.
  */
 
+import type { LifeCycleReason } from "@quorate/foundation/log-events";
 import type { NodeId, RaftEvent, Role } from "@quorate/raft";
 import type { RecoveryWarning, StorageEvent } from "@quorate/storage";
 import type { TransportEvent } from "@quorate/transport";
@@ -46,7 +47,13 @@ export type MemberEvent =
   /** Emitted by the leader. */
   | { readonly kind: "learner-promoted"; readonly peer: NodeId }
   | { readonly kind: "promotion-refused"; readonly peer: NodeId; readonly cause: string }
-  | { readonly kind: "membership"; readonly step: string; readonly message: string; readonly peer?: NodeId }
+  | {
+      readonly kind: "membership";
+      readonly step: string;
+      readonly message: string;
+      readonly peer?: NodeId;
+      readonly cause?: LifeCycleReason | undefined;
+    }
   /** `by`: the operator, if that is known. */
   | { readonly kind: "isolated"; readonly on: boolean; readonly by?: string }
   | {
@@ -56,9 +63,9 @@ export type MemberEvent =
       readonly otherList: readonly string[];
     }
   /** A node without data can neither join a cluster nor found one yet. */
-  | { readonly kind: "join-waiting"; readonly reason: string }
-  /** The data of this machine's former member, which was removed, now has names that match `paths`. */
-  | { readonly kind: "data-set-aside"; readonly paths: readonly string[] }
+  | { readonly kind: "join-waiting"; readonly reason: string; readonly cause?: LifeCycleReason }
+  /** The data of this machine's former member now has names that match `paths`. */
+  | { readonly kind: "data-set-aside"; readonly paths: readonly string[]; readonly cause?: LifeCycleReason }
   /** Emitted by the leader, when an action of the autopilot has taken effect. */
   | { readonly kind: "autopilot"; readonly reason: string }
   /** The log, a snapshot or the machine's own disk is damaged. The member keeps running, unless `repair-needed` follows. */

@@ -57,6 +57,8 @@ export {
 } from "./forming/settings.ts";
 export { clusterIdOf, memberIdOf, newMemberId } from "./identity.ts";
 export { LeaderLoss, type LeaderLossReason, type LostLeader } from "./leader-loss.ts";
+export type { ArchiveReport, LifeCycle, Recovery } from "./life-cycle/life-cycle.ts";
+export { type MemberOutcome, RestartRequest } from "./life-cycle/outcome.ts";
 export type { LogAccess } from "./log-access.ts";
 export type { Consistency } from "./loop/engine.ts";
 export type { PeerHealth } from "./loop/failure-detector.ts";

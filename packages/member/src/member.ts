@@ -24,6 +24,8 @@ import { Session } from "./cluster/session.ts";
 import { type StepDownOptions, type StepDownPlan, transferLeadership } from "./cluster/step-down.ts";
 import { type Damage, DamageError } from "./damage.ts";
 import type { SourcedEvent } from "./event.ts";
+import type { LifeCycle } from "./life-cycle/life-cycle.ts";
+import type { MemberOutcome } from "./life-cycle/outcome.ts";
 import { LogAccess } from "./log-access.ts";
 import type { Consistency, Engine } from "./loop/engine.ts";
 import { definiteError, indeterminateError } from "./member-error.ts";
@@ -90,6 +92,8 @@ export type MemberDeps = {
   readonly close: () => Promise<void>;
   /** Resolves with the cause if the member fails; never rejects. */
   readonly failed: Promise<Error>;
+  readonly outcome: Promise<MemberOutcome>;
+  readonly life: LifeCycle | null;
   readonly needsPortRecorded: boolean;
 };
 
@@ -99,6 +103,10 @@ export class Member<Result> {
   readonly name: string;
   /** Resolves with the cause if this member stops because of a failure. */
   readonly failed: Promise<Error>;
+  /** Resolves if this member ends by itself. @internal */
+  readonly outcome: Promise<MemberOutcome>;
+  /** Null without a data directory. @internal */
+  readonly life: LifeCycle | null;
   /** @internal */
   readonly logAccess: LogAccess;
   private readonly deps: MemberDeps;
@@ -111,6 +119,8 @@ export class Member<Result> {
     this.id = deps.engine.id;
     this.name = deps.name;
     this.failed = deps.failed;
+    this.outcome = deps.outcome;
+    this.life = deps.life;
     this.logAccess = new LogAccess(deps.engine);
   }
 

@@ -4,22 +4,7 @@
 
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import type { NodeId } from "@quorate/raft";
-import {
-  type Disk,
-  DiskError,
-  type Identity,
-  isolationMark,
-  isSetAside,
-  joinPath,
-  joinRecord,
-  LogStore,
-  NodeDisk,
-  type OtherData,
-  readIdentity,
-  removalMark,
-  StorageError,
-  setAside,
-} from "@quorate/storage";
+import { DataDirectory, LogStore, NodeDisk } from "@quorate/storage";
 import {
   Inquirer,
   type InquirerOptions,
@@ -27,35 +12,33 @@ import {
   makeNodeClock,
   nodeRandom,
   parseListenAddress,
-  type TcpLimits,
   TcpTransport,
-  type TlsOptions,
   type TransportEvent,
   tcpLimitsDefault,
 } from "@quorate/transport";
 import { checkAnyPort, type PortUse, recordChosenPort } from "./any-port.ts";
-import { assembleMember, type MemberSeams, type MemberSettings, peerSpecs } from "./assemble.ts";
+import { assembleMember, type MemberSeams, peerSpecs } from "./assemble.ts";
 import { randomIncarnation } from "./cluster/bootstrap.ts";
 import { type Inquired, type LookedUp, type LookUpQuestion, lookUp } from "./cluster/look-up.ts";
 import { type RescueReport, rescue } from "./cluster/rescue.ts";
 import { IdentityGuard } from "./forming/identity-guard.ts";
-import { newcomerId, openDiscovery, ownAddresses, wasRemoved } from "./forming/node-forming.ts";
+import { newcomerId, openDiscovery, ownAddresses } from "./forming/node-forming.ts";
 import { readForming } from "./forming/settings.ts";
 import { type Host, makeNodeHost } from "./host.ts";
 import { clusterIdOf, memberIdOf } from "./identity.ts";
+import type { LifeCycle } from "./life-cycle/life-cycle.ts";
 import { LinkErrors } from "./loop/link-errors.ts";
 import { isMachine, type Machine } from "./machine/define-machine.ts";
 import type { MachineMember } from "./machine/machine-member.ts";
 import type { Member } from "./member.ts";
 import { definiteError } from "./member-error.ts";
+import { type NodeSettings, nodeSettingNames, type StartSettings, type TlsFiles } from "./node-settings.ts";
 import { memberLimitsDefault } from "./options.ts";
-import type { RepairSeams } from "./repair/damage-watch.ts";
-import { idInState } from "./repair/local-data.ts";
-import { startRepaired } from "./repair/node-repair.ts";
-import { placeOfState, type RepairableState } from "./repair/repairable-state.ts";
+import { placeOfState } from "./repair/repairable-state.ts";
 import type { StateMachine } from "./replica/state-machine.ts";
-import { nodeSettingNames } from "./setting-names.ts";
+import { makeLifeCycle, Start, type StartPlan } from "./start.ts";
 import { withStartSignal } from "./start-signal.ts";
+import { ownId, readIntactIdentity, readMemberIdentity, readMemberIdentityOn } from "./stored-identity.ts";
 import { resolveTiming, tickMs } from "./timing.ts";
 
 /** The check of Node's version, and durable operations on files that are kept beside a member's log. */
@@ -84,51 +67,16 @@ export {
 } from "@quorate/transport";
 /* oxlint-enable typescript/no-deprecated */
 export { findRunningMember } from "./forming/node-forming.ts";
-export { type Host, makeNodeHost, nodeSettingNames, recordChosenPort };
-
-/** Certificates of a member, for mutual TLS; files are read again when they change. See the transport's `TlsOptions`. */
-export type TlsFiles = Omit<TlsOptions, "requireClientCert" | "pollMs">;
-
-/** Settings of {@link startMember}. */
-export type StartSettings<Result> = MemberSettings<Result> & {
-  /** The directory of the log and snapshots; created if missing. */
-  readonly dataDir: string;
-  /**
-   * `host:port` to listen on for peers. Default: this member's own address in `peers`, or `0.0.0.0:2380` if `join` has names. Port 0
-   * takes any free port, which `member.addresses` reports; it needs a cluster of one, or names with ports in `join`.
-   */
-  readonly listen?: string;
-  /**
-   * Where peers reach this member, `host:port`. Default: its own addresses in `peers`, else `listen`. If `join` has names and `listen`
-   * is a wildcard, the address through which this machine reaches them.
-   */
-  readonly advertise?: readonly string[];
-  /**
-   * The cluster's ID, where the data directory takes precedence over the token; see {@link readMemberIdentity}.
-   * Default: derived from the token, and a directory of another cluster is rejected.
-   */
-  readonly clusterId?: bigint;
-  /** Mutual TLS between members. Default: none. */
-  readonly tls?: TlsFiles;
-  /**
-   * A random text of at least 16 characters that all members know. It authenticates and encrypts their links, in place of `tls`.
-   * Joining by name needs one of the two, unless `listen` is a loopback address. Default: none.
-   */
-  readonly secret?: string;
-  /** Limits of the peer links. */
-  readonly linkLimits?: Partial<TcpLimits>;
-  /** Size of a log segment in bytes, a multiple of 512. Default 64 MiB. */
-  readonly segmentBytes?: number;
-  /**
-   * Whether the process exits with code 70 and a line on standard error when the member fails, for example on a write
-   * error. Default true, because a broken process that keeps responding is worse than a dead one.
-   */
-  readonly exitOnFailure?: boolean;
-  /**
-   * Whether a member that finds damage on its disk fails, and repairs itself from its peers at its next start. Default true. Otherwise
-   * it runs for as long as it does not need the damaged data, and then has to be replaced.
-   */
-  readonly autoRepair?: boolean;
+export type { StartHooks } from "./start.ts";
+export type { NodeSettings, StartSettings, TlsFiles };
+export {
+  type Host,
+  makeNodeHost,
+  nodeSettingNames,
+  readIntactIdentity,
+  readMemberIdentity,
+  readMemberIdentityOn,
+  recordChosenPort,
 };
 
 /** Settings of {@link startMember} for a machine from `defineMachine`. */
@@ -177,90 +125,35 @@ async function startStateMachine<Result>(
     ...nodeSettingNames,
     stateMachine: true,
   });
-  await makeWayForNewMember(host, settings);
   const { durable = null } = settings.stateMachine;
   const state = durable && { isDamage: () => false, place: async () => placeOfState(durable) };
-  const member = await startWithRepairs(host, settings, state, async (limited, repairs) =>
-    assembleMember<Result>(limited, { ...(await openNodeSeamsOn(host, settings)), repairs }),
-  );
+  const member = await startFromDirectory(host, settings, {
+    directory: logOnly(host, settings),
+    state,
+    open: assembleMember<Result>,
+  });
   if (settings.exitOnFailure ?? true) exitWith(member);
   await recordChosenPort(member);
   return member;
 }
 
-/** The settings of {@link openNodeSeams}: everything but the state machine. */
-export type NodeSettings = Omit<StartSettings<unknown>, "stateMachine">;
-
 /**
- * Runs `start` after any repair that the member needs; `startTimeoutMs` covers both. `settings.dataDir` is the log's directory.
+ * Takes the steps of the life cycle until the member runs; `startTimeoutMs` covers them all.
  * @internal
  */
-export function startWithRepairs<Settings extends NodeSettings, Started>(
+export function startFromDirectory<Settings extends NodeSettings, Started>(
   host: Host,
   settings: Settings,
-  machine: RepairableState | null,
-  start: (settings: Settings, repairs?: RepairSeams) => Promise<Started>,
+  plan: StartPlan<Settings, Started>,
 ): Promise<Started> {
-  if (settings.autoRepair === false) return start(settings);
   return withStartSignal(host.clock, settings, (signal) => {
-    const limited = { ...settings, signal, startTimeoutMs: undefined };
-    const openSeams = (id: NodeId): Promise<MemberSeams> => openNodeSeamsOn(host, { ...settings, id });
-    const context = {
-      host,
-      settings: limited,
-      machine,
-      readIdentity: () => readOwnIdentity(host.disk, settings, machine),
-      openSeams,
-    };
-    return startRepaired(context, (repairs) => start(limited, repairs));
+    const limited = { ...settings, dataDir: plan.directory.paths.logDir, signal, startTimeoutMs: undefined };
+    return new Start<Settings, Started>(host, limited, plan, (one, life) => openSeams(host, one, life)).run();
   });
 }
 
-/** Takes the ID from the state if the log has lost it. Null if neither has one. */
-async function readOwnIdentity(
-  disk: Disk,
-  settings: NodeSettings,
-  machine: RepairableState | null,
-): Promise<Identity | null> {
-  const stored = await readIntactIdentity(disk, settings.dataDir);
-  const token = settings.token ?? "quorate";
-  const clusterId = settings.clusterId ?? clusterIdOf(token);
-  const memberId =
-    stored === null
-      ? await idInState(machine, settings.name)
-      : readForming(settings) === null
-        ? await ownId(disk, settings, token)
-        : stored.memberId;
-  return memberId === undefined ? null : { clusterId, memberId };
-}
-
-/**
- * Sets the data of a self-forming member aside if its cluster has removed it, so that the start joins as a new member.
- * @throws MemberError `invalid`; DiskError, StorageError, TransportError
- * @internal
- */
-export async function makeWayForNewMember(
-  host: Host,
-  settings: NodeSettings,
-  other?: OtherData & { readonly state: RepairableState },
-): Promise<void> {
-  const { disk } = host;
-  const { dataDir } = settings;
-  const forming = readForming(settings);
-  if (forming === null) return;
-  const isMarked = await removalMark(disk, dataDir).isSet();
-  const identity = await (isMarked
-    ? readOwnIdentity(disk, settings, other?.state ?? null)
-    : readIntactIdentity(disk, dataDir));
-  if (identity === null) return;
-  const id = identity.memberId;
-  if (
-    !(await isSetAside(disk, dataDir, id)) &&
-    !(await wasRemoved(host, settings, forming, identity, isMarked))
-  )
-    return;
-  const paths = await setAside(disk, dataDir, id, other);
-  settings.onEvent?.({ source: "member", event: { kind: "data-set-aside", paths } });
+function logOnly({ disk }: Host, { dataDir }: NodeSettings): DataDirectory {
+  return new DataDirectory(disk, { dataDir, walDir: dataDir });
 }
 
 /** Opens Node's seams for a member: it listens, but nothing is read or written yet. @throws MemberError, TransportError */
@@ -277,6 +170,13 @@ function pingIntervalMs({ profile = "default", timing, linkLimits }: NodeSetting
 
 /** {@link openNodeSeams} on the given host. */
 export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promise<MemberSeams> {
+  const life = makeLifeCycle(host, settings, logOnly(host, settings));
+  life.contents = { ...life.contents, verdict: (await life.directory.read()).verdict };
+  return openSeams(host, settings, life);
+}
+
+async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): Promise<MemberSeams> {
+  const { directory } = life;
   const { sockets, disk, clock, wallNow, random } = host;
   const token = settings.token ?? "quorate";
   const forming = readForming(settings);
@@ -285,7 +185,7 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
       ? await ownId(disk, settings, token)
       : (settings.id ??
         (await readMemberIdentityOn(disk, settings.dataDir))?.memberId ??
-        (await newcomerId(host, settings.dataDir)));
+        (await newcomerId(host, directory)));
   const clusterId = settings.clusterId ?? clusterIdOf(token);
   const wanted =
     forming === null
@@ -342,13 +242,10 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
     memberId,
   });
   guard = new IdentityGuard({
-    ...{ id: memberId, isStatic: forming === null, transport, discovery, clock },
+    ...{ id: memberId, isStatic: forming === null, life, transport, discovery, clock, wallNow },
     isNew: isNew || settings.origin !== undefined,
     emit: (event) => settings.onEvent?.({ source: "member", event }),
-    async onRemoved(refusal) {
-      if (forming !== null) await removalMark(disk, settings.dataDir).set(refusal.text);
-      passOn(refusal);
-    },
+    onRemoved: passOn,
   });
   const links = {
     transport,
@@ -364,12 +261,13 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
     random,
     logPlace,
     ...links,
-    isolationMark: isolationMark(disk, settings.dataDir),
+    life,
+    isolationMark: directory.isolationMark,
     inquire: (address, question) => inquireOnce(host, { clusterId, ...security }, address, question),
   };
   if (forming === null) return seams;
   const self = { id: memberId, name: settings.name, addresses: advertised, placement: forming.placement };
-  return { ...seams, forming: { ...forming, discovery, self, record: joinRecord(disk, settings.dataDir) } };
+  return { ...seams, forming: { ...forming, discovery, self, record: directory.joinRecord } };
 }
 
 /** Segments are allocated ahead, and a temporary directory is often in memory. */
@@ -416,55 +314,6 @@ export function exitWith(member: Pick<Member<unknown>, "name" | "failed">): void
     process.exit(70);
   });
 }
-
-/**
- * Returns the given ID, else the one stored in the directory, else the derived one. The ID in another named member's
- * directory is ignored, and opening the log then reports the mistake.
- */
-async function ownId(disk: Disk, settings: NodeSettings, token: string): Promise<NodeId> {
-  if (settings.id !== undefined) return settings.id;
-  const derived = memberIdOf(token, settings.name);
-  const stored = (await readMemberIdentityOn(disk, settings.dataDir))?.memberId ?? derived;
-  const isOther = peerSpecs(settings.peers).some(
-    ({ id, name }) => name !== settings.name && (id ?? memberIdOf(token, name)) === stored,
-  );
-  return isOther ? derived : stored;
-}
-
-/**
- * Reads the identity stored in a data directory of `startMember` or `startStoreMember`. Null if no member has used the
- * directory yet.
- * @throws StorageError `corrupt`, `version`, `io`
- */
-export async function readMemberIdentity(dataDir: string): Promise<Identity | null> {
-  return readMemberIdentityOn(new NodeDisk(), dataDir);
-}
-
-/** {@link readMemberIdentity} on the given disk. */
-export async function readMemberIdentityOn(disk: Disk, dataDir: string): Promise<Identity | null> {
-  try {
-    const names = await disk.list(dataDir);
-    if (!names.includes(identityName) && names.includes(storeLogName))
-      return await readMemberIdentityOn(disk, joinPath(dataDir, storeLogName));
-    return (await readIdentity(disk, dataDir, names)).identity;
-  } catch (error) {
-    if (error instanceof StorageError && error.code === "wiped") return null;
-    if (error instanceof DiskError && error.code === "not-found") return null;
-    throw error;
-  }
-}
-
-/** Null for a damaged identity too, which the start repairs or reports. @internal */
-export function readIntactIdentity(disk: Disk, dataDir: string): Promise<Identity | null> {
-  return readMemberIdentityOn(disk, dataDir).catch((error: unknown) => {
-    if (error instanceof StorageError && error.code === "corrupt") return null;
-    throw error;
-  });
-}
-
-/** The file that identifies a member's directory, and the location of a store member's log. */
-const identityName = "identity";
-const storeLogName = "log";
 
 /** Settings of {@link lookUpMember}. */
 export type LookUpSettings = Pick<LookUpQuestion, "addresses" | "self" | "onWaiting" | "signal"> & {

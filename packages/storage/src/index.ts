@@ -3,6 +3,15 @@
  */
 
 export { crc32 } from "./checksum.ts";
+export {
+  DataDirectory,
+  DataPaths,
+  type DataPlace,
+  type RecoveryNote,
+  type Verdict,
+} from "./directory/data-directory.ts";
+export { type IsolationMark, isolationMark } from "./directory/mark.ts";
+export { joinRecord, type RecordFile } from "./directory/record-file.ts";
 export { type AddressSpace, addressSpaceFor } from "./disk/address-space.ts";
 export {
   type Disk,
@@ -24,18 +33,14 @@ export { nodeSha256, type Sha256 } from "./disk/node-sha256.ts";
 export { type ReplaceFileOptions, replaceFile } from "./disk/replace-file.ts";
 export type { RecoveryWarning, StorageEvent, StorageEventSink } from "./event.ts";
 export type { Identity, IdentityFile } from "./identity.ts";
-export { type IsolationMark, isolationMark, removalMark } from "./isolation-mark.ts";
-export { namesOfLog } from "./layout.ts";
 export type { LogStart } from "./log/batch-format.ts";
 export { LogStore, type LogStoreOptions, type LogWrite } from "./log-store.ts";
-export { joinRecord, type RecordFile, repairRecord } from "./record-file.ts";
 export { readIdentity } from "./recovery/initialization.ts";
 export { type InspectedState, type Inspection, inspect } from "./recovery/inspect.ts";
 export type { SegmentSurvey } from "./recovery/recovery.ts";
 export { DamagedLog } from "./repair/damaged-log.ts";
 export { type EntryRun, endOfFragment, type StoredFragment } from "./repair/entry-runs.ts";
 export { keepDamaged } from "./repair/kept-files.ts";
-export { isSetAside, type OtherData, setAside } from "./set-aside.ts";
 export {
   type SnapshotDraft,
   type SnapshotOffer,

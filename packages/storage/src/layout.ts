@@ -81,7 +81,6 @@ export const identityDraftName = "identity-draft";
 export const stateNames = ["state-a", "state-b"] as const;
 export const spareName = "log-spare";
 export const isolatedName = "isolated";
-export const removedName = "removed";
 export const joinRecordName = "joining";
 export const repairRecordName = "repairs";
 

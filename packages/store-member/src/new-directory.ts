@@ -90,21 +90,6 @@ export async function checkFree(disk: HostDisk, directory: string): Promise<void
   );
 }
 
-/**
- * Prevents a start after an interrupted restore or rescue, because the member would start empty.
- * @throws MemberError `refused`
- */
-export async function checkWhole(disk: HostDisk, dataDir: string, isBegun: boolean): Promise<void> {
-  if ((await namesIn(disk, dataDir))?.includes(draftName) !== true) return;
-  if (!isBegun) {
-    throw definiteError(
-      "refused",
-      `${dataDir} was being restored, or rescued from a survivor, and that was interrupted: run it again, which removes the partial data, or remove ${joinPath(dataDir, draftName)}`,
-    );
-  }
-  await disk.removeTree(joinPath(dataDir, draftName));
-}
-
 /** Null if the directory does not exist. */
 async function namesIn(disk: HostDisk, directory: string): Promise<readonly string[] | null> {
   try {

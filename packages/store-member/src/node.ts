@@ -6,21 +6,18 @@ import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { closeLinks, namesToJoin } from "@quorate/member";
 import {
   exitWith,
-  makeWayForNewMember,
   type NodeSettings,
   nodeSettingNames,
-  openNodeSeamsOn,
-  readIntactIdentity,
   recordChosenPort,
-  startWithRepairs,
+  type StartHooks,
+  startFromDirectory,
 } from "@quorate/member/node";
-import { joinPath, nodeSha256 } from "@quorate/storage";
+import { DataDirectory, type DataPaths, nodeSha256 } from "@quorate/storage";
 import { assembleStoreMember, type StoreMemberSeams, type StoreMemberSettings } from "./assemble.ts";
 import { makeNodeStoreHost, type OpenBackend, type StoreHost } from "./host.ts";
 import { limitsWithin } from "./memory-limits.ts";
-import { checkWhole } from "./new-directory.ts";
 import { repairableState } from "./repairable-state.ts";
-import { readRestoredOn, restoredPath } from "./snapshots/restored-member.ts";
+import { readRestoredOn } from "./snapshots/restored-member.ts";
 import type { StoreMember } from "./store-member.ts";
 
 export { type BackendFile, makeNodeStoreHost, type OpenBackend, type StoreHost } from "./host.ts";
@@ -94,6 +91,7 @@ export async function startStoreMember(given: StartStoreSettings): Promise<Store
 export async function startStoreMemberOn(
   givenHost: StoreHost,
   given: StartStoreSettings,
+  hooks: StartHooks = {},
 ): Promise<StoreMember> {
   warnOfUnknownOptions<StartStoreSettings>("startStoreMember", given, {
     ...nodeSettingNames,
@@ -114,50 +112,38 @@ export async function startStoreMemberOn(
     onWork: true,
     onStoreEvent: true,
   });
-  const { dataDir, walDir = joinPath(dataDir, "log"), memory } = given;
+  const { dataDir, memory } = given;
   const logOptions = { ...(memory && { cacheBytesMax: memory.logCacheBytes }), ...givenHost.logOptions };
   const host = { ...givenHost, logOptions };
-  const stateDir = joinPath(dataDir, "state");
-  const { disk } = host;
-  const restored = await readRestoredOn(disk, dataDir);
-  await checkWhole(disk, dataDir, restored !== null || (await readIntactIdentity(disk, walDir)) !== null);
-  const names = namesToJoin(given.join);
-  const settings = {
-    ...given,
-    limits: { ...(memory && limitsWithin(memory)), ...given.limits },
-    ...restored,
-    ...(names === null ? {} : { join: names }),
-  };
-  const state = repairableState(host, dataDir, settings);
-  // A server keeps the registry's journal beside the state.
-  await makeWayForNewMember(
-    host,
-    { ...settings, dataDir: walDir },
-    { directory: dataDir, names: ["state", "registry"], state },
-  );
-  const storeMember = await startWithRepairs(
-    host,
-    { ...settings, dataDir: walDir },
-    state,
-    async (limited, repairs) => {
-      await disk.createDirectory(stateDir);
-      const seams = await openNodeSeamsOn(host, limited);
-      let backend: OpenBackend;
-      try {
-        backend = await openState(host, dataDir, stateDir);
-      } catch (error) {
+  const directory = new DataDirectory(host.disk, given);
+  const settings = { ...given, limits: { ...(memory && limitsWithin(memory)), ...given.limits } };
+  const storeMember = await startFromDirectory(host, settings, {
+    ...hooks,
+    directory,
+    state: repairableState(host, dataDir, settings),
+    async identify() {
+      const names = namesToJoin(given.join);
+      return {
+        ...(await (hooks.identify?.() ?? readRestoredOn(host.disk, dataDir))),
+        ...(names !== null && { join: names }),
+      };
+    },
+    async open(identified, seams) {
+      const backend = await openState(host, directory.paths).catch(async (error: unknown) => {
         await closeLinks(seams);
         throw error;
-      }
-      const opened: StoreMemberSeams = { ...seams, repairs, backend, closeBackend: () => backend.close() };
-      return assembleStoreMember(
-        { sha256: nodeSha256, corruptCheckMs, ...limited },
+      });
+      const opened: StoreMemberSeams = { ...seams, backend, closeBackend: () => backend.close() };
+      const started = await assembleStoreMember(
+        { sha256: nodeSha256, corruptCheckMs, ...identified },
         host.observeSeams?.(opened) ?? opened,
       );
+      // The log now holds this information, so a file that cannot be removed is harmless.
+      if (identified.origin !== undefined)
+        await host.disk.removeTree(directory.paths.restoredFile).catch(() => undefined);
+      return started;
     },
-  );
-  // The log now holds this information, so a file that cannot be removed is harmless.
-  if (restored !== null) await disk.removeTree(restoredPath(dataDir)).catch(() => undefined);
+  });
   if (settings.exitOnFailure ?? true) exitWith(storeMember.member);
   await recordChosenPort(storeMember.member, storeMember);
   return storeMember;
@@ -169,10 +155,10 @@ export async function startStoreMemberOn(
  */
 async function openState(
   { disk, openBackend }: StoreHost,
-  dataDir: string,
-  stateDir: string,
+  { dataDir, stateDir, stateFile }: DataPaths,
 ): Promise<OpenBackend> {
-  const backend = await openBackend({ path: joinPath(stateDir, "data.mdb") });
+  await disk.createDirectory(stateDir);
+  const backend = await openBackend({ path: stateFile });
   try {
     await Promise.all([stateDir, dataDir].map((directory) => disk.syncDirectory(directory)));
   } catch (error) {

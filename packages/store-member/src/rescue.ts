@@ -18,7 +18,15 @@ import {
   survey,
 } from "@quorate/member";
 import { findRunningMember, type NodeSettings, readMemberIdentityOn } from "@quorate/member/node";
-import { DiskError, type HostDisk, type Identity, joinPath, LogStore, nodeSha256 } from "@quorate/storage";
+import {
+  DataDirectory,
+  DiskError,
+  type HostDisk,
+  type Identity,
+  joinPath,
+  LogStore,
+  nodeSha256,
+} from "@quorate/storage";
 import { Store, StoreMachine } from "@quorate/store";
 import { isPortOpen } from "@quorate/transport";
 import { makeNodeStoreHost, type StoreHost } from "./host.ts";
@@ -279,6 +287,7 @@ async function rescueInPlace(
     );
   return withMachine(host, joinPath(place.dataDir, "state"), async (machine, store) => {
     const made = await rescue(log, log, machine, self, memberLimitsDefault.sessionsMax, beginningOf(store));
+    await new DataDirectory(host.disk, place).clearVerdicts();
     return { ...made, self, revision: store.revision };
   });
 }

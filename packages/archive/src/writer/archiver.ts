@@ -73,9 +73,9 @@ export class Archiver {
   /** Begins to work. */
   start(registry: RegistrySource): void {
     const { context, storeMember, ownership, marks, progress, watch } = this;
-    const { objects, settings, release, place, log } = context;
+    const { objects, settings, release, place, deployment, log } = context;
     const uploader = new Uploader({
-      ...{ objects, ownership, settings, storeMember, marks, registry, release, place },
+      ...{ objects, ownership, settings, storeMember, marks, registry, release, place, deployment },
       mark: () => this.mark(),
       wake: () => this.wake(),
       onSnapshot(revision, bytes, isAfterGap) {

@@ -35,6 +35,7 @@ export type UploaderDeps = {
   /** The release of Quorate. Entries are replayed by later releases, so each begins with a snapshot of its own. */
   readonly release: string;
   readonly place: string;
+  readonly deployment: string;
   /** Called when a background upload has ended. */
   readonly wake: () => void;
   readonly onSnapshot: (revision: number, bytes: number, isAfterGap: boolean) => void;
@@ -339,7 +340,7 @@ export class Uploader {
 
   /** Adds what every write of the head brings up to date. */
   private complete(head: Head, action: LeaseAction): Head {
-    const { storeMember, settings, place, objects } = this.deps;
+    const { storeMember, settings, place, deployment, objects } = this.deps;
     const { member, store } = storeMember;
     const nowMs = objects.host.clock.now();
     this.longerLeaseUntilMs ??= nowMs + head.leaseMs;
@@ -358,7 +359,7 @@ export class Uploader {
     const others = member.members().flatMap(({ id, addresses }) => (id === member.id ? [] : addresses));
     return {
       ...head,
-      ...{ place, leaseMs, members: [...member.addresses, ...others], valueKeys: [...valueKeys] },
+      ...{ place, deployment, leaseMs, members: [...member.addresses, ...others], valueKeys: [...valueKeys] },
       revisionCeiling: Math.max(head.revisionCeiling, ceilings.revisionCeiling),
       termCeiling: Math.max(head.termCeiling, ceilings.termCeiling),
       fromMs: Math.max(head.fromMs, this.maintenance.fromMs),

@@ -9,7 +9,7 @@
 import type { Archiver, MemberArchive } from "@quorate/archive";
 import type { ConsulServer, ConsulSettings } from "@quorate/consul";
 import { type MemoryBudget, pause } from "@quorate/foundation";
-import { type MemberClock, throwIfAborted, withStartSignal } from "@quorate/member";
+import { type MemberClock, type Recovery, throwIfAborted, withStartSignal } from "@quorate/member";
 import type { Sockets } from "@quorate/member/node";
 import type { Random } from "@quorate/raft";
 import { Router, RpcCode, RpcError, type RpcSeams, RpcServer, rpcLimitsDefault } from "@quorate/rpc";
@@ -59,15 +59,7 @@ import { withRealPorts } from "./member-settings.ts";
 /** What the server attaches to its member. */
 export type MemberWiring = Pick<
   StoreMemberSettings,
-  | "tracer"
-  | "onEvent"
-  | "messageEvents"
-  | "onStoreEvent"
-  | "onWork"
-  | "encryption"
-  | "signal"
-  | "memory"
-  | "bootstrapGuard"
+  "tracer" | "onEvent" | "messageEvents" | "onStoreEvent" | "onWork" | "encryption" | "signal" | "memory"
 >;
 
 /** A running member, and the ID of its cluster. */
@@ -103,7 +95,11 @@ export type ServerSeams = {
   /** Holds the registry's journal. */
   readonly disk: Disk;
   /** Starts the member on its transport, log and backend. The server owns the member from then on. */
-  readonly startMember: (settings: ServerSettings, wiring: MemberWiring) => Promise<StartedMember>;
+  readonly startMember: (
+    settings: ServerSettings,
+    wiring: MemberWiring,
+    recovery?: Recovery,
+  ) => Promise<StartedMember>;
 };
 
 /** The allowance for a message's framing around a request's data, as in etcd. */
@@ -205,13 +201,11 @@ async function assemble(
     );
     const archive =
       (settings.archive ?? null) === null ? undefined : await seams.openArchive?.(settings, log);
-    const startMember = (more: MemberWiring): Promise<StartedMember> =>
-      seams.startMember(
-        { ...settings, advertiseClientUrls },
-        { ...memberWiring(settings, options, { http, health, keyring }), memory: budget.shares, ...more },
-      );
-    const { storeMember, clusterId } = await (archive?.startMember(startMember, options.signal) ??
-      startMember({}));
+    const { storeMember, clusterId } = await seams.startMember(
+      { ...settings, advertiseClientUrls },
+      { ...memberWiring(settings, options, { http, health, keyring }), memory: budget.shares },
+      archive?.recovery,
+    );
     teardown.add(() => storeMember.stop());
     const archiver = archive?.attach(storeMember, clusterId) ?? null;
     http.archive = archiver;

@@ -2,7 +2,6 @@
  * Derives a member's settings from its server's.
  */
 
-import { join } from "node:path";
 import { clusterIdOf, type FormingSettings } from "@quorate/member";
 import {
   findOwnHost,
@@ -18,6 +17,7 @@ import {
   type ServerSettings,
   type TlsSettings,
 } from "@quorate/server";
+import { DataPaths } from "@quorate/storage";
 import { readRestoredOn, type StartStoreSettings } from "@quorate/store-member/node";
 
 /** How long a joining member tries to look up its ID. */
@@ -35,26 +35,16 @@ export const anyPort = /:0+\/?$/;
 /** Called while a joining member waits for its peers. */
 export type WaitListener = (reason: Error) => void;
 
-/**
- * The member's settings. A member that joins for the first time looks up its ID in the running cluster.
- * @throws Error that names the setting and the remedy; MemberError of the look-up
- */
-export async function memberSettings(
-  host: Host,
-  settings: ServerSettings,
-  onWaiting: WaitListener,
-  signal?: AbortSignal,
-): Promise<StartStoreSettings> {
+/** The member's settings, except its identity. @throws Error that names the setting and the remedy */
+export function memberSettings(settings: ServerSettings): StartStoreSettings {
   const { walDir, leaseReads, autoCompaction, corruptCheckMs, initialCorruptCheck } = settings;
   // What a request holds is a little longer when it is encrypted.
   const encryptionBytes = settings.encryption === undefined ? 0 : encryptionBytesMax;
   const commandBytesMax = settings.requestBytesMax + encryptionBytes;
   const unitBytes = 2 * commandBytesMax + envelopeBytes;
   return {
-    ...(await identity(host, settings, onWaiting, signal)),
     ...peerAccess(settings),
     ...formingOf(settings),
-    signal,
     name: settings.name,
     token: settings.clusterToken,
     dataDir: settings.dataDir,
@@ -105,8 +95,11 @@ export function withRealPorts(
   });
 }
 
-/** The IDs of this member and its cluster, and its peers. */
-async function identity(
+/**
+ * The IDs of this member and its cluster, and its peers. A member that joins for the first time looks up its ID in the running cluster.
+ * @throws MemberError of the look-up
+ */
+export async function findIdentity(
   host: Host,
   settings: ServerSettings,
   onWaiting: WaitListener,
@@ -117,7 +110,7 @@ async function identity(
   if (restored !== null) return restored;
   const peers = initialCluster.map(({ name, peerUrls }) => ({ name, addresses: peerUrls.map(peerAddress) }));
   // Only the log proves an earlier start: the other directories exist after any attempt.
-  const known = await readIntactIdentity(host.disk, settings.walDir ?? join(settings.dataDir, "log"));
+  const known = await readIntactIdentity(host.disk, new DataPaths(settings).logDir);
   if (settings.join !== undefined)
     return { clusterId: known?.clusterId ?? settings.joinClusterId ?? clusterIdOf(clusterToken) };
   if (known !== null && known.clusterId !== clusterIdOf(clusterToken)) {

@@ -7,7 +7,7 @@ import { hostname } from "node:os";
 import type { ConsulSettings } from "@quorate/consul";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { systemClock } from "@quorate/foundation/system-clock";
-import { clusterIdOf } from "@quorate/member";
+import { clusterIdOf, type Recovery } from "@quorate/member";
 import type { EarlyPorts } from "@quorate/rpc/early-ports";
 import {
   type Logger,
@@ -29,7 +29,7 @@ import {
   startStoreMemberOn,
 } from "@quorate/store-member/node";
 import { assembleServer, type MemberWiring, type StartedMember } from "./assemble-server.ts";
-import { memberSettings, peerAccess, peerAddress, withOwnHost } from "./member-settings.ts";
+import { findIdentity, memberSettings, peerAccess, peerAddress, withOwnHost } from "./member-settings.ts";
 import { openArchiveOn } from "./server-archive.ts";
 import { serverSettingNames } from "./setting-names.ts";
 
@@ -81,7 +81,7 @@ export async function startNodeServer(
       return openArchiveOn(MemberArchive, { ...host, clock: systemClock }, seams, resolved, log);
     },
     measuresProcess: true,
-    startMember: (resolved, wiring) => startMemberOn(host, resolved, wiring, options),
+    startMember: (resolved, wiring, recovery) => startMemberOn(host, resolved, wiring, recovery, options),
   });
 }
 
@@ -90,6 +90,7 @@ export async function startMemberOn(
   host: StoreHost,
   settings: ServerSettings,
   wiring: MemberWiring,
+  recovery: Recovery | undefined,
   { log: target, exitOnFailure = true, replica }: ServerOptions,
   tune = (chosen: StartStoreSettings) => chosen,
 ): Promise<StartedMember> {
@@ -100,11 +101,22 @@ export async function startMemberOn(
       log("join-waiting", `waiting to join the cluster: ${message}`, { error: message });
     logged = message;
   };
-  await applyForceNewCluster(host, settings, log);
-  const chosen = await memberSettings(host, settings, onWaiting, wiring.signal);
-  const clusterId = chosen.clusterId ?? clusterIdOf(settings.clusterToken);
-  log("identity", "cluster identity", { clusterId: clusterId.toString(16) });
-  const storeMember = await startStoreMemberOn(host, { ...tune(chosen), ...wiring, exitOnFailure, replica });
+  let clusterId = 0n;
+  if (!settings.forceNewCluster) await allowNewClusterOn(host, settings.dataDir);
+  const storeMember = await startStoreMemberOn(
+    host,
+    { ...tune(memberSettings(settings)), ...wiring, exitOnFailure, replica },
+    {
+      recovery,
+      force: settings.forceNewCluster ? () => forceNewCluster(host, settings, log) : undefined,
+      async identify() {
+        const identity = await findIdentity(host, settings, onWaiting, wiring.signal);
+        clusterId = identity.clusterId ?? clusterIdOf(settings.clusterToken);
+        log("identity", "cluster identity", { clusterId: clusterId.toString(16) });
+        return identity;
+      },
+    },
+  );
   const { sizeLimitBytes } = storeMember.store;
   if (sizeLimitBytes !== null) {
     const text = `the address space is limited (by ulimit -v, an emulator or a sandbox), so LMDB's map is smaller than 64 GiB: writes are rejected when the database file reaches ${Math.floor(sizeLimitBytes / 2 ** 20)} MiB`;
@@ -113,18 +125,9 @@ export async function startMemberOn(
   return { storeMember, clusterId };
 }
 
-/** Creates a one-member cluster from the member's data, if `forceNewCluster` is set. @throws MemberError `refused`, StorageError */
-async function applyForceNewCluster(host: StoreHost, settings: ServerSettings, log: Logger): Promise<void> {
-  const {
-    forceNewCluster: isWanted,
-    forceNewClusterBumpRevision: bumpRevision = 0,
-    dataDir,
-    walDir,
-  } = settings;
-  if (!isWanted) {
-    await allowNewClusterOn(host, dataDir);
-    return;
-  }
+/** Creates a one-member cluster from the member's data. @throws MemberError `refused`, StorageError */
+async function forceNewCluster(host: StoreHost, settings: ServerSettings, log: Logger): Promise<void> {
+  const { forceNewClusterBumpRevision: bumpRevision = 0, dataDir, walDir } = settings;
   const made = await forceNewClusterOn(
     host,
     {

@@ -2,10 +2,12 @@
  * Opens the archive of a server.
  */
 
-import { join, resolve } from "node:path";
+import { createHmac } from "node:crypto";
+import { resolve } from "node:path";
 import type { Bucket, MemberArchive } from "@quorate/archive";
 import { packagedBuild } from "@quorate/foundation/packaged-build";
 import type { Logger, ServerSettings } from "@quorate/server";
+import { DataPaths } from "@quorate/storage";
 import type { StoreHost } from "@quorate/store-member/node";
 import { peerAddress } from "./member-settings.ts";
 
@@ -25,11 +27,16 @@ export function openArchiveOn(
   settings: ServerSettings,
   log: Logger,
 ): MemberArchive {
-  const { name, dataDir, walDir, initialCluster, clusterState, archive } = settings;
+  const { name, dataDir, peerSecret = "", clusterToken, initialCluster, clusterState, archive } = settings;
   const isStatic = settings.join === undefined;
   const member = {
     ...{ name, dataDir, interfaceAddresses, log },
-    logDir: walDir ?? join(dataDir, "log"),
+    logDir: new DataPaths(settings).logDir,
+    // 32 bits tell deployments apart, and are too few to confirm a guess of the secret.
+    deployment: createHmac("sha256", peerSecret)
+      .update(`deployment ${clusterToken}`)
+      .digest("hex")
+      .slice(0, 8),
     addresses: settings.advertisePeerUrls.map(peerAddress),
     place: isStatic ? `${hostName}:${resolve(dataDir)}` : "",
     hasFixedPeers: isStatic && (initialCluster.length > 1 || clusterState === "existing"),

@@ -27,9 +27,8 @@ import { startMemberOn } from "./node-server.ts";
 import { openArchiveOn } from "./server-archive.ts";
 
 export type { Server, ServerOptions, ServerSettings } from "@quorate/server";
-export { RemovalWatch } from "../removal-watch.ts";
-export { RestartWatch } from "../restart-watch.ts";
 export { defaultServerSettings } from "../settings/settings.ts";
+export { supervise } from "../supervisor.ts";
 export {
   type AssemblySettings,
   assembleServer,
@@ -61,8 +60,8 @@ export function startSimulatedServer(
   tuning: MemberTuning = {},
   bucket?: Bucket,
 ): Promise<Server> {
-  const startMember: ServerSeams["startMember"] = (resolved, wiring) =>
-    startMemberOn(host, resolved, wiring, { ...options, exitOnFailure: false }, (chosen) => ({
+  const startMember: ServerSeams["startMember"] = (resolved, wiring, recovery) =>
+    startMemberOn(host, resolved, wiring, recovery, { ...options, exitOnFailure: false }, (chosen) => ({
       ...chosen,
       ...tuning,
       limits: { ...chosen.limits, ...tuning.limits },

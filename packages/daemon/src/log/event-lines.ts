@@ -122,11 +122,12 @@ const memberLines: Table<EventOf<"member">> = {
     "a snapshot failed",
     { upTo: index, error: message },
   ],
-  membership({ step, message, peer = 0 }, nameOf) {
+  membership({ step, message, peer = 0, cause }, nameOf) {
     const text = `membership: ${message}`;
     if (step === "removed") return ["removed", text, { step }];
     if (step === "other-birth") return ["peer-other-incarnation", text, { step, peer: nameOf(peer) }];
-    if (step === "identity-conflict") return [step, `identity conflict: ${message}`, { error: message }];
+    if (step === "identity-conflict")
+      return [step, `identity conflict: ${message}`, { error: message, ...(cause && { reason: cause }) }];
     if (step === "handover-failed") return [step, message];
     if (step === "voters-differ") return ["configuration-warning", message];
     if (step === "moved" || step === "publish")
@@ -147,15 +148,15 @@ const memberLines: Table<EventOf<"member">> = {
           `cannot bootstrap: ${otherList.join(", ")} started with a different member list; all members need the same --initial-cluster and, if restored, the same snapshot`,
           { peer: otherList[0], unheard },
         ],
-  "join-waiting": ({ reason }) => [
+  "join-waiting": ({ reason, cause }) => [
     "join-waiting",
     `waiting to join or bootstrap a cluster: ${reason}`,
-    { error: reason },
+    { error: reason, ...(cause && { reason: cause }) },
   ],
-  "data-set-aside": ({ paths }) => [
+  "data-set-aside": ({ paths, cause }) => [
     "data-set-aside",
-    `the cluster has removed this member, so it joins with a new ID. Its former data is in ${paths.join(" and ")}, and can be deleted`,
-    { paths },
+    `${cause === "outdated" ? "this member's cluster has given way to another" : "the cluster has removed this member"}, so it joins with a new ID. Its former data is in ${paths.join(" and ")}, and can be deleted`,
+    { paths, ...(cause && { reason: cause }) },
   ],
   autopilot: ({ reason }) => ["autopilot-acted", `autopilot: ${reason}`, { decision: reason }],
   "damage-found": ({ message, cause }) => [

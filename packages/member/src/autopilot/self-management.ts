@@ -10,6 +10,7 @@ import { type Admitted, decodeQuestion, encodeMessage } from "../forming/message
 import { describeMembership, Presence } from "../forming/presence.ts";
 import type { Forming } from "../forming/settings.ts";
 import { describeShortage, findShortage, latestShortage } from "../forming/shortage.ts";
+import { RestartRequest } from "../life-cycle/outcome.ts";
 import { definiteError, type MemberError } from "../member-error.ts";
 import type { Candidate, ClientWhen } from "../replica/roster.ts";
 import { Autopilot } from "./autopilot.ts";
@@ -67,7 +68,14 @@ export class SelfManagement implements Management {
     if (!engine.conditions.isIsolated && !engine.conditions.expectsRemoval)
       this.guard
         ?.poll()
-        ?.catch((error: unknown) => engine.fail("this member could not check its identity", error));
+        ?.catch((error: unknown) =>
+          engine.fail(
+            error instanceof RestartRequest
+              ? "this member must restart"
+              : "this member could not check its identity",
+            error,
+          ),
+        );
     this.parts?.autopilot.poll();
     if (this.isStopping) this.handover?.announce();
     else this.parts?.presence.poll();

@@ -12,6 +12,7 @@ import {
   type Scope,
   type Status,
 } from "./messages.ts";
+import { yieldsTo } from "./rivalry.ts";
 
 /** A shorter list names seeds, and says nothing about the rest of a cluster. */
 const listMin = 3;
@@ -91,7 +92,16 @@ export function chooseCluster(
   // Members of earlier releases do not report their incarnation.
   const reported = found.find(({ incarnation }) => incarnation !== undefined)?.incarnation;
   const clusters = [...Map.groupBy(found, ({ incarnation = reported }) => incarnation).values()];
-  const own = clusters.filter((members) => isOwnCluster(self, members));
+  const related = clusters.filter((members) => isOwnCluster(self, members));
+  const leading = related.flat().filter(({ hasLeader }) => hasLeader);
+  const own = related.filter(
+    ([first]) =>
+      !leading.some(
+        (other) =>
+          yieldsTo(first?.standing, other.standing) &&
+          shareOf(other.scope?.addresses ?? [], self.scope.addresses) > 0.5,
+      ),
+  );
   const chosen = own.length === 1 ? own[0] : own.find((members) => namedShare(self, members) > 0.5);
   if (chosen !== undefined) return chosen;
   if (own.length > 1)

@@ -3,6 +3,7 @@
  * from incoming requests and from each other's contacts, so one common name is enough.
  */
 
+import { toError } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
 import type { InquiryResponse, RefusalCauseName, Tunnel } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
@@ -38,8 +39,10 @@ export type DiscoveryDeps = {
 export type Failure = {
   readonly address: string;
   readonly text: string;
-  /** Null if nobody is there. Otherwise a process has accepted the connection, and may belong to a cluster. */
+  /** Null unless a process has accepted the connection. */
   readonly cause: RefusalCauseName | "stalled" | "rejected" | null;
+  /** `absent`: the host or the name server reports that nobody is there. `mute`: the connection ended without a byte. */
+  readonly sign?: "absent" | "mute" | "name-error" | undefined;
 };
 
 /** The result of polling every address once. */
@@ -52,6 +55,8 @@ export type Poll = {
   readonly failures: readonly Failure[];
   /** For each address that the names stand for, the node that responded there, or null. A name without addresses counts as one. */
   readonly named: readonly (NodeId | null)[];
+  /** Whether a name may stand for more addresses than the name server has returned. */
+  readonly mayBeTruncated: boolean;
 };
 
 export type PollOptions = {
@@ -76,6 +81,14 @@ const resolveEveryMs = 1000;
 const resolvePatienceMs = 200;
 /** How long an address that no name stands for is polled after it was last mentioned. */
 const forgetAfterMs = 10_000;
+/** How long an address counts as one of the deployment's after a name last stood for it. */
+const listedForMs = 120_000;
+/** Route 53, and so ECS, returns at most this many records, and does not say that it has more. */
+const truncatedRecords = 8;
+/** Longer than the proxy of a service mesh dials before it gives up. */
+const proxyTimeoutMs = 12_000;
+/** How long that result explains a stalled connection to the same address. */
+const proxyValidMs = 30_000;
 
 export class Discovery {
   /** The addresses of the nodes that responded to the last poll, members first. */
@@ -86,6 +99,10 @@ export class Discovery {
   readonly openTunnel: DiscoveryDeps["openTunnel"];
   private readonly deps: DiscoveryDeps;
   private readonly mentionedAtMs = new Map<string, number>();
+  private readonly listedAtMs = new Map<string, number>();
+  private readonly muteAtMs = new Map<string, number>();
+  private examining: Promise<void> | null = null;
+  private mayBeTruncated = false;
   private scope: Scope;
   private unresolved: readonly Failure[] = [];
   private resolvedAtMs = Number.NEGATIVE_INFINITY;
@@ -108,6 +125,36 @@ export class Discovery {
     return this.scope;
   }
 
+  /** Whether the names have recently stood for this address. A name server may return other addresses each time. */
+  wasListed(address: string): boolean {
+    return this.listedAtMs.has(address);
+  }
+
+  /** Whether only a proxy is known to have accepted the connection. */
+  isMute({ address, cause, sign }: Failure): boolean {
+    const ageMs = this.deps.clock.now() - (this.muteAtMs.get(address) ?? Number.NEGATIVE_INFINITY);
+    return sign === "mute" || (cause === "stalled" && ageMs < proxyValidMs);
+  }
+
+  /** Waits longer at stalled addresses. A proxy without a destination ends the connection, and a paused process does not. */
+  examineStalled(failures: readonly Failure[]): Promise<void> {
+    const { inquire, clock } = this.deps;
+    const examine = async (): Promise<void> => {
+      const stalled = failures.filter(({ cause }) => cause === "stalled").slice(0, parallelAddressesMax);
+      const question = encodeMessage(this.question([], null));
+      const responses = await Promise.all(
+        stalled.map(
+          async ({ address }) => [address, await inquire(address, question, proxyTimeoutMs)] as const,
+        ),
+      );
+      this.muteAtMs.clear();
+      for (const [address, response] of responses)
+        if (!response.ok && response.sign === "mute") this.muteAtMs.set(address, clock.now());
+    };
+    this.examining ??= examine().finally(() => (this.examining = null));
+    return this.examining;
+  }
+
   /** Includes addresses in the next polls. */
   mention(addresses: readonly string[]): void {
     const { mentionedAtMs } = this;
@@ -125,7 +172,7 @@ export class Discovery {
     const { self } = this.deps;
     await this.resolve();
     this.mention([]);
-    const { scope, unresolved } = this;
+    const { scope, unresolved, mayBeTruncated } = this;
     const named = scope.addresses;
     const statuses = new Map<string, Status>();
     const foreign = new Map<string, Status>();
@@ -159,7 +206,7 @@ export class Discovery {
     ].slice(0, addressesPolledMax);
     const counted = withoutUnusedFamily(named, (address) => responders.has(address));
     return {
-      ...{ statuses, foreign, scope },
+      ...{ statuses, foreign, scope, mayBeTruncated },
       failures: failures.filter(
         ({ address, cause }) => cause !== null || counted.includes(address) || !named.includes(address),
       ),
@@ -221,7 +268,12 @@ export class Discovery {
     const timeoutMs = question.ask === "join" ? joinTimeoutMs : statusTimeoutMs;
     const response = await this.deps.inquire(address, encodeMessage(question), timeoutMs);
     if (!response.ok)
-      return { address, text: response.text, cause: response.cause ?? response.contact ?? null };
+      return {
+        address,
+        text: response.text,
+        cause: response.cause ?? response.contact ?? null,
+        sign: response.sign,
+      };
     try {
       return decode(response.bytes);
     } catch (error) {
@@ -259,13 +311,18 @@ export class Discovery {
     const { names, port, resolve, clock } = this.deps;
     const addresses = new Set<string>();
     const failures: Failure[] = [];
-    const results = await Promise.all(
-      names.map((name) => resolve(name, port).catch((error: unknown) => (error as Error).message)),
-    );
+    const results = await Promise.all(names.map((name) => resolve(name, port).catch(toError)));
+    this.mayBeTruncated = false;
     for (const [at, found] of results.entries()) {
-      if (typeof found === "string")
-        failures.push({ address: names[at] as string, text: found, cause: null });
-      else for (const address of found) addresses.add(address);
+      if ("message" in found) {
+        const { code } = (found.cause ?? {}) as { readonly code?: unknown };
+        const sign = code === "ENOTFOUND" || code === "ENODATA" ? "absent" : "name-error";
+        failures.push({ address: names[at] as string, text: found.message, cause: null, sign });
+        continue;
+      }
+      for (const address of found) addresses.add(address);
+      const v6 = found.filter(isV6).length;
+      this.mayBeTruncated ||= v6 === truncatedRecords || found.length - v6 === truncatedRecords;
     }
     // Of too many addresses, all nodes use the same ones, so that any two quorums of founders still share a node.
     const used =
@@ -275,6 +332,9 @@ export class Discovery {
     this.scope = { ...this.scope, addresses: used };
     this.unresolved = failures;
     this.resolvedAtMs = clock.now();
+    for (const address of used) this.listedAtMs.set(address, this.resolvedAtMs);
+    for (const [address, atMs] of this.listedAtMs)
+      if (this.resolvedAtMs - atMs > listedForMs) this.listedAtMs.delete(address);
   }
 }
 
@@ -292,7 +352,10 @@ function withoutUnusedFamily(
   addresses: readonly string[],
   responds: (address: string) => boolean,
 ): readonly string[] {
-  const isV6 = (address: string): boolean => address.startsWith("[");
   const families = new Set(addresses.filter(responds).map(isV6));
   return families.size === 1 ? addresses.filter((address) => families.has(isV6(address))) : addresses;
+}
+
+function isV6(address: string): boolean {
+  return address.startsWith("[");
 }

@@ -1,12 +1,15 @@
 /**
- * Applies the README's identity rules to one process. It polls the other nodes, and decides from their responses where its peers
- * are, whether it may use its ID, and whether it was removed. None of that needs a quorum, so all members may move at once.
+ * Applies the README's identity rules to one process. It polls the other nodes, locates its peers, and reports to the life
+ * cycle whether it may use its ID, was removed, or has a second cluster beside it. None of that needs a quorum, so all members may move at once.
  */
 
+import type { LifeCycleReason } from "@quorate/foundation/log-events";
 import type { NodeId } from "@quorate/raft";
 import { isAddress, type TcpTransport, type TransportEvent } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import type { MemberEvent } from "../event.ts";
+import type { LifeCycle } from "../life-cycle/life-cycle.ts";
+import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { Roster } from "../replica/roster.ts";
 import {
   type FoundMember,
@@ -26,6 +29,7 @@ import {
   type Status,
   type StatusQuestion,
 } from "./messages.ts";
+import { RivalWatch } from "./rival-watch.ts";
 
 /** What a running member, or one under repair, knows of itself. */
 export type OwnState = {
@@ -44,12 +48,14 @@ export type IdentityGuardDeps = {
   readonly isStatic: boolean;
   /** Whether the node had no data at its start. */
   readonly isNew: boolean;
+  readonly life: LifeCycle;
+  readonly wallNow: () => number;
   readonly transport: TcpTransport;
   readonly discovery: Discovery;
   readonly clock: MemberClock;
   readonly emit: (event: MemberEvent) => void;
   /** Called once, when the member must stop. */
-  readonly onRemoved: (refusal: Refusal) => Promise<void>;
+  readonly onRemoved: (refusal: Refusal) => void;
 };
 
 type Refusal = Extract<TransportEvent, { kind: "refused-by-peer" }>;
@@ -80,10 +86,11 @@ export class IdentityGuard {
   private ahead: FoundMember | undefined;
   private hasMoved = false;
   private hasHadLeader = false;
-  /** Where a cluster that was rescued from this one has responded, before this process had a leader. */
-  private successor: string | null = null;
+  /** Whether its cluster has kept working beside one that was rescued from it. */
+  private hasOutlivedAccuser = false;
   /** This member is reported as removed, without proof, and has no leader. */
-  private isReplaced = false;
+  private isAccused = false;
+  private readonly rivals: RivalWatch;
   private isRemoved = false;
   /** The latest rejection as removed, until a search has disproved it. */
   private rejection: Refusal | null = null;
@@ -99,8 +106,11 @@ export class IdentityGuard {
   constructor(deps: IdentityGuardDeps) {
     this.deps = deps;
     this.claim = deps.isStatic || deps.isNew ? "held" : "pending";
+    if (deps.life.contents.verdict === "copy") this.claim = "copy";
+    this.rivals = new RivalWatch(deps);
+    deps.life.doubt = null;
     // Until the member list is read, no hello can be validated.
-    deps.transport.suspend(this.claim === "pending");
+    deps.transport.suspend(this.claim === "pending" || this.isSuspended);
   }
 
   /** Call once the member's data are read, before it dials its peers. */
@@ -122,15 +132,21 @@ export class IdentityGuard {
     // A sole voter elects itself even without links.
     const hasLeader = state.hasLeader && !this.isSuspended;
     if (hasLeader) {
+      this.deps.life.noteLeader(state.incarnation ?? 0);
       this.leaderAtMs = nowMs;
       this.hasHadLeader = true;
       this.claim = "held";
     }
     const leaderlessMs = nowMs - this.leaderAtMs;
     const isUrgent = !hasLeader && (leaderlessMs >= searchAfterMs || !this.hasHadLeader);
-    const pauseMs = isUrgent ? Math.min(searchEveryMsMax, leaderlessMs / 10) : routineSearchMs;
+    const pauseMs = isUrgent
+      ? Math.min(searchEveryMsMax, leaderlessMs / 10)
+      : this.rivals.isAlert
+        ? searchEveryMsMax
+        : routineSearchMs;
     const isDue = nowMs - this.searchedAtMs >= Math.max(searchAfterMs, this.hasNews ? 0 : pauseMs);
-    if (this.isSearching || !isDue || (this.deps.isStatic && this.rejection === null)) return null;
+    if (this.isSearching || !isDue || (this.deps.isStatic && this.rejection === null && !this.isReplaced))
+      return null;
     this.isSearching = true;
     this.hasNews = false;
     return this.search(this.readState).finally(() => (this.isSearching = false));
@@ -140,10 +156,10 @@ export class IdentityGuard {
   mayLeadAlone(lastIndex: number): boolean {
     const { isNew, clock } = this.deps;
     if (isNew) return true;
+    if (this.claim === "copy" || this.isReplaced) return false;
     if (!Number.isFinite(this.searchedAtMs)) return clock.now() - this.startedAtMs > firstSearchMsMax;
     const { ahead } = this;
-    if (ahead === undefined || (ahead.commit ?? 0) <= lastIndex)
-      return this.claim !== "copy" && !this.isReplaced;
+    if (ahead === undefined || (ahead.commit ?? 0) <= lastIndex) return !this.isAccused;
     this.report(
       `the member at ${ahead.address} has committed entries that this one lacks, so this data directory is an older copy. Start the other voters; if there are none, stop all members, and start that one once with --force-new-cluster`,
       lastingMs,
@@ -168,6 +184,8 @@ export class IdentityGuard {
     const { incarnation = null, hasLeader = false } = state ?? {};
     const { claim } = this;
     const [at] = question.at;
+    if (!isStatic && this.rivals.noteQuestion(question, incarnation)) this.hasNews = true;
+    const standing = state && this.rivals.standing(state);
     if (isOtherIncarnation(incarnation, question.incarnation)) {
       if (at !== undefined) this.reportOtherCluster(at);
     } else if (question.id === id && question.process !== discovery.process && this.hasHadLeader) {
@@ -179,6 +197,7 @@ export class IdentityGuard {
       ...status,
       ...{ claim, hasLeader: hasLeader && !this.isSuspended, process: discovery.process },
       ...(incarnation !== null && { incarnation }),
+      ...(standing && { standing }),
       ...(state && { lineage: lineageAt(state.applied, state.roster) }),
       ...(!isStatic && { scope: withoutLeavers(discovery.refreshedScope(), state?.roster) }),
       // Peers of any release dial the addresses in a status.
@@ -218,7 +237,7 @@ export class IdentityGuard {
 
   private noteRejection(refusal: Refusal): void {
     // The members of a replaced cluster must not elect a leader while the search runs.
-    this.isReplaced ||= !this.hasHadLeader && this.rejection === null;
+    this.isAccused ||= !this.hasHadLeader && this.rejection === null;
     this.rejection = refusal;
     this.hasNews = true;
     this.deps.clock.defer(() => this.updateLinks());
@@ -226,25 +245,36 @@ export class IdentityGuard {
 
   /** Whether the member stays away from its peers. */
   get isSuspended(): boolean {
-    return this.isReplaced || this.claim === "copy" || (this.claim === "pending" && this.hasMoved);
+    return this.deps.life.isExcluded;
+  }
+
+  private get isReplaced(): boolean {
+    return this.deps.life.contents.verdict === "replaced";
   }
 
   private updateLinks(): void {
+    this.deps.life.doubt = this.isAccused
+      ? "accused"
+      : this.claim === "pending" && this.hasMoved
+        ? "moved"
+        : null;
     this.deps.transport.suspend(this.isSuspended);
   }
 
   private async search(readState: () => OwnState): Promise<void> {
-    const { id, discovery, transport, clock } = this.deps;
+    const { id, life, discovery, transport, clock } = this.deps;
     const { rejection, claim } = this;
     const { incarnation, roster } = readState();
     discovery.memberAt = roster.get(id) === undefined ? undefined : roster.history().at(-1)?.index;
     // Peers with a link can lead to the others while the names do not.
     for (const peer of transport.peers())
       if (transport.stats(peer)?.connected) discovery.mention(transport.addressesOf(peer).slice(0, 1));
-    const witnesses =
-      rejection === null
+    const witnesses = [
+      ...(rejection === null ? [] : [rejection.address]),
+      ...(rejection === null && !this.isReplaced
         ? []
-        : [rejection.address, ...transport.peers().flatMap((peer) => transport.addressesOf(peer))];
+        : transport.peers().flatMap((peer) => transport.addressesOf(peer))),
+    ];
     const recorded = claim !== "held" && this.hasMoved ? this.elsewhere(roster.get(id)?.addresses) : [];
     const [poll, testimony, former] = await Promise.all([
       discovery.poll({
@@ -268,11 +298,28 @@ export class IdentityGuard {
     this.ahead = members.toSorted((one, other) => (other.commit ?? 0) - (one.commit ?? 0))[0];
     this.members = members.filter(({ node }) => node.id !== id && node.addresses.length > 0);
     for (const { node } of this.members) transport.locate(node.id, node.addresses);
-    if (incarnation !== null)
-      for (const { address } of membersAmong(poll.foreign)) this.reportOtherCluster(address);
+    for (const one of members)
+      if (one.hasLeader === true && incarnation !== null) life.noteLeader(incarnation);
     this.judgeClaim(readState(), poll, former);
+    if (this.claim === "copy") await this.exclude("copy");
     await this.judgeRemoval(readState(), poll, testimony, rejection);
+    if (await this.rivals.observe(readState, poll)) this.hasNews = true;
+    if (this.readState === null) return;
     this.updateLinks();
+    const { kind, reason, text } = life.next();
+    if (reason === "second-cluster" || reason === "older-cluster") this.report(text, 0, reason);
+    else if (incarnation !== null)
+      for (const { address } of membersAmong(poll.foreign)) this.reportOtherCluster(address);
+    if (kind !== "set-aside" || reason !== "older-cluster") return;
+    await this.exclude("outdated");
+    throw new RestartRequest("other-incarnation", "its cluster gives way to an older one");
+  }
+
+  /** Records a verdict. The links close without waiting for the disk. */
+  private async exclude(verdict: "copy" | "replaced" | "outdated"): Promise<void> {
+    const recording = this.deps.life.noteVerdict(verdict);
+    this.updateLinks();
+    await recording;
   }
 
   private isForeign(state: OwnState, scope: Scope, status: Status): boolean {
@@ -306,9 +353,7 @@ export class IdentityGuard {
     );
     if (this.claim === "pending" && twins.some(({ claim }) => claim !== "pending")) this.claim = "copy";
     if (this.claim === "copy") {
-      this.report(
-        "another process runs or ran with this member's ID, so this data directory is a copy, and takes no part in the cluster. To add this machine, empty the directory; to copy a cluster, restore a snapshot; to move the member here, stop the other process and restart this one",
-      );
+      this.report(this.deps.life.explain("copy"), 0, "copy");
     } else if (twins.length > 0) {
       this.report(
         `the process at ${twins[0]?.address} has this member's ID too. Stop the one that runs on a copy of the data directory`,
@@ -333,7 +378,7 @@ export class IdentityGuard {
             ? `for ${delayMs / 1000} s, in case this is a copy and the member is restarting there`
             : "until the process there has identified itself";
       const message = `this member was at ${[...former.keys()].join(", ")}, and waits ${reason}`;
-      if (this.isDue(message, searchAfterMs)) emit({ kind: "join-waiting", reason: message });
+      if (this.isDue(message, searchAfterMs)) emit({ kind: "join-waiting", reason: message, cause: "moved" });
     }
   }
 
@@ -343,7 +388,7 @@ export class IdentityGuard {
     testimony: ReadonlyMap<string, Status | Failure>,
     rejection: Refusal | null,
   ): Promise<void> {
-    const { id, isStatic, onRemoved } = this.deps;
+    const { id, isStatic, life, onRemoved } = this.deps;
     const { incarnation } = state;
     const responses = new Map([...poll.foreign, ...poll.statuses, ...testimony]);
     for (const failure of poll.failures)
@@ -361,30 +406,38 @@ export class IdentityGuard {
     const witness = members.find(({ isRemoved }) => isRemoved);
     const isProven = state.roster.isRemoved(id) || isRemovalProven(incarnation, related);
     // Without a witness, the accuser has another incarnation. Its restart must not let the former members resume.
-    if (!isProven && witness === undefined && !this.hasHadLeader) this.successor ??= accuser ?? null;
-    if (isWorking) this.successor = null;
-    const address = accuser ?? this.successor;
+    const hasSuccessor = !isProven && witness === undefined && accuser !== undefined;
+    this.hasOutlivedAccuser ||= hasSuccessor && isWorking && state.hasLeader;
+    if (isWorking) await life.revokeReplacement();
+    else if (hasSuccessor && !this.hasOutlivedAccuser) await this.exclude("replaced");
+    const address = accuser ?? null;
     // Some members apply a removal a moment later than others, and those of earlier releases cannot prove one.
     const isUnprovable = witness !== undefined && witness.incarnation === undefined;
-    if (!isProven && address !== null && !(isStatic && isUnprovable)) {
+    if (!isProven && this.isReplaced)
+      this.report(`${address === null ? "" : `at ${address}, `}${life.explain("replaced")}`, 0, "replaced");
+    else if (!isProven && address !== null && !(isStatic && isUnprovable)) {
       this.report(
         `the member at ${address} reports that this one was removed, but is not known to belong to the same cluster incarnation: it may have been rescued, or forced to be a new cluster. This member keeps its data${isWorking ? "" : isStatic ? " and stops" : " and waits"}. ${replacedRemedy}`,
         witness?.incarnation === undefined ? 0 : lastingMs,
+        "accused",
       );
     }
     // A static member keeps its data when it stops.
     if (isProven || (isStatic && (!isWorking || isUnprovable))) {
       this.isRemoved = true;
+      life.isRemovalProven = isProven;
+      if (!isStatic) await life.noteVerdict("removed");
       return onRemoved({
         ...{ kind: "refused-by-peer", cause: "removed", peer: witness?.node.id ?? 0, address: address ?? "" },
         ...{ text: `member ${id} was removed from the cluster`, remedy: "" },
         ...rejection,
-        ...(!isProven && witness === undefined && { remedy: replacedRemedy }),
+        ...(!isProven &&
+          witness === undefined && { remedy: this.isReplaced ? life.explain("replaced") : replacedRemedy }),
       });
     }
     // A rejection that arrived during this search is examined by the next.
     if (rejection === null && this.rejection !== null) return;
-    this.isReplaced = address !== null && !isWorking;
+    this.isAccused = address !== null && !isWorking;
     if (address === null) this.rejection = null;
   }
 
@@ -399,9 +452,9 @@ export class IdentityGuard {
     );
   }
 
-  private report(message: string, afterMs = 0): void {
+  private report(message: string, afterMs = 0, cause?: LifeCycleReason): void {
     if (this.isDue(message, afterMs))
-      this.deps.emit({ kind: "membership", step: "identity-conflict", message });
+      this.deps.emit({ kind: "membership", step: "identity-conflict", message, cause });
   }
 
   /** True once a message has recurred for `afterMs`, and then at intervals for as long as it does. */

@@ -42,6 +42,18 @@ export type StatusQuestion = {
   readonly process?: number;
   /** The index of the requester's latest configuration, if that includes it. */
   readonly memberAt?: number;
+  /** The requester's cluster gives way to an older one, once that has passed this revision. */
+  readonly yieldsAbove?: number;
+};
+
+/** What decides between two clusters of one deployment. */
+export type Standing = {
+  /** Since when the cluster is known to exist, in microseconds since 1970, and how long ago that is by the responder's clock. */
+  readonly sinceUs: number;
+  readonly ageMs: number;
+  /** Whether `sinceUs` is its founding time, and all its members are temporary. */
+  readonly isTemporary: boolean;
+  readonly revision: number;
 };
 
 /** A hash of a node's names to join, and the addresses that they stand for. */
@@ -89,6 +101,7 @@ export type MemberStatusResponse = {
   readonly hasLeader?: boolean;
   readonly commit?: number;
   readonly lineage?: Lineage;
+  readonly standing?: Standing;
   readonly shortage?: Shortage | null;
   /** The member with the requester's ID, or else with its address. Only a leader knows the last index that it has `acknowledged`. */
   readonly requester?: Pick<Candidate, "name" | "addresses"> & { readonly acknowledged: number };
@@ -130,6 +143,7 @@ export function decodeQuestion(bytes: Uint8Array): Question | null {
     from: addressesOf(fields.from ?? []),
     ...processOf(fields),
     ...(fields.memberAt !== undefined && { memberAt: wholeOf(fields.memberAt) }),
+    ...(fields.yieldsAbove !== undefined && { yieldsAbove: wholeOf(fields.yieldsAbove) }),
   };
 }
 
@@ -149,6 +163,7 @@ export function decodeStatus(bytes: Uint8Array): Status {
       hasLeader: hasLeader === true,
       commit: wholeOf(commit),
       ...(lineage !== undefined && { lineage: lineageOf(lineage) }),
+      ...(fields.standing !== undefined && { standing: standingIn(fields.standing) }),
       ...((fields.shortage ?? null) !== null && { shortage: shortageOf(fields.shortage) }),
     };
   }
@@ -204,6 +219,16 @@ function lineageOf(value: unknown): Lineage {
       index: wholeOf(index),
       atMs: wholeOf(atMs),
     })),
+  };
+}
+
+function standingIn(value: unknown): Standing {
+  const { sinceUs, ageMs, isTemporary, revision } = fieldsOf(value);
+  return {
+    sinceUs: wholeOf(sinceUs),
+    ageMs: wholeOf(ageMs),
+    isTemporary: isTemporary === true,
+    revision: wholeOf(revision),
   };
 }
 

@@ -1,5 +1,5 @@
 /**
- * A node without data: it joins the cluster that any peer belongs to, or founds one with other newcomers, or waits. See "Forming a
+ * A node without data: it polls the other nodes, reports what they show to the life cycle, and joins or founds a cluster. See "Forming a
  * cluster" in the README.
  */
 
@@ -8,10 +8,13 @@ import type { RecordFile } from "@quorate/storage";
 import { isAddress, isLoopback, parseAddress } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import { datedIncarnation, randomIncarnation } from "../cluster/bootstrap.ts";
+import type { PeerFinding } from "../life-cycle/decide.ts";
+import { nextWhileEmpty } from "../life-cycle/entrance.ts";
+import type { Decision, LifeCycle } from "../life-cycle/life-cycle.ts";
 import { definiteError } from "../member-error.ts";
 import type { Candidate } from "../replica/roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
-import { chooseCluster } from "./affiliation.ts";
+import { chooseCluster, type FoundMember } from "./affiliation.ts";
 import { advance, type Founding, noVote, type Vote } from "./agreement.ts";
 import { type Discovery, type Failure, membersAmong, type Poll } from "./discovery.ts";
 import {
@@ -34,6 +37,7 @@ export type NewcomerDeps = {
   /** The number of founders; 0 to join only; `all` for one per address that the names stand for. */
   readonly expect: number | "all";
   readonly replica: ReplicaRole | undefined;
+  readonly life: LifeCycle;
   readonly guard?: BootstrapGuard | undefined;
   readonly wallNow: () => number;
   readonly discovery: Discovery;
@@ -42,7 +46,7 @@ export type NewcomerDeps = {
   readonly random: Random;
   readonly signal: AbortSignal | undefined;
   /** Called when the reason for waiting has lasted for a moment, and again at intervals. */
-  readonly onWaiting: (reason: string, isConflict: boolean) => void;
+  readonly onWaiting: (step: Decision) => void;
 };
 
 /** The pause between polls per address, while progress is possible and while it is not. */
@@ -51,10 +55,16 @@ const idlePauseMs = 500;
 const congestedFailures = 4;
 const congestedPauseMsMax = 5000;
 /**
- * How long a quorum waits for silent addresses, which may belong to a cluster, and how long a node waits after its start: members
+ * How long a quorum waits for addresses at which nothing listens, and how long a node waits after its start: members
  * that its names omit dial its address at least every two seconds if it was one of them.
  */
 const patienceMs = 3000;
+/** How long it waits if a cluster could be hidden from it. That outlasts late routes, and a name server's cached response. */
+const longPatienceMs = 45_000;
+/** So many addresses at which nothing listens may be a whole cluster that is restarting. */
+const restartingMin = 3;
+/** A longer time between two polls may be a pause of this process, and counts as this much. */
+const pollGapMsMax = 5000;
 /** After so long without progress, and up to twice that, any node starts a ballot. */
 const stallMs = 3000;
 const firstReportMs = 1000;
@@ -68,12 +78,11 @@ export class Newcomer {
   private expect = 0;
   private hasSeenCluster = false;
   private isClient = false;
-  /** Since when the responders have been a quorum; null while they are none. */
-  private quorumSinceMs: number | null = null;
+  /** For how long the responders have been a quorum; null while they are none. */
+  private quorumForMs: number | null = null;
+  private countedAtMs = 0;
   private startedAtMs = 0;
   private leadAtMs = 0;
-  /** The latest reason for waiting that was an identity conflict. */
-  private conflict = "";
   private reported = { reason: "", atMs: 0 };
 
   constructor(deps: NewcomerDeps) {
@@ -104,7 +113,7 @@ export class Newcomer {
    * @throws MemberError `aborted`, `timeout`, `removed`, `refused`; DiskError, StorageError
    */
   async run(): Promise<Entrance> {
-    const { discovery, record, clock, random, signal } = this.deps;
+    const { life, discovery, record, clock, random, signal } = this.deps;
     const unlock = await record.lock();
     try {
       await this.load();
@@ -114,14 +123,22 @@ export class Newcomer {
         throwIfAborted(signal, reason);
         const polledAtMs = clock.now();
         const poll = await discovery.poll({ needsOneMember: true });
-        const outcome = (await this.join(poll)) ?? (await this.found(poll));
+        const members = this.observe(poll);
+        const step = nextWhileEmpty(life);
+        const outcome =
+          members === null
+            ? await this.found(poll, step)
+            : step.kind === "join"
+              ? await this.join(members)
+              : step.text;
         if (typeof outcome !== "string") return outcome;
         reason = outcome;
         throwIfAborted(signal, reason);
-        this.report(reason);
+        this.report({ ...step, text: reason });
         // Nodes that accept connections without responding may be overloaded by polls.
         const isCongested = poll.failures.filter(({ cause }) => cause !== null).length > congestedFailures;
-        const usualMs = this.quorumSinceMs === null ? idlePauseMs : busyPauseMs * (poll.statuses.size + 1);
+        const isIdle = this.quorumForMs === null || (step.kind === "wait" && this.quorumForMs > patienceMs);
+        const usualMs = isIdle ? idlePauseMs : busyPauseMs * (poll.statuses.size + 1);
         const pauseMs = isCongested
           ? Math.ceil(Math.min(clock.now() - polledAtMs + usualMs, congestedPauseMsMax))
           : usualMs;
@@ -147,9 +164,10 @@ export class Newcomer {
     this.vote = vote;
   }
 
-  /** Returns the entrance, the reason for waiting, or null if no member of its cluster has responded. */
-  private async join({ statuses, foreign, scope }: Poll): Promise<Entrance | string | null> {
-    const { self, record, random } = this.deps;
+  /** Reports a poll to the life cycle. Returns the members to join through, or null if none has responded. */
+  private observe(poll: Poll): readonly FoundMember[] | null {
+    const { self, life } = this.deps;
+    const { statuses, foreign, scope } = poll;
     const found = membersAmong([...statuses, ...foreign]);
     const clients = new Map(
       [...statuses].flatMap(([address, one]) =>
@@ -157,14 +175,78 @@ export class Newcomer {
       ),
     );
     const members = chooseCluster({ ...self, scope, clients, mayBootstrap: this.deps.expect !== 0 }, found);
-    if (typeof members === "string") {
-      this.quorumSinceMs = null;
-      this.conflict = members;
-      return members;
+    for (const { hasLeader, incarnation } of found)
+      if (hasLeader === true && incarnation !== undefined) life.noteLeader(incarnation);
+    if (members.length === 0) {
+      this.countQuorum(poll);
+      life.notePeers(...this.findHiddenCluster(poll));
+      return null;
     }
-    if (members.length === 0) return null;
+    this.quorumForMs = null;
+    if (typeof members === "string") {
+      life.notePeers("ambiguous-cluster", members);
+      return [];
+    }
     this.hasSeenCluster = true;
-    this.quorumSinceMs = null;
+    const canRespond = members.some(
+      ({ hasLeader, founding, isRemoved }) => hasLeader || founding !== null || isRemoved,
+    );
+    const shortage = canRespond ? null : latestShortage(members);
+    if (shortage === null) life.notePeers("cluster-found");
+    else life.notePeers("no-quorum", describeShortage(shortage, life.settings.autoRecover));
+    return members;
+  }
+
+  private countQuorum(poll: Poll): void {
+    const { self, clock, random, expect } = this.deps;
+    const nowMs = clock.now();
+    if (expect === "all") this.expect = Math.min(poll.named.length, votersMax);
+    if (!this.isQuorum(poll, [self.id, ...newcomersIn(poll).keys()])) this.quorumForMs = null;
+    else if (this.quorumForMs === null) {
+      this.quorumForMs = 0;
+      this.leadAtMs = nowMs + stallMs + random.below(stallMs);
+    } else this.quorumForMs += Math.min(nowMs - this.countedAtMs, pollGapMsMax);
+    this.countedAtMs = nowMs;
+  }
+
+  private isQuorum(poll: Poll, ids: readonly NodeId[]): boolean {
+    return (
+      this.expect > 0 &&
+      this.foundersAmong(ids, newcomersIn(poll)).length >= this.expect &&
+      2 * poll.named.filter((id) => id !== null && ids.includes(id)).length > poll.named.length
+    );
+  }
+
+  /** Looks for signs of a cluster, none of whose members has responded. */
+  private findHiddenCluster(poll: Poll): [PeerFinding, string] {
+    const { discovery, clock } = this.deps;
+    const { failures, mayBeTruncated } = poll;
+    void discovery.examineStalled(failures);
+    const refusal = failures.find((failure) => failure.cause !== null && !discovery.isMute(failure));
+    if (refusal !== undefined) return ["unidentified-peer", describeRefusal(refusal)];
+    const witness = [...newcomersIn(poll).values()].find(({ hasSeenCluster }) => hasSeenCluster)?.node.name;
+    if (this.hasSeenCluster || witness !== undefined)
+      return [
+        "cluster-seen",
+        `${this.hasSeenCluster ? "this node" : witness} has seen a cluster, whose members do not respond now. Start them, or restart all waiting nodes to bootstrap a new cluster`,
+      ];
+    // Without a quorum, nothing is proposed.
+    if (this.quorumForMs === null) return ["no-cluster", ""];
+    const isSilent = failures.length >= restartingMin || failures.some(({ sign }) => sign !== "absent");
+    if ((isSilent || mayBeTruncated) && this.quorumForMs < longPatienceMs)
+      return [
+        "silent-peers",
+        `the founders wait ${longPatienceMs / 1000} s for an existing cluster, because ${isSilent ? "some addresses to join are silent" : "the name server may have returned only some of the addresses"}`,
+      ];
+    const waitedMs = failures.length > 0 ? this.quorumForMs : clock.now() - this.startedAtMs;
+    return waitedMs < patienceMs
+      ? ["silent-peers", "the founders are waiting a moment for an existing cluster"]
+      : ["no-cluster", ""];
+  }
+
+  /** Returns the entrance, or the reason for waiting. */
+  private async join(members: readonly FoundMember[]): Promise<Entrance | string> {
+    const { record, random } = this.deps;
     if (members.some(({ isRemoved }) => isRemoved)) {
       await record.remove();
       throw definiteError(
@@ -175,8 +257,6 @@ export class Newcomer {
     const founding = members.find((member) => member.founding !== null)?.founding;
     if (founding) return founding;
     const leading = members.filter(({ hasLeader }) => hasLeader);
-    const shortage = leading.length === 0 ? latestShortage(members) : null;
-    if (shortage !== null) return describeShortage(shortage, this.deps.guard?.recovers);
     // The first one might be partitioned from the leader.
     const asked = leading.length === 0 ? members : leading;
     return this.askToJoin((asked[random.below(asked.length)] as (typeof members)[number]).address);
@@ -202,37 +282,29 @@ export class Newcomer {
     return "no member serves this replica";
   }
 
-  /** Takes one step of the agreement. Returns the founding if this node is a founder, or else the reason for waiting. */
-  private async found(poll: Poll): Promise<Founding | string> {
-    const { self, clock, random, wallNow, expect: wanted } = this.deps;
-    if (wanted === "all") this.expect = poll.named.length <= votersMax ? poll.named.length : votersMax;
-    const peers = new Map<NodeId, NewcomerStatus>();
-    for (const status of poll.statuses.values())
-      if (status.stage === "newcomer") peers.set(status.node.id, status);
-    const isQuorum = (ids: readonly NodeId[]): boolean =>
-      this.expect > 0 &&
-      this.foundersAmong(ids, peers).length >= this.expect &&
-      2 * poll.named.filter((id) => id !== null && ids.includes(id)).length > poll.named.length;
+  /**
+   * Takes one step of the agreement. A node that must wait proposes no cluster, but helps to finish one that was proposed. Returns the
+   * founding if this node is a founder, or else the reason for waiting.
+   */
+  private async found(poll: Poll, step: Decision): Promise<Founding | string> {
+    const { self, clock, random, wallNow, guard } = this.deps;
+    const peers = newcomersIn(poll);
     const nowMs = clock.now();
-    if (!isQuorum([self.id, ...peers.keys()])) this.quorumSinceMs = null;
-    else if (this.quorumSinceMs === null) {
-      this.quorumSinceMs = nowMs;
-      this.leadAtMs = nowMs + stallMs + random.below(stallMs);
-    }
-    const objection = this.deps.guard?.objection(null) ?? this.objection(poll, peers);
-    const isPatient =
-      nowMs - (poll.failures.length > 0 ? (this.quorumSinceMs ?? nowMs) : this.startedAtMs) < patienceMs;
+    const objection =
+      step.kind === "found"
+        ? (guard?.objection(null) ?? this.findDisagreement(peers))
+        : step.text + (step.reason === "unidentified-peer" ? "" : describeFailures(poll.failures));
     const isFirst = [...peers].every(([id, { expect }]) => expect === 0 || self.id < id);
     const own = this.vote ?? noVote;
     const { vote, chosen } = advance({
       self: self.id,
       own,
       others: new Map([...peers].map(([id, status]) => [id, status.vote])),
-      isQuorum,
+      isQuorum: (ids) => this.isQuorum(poll, ids),
       wantsToLead:
-        this.quorumSinceMs !== null && ((isFirst && own.promised.round === 0) || nowMs >= this.leadAtMs),
+        this.quorumForMs !== null && ((isFirst && own.promised.round === 0) || nowMs >= this.leadAtMs),
       propose: (ids) => {
-        if (objection !== null || isPatient) return null;
+        if (objection !== null) return null;
         const founders = this.foundersAmong(ids, peers).slice(0, this.expect);
         // A founder of an earlier release, which records no `expect`, would start at another revision.
         const isDated =
@@ -267,18 +339,7 @@ export class Newcomer {
     return founders;
   }
 
-  /** Why no new cluster may be proposed, however many nodes respond; null if one may. */
-  private objection({ failures }: Poll, peers: ReadonlyMap<NodeId, NewcomerStatus>): string | null {
-    const refusal = failures.find(({ cause }) => cause !== null);
-    // The refusal reads "cluster OWN is not OTHER".
-    const otherCluster = /^cluster \w+ is not (\w+)$/.exec(refusal?.text ?? "")?.[1];
-    if (otherCluster !== undefined)
-      return `${refusal?.address} has another cluster token; to join its cluster, use the same token or --initial-cluster-id ${otherCluster}`;
-    if (refusal !== undefined)
-      return `${refusal.address} accepts connections, and may belong to a cluster: ${refusal.text}`;
-    const witness = [...peers.values()].find(({ hasSeenCluster }) => hasSeenCluster)?.node.name;
-    if (this.hasSeenCluster || witness !== undefined)
-      return `${this.hasSeenCluster ? "this node" : witness} has seen a cluster, whose members do not respond now. Start them, or restart all waiting nodes to bootstrap a new cluster${describeFailures(failures)}`;
+  private findDisagreement(peers: ReadonlyMap<NodeId, NewcomerStatus>): string | null {
     const other = [...peers.values()].find(({ expect }) => expect !== 0 && expect !== this.expect);
     if (other === undefined || this.expect === 0) return null;
     return `${other.node.name} expects ${other.expect} founders and this node ${this.expect}; give all the same number`;
@@ -303,19 +364,33 @@ export class Newcomer {
       const names = founders.map(({ name }) => name).toSorted();
       return `found ${founders.length} of ${this.expect} founders (${names.join(", ")})${clash}${missing}`;
     }
-    if (this.quorumSinceMs !== null)
-      return `the founders are waiting a moment for an existing cluster, and agreeing on the member list${missing}`;
+    if (this.quorumForMs !== null) return `the founders are agreeing on the member list${missing}`;
     const responding = named.filter((id) => id !== null).length;
     return `only ${responding} of the ${named.length} addresses to join respond, and a new cluster needs more than half${missing}`;
   }
 
-  private report(reason: string): void {
+  private report(step: Decision): void {
+    const reason = step.text;
     const nowMs = this.deps.clock.now();
     if (nowMs - this.reported.atMs < (reason === this.reported.reason ? repeatEveryMs : reportEveryMs))
       return;
     this.reported = { reason, atMs: nowMs };
-    this.deps.onWaiting(reason, reason === this.conflict);
+    this.deps.onWaiting(step);
   }
+}
+
+function newcomersIn({ statuses }: Poll): ReadonlyMap<NodeId, NewcomerStatus> {
+  return new Map(
+    [...statuses.values()].flatMap((one) => (one.stage === "newcomer" ? [[one.node.id, one]] : [])),
+  );
+}
+
+function describeRefusal({ address, text }: Failure): string {
+  // On the wire, the other cluster's ID is only in the refusal's text: "cluster OWN is not OTHER".
+  const otherCluster = /^cluster \w+ is not (\w+)$/.exec(text)?.[1];
+  return otherCluster === undefined
+    ? `${address} accepts connections, and may belong to a cluster: ${text}`
+    : `${address} has another cluster token; to join its cluster, use the same token or --initial-cluster-id ${otherCluster}`;
 }
 
 function clashes(one: Candidate, other: Candidate): boolean {

@@ -3,7 +3,7 @@
  */
 
 import type { NodeId } from "@quorate/raft";
-import { type Identity, joinRecord, LogStore, StorageError } from "@quorate/storage";
+import { type DataDirectory, type Identity, LogStore, StorageError } from "@quorate/storage";
 import {
   findOwnHost,
   formatAddress,
@@ -16,13 +16,14 @@ import {
   type TlsOptions,
 } from "@quorate/transport";
 import type { Host } from "../host.ts";
+import type { LifeCycle } from "../life-cycle/life-cycle.ts";
 import { definiteError } from "../member-error.ts";
 import { Roster } from "../replica/roster.ts";
 import { latestSnapshot, readHead } from "../replica/state-loading.ts";
 import { Discovery, membersAmong, type Poll } from "./discovery.ts";
 import { isRemovalProven } from "./identity-rules.ts";
 import { decodePromises } from "./messages.ts";
-import { advertisedMax, type Forming } from "./settings.ts";
+import { advertisedMax, type Forming, namesToJoin } from "./settings.ts";
 
 /** The settings for a node's addresses and authentication. */
 export type PeerAccess = {
@@ -40,8 +41,8 @@ const idMax = 2 ** 52 - 1;
 const removalCheckMs = 1000;
 
 /** The ID in the join record, or else a new one. An ID thus belongs to one disk, and dies with it. */
-export async function newcomerId({ disk, random }: Host, logDir: string): Promise<NodeId> {
-  const promises = await joinRecord(disk, logDir).read();
+export async function newcomerId({ random }: Host, { joinRecord }: DataDirectory): Promise<NodeId> {
+  const promises = await joinRecord.read();
   return promises === null ? 1 + random.below(idMax) : decodePromises(promises).id;
 }
 
@@ -115,25 +116,26 @@ export function openDiscovery(
 }
 
 /**
- * Whether a stopped member's cluster responds, and proves at once that it was removed. Otherwise the member starts. If it gets the
- * proof later, it leaves a mark, and its next start waits here for all responses.
+ * Polls the peers of a stopped member, and reports whether they prove its removal or have a leader. An ordinary start waits only for a
+ * moment. If the member gets the proof later, it leaves a mark, and its next start waits here for all responses.
  * @throws DiskError
  */
-export async function wasRemoved(
+export async function askBeforeStart(
   host: Host,
-  settings: PeerAccess & { readonly dataDir: string },
-  { names }: Forming,
+  settings: PeerAccess & { readonly join?: boolean | string | readonly string[] },
   identity: Identity,
-  isMarked: boolean,
-): Promise<boolean> {
-  const discovery = openDiscovery(host, settings, names, identity);
+  life: LifeCycle,
+): Promise<void> {
+  const isMarked = life.contents.verdict === "removed";
+  const needsAll = isMarked || life.contents.isRecovering;
+  const discovery = openDiscovery(host, settings, namesToJoin(settings.join) ?? [], identity);
   const { promise, resolve } = Promise.withResolvers<Poll | null>();
   const cancel = host.clock.setTimer(() => resolve(null), removalCheckMs);
-  if (isMarked) cancel();
+  if (needsAll) cancel();
   void discovery
     .poll({
       onStatus(status) {
-        if (status.stage !== "member" || isMarked) return;
+        if (status.stage !== "member" || needsAll) return;
         if (status.isRemoved) cancel();
         else resolve(null);
       },
@@ -142,15 +144,18 @@ export async function wasRemoved(
   const members = membersAmong((await promise)?.statuses ?? []);
   cancel();
   discovery.close();
-  if (!members.some(({ isRemoved }) => isRemoved)) return false;
-  if (isMarked) return true;
+  for (const { hasLeader, incarnation } of members)
+    if (hasLeader === true && incarnation !== undefined) life.noteLeader(incarnation);
   try {
-    return isRemovalProven(await storedIncarnation(host, settings.dataDir, identity), members);
+    life.isRemovalProven =
+      members.some(({ isRemoved }) => isRemoved) &&
+      (isMarked ||
+        isRemovalProven(await storedIncarnation(host, life.directory.paths.logDir, identity), members));
   } catch (error) {
     // The start repairs or reports it.
-    if (error instanceof StorageError) return false;
-    throw error;
+    if (!(error instanceof StorageError)) throw error;
   }
+  life.notePeers(members.length > 0 ? "cluster-found" : "no-cluster");
 }
 
 /** Null if the member has received nothing from its cluster. */
@@ -184,13 +189,17 @@ export async function findRunningMember(
     // The second poll includes the contacts of the nodes that have responded to the first.
     for (let round = 0; round < 2; round++) {
       discovery.mention(recorded);
-      const { statuses, foreign, failures } = await discovery.poll();
+      const { statuses, foreign, failures: all } = await discovery.poll();
+      // Without credentials, a connection that ends without a byte may also be a member that requires them.
+      const isSecured = access.secret !== undefined || access.tls !== undefined;
+      if (isSecured) await discovery.examineStalled(all);
+      const failures = all.filter((failure) => !(isSecured && discovery.isMute(failure)));
       const [found] = [
         ...membersAmong([...statuses, ...foreign]),
         ...failures.filter(({ cause }) => cause !== null),
       ];
       if (found !== undefined) return found.address;
-      const unknown = failures.find(({ text }) => /cannot be resolved \((?!ENOTFOUND|ENODATA)/.test(text));
+      const unknown = failures.find(({ sign }) => sign === "name-error");
       if (unknown !== undefined)
         throw definiteError(
           "refused",

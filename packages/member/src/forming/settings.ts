@@ -41,7 +41,7 @@ export type FormingSettings = {
   readonly replica?: ReplicaRole | undefined;
 };
 
-/** Keeps a member without data from beginning an empty cluster in place of one that has a backup. @internal */
+/** A caller's veto on beginning an empty cluster. It is in the released types; Quorate itself sets none. @internal */
 export type BootstrapGuard = {
   /** Awaited when the member has found that it has no data, before it contacts others. May throw. */
   enter(): Promise<void>;

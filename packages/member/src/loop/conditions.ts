@@ -45,6 +45,8 @@ export class Conditions {
   readonly addressBook: AddressBook;
   /** Set when this member has asked for its own removal, which is then no warning. */
   expectsRemoval = false;
+  /** Resolved when this member knows that it was removed for good. */
+  readonly removal = Promise.withResolvers<void>();
   private readonly loop: LoopContext;
   private readonly requests: RequestSource;
   private readonly detector: FailureDetector;
@@ -103,6 +105,7 @@ export class Conditions {
     this.removed = true;
     if (this.isRemovalTold) return;
     this.isRemovalTold = true;
+    this.removal.resolve();
     if (this.expectsRemoval) return;
     const { id, replica } = this.loop;
     const name = describeMember(replica.roster.get(id) ?? { id, name: "" });

@@ -46,24 +46,26 @@ export class DamageWatch {
     return true;
   }
 
-  /** Calls `report` when the failure may be acted on, for example by ending the process. */
-  noteFailure(failure: Error, report: () => void): void {
+  /** Calls `report` when the failure may be acted on, with whether the next start repairs it. */
+  noteFailure(failure: Error, report: (isRepairable: boolean) => void): void {
     const { engine, seams } = this;
     const message = `entry ${engine.damagedEntry} of the log, or one after it, is damaged`;
     const damage = this.repairable(
       engine.damagedEntry === null ? failure : new DamageError({ state: "whole", message }),
     );
     if (damage === null || seams === null) {
-      report();
+      report(false);
       return;
     }
     const peers = engine.replica.roster.list().map(({ id, addresses }) => ({ id, addresses }));
     this.recording = seams.history
       .setPending({ ...damage, incarnation: engine.incarnationGuard.incarnation, peers })
       .then(() => engine.emit({ kind: "repair-needed", message: damage.message }))
-      // The disk takes no writes either. The member stays failed.
-      .catch(() => undefined)
-      .then(report);
+      .then(
+        () => report(true),
+        // The disk takes no writes either. The member stays failed.
+        () => report(false),
+      );
   }
 
   /** Resolves when the directory may be unlocked. */

@@ -1,26 +1,16 @@
 /**
- * Wraps the start of a member on a host: damage that was recorded, or that the start runs into, is repaired first.
+ * The life cycle's step `repair`: opens the damaged data and the peer links, and runs one repair.
  */
 
-import {
-  asStorageError,
-  DamagedLog,
-  type Identity,
-  isolationMark,
-  joinPath,
-  repairRecord,
-  StorageError,
-} from "@quorate/storage";
+import { asStorageError, DamagedLog, type Identity, joinPath, StorageError } from "@quorate/storage";
 import { closeLinks, type MemberSeams, type MemberSettings, peerSpecs } from "../assemble.ts";
-import { damageOf } from "../damage.ts";
 import type { MemberEvent } from "../event.ts";
 import type { Host } from "../host.ts";
 import { memberIdOf } from "../identity.ts";
 import { resolveTiming, tickMs } from "../timing.ts";
-import type { RepairSeams } from "./damage-watch.ts";
 import { readLocalData } from "./local-data.ts";
 import { Repair } from "./repair.ts";
-import { type PendingRepair, RepairHistory, repairsPerDayMax } from "./repair-history.ts";
+import { type PendingRepair, type RepairHistory, repairsPerDayMax } from "./repair-history.ts";
 import { RepairPeers } from "./repair-peers.ts";
 import type { RepairableState } from "./repairable-state.ts";
 
@@ -30,52 +20,25 @@ export type RepairContext = {
   readonly settings: Omit<MemberSettings<unknown>, "stateMachine"> & { readonly dataDir: string };
   /** Null for a machine that is kept in snapshots. */
   readonly machine: RepairableState | null;
-  /** Null if neither the log nor the state identifies the member. */
-  readonly readIdentity: () => Promise<Identity | null>;
+  readonly identity: Identity;
   readonly openSeams: (id: number) => Promise<MemberSeams>;
 };
 
-/** A start can find damage in the log first, and then in the state. */
-const repairsPerStartMax = 2;
 /** How often a repair begins if it meets new damage. */
 const attemptsMax = 3;
 
 /**
- * Calls `start` until it succeeds or fails for another reason than damage.
- * @throws what `start` throws; MemberError `aborted`, `timeout`, `removed`; StorageError `corrupt` if no repair is possible
+ * Returns false if there is nobody to repair from.
+ * @throws MemberError `aborted`, `timeout`, `removed`; StorageError `corrupt` if no repair is possible
  */
-export async function startRepaired<Started>(
-  context: RepairContext,
-  start: (repairs: RepairSeams) => Promise<Started>,
-): Promise<Started> {
-  const { host, settings, machine } = context;
-  const history = await RepairHistory.read(repairRecord(host.disk, settings.dataDir), host.wallNow);
-  const seams = {
-    history,
-    damageOf: (error: unknown) => damageOf(error, (one) => machine?.isDamage(one) ?? false),
-  };
-  if (history.pending !== null) await repair(context, history, history.pending);
-  for (let repairs = 0; ; repairs++) {
-    try {
-      return await start(seams);
-    } catch (error) {
-      const damage = history.pending ?? seams.damageOf(error);
-      if (damage === null || repairs === repairsPerStartMax || !(await repair(context, history, damage)))
-        throw error;
-    }
-  }
-}
-
-/** False if there is nobody to repair from. */
-async function repair(
+export async function repairData(
   context: RepairContext,
   history: RepairHistory,
   damage: PendingRepair,
 ): Promise<boolean> {
   const { disk } = context.host;
   const { dataDir } = context.settings;
-  const identity = await context.readIdentity();
-  if (identity === null || (await isolationMark(disk, dataDir).isSet())) return false;
+  const { identity } = context;
   if (history.isExhausted) {
     throw new StorageError("corrupt", {
       file: dataDir,

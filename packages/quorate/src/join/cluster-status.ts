@@ -2,6 +2,7 @@
  * The health of a cluster, as an application sees it.
  */
 
+import type { LifeCycleReason } from "@quorate/foundation/log-events";
 import type { Member, PeerStatus } from "@quorate/member";
 import { inJoinTerms } from "./join-terms.ts";
 
@@ -17,10 +18,12 @@ export type ReplicaStatus = {
 
 /** The health of the cluster, as this replica sees it. */
 export type ClusterStatus = {
-  /** `degraded`: a voter is down or behind, or an election is in progress. `unavailable`: writes fail until something is done. */
+  /** `degraded`: a voter is down or behind, an election is in progress, or a second cluster serves. `unavailable`: writes fail until something is done. */
   readonly state: "healthy" | "degraded" | "unavailable";
   /** What is wrong and, if the cluster is unavailable, the way out. Empty if it is healthy. */
   readonly message: string;
+  /** The code for `message`, if the member is kept out of its cluster or has found a second one; see docs/logs.md. */
+  readonly reason?: LifeCycleReason;
   /** The role of the member that this process runs or shares; `client` if there is none. */
   readonly role: "leader" | "voter" | "standby" | "client";
   /** The leader's name; null while there is none. */
@@ -42,8 +45,12 @@ export function statusOf(member: Member<unknown>): ClusterStatus {
   const failed = voters.filter(({ isHealthy }) => !isHealthy).map(nameOf);
   const lost = voters.filter(({ isHealthy, placement }) => !isHealthy || placement?.departure !== undefined);
   const leader = peers.find(({ id }) => id === lead);
-  const describe = (): Pick<ClusterStatus, "state" | "message"> => {
-    if (isIsolated) return { state: "unavailable", message: "an operator has isolated this replica" };
+  const { kind, reason, text = "" } = member.life?.next() ?? {};
+  const describe = (): Pick<ClusterStatus, "state" | "message" | "reason"> => {
+    if (isIsolated)
+      return { state: "unavailable", message: "an operator has isolated this replica", reason: "isolated" };
+    if (kind === "wait" && reason !== undefined && reason !== "moved")
+      return { state: "unavailable", message: text, reason };
     if (hasLostQuorum) {
       const outage =
         member.describeOutage() ?? "the voters have not elected a leader; check that they reach each other";
@@ -51,6 +58,8 @@ export function statusOf(member: Member<unknown>): ClusterStatus {
     }
     const fence = member.logAccess.fenceReason();
     if (fence !== null) return { state: "unavailable", message: inJoinTerms(fence) };
+    if (reason === "second-cluster" || reason === "older-cluster")
+      return { state: "degraded", message: text, reason };
     if (leader === undefined || failed.length === voters.length)
       return { state: "degraded", message: "there is no leader at the moment" };
     if (failed.length === 0) return { state: "healthy", message: "" };

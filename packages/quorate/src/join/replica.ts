@@ -1,10 +1,10 @@
 /**
- * The life of the replica that owns a data directory. It runs a server until it is stopped, and starts it again after damage, which a
- * start repairs, for a recovery from the archive, and after its removal from the cluster. While the cluster needs no further member, the start waits, and calls go
- * through another replica. Time and servers are passed in, so that the simulator runs this too.
+ * The replica that owns a data directory. It runs servers under the supervisor, and routes the application's calls to them. While the
+ * cluster needs no further member, the start waits, and calls go through another replica. Time and servers are passed in, so that the
+ * simulator runs this too.
  */
 
-import { RemovalWatch, RestartWatch, untilCurrent } from "@quorate/daemon/embedded";
+import { type Ending, supervise, untilCurrent } from "@quorate/daemon/embedded";
 import { type Clock, pause } from "@quorate/foundation";
 import type { Member, PeerStatus, ReplicaRole, SourcedEvent } from "@quorate/member";
 import type { Server, ServerOptions } from "@quorate/server";
@@ -41,9 +41,6 @@ export class Replica {
   readonly links: ServedLinks;
   private readonly deps: ReplicaDeps;
   private readonly stopping = new AbortController();
-  private readonly stopped = new Promise<null>((resolve) =>
-    this.stopping.signal.addEventListener("abort", () => resolve(null)),
-  );
   /** The member while it serves this process. */
   private member: Member<unknown> | null = null;
   /** Whether that member has caught up. */
@@ -67,7 +64,14 @@ export class Replica {
 
   /** Runs until {@link stop}. Resolves to null, or to why the member has kept its vote. Rejects if a start or the member fails. */
   async run(): Promise<string | null> {
-    while (!this.stopping.signal.aborted) await this.runServer();
+    const result = await supervise({
+      start: (options) => this.start(options),
+      serve: (server, ending) => this.serve(server, ending),
+      ...{ rejoins: true, signal: this.stopping.signal },
+    });
+    // The application may outlive its member, and start another.
+    if (result.kind === "failed") await result.server.stop().catch(() => undefined);
+    if ("error" in result) throw result.error;
     await this.links.dismiss();
     return this.handoverFailure;
   }
@@ -86,10 +90,8 @@ export class Replica {
     this.client?.end();
   }
 
-  private async runServer(): Promise<void> {
+  private async start(options: Required<Pick<ServerOptions, "signal" | "onMember">>): Promise<Server> {
     const { clock, router, isTemporary, asClient } = this.deps;
-    const { signal } = this.stopping;
-    const removal = new RemovalWatch();
     const client = new ClientRole(router, clock, (status) => this.followMember(status));
     const replica: ReplicaRole = {
       ...{ isTemporary, asClient },
@@ -97,32 +99,25 @@ export class Replica {
       actAsClient: (members, openTunnel) => client.act(members, openTunnel),
       knownMembers: () => client.members,
     };
-    const restart = new RestartWatch();
     const onEvent = (sourced: SourcedEvent): void => {
       const { kind } = sourced.event;
-      restart.take(sourced);
       if (sourced.source === "member" && /^(?:membership|leader-changed|peer-|quorum-|isolated)/.test(kind))
         this.refreshSoon();
-      removal.take(sourced);
     };
     this.client = client;
     const started = new AbortController();
-    const onMember = (member: Member<unknown>): void => void this.watchStart(member, started.signal);
-    let server: Server;
+    const onMember: typeof options.onMember = (member) => {
+      options.onMember(member);
+      void this.watchStart(member, started.signal);
+    };
     try {
-      server = await this.deps.start({ signal, onEvent, onMember, replica });
+      return await this.deps.start({ ...options, onEvent, onMember, replica });
     } catch (error) {
       client.end();
-      if (signal.aborted || restart.isNeeded) return;
       throw error;
     } finally {
       started.abort();
     }
-    removal.identify(server.storeMember.member.id);
-    const failure = await this.serve(server, client, removal.removed);
-    // A failed member releases its files and ports even if its database takes no last commit.
-    await (failure === null ? server.stop() : server.stop().catch(() => undefined));
-    if (failure !== null && !restart.isNeeded) throw failure;
   }
 
   /** A start waits for a leader for several elections. Meanwhile, this reports which members it needs. */
@@ -131,21 +126,20 @@ export class Replica {
       if (member.describeOutage() !== null) this.publish(statusOf(member), []);
   }
 
-  /** Serves calls until the member fails, is removed, or has handed over for a stop. Resolves to its failure. */
-  private async serve(server: Server, client: ClientRole, removed: Promise<null>): Promise<Error | null> {
+  /** Serves calls until the member fails, is removed, or has handed over for a stop. */
+  private async serve(server: Server, ending: Promise<Ending>): Promise<void> {
     const { clock, router } = this.deps;
     const { storeMember } = server;
     const { member } = storeMember;
     const { signal } = this.stopping;
     const calls = new LocalCalls(server, (response) => router.respond(response));
     const over = new AbortController();
-    const ending = Promise.race([server.failed, removed, this.stopped]);
     this.member = member;
     this.checkpointLeases = () => storeMember.checkpointLeases();
     if (this.isLeaving !== null) member.handover?.begin(this.isLeaving);
     this.links.onSample = (sample) => server.schedules.note(sample);
     router.route(calls);
-    client.end();
+    this.client?.end();
     this.refresh();
     if ((await Promise.race([ending, untilCurrent(storeMember, over.signal, clock)])) === undefined) {
       this.isCurrent = true;
@@ -153,7 +147,7 @@ export class Replica {
       if ((await Promise.race([ending, this.untilEligible(member, over.signal)])) === undefined)
         this.reportReady(server.urls);
     }
-    const failure = await ending;
+    await ending;
     over.abort();
     if (signal.aborted) {
       this.handoverFailure = (await member.handover?.complete()) ?? null;
@@ -166,7 +160,6 @@ export class Replica {
     this.isCurrent = false;
     this.cancelRefresh();
     router.drop(calls);
-    return failure;
   }
 
   /** A ready replica must be able to take a vote, and a leader of an earlier release gives one only to a stable standby. */

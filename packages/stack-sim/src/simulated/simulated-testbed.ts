@@ -6,7 +6,7 @@
 import type { Bucket } from "@quorate/archive";
 import { ChannelConnection } from "@quorate/client/channel";
 import { readSettings } from "@quorate/daemon";
-import { RemovalWatch, RestartWatch, type Server, startSimulatedServer } from "@quorate/daemon/assembly";
+import { type Server, startSimulatedServer, supervise } from "@quorate/daemon/assembly";
 import { readArguments } from "@quorate/daemon/config";
 import type { Clock, MemoryBudget } from "@quorate/foundation";
 import type { Member, MemberEvent } from "@quorate/member";
@@ -463,10 +463,6 @@ class SimulatedMachine implements ServerMachine {
     };
     const archiveUrl = (this.outsiderFlags ?? this.flags).get("archive");
     const bucket = archiveUrl === undefined ? undefined : testbed.bucketFor(host, archiveUrl);
-    let restartWatch = new RestartWatch();
-    const removal = new RemovalWatch();
-    // Operators stop a static member that they have removed, and check first that it serves nothing.
-    if (this.flags.has("join")) void removal.removed.then(() => this.exit(gate));
     const options: Parameters<typeof startSimulatedServer>[2] = {
       exitOnFailure: false,
       log: {
@@ -480,9 +476,7 @@ class SimulatedMachine implements ServerMachine {
         if (!gate.isAlive) return;
         const { kind } = sourced.event;
         if (sourced.source !== "storage") testbed.recorder.note("", `${name} ${kind}`);
-        restartWatch.take(sourced);
         if (sourced.source === "member" && this.outsiderFlags === null) this.noteEvent(sourced.event);
-        removal.take(sourced);
         listener?.event(sourced);
       },
       onStoreEvent: (event) => {
@@ -490,37 +484,43 @@ class SimulatedMachine implements ServerMachine {
       },
       ...(audit === null ? {} : { onAudit }),
     };
-    // Like the daemon, the process starts a new server after one that has stopped for a repair or a recovery.
-    const run = async (former: Server | null): Promise<Running> => {
-      if (gate.isAlive) this.server = null;
-      await former?.stop().catch(() => undefined);
-      restartWatch = new RestartWatch();
-      let server: Server;
-      try {
-        server = await startSimulatedServer(
+    let next = Promise.withResolvers<Running>();
+    const first = next.promise;
+    void supervise({
+      start: (more) =>
+        startSimulatedServer(
           host,
           { ...settings, consul },
-          options,
+          { ...options, ...more },
           this.thresholds.member,
           bucket,
-        );
-      } catch (error) {
-        if (restartWatch.isNeeded) return run(null);
-        throw error;
-      }
-      if (gate.isAlive) this.server = server;
-      const { storeMember } = server;
-      removal.identify(storeMember.member.id);
-      const restart = (): Promise<Running> | null =>
-        restartWatch.isNeeded && this.isEnabled ? run(server) : null;
-      return { member: storeMember.member, storeMember, restart };
-    };
-    return run(null);
+        ),
+      serve: async (server, ending) => {
+        const { storeMember } = server;
+        let restarting: Promise<Running> | null = null;
+        if (gate.isAlive) this.server = server;
+        // The machine calls `restart` when the member has failed, which is right after it has its outcome.
+        void storeMember.member.outcome.then(({ kind }) => {
+          if (kind !== "restart" || !this.isEnabled || !gate.isAlive) return;
+          this.server = null;
+          next = Promise.withResolvers();
+          restarting = next.promise;
+        });
+        next.resolve({ member: storeMember.member, storeMember, restart: () => restarting });
+        const { kind } = await ending;
+        // Operators stop a static member that they have removed, and check first that it serves nothing.
+        const isHeld = kind === "removed" ? !this.flags.has("join") : kind === "restart" && !this.isEnabled;
+        if (isHeld) await new Promise(() => undefined);
+      },
+    }).then(
+      (result) => ("error" in result ? next.reject(result.error) : this.exit(gate)),
+      () => this.exit(gate),
+    );
+    return first;
   }
 
-  /** Ends the process in order, after which the supervisor starts another. */
-  private async exit(gate: ProcessGate): Promise<void> {
-    if (gate.isAlive) await this.server?.stop().catch(() => undefined);
+  /** Ends the process, after which the service manager starts another. */
+  private exit(gate: ProcessGate): void {
     if (!gate.isAlive) return;
     this.testbed.clock.setTimer(() => {
       if (!gate.isAlive) return;

@@ -56,6 +56,8 @@ export type InquiryResponse =
       readonly text: string;
       /** Set if there is no `cause`, but a process accepted the connection, and then sent nothing or ended it. */
       readonly contact?: "stalled" | "rejected";
+      /** `absent`: the host reports that nothing listens. `mute`: the connection ended without a byte, as a proxy's does. @internal */
+      readonly sign?: "absent" | "mute";
     };
 
 /** The client side of inquiries. */
@@ -119,12 +121,20 @@ export class Inquirer {
     const { promise, resolve } = Promise.withResolvers<InquiryResponse>();
     const socket = openSocket(sockets, to, this.tls, () => socket.write(question), anyHost ? null : to.host);
     let isConnected = false;
-    const fail = (text: string, contact: "stalled" | "rejected"): void =>
-      resolve({ ok: false, cause: null, text, ...(isConnected && { contact }) });
+    let hasHeard = false;
+    const fail = (text: string, contact: "stalled" | "rejected", code = ""): void =>
+      resolve({
+        ...{ ok: false, cause: null, text, ...(isConnected && { contact }) },
+        ...(code === "ECONNREFUSED" && { sign: "absent" }),
+        ...(isConnected && !hasHeard && (code === "ECONNRESET" || code === "EPIPE") && { sign: "mute" }),
+      });
+    for (const event of ["secureConnect", "data"]) socket.once(event, () => (hasHeard = true));
     const cancel = clock.setTimer(() => fail(`no response within ${timeoutMs} ms`, "stalled"), timeoutMs);
     socket.on("connect", () => (isConnected = true));
-    socket.on("error", (error: Error) => fail(this.tls?.explain(error) ?? error.message, "rejected"));
-    socket.on("close", () => fail("the connection was closed without a response", "rejected"));
+    socket.on("error", (error: NodeJS.ErrnoException) =>
+      fail(this.tls?.explain(error) ?? error.message, "rejected", error.code),
+    );
+    socket.on("close", () => fail("the connection was closed without a response", "rejected", "ECONNRESET"));
     listen(socket, (response) =>
       response.ok || response.cause !== null ? resolve(response) : fail(response.text, "rejected"),
     );

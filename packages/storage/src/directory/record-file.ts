@@ -6,8 +6,8 @@
  * ```
  */
 
-import { crc32 } from "./checksum.ts";
-import { type Disk, joinPath } from "./disk/disk.ts";
+import { crc32 } from "../checksum.ts";
+import { type Disk, joinPath } from "../disk/disk.ts";
 import {
   checkFileHeader,
   fileHeaderBytes,
@@ -16,11 +16,11 @@ import {
   putFileHeader,
   repairRecordName,
   viewOf,
-} from "./layout.ts";
-import { readSmallFile } from "./log/state-files.ts";
-import { isMissing } from "./recovery/initialization.ts";
-import { removeIfThere } from "./snapshots/snapshot-file.ts";
-import { StorageError } from "./storage-error.ts";
+} from "../layout.ts";
+import { readSmallFile } from "../log/state-files.ts";
+import { isMissing } from "../recovery/initialization.ts";
+import { removeIfThere } from "../snapshots/snapshot-file.ts";
+import { StorageError } from "../storage-error.ts";
 
 const contentsOffset = fileHeaderBytes + 4;
 const recordBytesMax = 64 * 1024;
@@ -95,16 +95,7 @@ function recordFile(disk: Disk, directory: string, { name, magic, what, remedy }
       putFileHeader(view, magic);
       bytes.set(contents, contentsOffset);
       view.setUint32(fileHeaderBytes, checksum(bytes), true);
-      await removeIfThere(disk, draftPath);
-      const draft = await disk.open(draftPath, "create");
-      try {
-        await draft.write(bytes, 0);
-        await draft.datasync();
-      } finally {
-        await draft.close();
-      }
-      await disk.rename(draftPath, path);
-      await disk.syncDirectory(directory);
+      await replaceSmallFile(disk, directory, name, bytes);
     },
     async remove() {
       await removeIfThere(disk, draftPath);
@@ -112,6 +103,27 @@ function recordFile(disk: Disk, directory: string, { name, magic, what, remedy }
       await disk.syncDirectory(directory);
     },
   };
+}
+
+/** Replaces a file atomically, through `NAME-draft`. */
+export async function replaceSmallFile(
+  disk: Disk,
+  directory: string,
+  name: string,
+  bytes: Uint8Array,
+): Promise<void> {
+  const path = joinPath(directory, name);
+  const draftPath = `${path}-draft`;
+  await removeIfThere(disk, draftPath);
+  const draft = await disk.open(draftPath, "create");
+  try {
+    await draft.write(bytes, 0);
+    await draft.datasync();
+  } finally {
+    await draft.close();
+  }
+  await disk.rename(draftPath, path);
+  await disk.syncDirectory(directory);
 }
 
 function checksum(bytes: Uint8Array): number {

@@ -1,9 +1,9 @@
 /**
- * Marks: files beside the log of a member that was isolated or removed. Only their existence matters; their text is informational.
+ * Marks: files that record a fact about a member. Only their existence matters; their text is informational.
  */
 
-import { type Disk, DiskError, joinPath } from "./disk/disk.ts";
-import { isolatedName, removedName } from "./layout.ts";
+import { type Disk, DiskError, joinPath } from "../disk/disk.ts";
+import { isolatedName } from "../layout.ts";
 
 /** Records across restarts that a member is isolated. */
 export type IsolationMark = {
@@ -19,12 +19,7 @@ export function isolationMark(disk: Disk, directory: string): IsolationMark {
   return mark(disk, directory, isolatedName);
 }
 
-/** Records that a member has had proof of its removal. @internal */
-export function removalMark(disk: Disk, directory: string): IsolationMark {
-  return mark(disk, directory, removedName);
-}
-
-function mark(disk: Disk, directory: string, name: string): IsolationMark {
+export function mark(disk: Disk, directory: string, name: string): IsolationMark {
   const path = joinPath(directory, name);
   return {
     isSet: async () => (await unless("not-found", disk.list(directory)))?.includes(name) ?? false,
@@ -48,7 +43,7 @@ function mark(disk: Disk, directory: string, name: string): IsolationMark {
 }
 
 /** Null if the disk fails with this code. */
-async function unless<Value>(code: DiskError["code"], call: Promise<Value>): Promise<Value | null> {
+export async function unless<Value>(code: DiskError["code"], call: Promise<Value>): Promise<Value | null> {
   try {
     return await call;
   } catch (error) {

@@ -1,0 +1,21 @@
+/**
+ * What the head shows about its owner, to nodes with and without data.
+ */
+
+import type { ArchiveReport } from "@quorate/member";
+import type { ArchiveContext } from "../context.ts";
+import type { Head } from "../format/head.ts";
+
+/** How long one read of the head counts as evidence. */
+export const reportValidMs = 10_000;
+
+/** An owner that has released the head has ended, however recently it was heard. */
+export function ownerOf({ cluster, isReleased, leaseMs }: Head): NonNullable<ArchiveReport["owner"]> {
+  return { incarnation: Number(cluster.split("-")[1]), leaseMs: isReleased ? 0 : leaseMs };
+}
+
+/** Why this node could not have joined the head's owner; null if it could, or if the head does not say. */
+export function otherDeployment({ deployment, objects }: ArchiveContext, head: Head): string | null {
+  if (!head.deployment || head.deployment === deployment) return null;
+  return `${objects.bucket.name} belongs to a deployment with another cluster secret or token, so this node does not take it over. Give each deployment its own archive. If you have changed the secret, hand the archive over with quorate archive restore`;
+}

@@ -1,0 +1,163 @@
+/**
+ * The evidence of one member, from before its start to its end. The start, the polls of the peers and the archive each report what they
+ * see, and all take their next step from here. Evidence that permits a step expires; a verdict is on disk, and does not.
+ */
+
+import { lifeCycleReasons } from "@quorate/foundation/log-events";
+import type { DataDirectory, RecoveryNote, Verdict } from "@quorate/storage";
+import type { MemberClock } from "../clock.ts";
+import {
+  type ArchiveFinding,
+  decide,
+  type Evidence,
+  exclusion,
+  type PeerFinding,
+  type Step,
+} from "./decide.ts";
+
+/** The archive's part in a start. @internal */
+export type Recovery = {
+  readonly isAutomatic: boolean;
+  /** Reports the head until `signal` is aborted. Resolves after the first report, or after a few seconds. */
+  watch(life: LifeCycle, signal: AbortSignal): Promise<void>;
+  /** Reports whether the head is still the expired one of this note. */
+  confirm(life: LifeCycle, note: RecoveryNote, signal: AbortSignal): Promise<void>;
+  /** Claims the head that was last reported as expired, and begins a successor. Does nothing if another node is first. */
+  takeOver(source: "continue" | "restore", signal: AbortSignal): Promise<void>;
+  /** Logs the new paths of data that have made way for a recovery. */
+  reportSetAside(paths: readonly string[]): void;
+};
+
+/** One read of the archive's head. @internal */
+export type ArchiveReport = {
+  readonly finding: ArchiveFinding;
+  /** What it means for the operator. */
+  readonly text?: string;
+  readonly validMs: number;
+  /** The cluster incarnation in the head, and for how long a sign of its leader prevents a claim. */
+  readonly owner?: { readonly incarnation: number; readonly leaseMs: number };
+  /** Why the archive is unusable. */
+  readonly error?: Error;
+};
+
+/** A step, with its reason in words. @internal */
+export type Decision = Step & { readonly text: string };
+
+/** The revisions of a store, which are its fencing tokens. @internal */
+export type Tokens = {
+  readonly latest: () => number;
+  /** Has the cluster continue at this revision or above. Never rejects. */
+  readonly raise: (revision: number) => Promise<void>;
+};
+
+/** Longer than the pause between the polls of a node that waits, or that has found a conflict. */
+const peersValidMs = 15_000;
+
+/** @internal */
+export class LifeCycle {
+  readonly directory: DataDirectory;
+  readonly recovery: Recovery | null;
+  settings: Evidence["settings"];
+  contents: Evidence["directory"] = {
+    data: "none",
+    verdict: null,
+    isIsolated: false,
+    isDamaged: false,
+    isRecovering: false,
+  };
+  /** Set while the member's log is open. */
+  running: { readonly isIsolated: () => boolean; readonly isDamaged: () => boolean } | null = null;
+  isRemovalProven = false;
+  doubt: Evidence["doubt"] = null;
+  /** Null for a member without a store. */
+  tokens: Tokens | null = null;
+  private readonly clock: MemberClock;
+  private peerReport = { finding: "peers-unknown" as PeerFinding, text: "", atMs: 0 };
+  private archiveReport: (ArchiveReport & { readonly atMs: number }) | null = null;
+  private leader: { readonly incarnation: number; readonly atMs: number } | null = null;
+
+  constructor(
+    clock: MemberClock,
+    directory: DataDirectory,
+    settings: Omit<Evidence["settings"], "autoRecover">,
+    recovery: Recovery | null,
+  ) {
+    this.clock = clock;
+    this.directory = directory;
+    this.recovery = recovery;
+    this.settings = { ...settings, autoRecover: recovery?.isAutomatic ?? false };
+  }
+
+  notePeers(finding: PeerFinding, text = ""): void {
+    this.peerReport = { finding, text, atMs: this.clock.now() };
+  }
+
+  noteLeader(incarnation: number): void {
+    this.leader = { incarnation, atMs: this.clock.now() };
+  }
+
+  /** Null withdraws the last report. */
+  noteArchive(report: ArchiveReport | null): void {
+    this.archiveReport = report && { ...report, atMs: this.clock.now() };
+  }
+
+  /** Takes effect at once, and resolves when it is durable. @throws DiskError */
+  async noteVerdict(verdict: Verdict): Promise<void> {
+    const former = this.contents.verdict;
+    if (former === verdict || (verdict === "replaced" && former !== null)) return;
+    this.contents = { ...this.contents, verdict };
+    await this.directory.setVerdict(verdict, lifeCycleReasons[verdict]);
+  }
+
+  /** The member's own cluster has a leader after all. @throws DiskError */
+  async revokeReplacement(): Promise<void> {
+    if (this.contents.verdict !== "replaced") return;
+    this.contents = { ...this.contents, verdict: null };
+    await this.directory.clearVerdicts(["replaced"]);
+  }
+
+  get peers(): PeerFinding {
+    const { finding, atMs } = this.peerReport;
+    return this.clock.now() - atMs > peersValidMs ? "peers-unknown" : finding;
+  }
+
+  /** Null if the last report has expired. */
+  get archive(): ArchiveReport | null {
+    const report = this.archiveReport;
+    return report !== null && this.clock.now() - report.atMs <= report.validMs ? report : null;
+  }
+
+  /** Whether the member must stay away from its peers. */
+  get isExcluded(): boolean {
+    return exclusion({ directory: this.contents, doubt: this.doubt }) !== null;
+  }
+
+  next(): Decision {
+    const { running, settings, peers, isRemovalProven, doubt, archive, leader } = this;
+    const { incarnation, leaseMs = 0 } = archive?.owner ?? {};
+    const step = decide({
+      ...{ settings, peers, isRemovalProven, doubt, isRunning: running !== null },
+      directory: {
+        ...this.contents,
+        ...(running && { data: "member", isIsolated: running.isIsolated(), isDamaged: running.isDamaged() }),
+      },
+      archive: this.recovery === null ? "archive-empty" : (archive?.finding ?? "archive-unknown"),
+      isOwnerAlive:
+        leader !== null && leader.incarnation === incarnation && this.clock.now() - leader.atMs < leaseMs,
+    });
+    return { ...step, text: this.explain(step.reason) };
+  }
+
+  explain(reason: Step["reason"]): string {
+    const { directory, peerReport, archiveReport } = this;
+    if (reason === "copy")
+      return `another process runs or ran with this member's ID, so this data directory is a copy, and takes no part in the cluster. To add this machine, empty the directory; to copy a cluster, restore a snapshot; to move the member here, stop the other process, delete ${directory.verdictFile(reason)} and restart this one`;
+    if (reason === "replaced")
+      return `a cluster that was rescued, or forced to be a new cluster, reports that this member was removed. This member keeps its data. If the other cluster is the right one, move this member's data directory away; otherwise stop the other cluster, and delete ${directory.verdictFile(reason)}. Then restart this member`;
+    if (reason === "unfinished-restore")
+      return `${directory.paths.dataDir} was being restored, or rescued from a survivor, and that was interrupted: run it again, which removes the partial data, or remove ${directory.paths.draftDir}`;
+    const meaning = lifeCycleReasons[reason];
+    const text = [peerReport, archiveReport].find((report) => report?.finding === reason)?.text;
+    return text || meaning.charAt(0).toLowerCase() + meaning.slice(1);
+  }
+}
