@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { failureReasons, logEvents } from "@quorate/foundation/log-events";
+import { failureReasons, lifeCycleReasons, logEvents } from "@quorate/foundation/log-events";
 import { LogReader } from "../src/index.ts";
 import { catalogue } from "../src/problems/catalogue.ts";
 import { examineLogs, type Fields, found, type QuorateLine, quorate } from "./written-logs.ts";
@@ -117,12 +117,31 @@ for (const release of ["6300047", "cbdfdf0"]) {
 
 test("docs/logs.md lists every code and every reason", () => {
   const page = read("../../../docs/logs.md");
-  const reasons = Object.entries(failureReasons).map(([reason, meaning]) => `| \`${reason}\` | ${meaning} |`);
+  const reasons = [failureReasons, lifeCycleReasons].map((table) =>
+    Object.entries(table).map(([reason, meaning]) => `| \`${reason}\` | ${meaning} |`),
+  );
   const codes = Object.entries(logEvents).map(
     ([code, [level, meaning, ...fields]]) => `| \`${code}\` | ${level} | ${meaning} | ${fields.join(", ")} |`,
   );
-  for (const rows of [reasons, codes]) {
+  for (const rows of [...reasons, codes]) {
     const table = page.split("\n\n").find((block) => block.includes(rows[0] ?? "")) ?? "";
     assert.deepEqual(table.trimEnd().split("\n").slice(2), rows);
   }
+});
+
+test("a finding has the reason of the life cycle, and a wait that has ended is no finding", () => {
+  const reasons = (...lines: QuorateLine[]) =>
+    examineLogs({ "a.log": quorate("a", lines) }).findings.flatMap(({ reason }) => reason ?? []);
+  const waiting: QuorateLine = [
+    0,
+    0,
+    "text",
+    { level: "info", event: "join-waiting", reason: "archive-unknown", error: "503" },
+  ];
+  assert.deepEqual(reasons(waiting), ["archive-unknown"]);
+  assert.deepEqual(reasons(waiting, [9, 1, "text", { level: "info", event: "ready" }]), []);
+  assert.deepEqual(
+    reasons([0, 1, "text", { level: "warn", event: "identity-conflict", reason: "copy", error: "text" }]),
+    ["copy"],
+  );
 });

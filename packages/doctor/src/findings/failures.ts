@@ -62,6 +62,7 @@ export function failedMember(history: History): readonly (LogFinding | null)[] {
       const { problem, event } = decisiveOf(alike);
       const evidence = alike.flatMap((report) => [report.event, ...report.echoes]);
       const isOver = hasEnded(problem, events.slice(events.lastIndexOf(evidence.at(-1) ?? event)));
+      if (isOver && problem.isOnlyWhileLasting === true) return null;
       const situation = {
         product,
         member: name,
@@ -74,6 +75,7 @@ export function failedMember(history: History): readonly (LogFinding | null)[] {
         title: `${name} ${problem.title}${isOver ? " (since resolved)" : ""}${quote(event.detail)}`,
         members: problem.isMutual === true ? [] : [name],
         cause: problem.cause,
+        ...(problem.reason !== undefined && { reason: problem.reason }),
         remedy: isOver
           ? [`${name} works again; remove the cause so that it does not recur`]
           : problem.remedy(situation),
@@ -87,7 +89,7 @@ export function failedMember(history: History): readonly (LogFinding | null)[] {
 /** A former member and its successor take each other for a second cluster, until that member has given its data up. */
 function asPartOfRecovery(report: Report, recoveries: readonly LogEvent[]): Report {
   const { event, echoes } = report;
-  if (event.problem !== "identity-conflict") return report;
+  if (report.problem.rule !== "wrong-cluster") return report;
   const recovery = recoveries.find(({ atMs }) => Math.abs(atMs - endOf(event)) <= recoveryMsMax);
   if (recovery === undefined) return report;
   return { problem: archiveProblems["archive-recovery"], event: recovery, echoes: [event, ...echoes] };

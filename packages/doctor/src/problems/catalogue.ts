@@ -6,6 +6,7 @@ import { anyOf, bothEnds } from "../patterns.ts";
 import { archiveProblems } from "./archive.ts";
 import { etcdStartupProblems } from "./etcd-startup.ts";
 import { etcdStorageProblems } from "./etcd-storage.ts";
+import { lifeCycleProblems } from "./life-cycle.ts";
 import { limitProblems } from "./limits.ts";
 import { machineProblems } from "./machine.ts";
 import type { Problem } from "./problem.ts";
@@ -20,6 +21,7 @@ export const catalogue: ReadonlyMap<string, Problem> = new Map(
     ...etcdStartupProblems,
     ...quorateProblems,
     ...archiveProblems,
+    ...Object.fromEntries(lifeCycleProblems),
   }),
 );
 

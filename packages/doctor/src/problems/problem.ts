@@ -36,6 +36,10 @@ export type Problem = {
   readonly isMutual?: boolean;
   /** Events that show that the problem is over. By default, a critical one is over once the member restarts and works. */
   readonly endedBy?: readonly EventKind[];
+  /** Whether it is a normal stage, which is not reported once it is over. */
+  readonly isOnlyWhileLasting?: boolean;
+  /** See `Finding`. */
+  readonly reason?: string;
   /** Follows the member's name, and is followed by the error text: `has a full disk`. */
   readonly title: string;
   readonly cause: string;

@@ -6,6 +6,7 @@ import { connectionErrorOf } from "@quorate/foundation";
 import type { CodeAt, FailureReason, FieldOf, LogEventCode } from "@quorate/foundation/log-events";
 import type { Line, LineFields } from "../lines/line.ts";
 import { problemIn } from "../problems/catalogue.ts";
+import { lifeCycleKey, lifeCycleProblems } from "../problems/life-cycle.ts";
 import { legacyFieldsOf, legacyReasonOf } from "./quorate-legacy.ts";
 import type { EventParts, Meaning } from "./vocabulary.ts";
 
@@ -24,6 +25,11 @@ function as(kind: Meaning["kind"], told: EventParts = {}, problem = ""): Meaning
 
 function problem(key: string, detail = ""): Meaning {
   return as("problem", { detail }, key);
+}
+
+function lifeCycleProblem(field: Field<"error">): Meaning | null {
+  const key = lifeCycleKey(field("reason?"));
+  return lifeCycleProblems.has(key) ? problem(key, field("error")) : null;
 }
 
 const routine = (): Meaning => as("routine");
@@ -97,7 +103,8 @@ const meanings: Meanings = {
   "member-added": (field) => as("member-added", { peer: field("peer"), detail: field("peerId") }),
   "member-removed": (field) => as("member-removed", { peer: field("peer"), detail: field("peerId") }),
   "membership-conflict": (field) => problem("member-list-conflict", field("error")),
-  "identity-conflict": (field) => problem("identity-conflict", field("error")),
+  "identity-conflict": (field) => lifeCycleProblem(field) ?? problem("identity-conflict", field("error")),
+  "join-waiting": (field) => lifeCycleProblem(field) ?? routine(),
   "peer-other-incarnation": (field) =>
     as("wrong-cluster", { peer: field("peer"), detail: "data from another bootstrap of this cluster" }),
   removed: () => as("removed", { detail: "removed" }),
