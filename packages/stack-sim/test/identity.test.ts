@@ -41,6 +41,19 @@ function assertOnlyAt(cluster: SelfFormingCluster, names: string): void {
   assert.equal([...new Set(addresses)].toSorted().join(), addressesOf(names));
 }
 
+/** Deletes the file that each member's last message names, and restarts it. */
+async function followRemedy(cluster: SelfFormingCluster, names: string): Promise<void> {
+  await cluster.stop(names);
+  for (const machine of cluster.machines(names)) {
+    const line = cluster.lines.findLast(
+      (one) => one.includes(` ${machine.name}: `) && one.includes("delete "),
+    );
+    const [, path = assert.fail()] = /delete (\S*\w)/.exec(line ?? "") ?? [];
+    await machine.runTool(({ disk }) => disk.remove(path));
+  }
+  cluster.start(names);
+}
+
 function reuseAddress(cluster: SelfFormingCluster, of: string, by: string): void {
   const [{ ip } = assert.fail()] = cluster.machines(of);
   for (const machine of cluster.machines(by)) cluster.testbed.assignIp(machine, ip);
@@ -218,6 +231,9 @@ scenario(
     assert.ok(!haveLeader(cluster, "a") && !haveLeader(cluster, "b"));
     await cluster.stop("ab");
     cluster.start("ab");
+    await cluster.sleep(12_000);
+    assert.ok(!haveLeader(cluster, "a") && !haveLeader(cluster, "b"));
+    await followRemedy(cluster, "ab");
     await cluster.until(() => haveLeader(cluster, "ab"));
   },
 );
@@ -395,3 +411,73 @@ scenario(
     assert.ok(!cluster.logged(/identity-conflict/));
   },
 );
+
+scenario(
+  "a copy stays out after a restart without its original, until an operator deletes its mark",
+  async (cluster) => {
+    await cluster.form("abc");
+    await clone(cluster, "c", "d");
+    cluster.publish("abcd");
+    cluster.start("d");
+    await cluster.until(() => cluster.logged(/d: .*this data directory is a copy/));
+    await cluster.sleep(500);
+    await cluster.stop("cd");
+    cluster.publish("abd");
+    cluster.start("d");
+    await cluster.sleep(35_000);
+    assertOnlyAt(cluster, "abc");
+    await followRemedy(cluster, "d");
+    await cluster.until(() => haveLeader(cluster, "abd"), 40_000);
+  },
+);
+
+scenario(
+  "static members that were replaced elect no leader after a restart without their successor",
+  async (cluster) => {
+    cluster.makeStatic("abc");
+    await cluster.form("abc");
+    await cluster.stop("abc");
+    hide(cluster, "c");
+    setFlag(cluster, "c", "force-new-cluster", "true");
+    cluster.start("c");
+    await cluster.until(() => haveLeader(cluster, "c"));
+    cluster.start("ab");
+    await cluster.sleep(5000);
+    await cluster.stop("abc");
+    const restartedAt = cluster.lines.length;
+    let hasElected = false;
+    for (const machine of cluster.machines("ab"))
+      cluster.testbed.followEvents(machine, (event) => {
+        hasElected ||= event.kind === "leader-changed" && event.lead !== 0;
+      });
+    cluster.start("ab");
+    await cluster.sleep(5000);
+    assert.equal(hasElected, false);
+    assert.match(cluster.lines.slice(restartedAt).join("\n"), /a: .*keeps its data and stops/);
+    await followRemedy(cluster, "ab");
+    await cluster.until(() => haveLeader(cluster, "ab"));
+  },
+);
+
+scenario(
+  "a majority of new nodes that cannot reach the listed members for 40 s joins them afterwards",
+  async (cluster) => {
+    await cluster.form("abc");
+    await cluster.stop("c");
+    cluster.publish("abdef");
+    const heal = cluster.partition("def");
+    cluster.start("def");
+    await cluster.sleep(40_000);
+    assert.ok(cluster.logged(/d: join-waiting: .*some addresses to join are silent.*: silent-peers/));
+    heal();
+    await cluster.until(() => cluster.running.length === 5);
+  },
+);
+
+scenario("founders do not wait for ever for a silent address", async (cluster) => {
+  cluster.publish("abcd");
+  cluster.partition("d");
+  cluster.start("abc");
+  await cluster.until(() => cluster.roles === "abc+", 70_000);
+  assert.ok(cluster.nowMs > 45_000);
+});

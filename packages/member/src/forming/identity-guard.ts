@@ -207,14 +207,16 @@ export class IdentityGuard {
 
   /** Takes the transport's events that concern identity. Returns false for the others, which the caller passes on. */
   take(event: TransportEvent): boolean {
-    const { isStatic, isNew, discovery } = this.deps;
+    const { isStatic, isNew, life, discovery } = this.deps;
     if (event.kind === "dial-failed") return event.cause === "refused" && this.isRefusalTaken;
     if (event.kind !== "peer-refused" && event.kind !== "refused-by-peer") return false;
     const { cause, text, remedy } = event;
     const isDialer = event.kind === "refused-by-peer";
     // Where addresses change hands, a dial that reaches another member is no mistake of the operator's.
     const isMisdirected = cause === "wrongTarget" && !isStatic;
-    const isRejection = isDialer && cause === "removed" && this.readState !== null;
+    // A static member dials while it opens its log.
+    const hasData = this.readState !== null || (!isNew && life.contents.data === "member");
+    const isRejection = isDialer && cause === "removed" && hasData;
     // A member that dials this address for its former owner shows that there is a cluster.
     if (isMisdirected && !isDialer && isNew && this.readState === null)
       discovery.mention((event.advertised ?? []).filter(isAddress));
@@ -240,7 +242,7 @@ export class IdentityGuard {
     this.isAccused ||= !this.hasHadLeader && this.rejection === null;
     this.rejection = refusal;
     this.hasNews = true;
-    this.deps.clock.defer(() => this.updateLinks());
+    if (this.readState !== null) this.deps.clock.defer(() => this.updateLinks());
   }
 
   /** Whether the member stays away from its peers. */

@@ -71,13 +71,13 @@ export class LifeCycle {
   doubt: Evidence["doubt"] = null;
   /** Null for a member without a store. */
   tokens: Tokens | null = null;
-  private readonly clock: MemberClock;
+  private readonly clock: Pick<MemberClock, "now">;
   private peerReport = { finding: "peers-unknown" as PeerFinding, text: "", atMs: 0 };
   private archiveReport: (ArchiveReport & { readonly atMs: number }) | null = null;
   private leader: { readonly incarnation: number; readonly atMs: number } | null = null;
 
   constructor(
-    clock: MemberClock,
+    clock: Pick<MemberClock, "now">,
     directory: DataDirectory,
     settings: Omit<Evidence["settings"], "autoRecover">,
     recovery: Recovery | null,
@@ -153,7 +153,7 @@ export class LifeCycle {
     if (reason === "copy")
       return `another process runs or ran with this member's ID, so this data directory is a copy, and takes no part in the cluster. To add this machine, empty the directory; to copy a cluster, restore a snapshot; to move the member here, stop the other process, delete ${directory.verdictFile(reason)} and restart this one`;
     if (reason === "replaced")
-      return `a cluster that was rescued, or forced to be a new cluster, reports that this member was removed. This member keeps its data. If the other cluster is the right one, move this member's data directory away; otherwise stop the other cluster, and delete ${directory.verdictFile(reason)}. Then restart this member`;
+      return `a member that was rescued, or forced to be a new cluster, reports that this one was removed. This member keeps its data and ${this.settings.isStatic ? "stops" : "waits"}. If the other cluster is the right one, move this member's data directory away; otherwise stop the other cluster, and delete ${directory.verdictFile(reason)}. Then restart this member`;
     if (reason === "unfinished-restore")
       return `${directory.paths.dataDir} was being restored, or rescued from a survivor, and that was interrupted: run it again, which removes the partial data, or remove ${directory.paths.draftDir}`;
     const meaning = lifeCycleReasons[reason];

@@ -1,0 +1,45 @@
+/** Founders beside an address at which only a proxy accepts connections, as in a service mesh. */
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type AddressInfo, createServer, type Socket } from "node:net";
+import { test } from "node:test";
+import { findRunningMember, openDiscovery } from "../src/forming/node-forming.ts";
+import { makeNodeHost } from "../src/host.ts";
+
+const identity = { clusterId: 1n, memberId: 1 };
+const access = { secret: "0123456789abcdef0123456789abcdef" };
+
+for (const [what, onConnection, isMute] of [
+  ["ends without a byte", (socket: Socket) => socket.end(), true],
+  ["is reset", (socket: Socket) => socket.once("data", () => socket.resetAndDestroy()), true],
+  [
+    "ends without a byte after the poll has given up",
+    (socket: Socket) => setTimeout(() => socket.end(), 1100),
+    true,
+  ],
+  [
+    "gets a response in another protocol",
+    (socket: Socket) => socket.end("HTTP/1.1 400 Bad Request\r\n\r\n"),
+    false,
+  ],
+] as const) {
+  test(`a connection that ${what} shows ${isMute ? "no" : "a"} process`, { timeout: 30_000 }, async (t) => {
+    const server = createServer((socket) => void onConnection(socket.on("error", () => undefined).resume()));
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const discovery = openDiscovery(makeNodeHost(), access, [address], identity);
+    t.after(() => {
+      discovery.close();
+      server.close();
+    });
+    const running = findRunningMember(makeNodeHost(), access, identity, [address]);
+    const { failures } = await discovery.poll();
+    await discovery.examineStalled(failures);
+    assert.deepEqual(
+      failures.map((failure) => discovery.isMute(failure)),
+      [isMute],
+    );
+    assert.equal(await running, isMute ? null : address);
+  });
+}
