@@ -152,6 +152,8 @@ export class LifeCycle {
     const { directory, peerReport, archiveReport } = this;
     if (reason === "copy")
       return `another process runs or ran with this member's ID, so this data directory is a copy, and takes no part in the cluster. To add this machine, empty the directory; to copy a cluster, restore a snapshot; to move the member here, stop the other process, delete ${directory.verdictFile(reason)} and restart this one`;
+    if (reason === "replaced" && this.settings.autoRecover)
+      return "a new cluster reports that this member was removed. The member waits until the archive shows which cluster continues";
     if (reason === "replaced")
       return `a member that was rescued, or forced to be a new cluster, reports that this one was removed. This member keeps its data and ${this.settings.isStatic ? "stops" : "waits"}. If the other cluster is the right one, move this member's data directory away; otherwise stop the other cluster, and delete ${directory.verdictFile(reason)}. Then restart this member`;
     if (reason === "unfinished-restore")
