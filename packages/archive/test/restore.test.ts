@@ -412,6 +412,36 @@ scenario("restore: after a clock was briefly ahead, a time still gives its own m
   assert.ok(atMs < (site.records("snapshot")[0]?.atMs ?? 0) + 10_000);
 });
 
+scenario(
+  "restore: an archive that began under a fast clock restores the times after its correction",
+  async (site) => {
+    site.archive = {};
+    const machine = site.add("a");
+    machine.clock.wallOffsetMs += 7_200_000;
+    await machine.start();
+    await archiveKeys(machine, "a", "b");
+    machine.clock.wallOffsetMs -= 7_200_000;
+    const early = site.host.wallNow() - 1000;
+    const moments = new Map<number, readonly string[]>();
+    for (const key of "cdefg") {
+      await machine.client.put(key, "v");
+      await site.sleep(1000);
+      moments.set(site.host.wallNow(), machine.keys);
+      await site.sleep(100);
+    }
+    await archiveKeys(machine, "h");
+    for (const [atMs, keys] of moments) {
+      const warnings: string[] = [];
+      assert.deepEqual((await site.replay({ atMs }, (text) => warnings.push(text))).keys, keys);
+      assert.match(warnings.join(), /clock was wrong/);
+    }
+    const [{ from, to } = assert.fail()] = (await site.open()).status().spans;
+    assert.ok(from.atMs < to.atMs);
+    for (const atMs of [early, to.atMs + 1])
+      await assert.rejects(site.replay({ atMs }), { code: "out-of-span" });
+  },
+);
+
 scenario("restore: a claim whose request is lost once is repeated", async (site) => {
   (await site.startAlone()).kill();
   const second = site.add("b");

@@ -23,7 +23,8 @@ export type Span = {
   readonly generation: number;
   readonly snapshots: RecordName[];
   readonly segments: RecordName[];
-  readonly from: Moment;
+  /** The first revision and the earliest time, which is that of a later record if a clock was set back. */
+  from: Moment;
   to: Moment;
   /** The last index. */
   index: number;
@@ -111,7 +112,7 @@ export function spansOf(records: readonly RecordName[]): readonly Span[] {
         if (unplaced !== null) extend(span, unplaced);
       }
       span.snapshots.push(record);
-      span.to = { revision: span.to.revision, atMs: notBefore(record.atMs, span.to.atMs) };
+      reach(span, { revision: span.to.revision, atMs: record.atMs });
     }
     const registry = ofGeneration.findLast(({ kind }) => kind === "registry");
     if (span !== null && registry !== undefined && registry.index === span.index)
@@ -124,10 +125,12 @@ function extend(span: Span, segment: RecordName): void {
   if (segment.index <= span.index) return;
   span.segments.push(segment);
   span.index = segment.index;
-  span.to = {
-    revision: Math.max(span.to.revision, segment.revision),
-    atMs: notBefore(segment.atMs, span.to.atMs),
-  };
+  reach(span, segment);
+}
+
+function reach(span: Span, { revision, atMs }: Moment): void {
+  span.to = { revision: Math.max(span.to.revision, revision), atMs: notBefore(atMs, span.to.atMs) };
+  span.from = { revision: span.from.revision, atMs: Math.min(span.from.atMs, span.to.atMs) };
 }
 
 function momentOf({ revision, atMs }: Moment): Moment {
@@ -155,8 +158,15 @@ export function findSpan(catalog: Catalog, target: Target): Span {
   }
   const offsetOf = (moment: Moment): number =>
     "revision" in target ? target.revision - moment.revision : target.atMs - moment.atMs;
+  const firstOf = ({ snapshots }: Span): Moment => snapshots[0] as RecordName;
+  const reaching = spans.filter(({ to }) => offsetOf(to) <= 0);
+  const found =
+    reaching.findLast((span) => offsetOf(firstOf(span)) >= 0) ??
+    reaching.findLast(({ from }) => offsetOf(from) >= 0) ??
+    // A name has only its segment's last time, so the replay must search the marks after a clock was set back.
+    reaching.find((span) => "atMs" in target && span.from.atMs < firstOf(span).atMs);
+  if (found !== undefined) return found;
   const before = spans.findLast(({ from }) => offsetOf(from) >= 0);
-  if (before !== undefined && offsetOf(before.to) <= 0) return before;
   const after = spans.find(({ from }) => offsetOf(from) < 0);
   const wanted = "revision" in target ? `revision ${target.revision}` : new Date(target.atMs).toISOString();
   const where =

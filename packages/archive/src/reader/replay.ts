@@ -61,7 +61,8 @@ export async function replay<Value>(
 ): Promise<Value> {
   const { target, onDamage } = options;
   const span = findSpan(catalog, target);
-  const bases = span.snapshots.filter((snapshot) => isUpTo(snapshot, target));
+  // The first snapshot precedes every moment of its span, even if a fast clock has dated it.
+  const bases = span.snapshots.filter((snapshot, at) => at === 0 || isUpTo(snapshot, target));
   for (;;) {
     const base = bases.pop() as RecordName;
     const backend = await host.openBackend({ path, isDraft: true });
@@ -126,7 +127,10 @@ class Replay {
     // The moment before a damaged segment must not depend on it.
     const isAtBoundary =
       target !== null && "atMs" in target && (after[beyond - 1] ?? base).atMs === target.atMs;
-    const segments = beyond < 0 ? after : after.slice(0, isAtBoundary ? beyond : beyond + 1);
+    // If every name is too late, the time can only be in the segment during which the clock was set back.
+    const isBeforeAll = beyond === 0 && !isUpTo(base, target);
+    const last = isBeforeAll ? after.findIndex(({ atMs }) => atMs === span.from.atMs) : beyond;
+    const segments = beyond < 0 ? after : after.slice(0, isAtBoundary ? last : last + 1);
     const revisionMax = target !== null && "revision" in target ? target.revision : Number.POSITIVE_INFINITY;
     try {
       const lastIndex =
@@ -188,7 +192,11 @@ class Replay {
       const mark = splitBody<SegmentHeader>(body).header.marks.findLast((one) => one.atMs <= atMs);
       if (mark !== undefined) return Math.max(mark.index, base.index);
     }
-    return base.index;
+    if (base.atMs <= atMs) return base.index;
+    throw new ArchiveError(
+      "out-of-span",
+      `${this.catalog.objects.bucket.name} cannot restore ${new Date(atMs).toISOString()}, because a member's clock was wrong until after that; choose a later moment, or a revision`,
+    );
   }
 
   private check({ index, revision, digest, atMs }: Mark, record: RecordName): void {
@@ -209,14 +217,14 @@ class Replay {
     this.reached = { revision, atMs };
   }
 
-  /** The generation's last copy that is not later than a time. The first copy stands for the time before it. */
+  /** The generation's last copy that is not later than a time, or than the replayed log. The first copy stands for the time before it. */
   private findRegistry({ generation }: Span, atMs: number): Replayed["registry"] {
     const copies = this.catalog.records.filter(
       (one) => one.kind === "registry" && one.generation === generation,
     );
     const { snapshots } = this.catalog.spans.find((one) => one.generation === generation) as Span;
     const first = copies.find(({ sequence }) => sequence < (snapshots[0] as RecordName).sequence);
-    const copy = copies.findLast((one) => one.atMs <= atMs) ?? first;
+    const copy = copies.findLast((one) => one.atMs <= atMs || one.index < this.replica.applied) ?? first;
     const open = (record: RecordName) => this.openStream(record);
     return async function* () {
       if (copy !== undefined) yield* (await open(copy)).chunks;
