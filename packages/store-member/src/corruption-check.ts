@@ -8,7 +8,8 @@
  * The running digest of everything applied is free, so it is compared at every compaction. It also covers leases and
  * alarms, and may differ between program versions, so a difference only triggers a comparison of the hashes.
  *
- * A member that does not respond counts for no majority, and is queried again about the same compaction.
+ * A member that does not respond is queried again about the same compaction. A silent voter counts against every majority; a silent
+ * learner does not, because a stopped standby stays listed for a day.
  */
 
 import { compareHashes } from "@quorate/foundation";
@@ -62,6 +63,27 @@ export function blame(
   self: NodeId,
   memberCount: number,
 ): readonly NodeId[] {
+  const own = compareWith(hashes, self, memberCount);
+  return own?.outcome === "split" ? [none] : (own?.differing ?? []);
+}
+
+/**
+ * {@link blame} in a cluster that may have learners. A majority of the voters decides, if that is at least two: learners may all be
+ * copies of one wrong member. Otherwise the learners with comparable hashes count too.
+ */
+export function blameByVote(
+  hashes: ReadonlyMap<NodeId, KvHash>,
+  self: NodeId,
+  voters: ReadonlySet<NodeId>,
+): readonly NodeId[] {
+  const comparable = compareWith(hashes, self, hashes.size)?.members ?? [];
+  for (const agreeing of Map.groupBy(comparable, (id) => hashes.get(id)?.hash).values())
+    if (agreeing.filter((id) => voters.has(id)).length > Math.max(1, voters.size / 2))
+      return comparable.filter((id) => !agreeing.includes(id));
+  return blame(hashes, self, new Set([...voters, ...comparable]).size);
+}
+
+function compareWith(hashes: ReadonlyMap<NodeId, KvHash>, self: NodeId, memberCount: number) {
   const all = Array.from(hashes, ([member, { hash, hashRevision, compactRevision, resealings = 0 }]) => ({
     member,
     hash,
@@ -70,8 +92,7 @@ export function blame(
     compactRevision,
     reencryptions: resealings,
   }));
-  const own = compareHashes(all, memberCount).find(({ members }) => members.includes(self));
-  return own?.outcome === "split" ? [none] : (own?.differing ?? []);
+  return compareHashes(all, memberCount).find(({ members }) => members.includes(self));
 }
 
 /** Compares one member's data with the others'. */
@@ -166,7 +187,7 @@ export class CorruptionCheck {
       if (!answer.ok) return [];
       const own = comparableHash(answer.response);
       const hashes = await this.gather(own, hashTimeoutMs);
-      const blamed = blame(hashes, member.id, member.members().length);
+      const blamed = blameByVote(hashes, member.id, this.voters());
       for (const id of blamed) {
         if (await this.repairs(id, own.hashRevision)) hashes.delete(id);
         else await raise(id);
@@ -175,6 +196,17 @@ export class CorruptionCheck {
     } finally {
       this.isBusy = false;
     }
+  }
+
+  private voters(): ReadonlySet<NodeId> {
+    const { member } = this.deps;
+    const learners = member.history().at(-1)?.config.learners ?? [];
+    return new Set(
+      member
+        .members()
+        .map(({ id }) => id)
+        .filter((id) => !learners.includes(id)),
+    );
   }
 
   /** Compares digests at the latest compaction, and hashes if they differ or if it is wanted. */

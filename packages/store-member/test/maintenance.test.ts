@@ -15,7 +15,7 @@ import {
 import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import { replaceText } from "@quorate/testkit/fixtures/store/stored-state";
 import { bytesOf } from "@quorate/testkit/text";
-import { blame } from "../src/corruption-check.ts";
+import { blame, blameByVote } from "../src/corruption-check.ts";
 import { asServer, type StoreMember } from "../src/index.ts";
 
 const minuteMs = 60_000;
@@ -299,6 +299,45 @@ test("a hash mismatch is attributed to the minority, or to no member if there is
   assert.deepEqual(judge(own), []);
   // Made under another compacted revision: it says nothing.
   assert.deepEqual(judge(own, hash(1), hash(2, 5)), []);
+});
+
+test("learners break a tie between voters, and never outvote their majority", () => {
+  /** One digit for each member's hash, or "-" if it is silent. */
+  const judge = (voters: string, learners: string): readonly number[] => {
+    const hashes = Array.from(
+      voters + learners,
+      (hash, at) => [at + 1, { hash: Number(hash), compactRevision: 1, hashRevision: 9 }] as const,
+    );
+    return blameByVote(
+      new Map(hashes.filter(([, { hash }]) => hash > 0)),
+      1,
+      new Set(Array.from(voters, (_, at) => at + 1)),
+    );
+  };
+  assert.deepEqual(judge("112", "--"), [3]);
+  assert.deepEqual(judge("111", "2---"), [4]);
+  assert.deepEqual(judge("211", "22-"), [1, 4, 5]);
+  assert.deepEqual(judge("12-", "11--"), [2]);
+  assert.deepEqual(judge("12-", "--"), [0]);
+  assert.deepEqual(judge("112--", ""), [0]);
+  assert.deepEqual(judge("1", "2"), [0]);
+});
+
+test("stopped learners do not keep two voters from identifying the third as corrupt", async () => {
+  const all = await StoreCluster.started({
+    store: { corruptCheckMs: 5000 },
+    keepsEvents: false,
+    storageTuning,
+  });
+  const leader = await all.leader();
+  for (const id of [101, 102])
+    await all.run(leader.member.addMember({ id, addresses: [`stopped-${id}:2380`] }, { as: "learner" }));
+  await all.put(leader, "victim", "the value");
+  await all.cluster.advance(1500);
+  const [victim = assert.fail()] = all.cluster.followers();
+  corrupt(all.backends.get(victim.name) as MemoryBackend, "the value");
+  await all.cluster.advance(2.5 * minuteMs);
+  assert.deepEqual(leader.status().alarms, [{ memberId: BigInt(victim.id), alarm: AlarmType.corrupt }]);
 });
 
 test("stop hands leadership over, and leaves everything applied in the backend", async () => {
