@@ -137,7 +137,10 @@ export function readCommit(): string | null {
  * @param entries sources by the names of their output, without an extension
  */
 export async function bundle(outputDir: string, entries: Readonly<Record<string, string>>): Promise<void> {
-  const programs = new Map([["main", join(root, "packages/cli/src/main.ts")]]);
+  const programs = new Map([
+    ["main", join(root, "packages/cli/src/main.ts")],
+    ["compile-cache", join(root, "packages/daemon/src/compile-cache.ts")],
+  ]);
   const folders = new Set<string>();
   const external = [
     ...Object.keys(readDependencies(root, "dependencies")),

@@ -65,6 +65,10 @@ function saver(compiled: Script, file: string, seed: number): () => void {
 
 function readCache(file: string, checksumOf: (code: Buffer) => number): Buffer | undefined {
   try {
+    // NODE_COMPILE_CACHE may name a folder that other users can write.
+    const { uid, mode } = fs.lstatSync(file);
+    const user = process.geteuid?.();
+    if (user !== undefined && (![0, user].includes(uid) || (mode & 0o022) !== 0)) return undefined;
     const bytes = fs.readFileSync(file);
     const code = bytes.subarray(0, -checksumBytes);
     return bytes.readUInt32LE(code.length) === checksumOf(code) ? code : undefined;
@@ -77,9 +81,10 @@ function writeCache(file: string, checksum: number, code: Buffer): void {
   const trailer = Buffer.alloc(checksumBytes);
   trailer.writeUInt32LE(checksum);
   try {
-    // Members that start together may mix their writes. The checksum then fails, and the next start writes the file again.
-    fs.writeFileSync(file, Buffer.concat([code, trailer]), { mode: 0o600 });
+    // The old file may be another user's, or a link. A member that reads half of the new one finds that the checksum fails.
+    fs.rmSync(file, { force: true });
+    fs.writeFileSync(file, Buffer.concat([code, trailer]), { flag: "wx", mode: 0o600 });
   } catch {
-    // The directory is full or read-only.
+    // The directory is full or read-only, or another member was faster.
   }
 }

@@ -16,8 +16,9 @@ const [major, minor] = process.versions.node.split(".").map(Number);
 const [majorMin, minorMin] = isCheckout ? [24, 0] : major === 23 ? [23, 11] : [22, 15];
 
 if (major > majorMin || (major === majorMin && minor >= minorMin)) {
-  // The compile cache halves the start-up time. Node's own environment variables relocate or disable it.
-  module.enableCompileCache?.();
+  // The compile cache halves the start-up time. The command works without it.
+  const cache = isCheckout ? "../../daemon/src/compile-cache.ts" : "../../../dist/compile-cache.js";
+  (await import(cache).catch(() => null))?.enablePrivateCompileCache();
   await import(isCheckout ? source.href : new URL("../../../dist/main.js", import.meta.url).href);
 } else {
   let node = null;
