@@ -51,7 +51,6 @@ export {
   type CertificateRejection,
   CredentialFiles,
   type Credentials,
-  findOwnHost,
   isForHost,
   isWildcard,
   makeNodeClock,
@@ -65,8 +64,9 @@ export {
   type Sockets,
   subjectOf,
 } from "@quorate/transport";
-/* oxlint-enable typescript/no-deprecated */
 export { findRunningMember } from "./forming/node-forming.ts";
+/* oxlint-enable typescript/no-deprecated */
+export { waitForOwnHost } from "./forming/own-host.ts";
 export type { StartHooks } from "./start.ts";
 export type { NodeSettings, StartSettings, TlsFiles };
 export {

@@ -48,13 +48,22 @@ export async function resolveName(name: string, defaultPort: number): Promise<re
   }
 }
 
+/** With a `doubt`, which says what is missing, `host` is at best a guess. @internal */
+export type OwnHost =
+  | { readonly host: string; readonly doubt: null }
+  | { readonly host: string | null; readonly doubt: string };
+
 /**
  * The IP address at which peers reach a machine that listens on `wildcard`: the source of its route to the nodes to join, or else its
  * only address. No packet is sent.
- * @throws TransportError `config` if there is no such address
+ * @throws TransportError `config` if the nodes have only IPv6 addresses, and `wildcard` is for IPv4
  * @internal
  */
-export async function findOwnHost(names: readonly string[], wildcard: string, port: number): Promise<string> {
+export async function findOwnHost(
+  names: readonly string[],
+  wildcard: string,
+  port: number,
+): Promise<OwnHost> {
   const sources: string[] = [];
   const hosts: string[] = [];
   for (const name of names) {
@@ -62,7 +71,7 @@ export async function findOwnHost(names: readonly string[], wildcard: string, po
       const to = parseAddress(address);
       hosts.push(to.host);
       const source = isIPv6(to.host) && wildcard !== "::" ? null : await sourceOfRoute(to.host, to.port);
-      if (source !== null && !isLoopback(source)) return source;
+      if (source !== null && !isLoopback(source)) return { host: source, doubt: null };
       if (source !== null) sources.push(source);
     }
   }
@@ -70,17 +79,24 @@ export async function findOwnHost(names: readonly string[], wildcard: string, po
     const text = `${names.join(", ")} has only IPv6 addresses, and ${wildcard} is for IPv4; listen on [::] instead`;
     throw new TransportError("config", text, false);
   }
-  const own = Object.values(networkInterfaces())
+  const usable = Object.values(networkInterfaces())
     .flatMap((addresses) => addresses ?? [])
-    .filter(({ internal, family }) => !internal && family === "IPv4")
+    .filter(
+      ({ internal, address }) =>
+        !internal && (!isIPv6(address) || (wildcard === "::" && !address.startsWith("fe80:"))),
+    )
     .map(({ address }) => address);
-  const found = own.length === 1 ? own[0] : sources[0];
-  if (found !== undefined) return found;
-  throw new TransportError(
-    "config",
-    `there is no route to ${names.join(", ")} yet, and this machine has ${own.length === 0 ? "no address" : `several addresses (${own.join(", ")})`}; set the peer address to advertise`,
-    false,
-  );
+  const v4 = usable.filter((address) => !isIPv6(address));
+  const host = (v4.length === 1 ? v4[0] : sources[0]) ?? null;
+  if (host !== null && (usable.length === 1 || sources.length > 0)) return { host, doubt: null };
+  const problem =
+    hosts.length === 0
+      ? `${names.join(", ")} cannot be resolved`
+      : `there is no route to ${names.join(", ")}`;
+  return {
+    host,
+    doubt: `${problem} yet, so it is unknown at which address peers reach this machine (it has ${usable.join(", ") || "none"}); if that lasts, correct the name or set the peer address to advertise`,
+  };
 }
 
 function sourceOfRoute(host: string, port: number): Promise<string | null> {

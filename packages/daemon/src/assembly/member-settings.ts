@@ -4,16 +4,18 @@
 
 import { clusterIdOf, type FormingSettings } from "@quorate/member";
 import {
-  findOwnHost,
   type Host,
   isWildcard,
   lookUpMemberOn,
   readIntactIdentity,
   type TlsFiles,
+  waitForOwnHost,
 } from "@quorate/member/node";
 import {
   effectiveQuotaBytes,
+  loggerFor,
   requestTimeoutMs,
+  type ServerOptions,
   type ServerSettings,
   type TlsSettings,
 } from "@quorate/server";
@@ -158,9 +160,13 @@ function formingOf(settings: ServerSettings): FormingSettings & Pick<StartStoreS
 
 /**
  * Replaces wildcard addresses in the advertised URLs of a self-forming server with the address at which its peers reach it.
- * @throws TransportError `config` if that cannot be found
+ * @throws MemberError `aborted`, `timeout` while it waits for the names to join; TransportError `config`
  */
-export async function withOwnHost(settings: ServerSettings): Promise<ServerSettings> {
+export async function withOwnHost(
+  machine: Host,
+  settings: ServerSettings,
+  { log, signal }: ServerOptions,
+): Promise<ServerSettings> {
   const { join: names, advertisePeerUrls, advertiseClientUrls } = settings;
   const wildcard = /(?<=:\/\/)(?:0\.0\.0\.0|\[::\])(?=:)/;
   if (
@@ -169,7 +175,14 @@ export async function withOwnHost(settings: ServerSettings): Promise<ServerSetti
   )
     return settings;
   const [, peerHost = "", port] = /^\[?(.*?)\]?:(\d+)$/.exec(peerAddress(advertisePeerUrls[0] ?? "")) ?? [];
-  const host = isWildcard(peerHost) ? await findOwnHost(names, peerHost, Number(port) || 2380) : peerHost;
+  const host = isWildcard(peerHost)
+    ? await waitForOwnHost(machine, {
+        ...{ names, signal, wildcard: peerHost, port: Number(port) || 2380 },
+        expect: settings.bootstrapExpect ?? 0,
+        logDir: new DataPaths(settings).logDir,
+        onWaiting: (error) => loggerFor(log)("join-waiting", error, { error, reason: "peers-unknown" }),
+      })
+    : peerHost;
   const v4Url = advertiseClientUrls.find((url) => url.includes("//0.0.0.0:"));
   if (host.includes(":") && v4Url !== undefined)
     throw new Error(

@@ -7,7 +7,7 @@ import { hostname } from "node:os";
 import type { ConsulSettings } from "@quorate/consul";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { systemClock } from "@quorate/foundation/system-clock";
-import { clusterIdOf, type Recovery } from "@quorate/member";
+import { clusterIdOf, type Recovery, withStartSignal } from "@quorate/member";
 import type { EarlyPorts } from "@quorate/rpc/early-ports";
 import {
   type Logger,
@@ -28,7 +28,12 @@ import {
   type StoreHost,
   startStoreMemberOn,
 } from "@quorate/store-member/node";
-import { assembleServer, type MemberWiring, type StartedMember } from "./assemble-server.ts";
+import {
+  assembleServer,
+  type MemberWiring,
+  type ServerSeams,
+  type StartedMember,
+} from "./assemble-server.ts";
 import { findIdentity, memberSettings, peerAccess, peerAddress, withOwnHost } from "./member-settings.ts";
 import { openArchiveOn } from "./server-archive.ts";
 import { serverSettingNames } from "./setting-names.ts";
@@ -64,7 +69,7 @@ export async function startNodeServer(
       "profiles need V8's inspector, which Bun lacks; turn off pprof (--enable-pprof), or use Node",
     );
   const host = makeNodeStoreHost();
-  return assembleServer({ ...(await withOwnHost(settings)), consul }, options, {
+  const nodeSeams: ServerSeams = {
     ...host,
     fillRandom: randomFillSync,
     simulatedSockets: null,
@@ -82,6 +87,10 @@ export async function startNodeServer(
     },
     measuresProcess: true,
     startMember: (resolved, wiring, recovery) => startMemberOn(host, resolved, wiring, recovery, options),
+  };
+  return withStartSignal(host.clock, options, async (signal) => {
+    const limited = { ...options, signal, startTimeoutMs: undefined };
+    return assembleServer({ ...(await withOwnHost(host, settings, limited)), consul }, limited, nodeSeams);
   });
 }
 

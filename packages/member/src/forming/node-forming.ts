@@ -3,9 +3,8 @@
  */
 
 import type { NodeId } from "@quorate/raft";
-import { type DataDirectory, type Identity, LogStore, StorageError } from "@quorate/storage";
+import { type DataDirectory, type Identity, StorageError } from "@quorate/storage";
 import {
-  findOwnHost,
   formatAddress,
   Inquirer,
   isAddress,
@@ -18,12 +17,13 @@ import {
 import type { Host } from "../host.ts";
 import type { LifeCycle } from "../life-cycle/life-cycle.ts";
 import { definiteError } from "../member-error.ts";
-import { Roster } from "../replica/roster.ts";
-import { latestSnapshot, readHead } from "../replica/state-loading.ts";
+import type { NodeSettings } from "../node-settings.ts";
 import { Discovery, membersAmong, type Poll } from "./discovery.ts";
 import { isRemovalProven } from "./identity-rules.ts";
 import { decodePromises } from "./messages.ts";
+import { waitForOwnHost } from "./own-host.ts";
 import { advertisedMax, type Forming, namesToJoin } from "./settings.ts";
+import { storedRoster } from "./stored-roster.ts";
 
 /** The settings for a node's addresses and authentication. */
 export type PeerAccess = {
@@ -49,8 +49,8 @@ export async function newcomerId({ random }: Host, { joinRecord }: DataDirectory
 /** Where to listen, and what to advertise. @throws MemberError `invalid` if strangers could join */
 export async function ownAddresses(
   host: Host,
-  { listen = listenDefault, advertise, tls, secret }: PeerAccess,
-  { names }: Forming,
+  { listen = listenDefault, advertise, tls, secret, dataDir, signal, onEvent }: NodeSettings,
+  { names, expect }: Forming,
 ): Promise<{ readonly listen: string; readonly advertised: readonly string[] }> {
   const bound = parseListenAddress(listen);
   const isAuthenticated = secret !== undefined || (tls?.caFile ?? null) !== null;
@@ -61,7 +61,20 @@ export async function ownAddresses(
     );
   }
   const ownHost = async (): Promise<string> =>
-    isWildcard(bound.host) ? findOwnHost(names, bound.host, bound.port || portDefault) : bound.host;
+    isWildcard(bound.host)
+      ? waitForOwnHost(host, {
+          ...{
+            names,
+            expect,
+            signal,
+            wildcard: bound.host,
+            port: bound.port || portDefault,
+            logDir: dataDir,
+          },
+          onWaiting: (reason) =>
+            onEvent?.({ source: "member", event: { kind: "join-waiting", reason, cause: "peers-unknown" } }),
+        })
+      : bound.host;
   const advertised = advertise ?? [formatAddress(await ownHost(), bound.port)];
   if (advertised.length === 0 || advertised.length > advertisedMax)
     throw definiteError("invalid", `advertise must have 1 to ${advertisedMax} addresses`);
@@ -150,26 +163,15 @@ export async function askBeforeStart(
     life.isRemovalProven =
       members.some(({ isRemoved }) => isRemoved) &&
       (isMarked ||
-        isRemovalProven(await storedIncarnation(host, life.directory.paths.logDir, identity), members));
+        isRemovalProven(
+          (await storedRoster(host, life.directory.paths.logDir, identity))?.incarnation ?? null,
+          members,
+        ));
   } catch (error) {
     // The start repairs or reports it.
     if (!(error instanceof StorageError)) throw error;
   }
   life.notePeers(members.length > 0 ? "cluster-found" : "no-cluster");
-}
-
-/** Null if the member has received nothing from its cluster. */
-async function storedIncarnation(host: Host, logDir: string, identity: Identity): Promise<number | null> {
-  const log = await LogStore.open(host.disk, logDir, { ...host.logOptions, identity });
-  try {
-    const snapshot = latestSnapshot(log);
-    if (snapshot.metadata.index === 0) return null;
-    const roster = new Roster();
-    roster.decode((await readHead(log, snapshot)).roster);
-    return roster.incarnation;
-  } finally {
-    await log.close();
-  }
 }
 
 /**

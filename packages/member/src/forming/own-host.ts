@@ -1,0 +1,79 @@
+/**
+ * The address that a node advertises if it listens on all interfaces.
+ */
+
+import { pause } from "@quorate/foundation";
+import { findOwnHost, makeNodeClock } from "@quorate/transport";
+import type { Host } from "../host.ts";
+import { throwIfAborted } from "../start-signal.ts";
+import { readMemberIdentityOn } from "../stored-identity.ts";
+import type { Forming } from "./settings.ts";
+import { storedRoster } from "./stored-roster.ts";
+
+const nameRetryMs = 500;
+/** After this, a node that has a guess at its address uses it: others may find it although its own names lead nowhere. */
+const guessAfterMs = 300_000;
+
+/** @internal */
+export type OwnHostSearch = Pick<Forming, "names" | "expect"> & {
+  readonly wildcard: string;
+  readonly port: number;
+  readonly logDir: string;
+  readonly signal: AbortSignal | undefined;
+  readonly onWaiting: (reason: string) => void;
+};
+
+/**
+ * The IP address to advertise in place of a wildcard. If that depends on names that do not resolve yet, a member uses its route to the
+ * members in its data, and a new node waits.
+ * @throws MemberError `aborted`, `timeout`; TransportError `config`
+ * @internal
+ */
+export async function waitForOwnHost(host: Host, search: OwnHostSearch): Promise<string> {
+  const { names, wildcard, logDir, signal = new AbortController().signal } = search;
+  const find = (targets: readonly string[]) => findOwnHost(targets, wildcard, search.port);
+  // No port is open yet, so the host's timers would let the process exit.
+  const clock = makeNodeClock({ keepsAlive: true });
+  const guessAtMs = host.clock.now() + guessAfterMs;
+  let reason = `waiting for the addresses of ${names.join(", ")}`;
+  let recorded: readonly string[] | null | undefined;
+  for (; ; await pause(clock, nameRetryMs, signal)) {
+    const found = await unlessAborted(() => find(names), signal, reason);
+    if (found.doubt === null) return found.host;
+    if (recorded === undefined) recorded = await recordedAddresses(host, logDir);
+    const known = await unlessAborted(() => find(recorded ?? []), signal, reason);
+    if (known.doubt === null) return known.host;
+    // A member and a sole founder can both run without the names.
+    const mayGuess = recorded !== null || search.expect === 1 || host.clock.now() >= guessAtMs;
+    if (mayGuess && found.host !== null) return found.host;
+    if (found.doubt !== reason) search.onWaiting(found.doubt);
+    reason = found.doubt;
+  }
+}
+
+/** A look-up cannot be canceled, and takes many seconds if the name server is silent. */
+async function unlessAborted<Value>(
+  lookUp: () => Promise<Value>,
+  signal: AbortSignal,
+  reason: string,
+): Promise<Value> {
+  throwIfAborted(signal, reason);
+  const result = lookUp();
+  const { promise, resolve } = Promise.withResolvers<unknown>();
+  signal.addEventListener("abort", resolve);
+  await Promise.race([result, promise]).finally(() => signal.removeEventListener("abort", resolve));
+  throwIfAborted(signal, reason);
+  return result;
+}
+
+/** The members' addresses in the latest snapshot. Null for a node without data. */
+async function recordedAddresses(host: Host, logDir: string): Promise<readonly string[] | null> {
+  try {
+    const identity = await readMemberIdentityOn(host.disk, logDir);
+    if (identity === null) return null;
+    return (await storedRoster(host, logDir, identity))?.list().flatMap(({ addresses }) => addresses) ?? [];
+  } catch {
+    // The start repairs or reports it.
+    return [];
+  }
+}
