@@ -91,6 +91,7 @@ export class Start<Settings extends NodeSettings, Started> {
   /** @throws what `open` and the hooks throw; MemberError, DiskError, StorageError */
   async run(): Promise<Started> {
     const { life, plan } = this;
+    await plan.directory.makePrivate();
     for (let step = await this.next(); ; ) {
       switch (step.kind) {
         case "stop":

@@ -12,7 +12,7 @@ import {
   type RegistryRecord,
   registeredAtAttribute,
 } from "@quorate/registry";
-import { joinPath } from "@quorate/storage";
+import { DataPaths } from "@quorate/storage";
 import { findRegistryBackup, registryBackupHead } from "@quorate/store-member";
 import type { JournalSettings, OpenJournal } from "./journal.ts";
 import { chunkBytes, headLine, JournalReader, lineOf } from "./journal-format.ts";
@@ -66,7 +66,7 @@ export async function importBackup(
       "damaged",
     );
   }
-  await disk.syncDirectory(joinPath(directory, "state"));
+  await disk.syncDirectory(new DataPaths({ dataDir: directory }).stateDir);
   const omitted = reader.entries.size - imported.length;
   if (omitted > 0)
     onWarning(

@@ -8,7 +8,7 @@
 
 import { type CancelTimer, type Clock, toError } from "@quorate/foundation";
 import { keyOf, packRecord, type RegistryJournal, type RegistryRecord } from "@quorate/registry";
-import { type Disk, DiskError, type DiskFile, joinPath } from "@quorate/storage";
+import { DataPaths, type Disk, DiskError, type DiskFile } from "@quorate/storage";
 import { chunkBytes, headLine, JournalReader, lineOf } from "./journal-format.ts";
 
 /** Times in milliseconds. */
@@ -106,8 +106,9 @@ class JournalWriter implements RegistryJournal {
   constructor(settings: JournalSettings) {
     this.settings = settings;
     this.timing = { ...timingDefault, ...settings.timing };
-    this.folder = joinPath(settings.directory, "registry");
-    this.path = joinPath(this.folder, "journal");
+    const paths = new DataPaths({ dataDir: settings.directory });
+    this.folder = paths.registryDir;
+    this.path = paths.registryJournalFile;
   }
 
   /** Continues a file that was read. */

@@ -12,7 +12,7 @@ import {
   type StartHooks,
   startFromDirectory,
 } from "@quorate/member/node";
-import { DataDirectory, type DataPaths, nodeSha256 } from "@quorate/storage";
+import { asStorageError, DataDirectory, type DataPaths, nodeSha256 } from "@quorate/storage";
 import { assembleStoreMember, type StoreMemberSeams, type StoreMemberSettings } from "./assemble.ts";
 import { makeNodeStoreHost, type OpenBackend, type StoreHost } from "./host.ts";
 import { limitsWithin } from "./memory-limits.ts";
@@ -129,10 +129,13 @@ export async function startStoreMemberOn(
       };
     },
     async open(identified, seams) {
-      const backend = await openState(host, directory.paths).catch(async (error: unknown) => {
-        await closeLinks(seams);
-        throw error;
-      });
+      // LMDB's own lock is lost if a running member's process reads its file. Opening the database would then reset that member's readers.
+      const backend = await directory
+        .whileLocked(() => openState(host, directory.paths))
+        .catch(async (error: unknown) => {
+          await closeLinks(seams);
+          throw asStorageError(error);
+        });
       const opened: StoreMemberSeams = { ...seams, backend, closeBackend: () => backend.close() };
       const started = await assembleStoreMember(
         { sha256: nodeSha256, corruptCheckMs, ...identified },

@@ -7,7 +7,13 @@
 
 import { addressSpaceFor, DiskError, type DiskFile, type HostDisk } from "@quorate/storage";
 import { StoreError } from "@quorate/store";
-import { checkLmdbPages, LmdbBackend, type LmdbUse } from "@quorate/store/lmdb";
+import {
+  checkLmdbPages,
+  LmdbBackend,
+  type LmdbBackendOptions,
+  type LmdbDisk,
+  type LmdbUse,
+} from "@quorate/store/lmdb";
 
 /** One unclean exit is an ordinary crash, and its restart must be fast. */
 const checkedAfterExits = 2;
@@ -18,9 +24,19 @@ export async function openLmdb(
   file: { readonly path: string; readonly isDraft?: boolean; readonly isDamaged?: boolean },
 ): Promise<LmdbBackend> {
   const { path, isDraft = false, isDamaged = false } = file;
-  const options = { path, isDraft, disk, addressSpace: addressSpaceFor };
+  const open = async (more: Pick<LmdbBackendOptions, "afterClose">): Promise<LmdbBackend> => {
+    const backend = new LmdbBackend({
+      path,
+      isDraft,
+      disk: forDefragmentation(disk),
+      addressSpace: addressSpaceFor,
+      ...more,
+    });
+    await makePrivate(disk, path);
+    return backend;
+  };
   if (isDamaged) await checkPages(disk, path, "read");
-  if (isDraft || isDamaged) return new LmdbBackend(options);
+  if (isDraft || isDamaged) return open({});
   const markerPath = `${path}-unclosed`;
   // A full disk must not keep the member from starting.
   const marker = await disk
@@ -34,7 +50,24 @@ export async function openLmdb(
   } finally {
     await marker?.close();
   }
-  return new LmdbBackend({ ...options, afterClose: () => disk.remove(markerPath).catch(() => undefined) });
+  return open({ afterClose: () => disk.remove(markerPath).catch(() => undefined) });
+}
+
+/** LMDB creates its files with modes that let every user read them. Until this call, only their folder protects them. */
+async function makePrivate(disk: HostDisk, path: string): Promise<void> {
+  for (const file of [path, `${path}-lock`]) await disk.makePrivate?.(file);
+}
+
+/** Makes the defragmented copy private before it replaces the database. */
+function forDefragmentation(disk: HostDisk & Pick<LmdbDisk, "canReplaceOpenFiles">): LmdbDisk {
+  return {
+    canReplaceOpenFiles: disk.canReplaceOpenFiles ?? true,
+    open: (path, mode) => disk.open(path, mode),
+    rename: (from, to) => makePrivate(disk, from).then(() => disk.rename(from, to)),
+    remove: (path) => disk.remove(path),
+    syncDirectory: (directory) => disk.syncDirectory(directory),
+    freeBytes: (path) => disk.freeBytes(path),
+  };
 }
 
 async function checkPages(disk: HostDisk, path: string, use: LmdbUse): Promise<void> {

@@ -9,7 +9,7 @@
 
 import { decodeText, encodeText } from "@quorate/bytes";
 import { definiteError, type MemberInfo } from "@quorate/member";
-import { type Disk, DiskError, type DiskFile, joinPath } from "@quorate/storage";
+import { DataPaths, type Disk, DiskError, type DiskFile } from "@quorate/storage";
 
 const format = "quorate-registry-backup 1 ";
 const chunkBytes = 256 * 1024;
@@ -49,7 +49,7 @@ export async function* registryBackupOf(
   members: Members,
 ): AsyncGenerator<Uint8Array, void, void> {
   let isFirst = true;
-  for await (const chunk of chunksOf(disk, joinPath(joinPath(dataDir, "registry"), "journal"))) {
+  for await (const chunk of chunksOf(disk, new DataPaths({ dataDir }).registryJournalFile)) {
     if (isFirst) yield registryBackupHead(members);
     isFirst = false;
     yield chunk;
@@ -85,7 +85,7 @@ export async function findRegistryBackup(
 }
 
 function pathIn(dataDir: string): string {
-  return joinPath(joinPath(dataDir, "state"), "registry-backup");
+  return new DataPaths({ dataDir }).registryBackupFile;
 }
 
 /** A missing file is empty. */

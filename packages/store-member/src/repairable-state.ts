@@ -3,14 +3,13 @@
  */
 
 import { nextIteration, placeOfState, type RepairableState } from "@quorate/member";
-import { joinPath, keepDamaged } from "@quorate/storage";
+import { DataPaths, joinPath, keepDamaged } from "@quorate/storage";
 import { Store, StoreError } from "@quorate/store";
 import type { StoreMemberSettings } from "./assemble.ts";
 import { noKeys } from "./encryption/value-encryption.ts";
 import type { StoreHost } from "./host.ts";
 import { openStoreReconstructor } from "./store-reconstructor.ts";
 
-const databaseName = "data.mdb";
 const reconstructedName = "reconstructed.mdb";
 /** MDB_PAGE_NOTFOUND, MDB_CORRUPTED and MDB_INVALID. */
 const lmdbDamageCodes = new Set<unknown>([-30797, -30796, -30793]);
@@ -22,8 +21,8 @@ export function repairableState(
   { encryption }: Pick<StoreMemberSettings, "encryption">,
 ): RepairableState {
   const { disk } = host;
-  const stateDir = joinPath(dataDir, "state");
-  const path = joinPath(stateDir, databaseName);
+  const { stateDir, stateFile: path } = new DataPaths({ dataDir });
+  const databaseName = path.slice(stateDir.length + 1);
   const exists = async (): Promise<boolean> => {
     await disk.createDirectory(stateDir);
     return (await disk.list(stateDir)).includes(databaseName);

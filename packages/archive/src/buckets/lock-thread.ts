@@ -4,7 +4,7 @@
  */
 
 import { Worker } from "node:worker_threads";
-import { DiskError, type DiskLock, joinPath, lockName } from "@quorate/storage";
+import { DiskError, type DiskLock, holdLock, joinPath, lockName } from "@quorate/storage";
 
 /** A request with a path takes the lock `id`, and one without releases it. The response is null or an error. */
 const program = `
@@ -41,7 +41,7 @@ export async function lockInThread(directory: string): Promise<DiskLock> {
   const path = joinPath(directory, lockName);
   const failure = await send({ id, path });
   if (failure !== null) throw new DiskError(failure.isBusy ? "locked" : "io", path, failure.message);
-  return { release: async () => void (await send({ id })) };
+  return holdLock(directory, { release: async () => void (await send({ id })) });
 }
 
 function send(request: { readonly id: number; readonly path?: string }): Promise<Failure> {

@@ -4,8 +4,7 @@
 
 import { accessSync, constants, existsSync, mkdirSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { syncDirectory } from "@quorate/storage";
-import { restoredPath } from "@quorate/store-member/node";
+import { DataPaths, syncDirectory } from "@quorate/storage";
 import type { FlagValues } from "../config/flag-values.ts";
 import { environmentError } from "../daemon-error.ts";
 
@@ -16,7 +15,8 @@ export function dataDirOf(values: FlagValues): string {
 
 /** Whether the directories hold a member's log or a restored snapshot. */
 export function hasData(dataDir: string, walDir: string | null): boolean {
-  return existsSync(join(walDir ?? join(dataDir, "log"), "identity")) || existsSync(restoredPath(dataDir));
+  const { identityFile, restoredFile } = new DataPaths({ dataDir, walDir });
+  return existsSync(identityFile) || existsSync(restoredFile);
 }
 
 /**

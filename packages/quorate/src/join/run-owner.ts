@@ -2,7 +2,6 @@
  * The part of `join`'s thread that only the owner of the data directory loads: the replica on a real server, and its log.
  */
 
-import { join } from "node:path";
 import {
   EventLog,
   failureReasonOf,
@@ -16,6 +15,7 @@ import { systemClock } from "@quorate/foundation/system-clock";
 import { autopilotTimingDefault, clusterIdOf, memberLimitsDefault } from "@quorate/member";
 import { makeNodeHost, readMemberIdentityOn } from "@quorate/member/node";
 import { defaultMemoryBudgetBytes, loggerFor, type ServerLog } from "@quorate/server";
+import { DataPaths } from "@quorate/storage";
 import type { CallRouter } from "./call-router.ts";
 import type { ReplicaStatus } from "./cluster-status.ts";
 import { inJoinTerms } from "./join-terms.ts";
@@ -170,10 +170,10 @@ function openLog({ settings, outbox }: OwnerContext): ServerLog {
 
 /** Replicas that each continued their own one-member cluster would all run every job. */
 async function checkDataDirectory({ settings }: OwnerContext): Promise<void> {
-  const { dataDir, walDir } = settings;
+  const { dataDir } = settings;
   const isStandalone = settings.join === undefined;
   // Damage is for the start to report or repair.
-  const known = await readMemberIdentityOn(makeNodeHost().disk, walDir ?? join(dataDir, "log")).catch(
+  const known = await readMemberIdentityOn(makeNodeHost().disk, new DataPaths(settings).logDir).catch(
     () => null,
   );
   if (known === null || (known.clusterId === clusterIdOf(standaloneToken)) === isStandalone) return;

@@ -9,7 +9,7 @@ import * as fs from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { DiskError, type DiskLock, NodeDisk } from "@quorate/storage";
+import { DataPaths, DiskError, type DiskLock, NodeDisk } from "@quorate/storage";
 import { temporaryPrefix } from "./join-options.ts";
 
 /** A socket's path is limited to about this length on every system. */
@@ -24,7 +24,7 @@ export class SharedDirectory {
   private closeSocket = (): void => undefined;
 
   constructor(dataDir: string) {
-    this.folder = join(dataDir, "share");
+    this.folder = new DataPaths({ dataDir }).shareDir;
   }
 
   /** Whether any process has tried to own it. */
@@ -37,8 +37,13 @@ export class SharedDirectory {
     const disk = new NodeDisk();
     try {
       await disk.createDirectory(this.folder, 0o700);
-      this.lock = await disk.lock(this.folder);
-      return true;
+      const lock = await disk.lock(this.folder);
+      // The socket shows an owner that has lost its kernel lock, even a paused one in another container.
+      const owner = fs.existsSync(join(this.folder, "socket")) ? await this.connect() : null;
+      owner?.destroy();
+      if (owner === null) this.lock = lock;
+      else await lock.release();
+      return owner === null;
     } catch (error) {
       if (error instanceof DiskError && error.code === "locked") return false;
       throw error;

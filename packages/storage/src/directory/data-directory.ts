@@ -1,5 +1,5 @@
 /**
- * A member's data directory: its paths, its marks and its lock.
+ * A member's data directory: its paths, its marks, its permissions and its lock.
  */
 
 import type { NodeId } from "@quorate/raft";
@@ -51,6 +51,8 @@ const names = {
   ...{ state: "state", registry: "registry", draft: "draft", restored: "restored.json" },
   ...{ note: "archive-recovery", forced: "new-cluster-was-forced" },
 };
+const namesWithData =
+  /^(?:(?:state|registry|draft|share|log-spare)$|(?:log|snapshot)-\d{16}|(?:removed|damaged)-[0-9a-f]+\.)/;
 const noteFormat = 1;
 const noteBytesMax = 4096;
 
@@ -63,6 +65,9 @@ export class DataPaths {
   readonly stateFile: string;
   readonly restoredFile: string;
   readonly registryDir: string;
+  readonly registryJournalFile: string;
+  /** The registry of a restored snapshot, until its member has imported it. */
+  readonly registryBackupFile: string;
   readonly draftDir: string;
   /** Through this folder, the processes of an application share one member. */
   readonly shareDir: string;
@@ -75,6 +80,8 @@ export class DataPaths {
     this.stateFile = joinPath(this.stateDir, "data.mdb");
     this.restoredFile = joinPath(this.stateDir, names.restored);
     this.registryDir = joinPath(dataDir, names.registry);
+    this.registryJournalFile = joinPath(this.registryDir, "journal");
+    this.registryBackupFile = joinPath(this.stateDir, "registry-backup");
     this.draftDir = joinPath(dataDir, names.draft);
     this.shareDir = joinPath(dataDir, "share");
   }
@@ -113,6 +120,21 @@ export class DataDirectory {
       verdict: verdicts.find((verdict) => log.includes(verdict)) ?? null,
       note: top.includes(names.note) ? await this.readNote() : null,
     };
+  }
+
+  /**
+   * Closes the existing data to other users. The directories that the operator has named keep their modes, and so does anything
+   * else in them: they may be mount points, or hold an application's files.
+   */
+  async makePrivate(): Promise<void> {
+    const { disk } = this;
+    if (disk.makePrivate === undefined) return;
+    const { dataDir, logDir } = this.paths;
+    const paths = logDir === new DataPaths({ dataDir }).logDir ? [logDir] : [];
+    for (const directory of new Set([dataDir, logDir]))
+      for (const name of await this.list(directory).catch(() => []))
+        if (namesWithData.test(name)) paths.push(joinPath(directory, name));
+    for (const path of paths) await disk.makePrivate(path);
   }
 
   verdictFile(verdict: Verdict): string {

@@ -103,6 +103,11 @@ export type HostDisk = Omit<Disk, "createDirectory"> & {
   copyFile(from: string, to: string): Promise<void>;
   /** Removes a file, or a directory with its contents. Does nothing if there is none. */
   removeTree(path: string): Promise<void>;
+  /**
+   * Takes other users' access to a file, or to a directory and its contents. A group that may write keeps its access: that is how
+   * Kubernetes's `fsGroup` shares a volume. Skips what is missing or cannot be changed. Absent on a disk without permissions.
+   */
+  makePrivate?(path: string): Promise<void>;
   /** The free space on the volume that holds `path`, in bytes. */
   freeBytes(path: string): number;
 };

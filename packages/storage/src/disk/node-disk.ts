@@ -17,6 +17,8 @@ import {
   lockName,
   type OpenMode,
 } from "./disk.ts";
+import { lockFile } from "./kernel-lock.ts";
+import { holdLock } from "./lock-holder.ts";
 
 /**
  * Bytes of zeros per write while preallocating. Linux caches a write in pages of up to its size, and each later write to such a
@@ -31,17 +33,6 @@ const openFlags: Record<OpenMode, number> = {
   write: fs.constants.O_RDWR,
   create: fs.constants.O_RDWR | fs.constants.O_CREAT | fs.constants.O_EXCL,
 };
-
-/** Node 22 warns on first use that the module is experimental. It is used only to open and lock an empty file. */
-function loadSqlite() {
-  const warnings = Object.getOwnPropertyDescriptor(process, "emitWarning");
-  process.emitWarning = () => undefined;
-  try {
-    return process.getBuiltinModule("node:sqlite");
-  } finally {
-    if (warnings !== undefined) Object.defineProperty(process, "emitWarning", warnings);
-  }
-}
 
 /** @throws Error that names the version to install, if this release of Node cannot run a member */
 export function checkNodeVersion(): void {
@@ -120,54 +111,39 @@ export class NodeDisk implements HostDisk {
     checkNodeVersion();
   }
 
-  /**
-   * Holds a kernel lock on the file `lock` through SQLite, because Node has no `flock`. The kernel releases the lock
-   * however the process exits, so there are no stale locks. Nothing is written.
-   */
+  /** Locks the empty file `lock`. Reading or copying the directory does not release the lock, and a crash leaves no stale one. */
   async lock(directory: string): Promise<DiskLock> {
     const path = joinPath(directory, lockName);
-    const { DatabaseSync } = loadSqlite();
-    let database: InstanceType<typeof DatabaseSync> | null = null;
-    try {
-      database = new DatabaseSync(path);
-      // Without it there would be a second file beside the lock.
-      database.exec("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE");
-    } catch (error) {
-      database?.close();
-      const code = error instanceof Error && "errcode" in error ? error.errcode : null;
-      // SQLITE_CORRUPT and SQLITE_NOTADB. SQLite has read the file, so nobody holds the lock.
-      if ((code === 11 || code === 26) && fs.statSync(path).size > 0) {
-        await settle<void>(path, (done) => fs.truncate(path, done));
-        return this.lock(directory);
-      }
-      const busy = code === 5;
-      throw new DiskError(
-        busy ? "locked" : "io",
-        path,
-        busy ? "in use by another process" : errorMessage(error),
-        error,
-      );
-    }
-    const held = database;
-    return {
-      release: () => {
-        if (held.isOpen) held.close();
-        return Promise.resolve();
-      },
-    };
+    const lock = await holdLock(directory, await lockFile(path));
+    // Whoever can read the file can lock it, and so prevent the next start.
+    await this.makePrivate(path);
+    return lock;
   }
 
-  /** `mode`: permissions of the directory itself if it is new, before the umask. */
-  async createDirectory(directory: string, mode = 0o777): Promise<void> {
+  /** `mode`: permissions of the directory itself if it is new, before the umask. By default, other users have no access. */
+  async createDirectory(directory: string, mode?: number): Promise<void> {
     if (await isDirectory(directory)) return;
     const parent = dirname(directory);
-    if (parent !== directory) await this.createDirectory(parent);
+    if (parent !== directory) await this.createDirectory(parent, 0o777);
     try {
-      await settle<void>(directory, (done) => fs.mkdir(directory, mode, done));
+      await settle<void>(directory, (done) => fs.mkdir(directory, mode ?? 0o770, done));
+      if (mode === undefined) await this.makePrivate(directory);
     } catch (error) {
       if (!(error instanceof DiskError && error.code === "exists")) throw error;
     }
     await this.syncDirectory(parent);
+  }
+
+  /** See {@link HostDisk}. @internal */
+  async makePrivate(path: string): Promise<void> {
+    if (process.platform === "win32") return;
+    const stats = await fs.promises.stat(path).catch(() => null);
+    if (stats === null) return;
+    const excess = stats.mode & ((stats.mode & 0o020) === 0 ? 0o077 : 0o007);
+    if (excess !== 0) await fs.promises.chmod(path, stats.mode & 0o7777 & ~excess).catch(() => undefined);
+    if (!stats.isDirectory()) return;
+    for (const entry of await fs.promises.readdir(path, { withFileTypes: true }).catch(() => []))
+      if (entry.isFile() || entry.isDirectory()) await this.makePrivate(joinPath(path, entry.name));
   }
 
   async list(directory: string): Promise<readonly string[]> {
@@ -197,6 +173,7 @@ export class NodeDisk implements HostDisk {
   async copyFile(from: string, to: string): Promise<void> {
     const mode = fs.constants.COPYFILE_FICLONE | fs.constants.COPYFILE_EXCL;
     await settle<void>(from, (done) => fs.copyFile(from, to, mode, done));
+    await this.makePrivate(to);
     const copy = await this.open(to, "write");
     try {
       await copy.datasync();

@@ -4,6 +4,7 @@
 
 import { shellWord } from "@quorate/foundation";
 import type { RescueOptions } from "@quorate/operations";
+import { DataPaths } from "@quorate/storage";
 import type { NewClusterSettings, StoreRescueReport, StoreSurvey } from "@quorate/store-member/node";
 import { badArguments } from "../command-failure.ts";
 import { type CommandIo } from "../command-io.ts";
@@ -116,6 +117,6 @@ export function nextSteps(
   return `
 Start ${self.name} as before, but with
   ${flags.map(shellWord).join(" ")}
-and without --wal-dir, or move ${newDataDir}/log there.
+and without --wal-dir, or move ${new DataPaths({ dataDir: newDataDir }).logDir} there.
 ${lost.length === 0 ? "" : growing}`;
 }

@@ -1,0 +1,163 @@
+/**
+ * Keeps a directory locked although a process loses its POSIX lock on a file whenever any of its threads closes that file, as a backup does.
+ *
+ * The holder takes the kernel lock again at intervals. In between, an empty *holder file*, which it keeps open, stands in for the lock.
+ * Whoever gets the kernel lock and finds such a file checks whether its holder is alive:
+ *
+ * 1. The name gives the holder's descriptor. If `/proc` shows it, the holder is alive, even if it is paused.
+ * 2. If `/proc` would show it and does not, or the name is for another directory, the file is left over from a crash or a copy.
+ * 3. Otherwise the contender keeps the kernel lock for a second. A holder that cannot take it again responds by touching its file.
+ *
+ * A socket would need no waiting, but `fs.cp` fails on a directory that contains one.
+ */
+
+import { randomBytes } from "node:crypto";
+import * as fs from "node:fs";
+import { resolve } from "node:path";
+import { promisify } from "node:util";
+import { createSystemClock, systemClock } from "@quorate/foundation/system-clock";
+import { DiskError, type DiskLock, joinPath, lockName } from "./disk.ts";
+
+/** `renew` takes the lock again without releasing it, and returns false if another process has it. @internal */
+export type KernelLock = DiskLock & { readonly renew?: () => boolean };
+
+/** The name is `._lock.THREAD.INODE.SCOPE.PID.DESCRIPTOR`, with the directory's inode. `Disk.list` omits names that begin with `._`. */
+const prefix = "._lock.";
+const renewEveryMs = 200;
+const responseWaitMs = 1000;
+const pollMs = 20;
+
+type Self = {
+  readonly thread: string;
+  /** Processes of one scope see each other's descriptors in `/proc`. Empty if unknown. */
+  readonly scope: string;
+};
+
+let self: Self | null = null;
+/** The last thread that did not respond. A start that takes several of its locks waits only once. */
+let deadThread = "";
+
+/**
+ * Takes ownership of the kernel lock on a directory, and returns a lock that survives reading the directory.
+ * @throws DiskError `locked`; the kernel lock is then released
+ * @internal
+ */
+export async function holdLock(directory: string, kernel: KernelLock): Promise<DiskLock> {
+  // There a lock belongs to its handle.
+  if (process.platform === "win32") return kernel;
+  self ??= { thread: randomBytes(6).toString("hex"), scope: readScope() };
+  const holder = new Holder(resolve(directory), kernel, self);
+  // The kernel lock alone must do where the file cannot be created, as on a full volume.
+  if (await holder.acquire().catch(() => true)) return holder.keep();
+  await holder.release();
+  throw new DiskError("locked", joinPath(directory, lockName), "in use by another process");
+}
+
+class Holder {
+  private readonly directory: string;
+  private readonly kernel: KernelLock;
+  private readonly self: Self;
+  private file: { path: string; readonly descriptor: number } | null = null;
+  private touching: Promise<unknown> | null = null;
+  private cancelRenewal = (): void => undefined;
+
+  constructor(directory: string, kernel: KernelLock, own: Self) {
+    this.directory = directory;
+    this.kernel = kernel;
+    this.self = own;
+  }
+
+  /** False if another holder is alive. */
+  async acquire(): Promise<boolean> {
+    const inode = String((await fs.promises.stat(this.directory, { bigint: true })).ino);
+    if (await this.hasRival(inode)) return false;
+    const draft = joinPath(this.directory, prefix + this.self.thread);
+    // Node closes the descriptor when this thread ends.
+    this.file = { path: draft, descriptor: await promisify(fs.open)(draft, "wx", 0o600) };
+    const path = [draft, inode, this.self.scope, process.pid, this.file.descriptor].join(".");
+    await fs.promises.rename(draft, path);
+    this.file.path = path;
+    // The kernel lock may have been lost before the file existed.
+    return !(await this.hasRival(inode));
+  }
+
+  keep(): DiskLock {
+    const clock = createSystemClock({ keepsAlive: false });
+    const renew = (): void => {
+      if (this.kernel.renew?.() !== true) this.touch();
+      this.cancelRenewal = clock.setTimer(renew, renewEveryMs);
+    };
+    this.cancelRenewal = clock.setTimer(renew, renewEveryMs);
+    let released: Promise<void> | null = null;
+    return { release: () => (released ??= this.release()) };
+  }
+
+  async release(): Promise<void> {
+    this.cancelRenewal();
+    await this.touching;
+    if (this.file !== null) {
+      await promisify(fs.close)(this.file.descriptor).catch(() => undefined);
+      await fs.promises.unlink(this.file.path).catch(() => undefined);
+    }
+    await this.kernel.release();
+  }
+
+  /** The time is random, because a clock may be too coarse to show a change, or be frozen by a test. */
+  private touch(): void {
+    if (this.file === null) return;
+    const seconds = 1e9 + randomBytes(3).readUIntLE(0, 3);
+    this.touching ??= promisify(fs.futimes)(this.file.descriptor, seconds, seconds)
+      .catch(() => undefined)
+      .then(() => (this.touching = null));
+  }
+
+  /** Removes the files of dead holders on the way. */
+  private async hasRival(inode: string): Promise<boolean> {
+    for (const name of await fs.promises.readdir(this.directory)) {
+      const path = joinPath(this.directory, name);
+      if (!name.startsWith(prefix) || path === this.file?.path) continue;
+      if (await this.isAlive(path, name.slice(prefix.length).split("."), inode)) return true;
+      await fs.promises.unlink(path).catch(() => undefined);
+    }
+    return false;
+  }
+
+  private async isAlive(path: string, fields: readonly string[], inode: string): Promise<boolean> {
+    const [thread = "", heldInode, scope, pid, descriptor] = fields;
+    const file = await statOrCode(path);
+    if (heldInode !== inode || typeof file === "string") return false;
+    const open = await statOrCode(`/proc/${pid}/fd/${descriptor}`);
+    if (typeof open !== "string" && open.dev === file.dev && open.ino === file.ino) return true;
+    const isVisible =
+      scope !== "" && scope === this.self.scope && (typeof open !== "string" || open === "ENOENT");
+    if (isVisible || thread === deadThread) return false;
+    for (let waitedMs = 0; waitedMs < responseWaitMs; waitedMs += pollMs) {
+      await new Promise<void>((done) => systemClock.setTimer(done, pollMs));
+      const now = await statOrCode(path);
+      if (typeof now === "string") return false;
+      if (now.mtimeNs !== file.mtimeNs) return true;
+      this.kernel.renew?.();
+    }
+    // This process may have read the directory too, and lost the kernel lock to the holder.
+    if (this.kernel.renew?.() === false) return true;
+    deadThread = thread;
+    return false;
+  }
+}
+
+function statOrCode(path: string): Promise<fs.BigIntStats | string> {
+  return fs.promises
+    .stat(path, { bigint: true })
+    .catch((error: unknown) => String((error as NodeJS.ErrnoException).code));
+}
+
+/** The boot, the PID namespace and the user. */
+function readScope(): string {
+  try {
+    if (fs.readlinkSync("/proc/self") !== String(process.pid)) return "";
+    const boot = fs.readFileSync("/proc/sys/kernel/random/boot_id", "latin1").slice(0, 8);
+    return [boot, fs.statSync("/proc/self/ns/pid").ino, process.geteuid?.()].join("-");
+  } catch {
+    return "";
+  }
+}
