@@ -21,7 +21,7 @@ import { DiskError, type DiskLock, joinPath, lockName } from "./disk.ts";
 /** `renew` takes the lock again without releasing it, and returns false if another process has it. @internal */
 export type KernelLock = DiskLock & { readonly renew?: () => boolean };
 
-/** The name is `._lock.THREAD.INODE.SCOPE.PID.DESCRIPTOR`, with the directory's inode. `Disk.list` omits names that begin with `._`. */
+/** The name is `._lock.THREAD.INODE.SCOPE.TASK.DESCRIPTOR`, with the directory's inode. `Disk.list` omits names that begin with `._`. */
 const prefix = "._lock.";
 const renewEveryMs = 200;
 const responseWaitMs = 1000;
@@ -31,6 +31,8 @@ type Self = {
   readonly thread: string;
   /** Processes of one scope see each other's descriptors in `/proc`. Empty if unknown. */
   readonly scope: string;
+  /** The thread's folder in `/proc`, with `-` for `/`. Under Bun, its process keeps the descriptors of a terminated thread. */
+  readonly task: string;
 };
 
 let self: Self | null = null;
@@ -45,7 +47,7 @@ let deadThread = "";
 export async function holdLock(directory: string, kernel: KernelLock): Promise<DiskLock> {
   // There a lock belongs to its handle.
   if (process.platform === "win32") return kernel;
-  self ??= { thread: randomBytes(6).toString("hex"), scope: readScope() };
+  self ??= { thread: randomBytes(6).toString("hex"), ...findInProc() };
   const holder = new Holder(resolve(directory), kernel, self);
   // The kernel lock alone must do where the file cannot be created, as on a full volume.
   if (await holder.acquire().catch(() => true)) return holder.keep();
@@ -72,9 +74,8 @@ class Holder {
     const inode = String((await fs.promises.stat(this.directory, { bigint: true })).ino);
     if (await this.hasRival(inode)) return false;
     const draft = joinPath(this.directory, prefix + this.self.thread);
-    // Node closes the descriptor when this thread ends.
     this.file = { path: draft, descriptor: await promisify(fs.open)(draft, "wx", 0o600) };
-    const path = [draft, inode, this.self.scope, process.pid, this.file.descriptor].join(".");
+    const path = [draft, inode, this.self.scope, this.self.task, this.file.descriptor].join(".");
     await fs.promises.rename(draft, path);
     this.file.path = path;
     // The kernel lock may have been lost before the file existed.
@@ -123,10 +124,10 @@ class Holder {
   }
 
   private async isAlive(path: string, fields: readonly string[], inode: string): Promise<boolean> {
-    const [thread = "", heldInode, scope, pid, descriptor] = fields;
+    const [thread = "", heldInode, scope, task = "", descriptor] = fields;
     const file = await statOrCode(path);
     if (heldInode !== inode || typeof file === "string") return false;
-    const open = await statOrCode(`/proc/${pid}/fd/${descriptor}`);
+    const open = await statOrCode(`/proc/${task.replaceAll("-", "/")}/fd/${descriptor}`);
     if (typeof open !== "string" && open.dev === file.dev && open.ino === file.ino) return true;
     const isVisible =
       scope !== "" && scope === this.self.scope && (typeof open !== "string" || open === "ENOENT");
@@ -151,13 +152,14 @@ function statOrCode(path: string): Promise<fs.BigIntStats | string> {
     .catch((error: unknown) => String((error as NodeJS.ErrnoException).code));
 }
 
-/** The boot, the PID namespace and the user. */
-function readScope(): string {
+/** The scope consists of the boot, the PID namespace and the user. */
+function findInProc(): Pick<Self, "scope" | "task"> {
   try {
-    if (fs.readlinkSync("/proc/self") !== String(process.pid)) return "";
+    const task = fs.readlinkSync("/proc/thread-self").replaceAll("/", "-");
+    if (!task.startsWith(`${process.pid}-`)) return { scope: "", task };
     const boot = fs.readFileSync("/proc/sys/kernel/random/boot_id", "latin1").slice(0, 8);
-    return [boot, fs.statSync("/proc/self/ns/pid").ino, process.geteuid?.()].join("-");
+    return { scope: [boot, fs.statSync("/proc/self/ns/pid").ino, process.geteuid?.()].join("-"), task };
   } catch {
-    return "";
+    return { scope: "", task: String(process.pid) };
   }
 }
