@@ -84,6 +84,9 @@ test("a process that exits in another container leaves no stale lock", namespace
 test("a killed process and a terminated thread leave no stale lock", async (context) => {
   const directory = scratch(context);
   assert.throws(() => run(contender(directory, 'process.kill(process.pid, "SIGKILL")')));
+  const names = readdirSync(directory);
+  await (await disk.lockToRead(directory)).release();
+  assert.deepEqual(readdirSync(directory), names);
   // The lock's first renewal is due before this timer.
   const report = 'setInterval(() => require("node:worker_threads").parentPort.postMessage(0), 250)';
   const worker = new Worker(contender(directory, report), { eval: true, execArgv: [] });

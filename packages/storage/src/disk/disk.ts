@@ -99,6 +99,8 @@ export type Disk = {
 export type HostDisk = Omit<Disk, "createDirectory"> & {
   /** As in {@link Disk}. `mode`: the permissions of a new directory, before the umask. */
   createDirectory(directory: string, mode?: number): Promise<void>;
+  /** As `lock`, but leaves the files of crashed holders in place. Absent on a disk whose locks have no files. */
+  lockToRead?(directory: string): Promise<DiskLock>;
   /** Copies a file to a name that does not exist. The content is durable at once, the name only after `syncDirectory()`. */
   copyFile(from: string, to: string): Promise<void>;
   /** Removes a file, or a directory with its contents. Does nothing if there is none. */

@@ -27,6 +27,8 @@ const renewEveryMs = 200;
 const responseWaitMs = 1000;
 const pollMs = 20;
 
+type LockUse = "read" | "write";
+
 type Self = {
   readonly thread: string;
   /** Processes of one scope see each other's descriptors in `/proc`. Empty if unknown. */
@@ -44,13 +46,17 @@ let deadThread = "";
  * @throws DiskError `locked`; the kernel lock is then released
  * @internal
  */
-export async function holdLock(directory: string, kernel: KernelLock): Promise<DiskLock> {
+export async function holdLock(
+  directory: string,
+  kernel: KernelLock,
+  use: LockUse = "write",
+): Promise<DiskLock> {
   // There a lock belongs to its handle.
   if (process.platform === "win32") return kernel;
   self ??= { thread: randomBytes(6).toString("hex"), ...findInProc() };
   const holder = new Holder(resolve(directory), kernel, self);
   // The kernel lock alone must do where the file cannot be created, as on a full volume.
-  if (await holder.acquire().catch(() => true)) return holder.keep();
+  if (await holder.acquire(use).catch(() => true)) return holder.keep();
   await holder.release();
   throw new DiskError("locked", joinPath(directory, lockName), "in use by another process");
 }
@@ -70,16 +76,16 @@ class Holder {
   }
 
   /** False if another holder is alive. */
-  async acquire(): Promise<boolean> {
+  async acquire(use: LockUse): Promise<boolean> {
     const inode = String((await fs.promises.stat(this.directory, { bigint: true })).ino);
-    if (await this.hasRival(inode)) return false;
+    if (await this.hasRival(inode, use)) return false;
     const draft = joinPath(this.directory, prefix + this.self.thread);
     this.file = { path: draft, descriptor: await promisify(fs.open)(draft, "wx", 0o600) };
     const path = [draft, inode, this.self.scope, this.self.task, this.file.descriptor].join(".");
     await fs.promises.rename(draft, path);
     this.file.path = path;
     // The kernel lock may have been lost before the file existed.
-    return !(await this.hasRival(inode));
+    return !(await this.hasRival(inode, use));
   }
 
   keep(): DiskLock {
@@ -112,13 +118,13 @@ class Holder {
       .then(() => (this.touching = null));
   }
 
-  /** Removes the files of dead holders on the way. */
-  private async hasRival(inode: string): Promise<boolean> {
+  /** A writer removes the files of dead holders on the way. */
+  private async hasRival(inode: string, use: LockUse): Promise<boolean> {
     for (const name of await fs.promises.readdir(this.directory)) {
       const path = joinPath(this.directory, name);
       if (!name.startsWith(prefix) || path === this.file?.path) continue;
       if (await this.isAlive(path, name.slice(prefix.length).split("."), inode)) return true;
-      await fs.promises.unlink(path).catch(() => undefined);
+      if (use === "write") await fs.promises.unlink(path).catch(() => undefined);
     }
     return false;
   }

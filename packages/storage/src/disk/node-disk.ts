@@ -120,6 +120,11 @@ export class NodeDisk implements HostDisk {
     return lock;
   }
 
+  /** See {@link HostDisk}. @internal */
+  async lockToRead(directory: string): Promise<DiskLock> {
+    return holdLock(directory, await lockFile(joinPath(directory, lockName)), "read");
+  }
+
   /** `mode`: permissions of the directory itself if it is new, before the umask. By default, other users have no access. */
   async createDirectory(directory: string, mode?: number): Promise<void> {
     if (await isDirectory(directory)) return;
