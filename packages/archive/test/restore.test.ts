@@ -46,6 +46,18 @@ async function assertRestoreFails(site: Site, message: RegExp, machine = site.ad
   assert.deepEqual(await machine.names(`/${machine.ip}`), []);
 }
 
+scenario("restore: stops at the revisions on both sides of a raise", async (site) => {
+  const { client, running } = await site.startAlone();
+  const high = 2 ** 50;
+  await client.put("a", "v");
+  await running.storeMember.member.life?.tokens?.raise(high);
+  await Promise.all(["b", "c"].map((key) => client.put(key, "v")));
+  await client.maintenance.waitForArchive();
+  assert.deepEqual((await site.replay({ revision: 2 })).keys, ["a=v"]);
+  assert.deepEqual((await site.replay({ revision: high + 1 })).keys, ["a=v", "b=v"]);
+  assert.ok(site.head.revisionCeiling > high + 2);
+});
+
 scenario("restore: every revision has the keys that the cluster had then", async (site) => {
   site.archive = { lagMs: 200 };
   const { client, running } = await site.startAlone();

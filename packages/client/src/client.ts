@@ -97,6 +97,17 @@ export class Client implements AsyncDisposable {
     this.auth = new Auth(caller);
   }
 
+  /** Has a client's singletons replace fencing tokens below `floor`. @internal */
+  static noteTokenFloor(client: Client, floor: number): void {
+    client.coordinator.noteTokenFloor(floor);
+  }
+
+  /** Ends all that a client holds, without waiting for the TTLs. @internal */
+  static loseLeases(client: Client, why: string): void {
+    client.leases.loseAll(why);
+    client.coordinator.leases.loseAll(why);
+  }
+
   /** URLs of the endpoints, as given. */
   get endpoints(): readonly string[] {
     return this.caller.balancer.endpoints.map(({ url }) => url);

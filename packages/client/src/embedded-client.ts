@@ -28,3 +28,17 @@ export function createEmbeddedClient(
     ),
   );
 }
+
+/** What a member knows of the validity of its clients' holds. */
+export type HoldNotice = {
+  /** The cluster has skipped revisions: tokens below this one were issued before that, and outside resources may reject them. */
+  readonly tokenFloor?: number;
+  /** The cluster has given way to an older one, so its leases are void. */
+  readonly hasYielded?: boolean;
+};
+
+/** Ends the holds that the notice makes invalid. */
+export function applyHoldNotice(client: Client, { tokenFloor, hasYielded }: HoldNotice = {}): void {
+  if (hasYielded === true) Client.loseLeases(client, "its cluster has given way to an older one");
+  if (tokenFloor !== undefined) Client.noteTokenFloor(client, tokenFloor);
+}

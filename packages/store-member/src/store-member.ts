@@ -197,6 +197,11 @@ export class StoreMember {
     // A failed member needs no more maintenance.
     void member.failed.then(() => this.halt());
     this.lessor.noteLeadership();
+    if (member.life !== null)
+      member.life.tokens = {
+        latest: () => store.revision,
+        raise: (revision) => this.raiseRevision(revision),
+      };
   }
 
   // --- writing
@@ -608,6 +613,12 @@ export class StoreMember {
     if (event.kind === "failed") this.hasFailed = true;
     if (event.kind === "paused") this.lessor.notePause(event.pausedMs);
     if (event.kind === "leader-changed") this.deps.clock.defer(() => this.lessor.noteLeadership());
+  }
+
+  /** The cluster that waits for this asks again after a failure. */
+  private async raiseRevision(revision: number): Promise<void> {
+    const command: Command = { kind: "compaction", revision, raises: true };
+    await this.execute(command, { principal: systemPrincipal }).catch(() => undefined);
   }
 
   private raiseNoSpace(): void {

@@ -81,6 +81,7 @@ export {
   nativeSnapshotsVersion,
   parseHandshake,
   protocolVersions,
+  raisedRevisionsVersion,
   type VersionRange,
 } from "./wire/handshake.ts";
 export { Lane, type LaneName, laneName, laneOf } from "./wire/lane.ts";

@@ -169,18 +169,17 @@ class Replay {
     while (replica.applied < end && store.revision < revisionMax) {
       this.options.signal.throwIfAborted();
       const [mark] = marks;
-      // An entry adds at most one revision.
+      // One entry may raise the revision by any amount.
       const count = Math.min(
-        batchEntries,
-        revisionMax - store.revision,
+        (mark ?? segment).revision < revisionMax ? batchEntries : 1,
         Math.min(end, mark?.index ?? end) - replica.applied,
       );
       const from = replica.applied + 1 - segment.first;
       await replica.apply(entries.slice(from, from + count));
       while (!store.compactStep()) await replica.settle();
       if (mark?.index === replica.applied) this.check(marks.shift() as Mark, segment);
-      else if (store.revision === revisionMax)
-        this.reached = { revision: revisionMax, atMs: (mark ?? segment).atMs };
+      else if (store.revision >= revisionMax)
+        this.reached = { revision: store.revision, atMs: (mark ?? segment).atMs };
       this.options.onProgress?.("log", replica.applied - base.index, lastIndex - base.index);
     }
   }

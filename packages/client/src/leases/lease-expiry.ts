@@ -115,7 +115,8 @@ export class LeaseExpiry {
     if (!this.signal.aborted) this.controller.abort(error);
   }
 
-  private lose(why: string): void {
+  /** Ends the lease, and notifies the owner. */
+  lose(why: string): void {
     const remedy = "another client may now hold what the lease protected";
     const error = new ClientError("lease-lost", `lease ${this.id.toString(16)} is lost: ${why}`, { remedy });
     this.release(error);

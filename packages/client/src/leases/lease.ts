@@ -255,6 +255,11 @@ export class LeaseHub {
     if (successor !== undefined) await this.revoke(successor, options);
   }
 
+  /** Reports all leases as lost. */
+  loseAll(why: string): void {
+    for (const { expiry } of [...this.held.values()]) if (!expiry.signal.aborted) expiry.lose(why);
+  }
+
   /** Stops renewing all leases without revoking them. `reason` aborts their signals. */
   close(reason: ClientError): void {
     for (const controller of this.regrants.values()) controller.abort();

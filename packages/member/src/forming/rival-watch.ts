@@ -3,6 +3,8 @@
  * the README.
  */
 
+import { raisedRevisionsVersion, type Transport } from "@quorate/transport";
+import type { MemberClock } from "../clock.ts";
 import type { LifeCycle } from "../life-cycle/life-cycle.ts";
 import type { Roster } from "../replica/roster.ts";
 import { type FoundMember, isOtherIncarnation } from "./affiliation.ts";
@@ -14,30 +16,35 @@ type RivalWatchDeps = {
   readonly id: number;
   readonly life: LifeCycle;
   readonly discovery: Discovery;
+  readonly transport: Pick<Transport, "peers" | "stats">;
+  readonly clock: MemberClock;
   readonly wallNow: () => number;
 };
 type OwnCluster = { readonly roster: Roster; readonly incarnation: number | null };
 
 export class RivalWatch {
-  /** Whether the last poll has found a second cluster, or listed addresses that could hide one. */
+  /** Whether the last poll has found another cluster, or listed addresses that could hide one. */
   isAlert = false;
   private readonly deps: RivalWatchDeps;
   private readonly startedAtMs: number;
-  /** Members of other clusters that have polled this one. Its own names may omit them. */
+  /** The wall clock at the start, minus the monotonic one. A clock that is corrected later must not make the cluster look older. */
+  private readonly offsetMs: number;
+  /** Members of other clusters that have polled this one, or were found earlier. The names may omit them. */
   private readonly callers = new Set<string>();
   private isRaising = false;
 
   constructor(deps: RivalWatchDeps) {
     this.deps = deps;
     this.startedAtMs = deps.wallNow();
+    this.offsetMs = this.startedAtMs - deps.clock.now();
   }
 
   /** Undefined without a store, and where the archive decides which cluster serves. */
   standing({ roster, incarnation }: OwnCluster): Standing | undefined {
-    const { life, wallNow } = this.deps;
+    const { life, clock } = this.deps;
     if (life.tokens === null || life.settings.autoRecover || roster.incarnation !== incarnation)
       return undefined;
-    return standingOf(roster, life.tokens.latest(), this.startedAtMs, wallNow());
+    return standingOf(roster, life.tokens.latest(), this.startedAtMs, this.offsetMs + clock.now());
   }
 
   /** Takes another node's poll. Returns whether this member should poll soon. */
@@ -46,12 +53,8 @@ export class RivalWatch {
     incarnation: number | null,
   ): boolean {
     const { callers } = this;
-    const { tokens } = this.deps.life;
     if (!isOtherIncarnation(incarnation, theirs)) return yieldsAbove !== undefined;
-    if (yieldsAbove !== undefined && tokens !== null && tokens.latest() <= yieldsAbove && !this.isRaising) {
-      this.isRaising = true;
-      void tokens.raise(yieldsAbove + tokenMargin).then(() => (this.isRaising = false));
-    }
+    if (yieldsAbove !== undefined) this.raiseAbove(yieldsAbove);
     if (at === undefined || callers.has(at) || callers.size >= membersMax) return false;
     callers.add(at);
     return true;
@@ -73,13 +76,27 @@ export class RivalWatch {
       incarnation === null || life.settings.autoRecover ? [] : others.filter((one) => this.isRival(one));
     const members = membersAmong(poll.statuses);
     const [rival] = rivals;
-    this.isAlert = rival !== undefined || poll.failures.some(({ sign }) => sign !== "absent");
+    for (const { address } of rivals) if (this.callers.size < membersMax) this.callers.add(address);
+    this.isAlert = others.length > 0 || poll.failures.some(({ sign }) => sign !== "absent");
     if (rival === undefined || incarnation === null) {
       life.notePeers(members.length > 0 ? "cluster-found" : "no-cluster");
       return false;
     }
     const own = this.standing(readState());
-    const older = rivals.filter((one) => yieldsTo(own, one.standing));
+    const ours = [
+      ...poll.statuses.keys(),
+      ...readState()
+        .roster.list()
+        .flatMap(({ addresses }) => addresses),
+    ];
+    const older = rivals.filter(
+      (one) =>
+        this.listsBoth(one, ours) &&
+        // All members that report this founding time must agree on the age, because one may have a wrong clock.
+        rivals.every(
+          ({ standing }) => standing?.sinceUs !== one.standing?.sinceUs || yieldsTo(own, standing),
+        ),
+    );
     if (own === undefined || older.length === 0) {
       const remedy = yieldsTo(rival.standing, own)
         ? "That one is younger, and gives way once all replicas run this release"
@@ -100,7 +117,9 @@ export class RivalWatch {
     );
     const ready = membersAmong(responses).find(
       (one) =>
-        this.isRival(one) && yieldsTo(own, one.standing) && (one.standing?.revision ?? 0) > yieldsAbove,
+        older.some((asked) => asked.incarnation === one.incarnation) &&
+        one.hasLeader === true &&
+        (one.standing?.revision ?? 0) > yieldsAbove,
     );
     if (ready === undefined)
       life.notePeers(
@@ -117,10 +136,33 @@ export class RivalWatch {
 
   /** A member of another deployment may have taken over an address of this one, but its names stand for mostly other addresses. */
   private isRival({ hasLeader, scope }: FoundMember): boolean {
+    return hasLeader === true && this.wereMostListed(scope?.addresses ?? []);
+  }
+
+  /** Dropping data needs more evidence: the rival's names stand for nodes of both clusters at once. */
+  private listsBoth({ scope }: FoundMember, ours: readonly string[]): boolean {
     const addresses = scope?.addresses ?? [];
+    const theirs = addresses.filter((address) => !ours.includes(address));
+    return theirs.length < addresses.length && this.wereMostListed(theirs);
+  }
+
+  private wereMostListed(addresses: readonly string[]): boolean {
     return (
-      hasLeader === true &&
       2 * addresses.filter((address) => this.deps.discovery.wasListed(address)).length > addresses.length
     );
+  }
+
+  private raiseAbove(revision: number): void {
+    const { life, transport } = this.deps;
+    const { tokens } = life;
+    if (tokens === null || tokens.latest() > revision || this.isRaising) return;
+    if (
+      transport.peers().some((peer) => (transport.stats(peer)?.protocolVersion ?? 0) < raisedRevisionsVersion)
+    )
+      return;
+    this.isRaising = true;
+    // Rounded, so that the requests of several members lead to one raise.
+    const target = (Math.ceil(revision / tokenMargin) + 1) * tokenMargin;
+    void tokens.raise(target).then(() => (this.isRaising = false));
   }
 }

@@ -84,8 +84,9 @@ export class ClientRole {
       if (note.status === undefined) return;
       status = note.status;
       this.onStatus({ ...status, role: "client" });
+      if (status.holds?.hasYielded === true) upstream.end();
     };
-    const upstream = new Upstream(socket, this.router, onNote);
+    const upstream: Upstream = new Upstream(socket, this.router, onNote);
     const over = new AbortController();
     this.upstream = upstream;
     void upstream.ended.then(() => over.abort());

@@ -2,6 +2,7 @@
  * The health of a cluster, as an application sees it.
  */
 
+import type { HoldNotice } from "@quorate/client/embedded";
 import type { LifeCycleReason } from "@quorate/foundation/log-events";
 import type { Member, PeerStatus } from "@quorate/member";
 import { inJoinTerms } from "./join-terms.ts";
@@ -32,6 +33,8 @@ export type ClusterStatus = {
   readonly failureTolerance: number;
   /** By name. */
   readonly members: readonly ReplicaStatus[];
+  /** For the clients of all processes that the member serves. Applications do not see it. @internal */
+  readonly holds?: HoldNotice;
 };
 
 /** The status of a process that reaches no member. */

@@ -147,7 +147,7 @@ function warnInClusterWorker(): void {
 }
 
 async function createClient(member: MemberHandle, options: JoinOptions): Promise<Client> {
-  const { createEmbeddedClient } = await import("@quorate/client/embedded");
+  const { applyHoldNotice, createEmbeddedClient } = await import("@quorate/client/embedded");
   const { checkFunction } = await import("@quorate/client/arguments");
   const { coordination, credentials, requestTimeoutMs, onEvent, name, server } = options;
   // The member compacts every five minutes, which under load is too late for a small quota.
@@ -160,7 +160,7 @@ async function createClient(member: MemberHandle, options: JoinOptions): Promise
     member.noteSchedule({ schedule, status, latenessMs });
     return coordination?.onRun?.(schedule, run);
   };
-  return createEmbeddedClient(
+  const client = createEmbeddedClient(
     member.channel,
     {
       ...(credentials === undefined ? {} : { credentials }),
@@ -175,6 +175,8 @@ async function createClient(member: MemberHandle, options: JoinOptions): Promise
     },
     () => (member.status.state === "unavailable" ? member.status.message : ""),
   );
+  member.onHolds = (notice) => applyHoldNotice(client, notice);
+  return client;
 }
 
 async function untilReady(

@@ -35,6 +35,7 @@ export class MemberHandle {
   status: ClusterStatus = withoutMember("this replica is starting");
   /** Called after each change of `status`. */
   onStatus = (): void => undefined;
+  onHolds: (notice: ClusterStatus["holds"]) => void = () => undefined;
   /** Set at the stop: why the member has kept its vote. */
   handoverFailure: string | null = null;
   private readonly worker: Worker;
@@ -104,7 +105,8 @@ export class MemberHandle {
     this.status = withoutMember("this replica is closed");
   }
 
-  private noteStatus(status: ClusterStatus): void {
+  private noteStatus({ holds, ...status }: ClusterStatus): void {
+    this.onHolds(holds);
     if (JSON.stringify(status) === JSON.stringify(this.status)) return;
     this.status = status;
     if (status.state === "unavailable" && status.members.length > 0) this.lastWarning = status.message;

@@ -54,6 +54,7 @@ export class Replica {
   private isRefreshDue = false;
   private handoverFailure: string | null = null;
   private checkpointLeases = (): Promise<void> => Promise.resolve();
+  private readTokenFloor = (): number => 0;
   private checkpointing = Promise.resolve();
 
   constructor(deps: ReplicaDeps) {
@@ -135,6 +136,7 @@ export class Replica {
     const calls = new LocalCalls(server, (response) => router.respond(response));
     const over = new AbortController();
     this.member = member;
+    this.readTokenFloor = followTokenFloor(storeMember.store);
     this.checkpointLeases = () => storeMember.checkpointLeases();
     if (this.isLeaving !== null) member.handover?.begin(this.isLeaving);
     this.links.onSample = (sample) => server.schedules.note(sample);
@@ -155,6 +157,9 @@ export class Replica {
       const recorded = new AbortController();
       void this.checkpointing.then(() => recorded.abort());
       await pause(clock, checkpointWaitMs, recorded.signal);
+    } else if (member.life?.peers === "older-cluster") {
+      const status = withoutMember(member.life.explain("older-cluster"));
+      this.publish({ ...status, reason: "older-cluster", holds: { hasYielded: true } }, []);
     } else this.publish(withoutMember("this replica's member is restarting"), []);
     this.member = null;
     this.isCurrent = false;
@@ -213,7 +218,7 @@ export class Replica {
       (one, other) => order.indexOf(stateOf(one)) - order.indexOf(stateOf(other)),
     );
     this.publish(
-      statusOf(member),
+      { ...statusOf(member), holds: { tokenFloor: this.readTokenFloor() } },
       byState.flatMap(({ addresses }) => addresses.slice(0, 1)),
     );
     if (links.has("client") && member.hasRoom()) links.invite();
@@ -226,4 +231,19 @@ export class Replica {
     this.links.publish(members.length === 0 ? { status } : { status, members });
     this.deps.onStatus(status);
   }
+}
+
+/**
+ * Returns a function that gives a revision within the store's latest skip. An entry adds at most one revision unless it skips some,
+ * so this also notices a skip that has arrived in a snapshot.
+ */
+function followTokenFloor(store: Server["storeMember"]["store"]): () => number {
+  let [floor, lastRevision, lastIndex] = [0, 0, 0];
+  return () => {
+    const { revision, appliedIndex } = store;
+    const unexplained = revision - (appliedIndex - lastIndex);
+    if (unexplained > lastRevision) floor = unexplained;
+    [lastRevision, lastIndex] = [revision, appliedIndex];
+    return floor;
+  };
 }

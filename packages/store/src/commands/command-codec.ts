@@ -64,6 +64,7 @@ const Kind = {
   encryptionSet: 64,
   reseal: 65,
   guardedTxn: 66,
+  raise: 67,
 } as const;
 
 /** Kinds of principals. The numbers are stored. */
@@ -161,7 +162,7 @@ function writeCommand(writer: ByteWriter, command: Exclude<Command, AuthCommand>
         writer.block(key).varint(modRevision).block(value);
       break;
     case "compaction":
-      writer.u8(Kind.compaction).signed(command.revision);
+      writer.u8(command.raises ? Kind.raise : Kind.compaction).signed(command.revision);
       break;
     case "lease-grant":
       writer.u8(Kind.leaseGrant).u64be(command.id).signed(command.ttlSeconds);
@@ -363,6 +364,8 @@ function readCommand(reader: ByteReader): Command {
   switch (kind) {
     case Kind.compaction:
       return { kind: "compaction", revision: reader.signed() };
+    case Kind.raise:
+      return { kind: "compaction", revision: reader.signed(), raises: true };
     case Kind.leaseGrant:
       return { kind: "lease-grant", id: reader.i64be(), ttlSeconds: reader.signed() };
     case Kind.leaseRevoke:

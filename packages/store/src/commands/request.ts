@@ -131,7 +131,12 @@ export type ReencryptCommand = {
 };
 
 /** Discards superseded versions up to a revision (CompactionRequest; the member handles `physical`). */
-export type CompactionRequest = { readonly kind: "compaction"; readonly revision: number };
+export type CompactionRequest = {
+  readonly kind: "compaction";
+  readonly revision: number;
+  /** Skips to the revision first. Does nothing if the store has reached it. Needs peer protocol 6 on all members. @internal */
+  readonly raises?: true;
+};
 
 /** Creates a lease (LeaseGrantRequest). The proposer has chosen the id and clamped the TTL. */
 export type LeaseGrantRequest = {

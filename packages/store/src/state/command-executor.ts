@@ -54,6 +54,9 @@ export type CommandContext = {
   readonly counts: OperationCounts;
 };
 
+/** Leaves half of the safe integers for the writes that follow. */
+const raisedRevisionMax = 2 ** 52;
+
 /** Executes the commands of the log on one state. */
 export class CommandExecutor {
   /** For operations that only read, too. */
@@ -132,6 +135,12 @@ export class CommandExecutor {
 
   private compact(request: CompactionRequest): Outcome {
     const { counters } = this.keys;
+    if (request.raises) {
+      if (request.revision <= counters.revision)
+        return done({ kind: "compaction", revision: counters.revision });
+      // Another cluster has used the skipped revisions. The compaction tells its watchers to read again.
+      if (request.revision <= raisedRevisionMax) counters.revision = request.revision;
+    }
     if (request.revision <= counters.compactRevision) return refused("compacted");
     if (request.revision > counters.revision) return refused("future-revision");
     counters.compactRevision = request.revision;

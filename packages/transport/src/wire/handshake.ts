@@ -35,6 +35,8 @@ export const autopilotVersion = 4;
 export const departuresVersion = 5;
 /** The first version whose members expect a cancelled call to give up a lock that was free. Frames and messages are those of version 2. */
 export const cancelledLocksVersion = 6;
+/** The first version whose members apply the command that raises the store's revision. */
+export const raisedRevisionsVersion = 6;
 
 /** The dialer introduces itself. */
 export type Hello = {

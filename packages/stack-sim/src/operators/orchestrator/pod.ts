@@ -3,7 +3,7 @@
  */
 
 import type { Client } from "@quorate/client";
-import { createEmbeddedClient } from "@quorate/client/embedded";
+import { applyHoldNotice, createEmbeddedClient } from "@quorate/client/embedded";
 import { startSimulatedServer } from "@quorate/daemon/assembly";
 import { completeSettings } from "@quorate/daemon/embedded";
 import { autopilotTimingDefault, type Member } from "@quorate/member";
@@ -36,7 +36,7 @@ export class Pod {
   private readonly replica: Replica;
   private readonly running: Promise<string | null>;
 
-  constructor(round: Round, name: string, expect: number, hasArchive: boolean) {
+  constructor(round: Round, name: string, expect: number, hasArchive: boolean, isTemporary = true) {
     const application = round.startApplication(name);
     const { host, clock, ip } = application;
     this.name = name;
@@ -73,8 +73,8 @@ export class Pod {
         name,
         clock,
         router,
-        isTemporary: true,
-        asClient: "enough",
+        isTemporary,
+        asClient: isTemporary ? "enough" : "full",
         stableMs: autopilotTimingDefault.stableMs,
       },
       start: async (own) => {
@@ -94,7 +94,10 @@ export class Pod {
         return server;
       },
       onReady: () => (this.isReady = true),
-      onStatus: (status) => (this.status = status),
+      onStatus: (status) => {
+        this.status = status;
+        applyHoldNotice(this.client, status.holds);
+      },
     });
     this.running = this.replica.run();
     this.running.catch((error: unknown) => {

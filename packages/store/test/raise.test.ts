@@ -1,0 +1,42 @@
+/** The command that raises the revision. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { decodeCommand, encodeCommand } from "../src/commands/command-codec.ts";
+import { AlarmAction, AlarmType, type Command } from "../src/commands/request.ts";
+import { Driver } from "./driver.ts";
+
+const high = 2 ** 51;
+const raise = (revision: number): Command => ({ kind: "compaction", revision, raises: true });
+
+test("keys, leases, watches and compactions continue above a raised revision", () => {
+  const driver = new Driver();
+  const watcher = driver.watch("a");
+  driver.grant(7n);
+  driver.put("a", "1", 7n);
+  driver.put("b");
+  driver.apply(raise(high));
+  driver.compactFully();
+  assert.deepEqual(driver.keys("a", "z"), ["a", "b"]);
+  driver.apply({ kind: "lease-revoke", id: 7n });
+  assert.deepEqual(driver.drain(watcher), ["2:put a=1", `${high + 1}:delete a=`]);
+  assert.deepEqual(driver.drain(driver.watch("a", { startRevision: high - 5 })), [`canceled ${high}`]);
+  driver.compact(high + 1);
+  driver.compactFully();
+  assert.deepEqual([driver.store.compactRevision, driver.keys("a", "z")], [high + 1, ["b"]]);
+});
+
+test("a raise works in a full store, and changes nothing if it is repeated or too high", () => {
+  const driver = new Driver();
+  const { store } = driver;
+  driver.apply({ kind: "alarm", action: AlarmAction.activate, memberId: 1n, alarm: AlarmType.noSpace });
+  driver.apply(raise(high));
+  const digest = store.applyDigest;
+  for (const revision of [high, 5, 2 ** 52 + 1]) driver.apply(raise(revision));
+  assert.deepEqual([store.revision, store.compactRevision, store.applyDigest], [high, high, digest]);
+});
+
+test("a raise is stored with a kind of its own, which earlier releases reject", () => {
+  assert.deepEqual([...encodeCommand(raise(5))], [1, 67, 0, 5]);
+  assert.deepEqual(decodeCommand(encodeCommand(raise(2 ** 52))), raise(2 ** 52));
+});
