@@ -11,8 +11,11 @@ const conflict = {
   title: "is kept out of its cluster",
 } as const;
 const waiting = {
-  ...{ rule: "waiting-to-join", severity: "warning", title: "has no data, and waits" },
-  ...{ endedBy: ["opened", "follows", "leader", "progress"], isOnlyWhileLasting: true },
+  rule: "waiting-to-join",
+  severity: "warning",
+  title: "has no data, and waits",
+  endedBy: ["opened", "follows", "leader", "progress"],
+  isOnlyWhileLasting: true,
 } as const;
 const twoClusters = { ...conflict, isMutual: true, title: "reports a second cluster" };
 
