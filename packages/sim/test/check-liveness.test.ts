@@ -42,8 +42,19 @@ describe("V1 a healed majority elects a leader", () => {
   });
   test("requires no leader once a removal has left the healed members without a majority", () => {
     const stage = begun(makeV1);
+    stage.see(0, { kind: "liveness-begun", core: [1, 2], leaving: [2], electWithinMs: 100 });
     stage.config(1, 5, voters([1, 3]));
     assert.equal(later(stage).role(1, 3, Role.candidate), null);
+  });
+  test("reports healed members that are outvoted without a requested removal", () => {
+    for (const ids of [
+      [1, 3],
+      [1, 2, 3, 4],
+    ]) {
+      const stage = begun(makeV1);
+      stage.config(1, 5, voters(ids));
+      assert.match(later(stage).role(1, 3, Role.candidate) ?? "", /have no leader/);
+    }
   });
   test("accepts a leader that is elected in time or already exists", () => {
     const stage = begun(makeV1);

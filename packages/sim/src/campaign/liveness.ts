@@ -103,7 +103,8 @@ export class LivenessPhase {
       machine.start();
     }
     const core = this.core.map(({ id }) => id);
-    world.witness.see(0, { kind: "liveness-begun", core, electWithinMs: this.electWithinMs });
+    const leaving = core.filter((id) => world.requestedRemovals.has(id));
+    world.witness.see(0, { kind: "liveness-begun", core, leaving, electWithinMs: this.electWithinMs });
     for (const machine of this.core) this.probe(machine);
     const waitMs = this.electWithinMs + vigilMs;
     if (this.mayWaitForLeases() && waitMs < world.plan.livenessMs)

@@ -109,10 +109,12 @@ function add(
 }
 
 function remove({ id }: Machine, world: World, random: RandomStream): void {
+  world.requestedRemovals.add(id);
   ask(world, random, (machine) => machine.member?.removeMember(id, { timeoutMs: changeTimeoutMs }));
 }
 
 function replace({ id }: Machine, world: World, random: RandomStream): void {
+  world.requestedRemovals.add(id);
   const { id: newId, name } = newcomer(world);
   const member = { id: newId, name, addresses: [addressOf(name)] };
   ask(world, random, (machine) => machine.member?.replaceMember(id, member, { timeoutMs: changeTimeoutMs }));

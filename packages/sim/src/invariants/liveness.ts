@@ -19,12 +19,14 @@ export function makeV1(): Checker {
   let core: readonly NodeId[] = [];
   let untilUs = Number.POSITIVE_INFINITY;
   let withinMs = 0;
+  let leaving: readonly NodeId[] = [];
   const judge = (ghost: Ghost): string | null => {
     const isLed = core.some((node) => isLedIn(node, ghost));
     untilUs = Number.POSITIVE_INFINITY;
-    // A removal that was under way at the healing may have taken their majority.
+    // Only a healed member's removal that was requested before the healing may take their majority.
     const voters = ghost.latestConfig?.voters ?? core;
-    return isLed || core.filter((node) => voters.includes(node)).length < majoritySize(voters.length)
+    const isOutvoted = core.filter((node) => voters.includes(node)).length < majoritySize(voters.length);
+    return isLed || core.length === 0 || (isOutvoted && leaving.some((node) => !voters.includes(node)))
       ? null
       : `the healed members ${core.join(", ")} have no leader after ${withinMs} ms`;
   };
@@ -35,7 +37,7 @@ export function makeV1(): Checker {
     see(observation, ghost) {
       switch (observation.kind) {
         case "liveness-begun":
-          ({ core, electWithinMs: withinMs } = observation);
+          ({ core, leaving = [], electWithinMs: withinMs } = observation);
           untilUs = observation.atUs + withinMs * 1000;
           return null;
         case "raft": {

@@ -4,6 +4,7 @@
 
 import { checkerOf, keyOf, type RegistryRecord } from "@quorate/registry";
 import type { Observation } from "../observe/observation.ts";
+import { cpNamespace } from "../observe/registry-names.ts";
 import type { Checker } from "./checker.ts";
 import {
   agreeInTurnUs,
@@ -272,13 +273,25 @@ const sweepUs = 61_000_000;
 export function makeG10(): Checker {
   /** When members took removals in. */
   const taken = new Map<number, number[]>();
+  /** The IDs that each member's journal assigns to it in the CP namespace. It accepts these before it knows the mode, and shows none. */
+  const strays = new Map<number, Set<string>>();
+  const noteRecord = (node: number, record: RegistryRecord): void => {
+    if (record.namespace !== cpNamespace) return;
+    if (record.kind === "instance" && checkerOf(record) === node) strays.get(node)?.add(record.id);
+    else strays.get(node)?.delete(record.id);
+  };
   return {
     id: "G10",
     title: "registries are bounded",
-    kinds: ["registry-kept", "registry-shown"],
+    kinds: ["registry-began", "registry-kept", "registry-shown"],
     see(observation) {
       const { node, atUs } = observation;
+      if (observation.kind === "registry-began") {
+        strays.set(node, new Set());
+        for (const record of observation.records) noteRecord(node, record);
+      }
       if (observation.kind === "registry-kept") {
+        noteRecord(node, observation.record);
         if (observation.record.kind === "instance") return null;
         const times = taken.get(node) ?? [];
         times.push(atUs);
@@ -291,7 +304,8 @@ export function makeG10(): Checker {
       taken.set(node, times);
       if (held.removals > removalsMax + times.length)
         return `${node} remembers ${held.removals} removals, ${times.length} of them of the last minute; ${removalsMax} are allowed`;
-      const owned = instances.filter((instance) => checkerOf(instance) === node).length;
+      const owned =
+        instances.filter((instance) => checkerOf(instance) === node).length + (strays.get(node)?.size ?? 0);
       return held.owned === owned ? null : `${node} monitors ${held.owned} instances, but owns ${owned}`;
     },
   };

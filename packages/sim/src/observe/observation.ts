@@ -338,6 +338,8 @@ export type ClientSeen =
   /** The runner, when a majority is permanently healed: its members, and the deadline for electing a leader. */
   | {
       readonly kind: "liveness-begun";
+      /** The healed members whose removal has been requested. */
+      readonly leaving?: readonly NodeId[];
       readonly core: readonly NodeId[];
       readonly electWithinMs: number;
     }

@@ -5,8 +5,8 @@
 
 import type { RegistryApi, RegistryCaller } from "@quorate/registry-server";
 import type { User } from "../clients/workload.ts";
+import { addressOfProcess, apNamespace } from "../observe/registry-names.ts";
 import type { ClientProcess } from "./client-process.ts";
-import { addressOfProcess, apNamespace } from "./names.ts";
 import { registrationOf } from "./registrations.ts";
 
 const service = "static";

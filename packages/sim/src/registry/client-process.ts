@@ -11,11 +11,11 @@ import { MachineClock } from "@quorate/testkit/machine";
 import { ProcessGate } from "@quorate/testkit/process-gate";
 import { Priority } from "@quorate/testkit/virtual-time";
 import { Client, NotConnected } from "../clients/client.ts";
+import { addressOfProcess, cpNamespace, type ProcessKind } from "../observe/registry-names.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 import { type Dialer, DirectChannel } from "./direct-channel.ts";
 import { failRunIfBug, type HostedRegistry } from "./hosted-registry.ts";
-import { addressOfProcess, cpNamespace, type ProcessKind } from "./names.ts";
 
 /** The members of a run, as clients find them. */
 export type Cluster = {

@@ -4,8 +4,8 @@
 
 import type { Registration } from "@quorate/discovery";
 import type { User } from "../clients/workload.ts";
+import { cpNamespace } from "../observe/registry-names.ts";
 import type { ClientProcess } from "./client-process.ts";
-import { cpNamespace } from "./names.ts";
 import { registrationOf } from "./registrations.ts";
 
 const service = "store";

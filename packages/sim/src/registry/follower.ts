@@ -3,8 +3,8 @@
  */
 
 import type { User } from "../clients/workload.ts";
+import { apNamespace } from "../observe/registry-names.ts";
 import type { ClientProcess } from "./client-process.ts";
-import { apNamespace } from "./names.ts";
 
 /** `number` is that of the process. */
 export function makeFollower(process: ClientProcess, number: number, service: string): User {

@@ -20,9 +20,9 @@ import { type BaseServices, makeBaseServices, toRpcError } from "@quorate/server
 import type { StoreMember } from "@quorate/store-member";
 import type { ProcessGate } from "@quorate/testkit/process-gate";
 import type { RandomStream } from "@quorate/testkit/random";
+import { apNamespace, processAt } from "../observe/registry-names.ts";
 import type { See } from "../observe/witness.ts";
 import type { Machine } from "../world/machine.ts";
-import { apNamespace, processAt } from "./names.ts";
 import { watchRegistryApi } from "./watched-api.ts";
 
 /** What a plan may set for all registries. */

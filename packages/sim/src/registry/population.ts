@@ -5,11 +5,11 @@
 import { type Check, type Instance, keyOf, type ProbeResult } from "@quorate/registry";
 import type { RandomStream } from "@quorate/testkit/random";
 import { Priority } from "@quorate/testkit/virtual-time";
+import { apNamespace, cpNamespace } from "../observe/registry-names.ts";
 import type { Machine } from "../world/machine.ts";
 import { ClientProcess, type Cluster } from "./client-process.ts";
 import { type CallPlan, discoveryClient, plainClient } from "./instance-clients.ts";
 import { InstanceProcess } from "./instance-process.ts";
-import { apNamespace, cpNamespace } from "./names.ts";
 import type { CheckPlan } from "./registrations.ts";
 
 /** A service of a plan. */

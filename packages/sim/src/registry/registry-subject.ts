@@ -8,6 +8,7 @@ import { Priority } from "@quorate/testkit/virtual-time";
 import { storeMemberOf } from "../clients/client.ts";
 import { storeSubject } from "../clients/store-subject.ts";
 import type { RunSubject, RunWorkload, User } from "../clients/workload.ts";
+import { apNamespace, cpNamespace, type ProcessKind } from "../observe/registry-names.ts";
 import type { WorkloadPlan } from "../plan/plan.ts";
 import type { Machine } from "../world/machine.ts";
 import type { Running } from "../world/subject.ts";
@@ -17,7 +18,6 @@ import { ClientProcess, type Cluster } from "./client-process.ts";
 import { Contender, makeStandby } from "./contender.ts";
 import { makeFollower } from "./follower.ts";
 import { type HostedRegistry, hostRegistry, type RegistryOptions } from "./hosted-registry.ts";
-import { apNamespace, cpNamespace, type ProcessKind } from "./names.ts";
 import { Population, type ServicePlan, servicePlanDefault } from "./population.ts";
 import { type RegistryStage, registryFaults } from "./registry-faults.ts";
 
@@ -167,9 +167,7 @@ class RegistryScene implements RunWorkload, Cluster, RegistryStage {
     for (const machine of this.world.machines.values()) {
       const registryApi = this.registryAt(machine)?.registryApi;
       if (registryApi === undefined || machine.isPaused) continue;
-      const { directory, counts } = registryApi.node;
-      // A member that has not heard of the CP namespace yet may accept an instance there, which it then monitors.
-      const held = { ...counts, owned: counts.owned - registryApi.node.owned(cpNamespace).length };
+      const { directory, counts: held } = registryApi.node;
       machine.see({
         kind: "registry-shown",
         instances: instancesIn(directory, apNamespace),

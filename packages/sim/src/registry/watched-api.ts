@@ -6,8 +6,8 @@ import { RpcError } from "@quorate/etcd-api";
 import { keyOf } from "@quorate/registry";
 import type { RegistryApi } from "@quorate/registry-server";
 import type { RegistryChange } from "../observe/observation.ts";
+import { apNamespace, processAt } from "../observe/registry-names.ts";
 import type { See } from "../observe/witness.ts";
-import { apNamespace, processAt } from "./names.ts";
 
 /** The member's clocks, and where observations go. */
 type Observer = { readonly see: See; readonly wallNow: () => number; readonly nowUs: () => number };

@@ -20,6 +20,8 @@ const sessionsMaxDefault = 10_000;
 
 /** The whole state of a simulated run. Faults and users of plugins get it to act on. */
 export class World {
+  /** The members that a fault has asked to remove or replace. @internal */
+  readonly requestedRemovals = new Set<NodeId>();
   readonly plan: Plan;
   readonly subject: Subject | ServerSubject;
   readonly time = new VirtualTime();
