@@ -5,6 +5,7 @@
 import { type Experiment, type Plan, type RunOptions, type Scenario, ScenarioError } from "@quorate/sim";
 import { stackInvariants } from "./all-workloads.ts";
 import { coordinationPlan, stackPlan, workloadsOf } from "./plan.ts";
+import { describeOverlaps } from "./run/overlaps.ts";
 import { StackSimulation, type Trace } from "./simulated/stack-simulation.ts";
 
 /** Of this many consecutive seeds, one is a whole-stack run. */
@@ -26,6 +27,7 @@ export function withWholeStack(core: Experiment, trace: Trace | null = null): Ex
     run,
     scenario: (scenario) =>
       scenario.plan.workload.kind === "stack" ? checked(scenario) : core.scenario(scenario),
+    describeOverlaps,
     titles: new Map([...core.titles, ...stackInvariants]),
     plan(seed, options = {}) {
       if (options.flavour === "coordination") return coordinationPlan(seed, options);

@@ -16,7 +16,15 @@ import {
 } from "@quorate/sim";
 import { allWorkloads } from "./all-workloads.ts";
 import type { FeatureMode, Features, Workload } from "./run/round.ts";
-import { archivePercent, companions, mixedRun, runKinds } from "./run-kinds.ts";
+import {
+  archivePercent,
+  combinedPercent,
+  combinedRun,
+  companions,
+  mixedRun,
+  operatorPercents,
+  runKinds,
+} from "./run-kinds.ts";
 
 /** Options of {@link stackPlan}. */
 export type StackPlanOptions = {
@@ -97,21 +105,28 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
   const { members, hasFaults = true } = options;
   const streams = new RandomStreams(seed);
   const random = streams.stream("stack");
-  const kind = options.workloads === undefined ? pickInRotation(seed, runKinds).choice : mixedRun;
-  const safetyMs = (kind.activeMs / 100) * random.between(70, 130);
-  const minUs = random.pick([100, 200, 1000, 5000]);
-  const drawnMembers = random.pick(kind.members);
   // A stream for each name keeps the other choices of a seed stable when a workload or a flag is added.
   const isDrawn = (name: string, percent: number): boolean =>
     streams.stream(`draws ${name}`).chance(percent * 10_000);
   const pick = <Value>(name: string, values: readonly Value[]): Value =>
     streams.stream(`value ${name}`).pick(values);
-  const drawn: string[] = [];
-  for (const { name, percent, excludedBy = [] } of allWorkloads)
-    if (isDrawn(name, percent) && !excludedBy.some((other) => drawn.includes(other))) drawn.push(name);
+  const turn = options.workloads === undefined ? pickInRotation(seed, runKinds).choice : mixedRun;
+  const hasOperator = turn.workloads?.some((name) => name in operatorPercents) === true;
+  const kind = hasOperator && isDrawn("combined", combinedPercent) ? combinedRun : turn;
+  const safetyMs = (kind.activeMs / 100) * random.between(70, 130);
+  const minUs = random.pick([100, 200, 1000, 5000]);
+  const drawnMembers = random.pick(kind.members);
+  const isCombined = options.workloads === undefined && (kind === combinedRun || kind === mixedRun);
+  const drawn = allWorkloads
+    .filter(({ name, percent }) => isDrawn(name, kind === mixedRun ? percent : (operatorPercents[name] ?? 0)))
+    .map(({ name }) => name);
+  // Neighbours exist only around a cluster that forms itself.
+  if (kind === combinedRun && drawn.includes("neighbours") && !drawn.includes("archive-recovery"))
+    drawn.push("self-forming");
   const companion = isDrawn("companion", 15) ? [pick("companion", companions)] : [];
   const archive = kind.hasOwnArchive !== true && isDrawn("archive", archivePercent) ? ["archive"] : [];
-  const workloads = options.workloads ?? kind.workloads?.concat(companion, archive) ?? drawn;
+  const workloads =
+    options.workloads ?? kind.workloads?.concat(companion, isCombined ? drawn : archive) ?? drawn;
   const faults = drawFaults(streams.stream("stack faults"), safetyMs);
   if (workloads.some((name) => name.startsWith("archive")))
     faults.push(...drawFaults(streams.stream("bucket faults"), safetyMs, bucketFaultKinds, "b"));
@@ -142,6 +157,7 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
       parameters: {
         authMode: modeOf("auth", kind.authPercent ?? 15),
         encryptionMode: modeOf("encryption", 20),
+        ...(isCombined && { combined: true }),
         ...Object.fromEntries(workloads.map((name) => [name, true])),
       },
     },
@@ -199,7 +215,7 @@ export function featuresOf({ workload: { parameters } }: Plan): Features {
 
 /** The workloads that a plan names. @throws RangeError for an unknown one */
 export function workloadsOf({ workload: { parameters } }: Plan): readonly Workload[] {
-  const known = ["authMode", "encryptionMode", ...allWorkloads.map(({ name }) => name)];
+  const known = ["authMode", "encryptionMode", "combined", ...allWorkloads.map(({ name }) => name)];
   const unknown = Object.keys(parameters).find((name) => !known.includes(name));
   if (unknown !== undefined)
     throw new RangeError(`workload.parameters has the unknown name ${unknown}; use ${known.join(", ")}`);

@@ -1,6 +1,6 @@
 /**
  * The kinds of whole-stack runs. Most runs are short and keep one feature busy, because an idle cluster costs as much CPU time as
- * a workload does. A few long runs mix all features.
+ * a workload does. Combined runs draw every operator independently, and a few long runs draw the users too.
  */
 
 export type RunKind = {
@@ -31,6 +31,33 @@ export const companions = ["keys", "keys", "locks", "leases", "registry", "consu
 
 /** The share of short runs that the workload `archive` joins, in percent. */
 export const archivePercent = 10;
+
+/** The share of combined runs that draw each operator, in percent. No operator excludes another. */
+export const operatorPercents: Readonly<Record<string, number>> = {
+  auth: 10,
+  encryption: 15,
+  backups: 20,
+  archive: 15,
+  "archive-restore": 25,
+  "archive-recovery": 30,
+  disaster: 50,
+  membership: 25,
+  maintenance: 30,
+  damage: 30,
+  "self-forming": 15,
+  neighbours: 20,
+};
+
+/** The share of the operators' seeds that are combined runs instead, in percent. */
+export const combinedPercent = 20;
+
+export const combinedRun: RunKind = {
+  workloads: ["writes"],
+  authPercent: 25,
+  weight: 0,
+  activeMs: 4000,
+  members: three,
+};
 
 export const mixedRun: RunKind = { workloads: null, weight: 1, activeMs: 8000, members: mostlyThree };
 

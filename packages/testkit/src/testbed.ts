@@ -116,6 +116,8 @@ export type Infrastructure = {
   bucketFor(host: StoreHost, url: string): Bucket;
   /** A copy of that bucket as of this instant, which no fault affects. */
   copyBucket(url: string): Bucket;
+  /** How often a machine has tried to write an archive's head. */
+  headWrites(machine: ServerMachine): number;
   /** Makes the buckets unreachable from these machines, or from everywhere, until the returned function is called. */
   blockBuckets(machines?: readonly ServerMachine[]): () => void;
   /** The true wall time, and the largest error of any time that a server has read so far. */

@@ -173,7 +173,11 @@ class CampaignCommand {
     const { jobs, source, session } = this;
     const { seed, coverage = false, uncovered } = this.task.options;
     const lines = [session.summary];
-    if (seed === undefined) lines.push(...session.tally.details(coverage));
+    if (seed === undefined)
+      lines.push(
+        ...session.tally.details(coverage),
+        ...(this.task.experiment.describeOverlaps?.(session.tally.marks, coverage) ?? []),
+      );
     else if (coverage) lines.push(...session.tally.markLines());
     if (this.coverage !== null)
       lines.push(...coverageReport(this.coverage.lines, this.coverage.missingWorkers));

@@ -40,6 +40,8 @@ export type Experiment = {
   readonly expectedMarks: readonly string[];
   /** States of members, and what can happen to them there. */
   readonly pairs: readonly Pair[];
+  /** Summarizes which features have met, from a campaign's coverage counts. @internal */
+  readonly describeOverlaps?: (marks: ReadonlyMap<string, number>, isFull: boolean) => readonly string[];
   /** Titles of invariants by id. */
   readonly titles: ReadonlyMap<string, string>;
   /** The swarm's plan of a seed. */

@@ -6,7 +6,7 @@
 
 import type { Client } from "@quorate/client";
 import { clusterService, type Member, MemberListRequest } from "@quorate/etcd-api";
-import { DiskError } from "@quorate/storage";
+import { DataPaths, DiskError } from "@quorate/storage";
 import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../run/round.ts";
 
@@ -89,7 +89,7 @@ export async function startJoiner(
 /** Kills a machine's server and deletes its data directory, so that the machine can be used for a new member. */
 export async function retire(round: Round, machine: ServerMachine): Promise<void> {
   await machine.stop("kill");
-  machine.expectedExits.delete(removedExit);
+  if (!machine.flags.has("join")) machine.expectedExits.delete(removedExit);
   listenAt(machine, machine.peerUrl);
   await wipe(round, machine);
 }
@@ -117,4 +117,8 @@ export async function wipe(round: Round, machine: ServerMachine): Promise<void> 
       await round.sleep(300);
     }
   }
+}
+
+export function pathsOf({ flags }: ServerMachine): DataPaths {
+  return new DataPaths({ dataDir: flags.get("data-dir") as string });
 }

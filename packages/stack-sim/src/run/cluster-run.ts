@@ -56,18 +56,18 @@ export class ClusterRun {
   }
 
   /** Runs one round, and returns whether it rolled the data back. @throws RunAborted, and whatever a workload throws */
-  async round(activeMs: number, faults: RoundFaults): Promise<boolean> {
+  async round(activeMs: number, faults: RoundFaults, workloads = this.workloads): Promise<boolean> {
     const state = new RoundState();
     setMaxListeners(0, state.active.signal);
     const number = ++this.rounds;
     const roundOf = (name: string): Round => new Round(this.context, state, name, number, activeMs);
     const own = roundOf("cluster");
-    const running = new Set(this.workloads.map(({ name }) => name));
+    const running = new Set(workloads.map(({ name }) => name));
     const stuck = (): string =>
       [...running].map((name) => `${name} (${this.lastNotes.get(name) ?? "no trace"})`).join("; ");
     faults.begin();
     const work = Promise.all(
-      this.workloads.map(async (workload) => {
+      workloads.map(async (workload) => {
         await workload.run(roundOf(workload.name));
         running.delete(workload.name);
       }),
@@ -78,7 +78,8 @@ export class ClusterRun {
       own.note("the faults have ended");
       state.active.abort();
       await this.within(
-        operationsMsMax,
+        // The operators wait for each other.
+        own.isCombined ? 3 * operationsMsMax : operationsMsMax,
         "X2",
         () => `an operator does not finish: ${stuck()}`,
         settle(state),
@@ -108,6 +109,8 @@ export class ClusterRun {
     if (starter === undefined) for (const machine of founders) machine.start();
     else await starter.bootstrap?.(round, founders);
     await this.untilServing(round);
+    if (round.hasFlag("join")) round.noteEffect("self-forming");
+    if (round.hasFlag("encrypted-prefixes")) round.noteEffect("encryption");
     if (round.features.auth === "off") return;
     const { auth, maintenance } = round.client(round.startApplication("setup"), "root");
     const ensure = async (call: () => Promise<void>): Promise<void> => {
@@ -124,7 +127,10 @@ export class ClusterRun {
       await ensure(() => auth.grantRole(username, username));
     }
     await ensure(() => auth.grantPermission("app", "readwrite", { prefix: "" }));
-    if (round.features.auth === "on") await ensure(() => auth.enable());
+    if (round.features.auth === "on") {
+      await ensure(() => auth.enable());
+      round.noteEffect("authentication");
+    }
     // Any fault may lead to a recovery, which must not lose the users.
     if (founders.some(({ flags }) => flags.has("archive-auto-recover")))
       await round.insist(() => maintenance.waitForArchive());

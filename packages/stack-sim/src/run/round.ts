@@ -16,6 +16,7 @@ import {
 import { pause } from "@quorate/foundation";
 import type { RandomStream, RandomStreams } from "@quorate/sim";
 import type { Application, ServerMachine, Testbed } from "@quorate/testkit/testbed";
+import { type Effect, effectMark } from "./overlaps.ts";
 
 /** When a feature is enabled: never, before the first round, or by an operator during a round. */
 export type FeatureMode = "off" | "on" | "later";
@@ -43,6 +44,8 @@ export type RunContext = {
   readonly recorder: Recorder;
   /** In [0, 1); see {@link Round.nextOf}. */
   readonly phase?: number;
+  /** See {@link Round.isCombined}. */
+  readonly isCombined?: boolean;
   /** See {@link Round.remember}. */
   readonly memory: Map<string, unknown>;
 };
@@ -52,8 +55,6 @@ export type Workload = {
   readonly name: string;
   /** The share of long, mixed runs that include it, in percent. */
   readonly percent: number;
-  /** A seed that draws one of these workloads does not draw this one. They must precede it in the list of all workloads. */
-  readonly excludedBy?: readonly string[];
   /** Whether it runs only in the simulator. */
   readonly needsInfrastructure?: boolean;
   /** The titles of its invariants, by ID. */
@@ -135,6 +136,21 @@ export class Round {
   /** Resolves when the faults and operations are over and every enabled server serves linearizable reads. */
   get healed(): Promise<void> {
     return this.state.healed.promise;
+  }
+
+  /** Whether any operators may share the run. Each then does one task, and must expect that another has replaced the cluster. */
+  get isCombined(): boolean {
+    return this.context.isCombined === true;
+  }
+
+  /** The number of tasks that an operator does even if the active phase is over. */
+  get tasksMin(): number {
+    return this.isCombined ? 1 : 2;
+  }
+
+  /** Whether the servers start with this flag. */
+  hasFlag(flag: string): boolean {
+    return this.testbed.machines.every(({ flags }) => flags.has(flag));
   }
 
   /** True time. */
@@ -271,7 +287,8 @@ export class Round {
 
   /** Takes the choices in turn. The runs of one kind start at evenly spread positions, so that a few runs try every choice. */
   nextOf<Choice>(name: string, choices: readonly Choice[]): Choice {
-    const { phase = this.random.next() / 2 ** 32 } = this.context;
+    // With a common phase, the choices of two operators would depend on each other.
+    const phase = (this.isCombined ? undefined : this.context.phase) ?? this.random.next() / 2 ** 32;
     const cursor = this.remember(`next ${this.name} ${name}`, () => ({
       at: Math.floor(phase * choices.length),
     }));
@@ -286,6 +303,11 @@ export class Round {
   /** Reports a violation of an invariant that a rescue or a restore is allowed to break. */
   failUnlessRolledBack(invariant: string, text: string): void {
     if (!this.isRolledBack) this.fail(invariant, text);
+  }
+
+  /** Reports that a feature or an operation has been seen to take effect. */
+  noteEffect(effect: Effect): void {
+    this.context.recorder.mark(effectMark(effect));
   }
 
   /** Reports that a check has used up its work budget. The campaign's summary counts the run as unknown. */

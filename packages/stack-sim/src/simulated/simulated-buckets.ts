@@ -19,6 +19,8 @@ type ActiveFault = { readonly fault: BucketFault; readonly ips: readonly string[
 const lossFates = ["delivered", "delivered", "delivered", "request lost", "response lost", "late"] as const;
 
 export class SimulatedBuckets {
+  /** How often each IP address has tried to write the head of an archive. */
+  readonly headWrites = new Map<string, number>();
   private readonly clock: Clock;
   private readonly random: RandomStream;
   private readonly buckets = new Map<string, MemoryBucket>();
@@ -56,9 +58,11 @@ export class SimulatedBuckets {
     const { clock, random } = this;
     const has = (wanted: BucketFault): boolean =>
       [...this.faults].some(({ fault, ips }) => fault === wanted && (ips?.includes(ip) ?? true));
-    return (_request, apply) =>
+    return (request, apply) =>
       new Promise((resolve, reject) => {
         if (!gate.isAlive) return;
+        if (request.method === "put" && request.key === "head")
+          this.headWrites.set(ip, (this.headWrites.get(ip) ?? 0) + 1);
         const fate = has("outage") ? "request lost" : has("loss") ? random.pick(lossFates) : "delivered";
         const travelMsMax = has("delay") ? random.pick([50, 200, 1000]) : 5;
         const [thereMs, backMs] = [random.between(1, travelMsMax), random.between(1, travelMsMax)];

@@ -30,7 +30,7 @@ import {
   type Running,
   World,
 } from "@quorate/sim";
-import { DiskError, MemoryDisk } from "@quorate/storage";
+import { DataPaths, DiskError, MemoryDisk } from "@quorate/storage";
 import type { StoreHost } from "@quorate/store-member/node";
 import {
   type Application,
@@ -237,7 +237,7 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
   }
 
   damageDatabase(machine: SimulatedMachine, damage: RecordDamage): boolean {
-    const path = `${machine.flags.get("data-dir")}/state/data.mdb`;
+    const path = new DataPaths({ dataDir: machine.flags.get("data-dir") as string }).stateFile;
     const isDamaged = orNull(() => JournalBackend.damage(machine.machine.disk.memory, path, damage)) ?? false;
     if (isDamaged) machine.damageCount++;
     return isDamaged;
@@ -259,6 +259,10 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
 
   bucketFor({ clock }: StoreHost, url: string): Bucket {
     return this.buckets.client(url, this.bucketUsers.get(clock) as BucketUser);
+  }
+
+  headWrites({ ip }: SimulatedMachine): number {
+    return this.buckets.headWrites.get(ip) ?? 0;
   }
 
   copyBucket(url: string): Bucket {
@@ -576,7 +580,7 @@ class SimulatedMachine implements ServerMachine {
   }
 
   hasData(dataDir: string): boolean {
-    return orNull(() => this.machine.disk.memory.names(`${dataDir}/log`))?.includes("identity") ?? false;
+    return orNull(() => this.machine.disk.memory.contents(new DataPaths({ dataDir }).identityFile)) !== null;
   }
 
   noteExit(message: string, isCausedByFault: boolean): void {

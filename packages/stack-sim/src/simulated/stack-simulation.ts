@@ -8,8 +8,9 @@ import { FaultDriver, pickInRotation, type World } from "@quorate/sim";
 import { encryptionOperator } from "../operators/encryption/encryption.ts";
 import { featuresOf, workloadsOf } from "../plan.ts";
 import { ClusterRun, RunAborted } from "../run/cluster-run.ts";
+import { withOverlaps } from "../run/overlaps.ts";
 import { type Recorder, undecidedMark } from "../run/round.ts";
-import { runKinds } from "../run-kinds.ts";
+import { operatorPercents, runKinds } from "../run-kinds.ts";
 import { applicationFaults } from "./application-faults.ts";
 import { SimulatedTestbed } from "./simulated-testbed.ts";
 
@@ -84,7 +85,7 @@ export class StackSimulation {
       verdict,
       hash: world.witness.hash.value,
       virtualUs: world.time.nowUs,
-      coverage: this.marks,
+      coverage: withOverlaps(this.marks),
       figures: {
         entries: world.time.steps,
         observations: world.witness.count,
@@ -109,6 +110,7 @@ export class StackSimulation {
       features: featuresOf(plan),
       streams: world.streams,
       memory: new Map(),
+      isCombined: plan.workload.parameters["combined"] === true,
       phase: pickInRotation(plan.seed, runKinds).phase,
     };
     const workloads = workloadsOf(plan);
@@ -119,6 +121,8 @@ export class StackSimulation {
       begin: () => faults.start(testbed.clock.now()),
       end: () => faults.end(),
     });
-    if (isRolledBack) await run.round(plan.safetyMs / 4, { begin: () => undefined, end: () => undefined });
+    if (!isRolledBack) return;
+    const again = workloads.filter(({ name }) => !(context.isCombined && name in operatorPercents));
+    await run.round(plan.safetyMs / 4, { begin: () => undefined, end: () => undefined }, again);
   }
 }

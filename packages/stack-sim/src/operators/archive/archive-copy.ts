@@ -20,6 +20,7 @@ export const archiveInvariants = {
   XV6: "two incarnations of a cluster never serve at once",
   XV7: "a recovery loses no more than documented",
   XV8: "a cluster recovers by itself",
+  XV9: "an isolated or copied member never claims the archive or serves",
 };
 
 export class ArchiveCopy {

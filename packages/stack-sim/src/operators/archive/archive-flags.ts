@@ -38,3 +38,6 @@ export function archiveMs(round: Round, flag: "lag" | "retention" | "outage-limi
 function flagOf({ testbed }: Round, flag: string): string {
   return testbed.machines[0]?.flags.get(flag) ?? "";
 }
+
+/** Set in the memory of a run whose operators cannot finish without the bucket. */
+export const bucketIsNeeded = "the bucket is needed";

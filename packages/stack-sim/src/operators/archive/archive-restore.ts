@@ -9,14 +9,15 @@ import { OperationError, restoreArchive } from "@quorate/operations";
 import { operationHostOn } from "@quorate/operations/on-host";
 import { type Application, infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
+import { provideAllKeys } from "../encryption/key-files.ts";
 import { retire } from "../provisioning.ts";
 import { grow } from "../recovery/disaster.ts";
-import { addressOf, startFounder } from "../recovery/new-cluster.ts";
+import { addressOf, clusterNames, startFounder } from "../recovery/new-cluster.ts";
 import { createDataDirectory } from "../recovery/offline-tools.ts";
 import { orOperationError } from "../recovery/snapshot-contents.ts";
 import { readKeys, type StoredKey, WriteLedger, writeKeys } from "../recovery/write-ledger.ts";
 import { ArchiveCopy, archiveInvariants } from "./archive-copy.ts";
-import { archiveOf, setArchiveFlags, weekMs } from "./archive-flags.ts";
+import { archiveOf, bucketIsNeeded, setArchiveFlags, weekMs } from "./archive-flags.ts";
 
 /** One incarnation of the cluster. `inherited` has the revision up to which it has the writes of each earlier one. */
 type Generation = {
@@ -30,19 +31,27 @@ export const archiveRestoreOperator: Workload = {
   percent: 0,
   needsInfrastructure: true,
   invariants: archiveInvariants,
-  prepare: (context) => setArchiveFlags(context, [weekMs]),
+  prepare(context) {
+    context.memory.set(bucketIsNeeded, true);
+    return setArchiveFlags(context, [weekMs]);
+  },
   async run(round) {
     if (round.number > 1) return;
     const history = new RestoredCluster(round);
-    const size = round.enabledMachines.length;
-    await round.operate(() =>
-      round.exclusively("membership", async () => {
-        for (let left = round.nextOf("restores", [1, 2]); left > 0; left--) await history.loseAndRestore();
+    await round.operate(async () => {
+      if (round.isCombined) await round.think(round.random.below(round.activeMs));
+      await round.exclusively("membership", async () => {
+        const size = round.enabledMachines.length;
+        if (round.isCombined) await provideAllKeys(round);
+        for (let left = round.nextOf("restores", [1, round.tasksMin]); left > 0; left--)
+          await history.loseAndRestore();
         await grow(round, history.connect(), size);
-      }),
-    );
+        // The next operator may begin another generation, or another archive.
+        if (round.isCombined) await history.checkArchive();
+      });
+    });
     await round.healed;
-    await history.checkArchive();
+    if (!round.isCombined) await history.checkArchive();
   },
 };
 
@@ -84,7 +93,7 @@ class RestoredCluster {
       round.fail("XV1", `a restore of revision ${kept} reports revision ${report.revision}`);
     if (target === null && kept < confirmed)
       round.fail("XV3", `revision ${confirmed} was reported as archived, but the archive ends at ${kept}`);
-    await startFounder({ round, token: "etcd-cluster" }, machine, dataDir, [machine]);
+    await startFounder({ round, token: clusterNames(round).token }, machine, dataDir, [machine]);
     const client = this.connect();
     const { keys, revision } = await round.insist(() => readKeys(client, round.prefix));
     const { raftTerm } = await round.insist(() => client.maintenance.status({ endpoint: machine.clientUrl }));
@@ -94,6 +103,8 @@ class RestoredCluster {
         `the restored cluster has revision ${revision} and term ${raftTerm}, after ${JSON.stringify(this.used)}`,
       );
     this.compare(keys, kept, "the cluster that was restored to");
+    round.noteEffect("archive");
+    round.noteEffect("archive restore");
     this.used = { revision, term: raftTerm };
     this.begin(report?.newRevision ?? revision - 1_000_000, this.lineageOf(kept));
   }

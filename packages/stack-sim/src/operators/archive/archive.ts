@@ -10,7 +10,7 @@ import { untilHealed } from "../../run/until-healed.ts";
 import { keyFilesOf } from "../encryption/key-files.ts";
 import { differenceToCluster, WriteLedger, writeKeys } from "../recovery/write-ledger.ts";
 import { ArchiveCopy, archiveInvariants } from "./archive-copy.ts";
-import { archiveMs, setArchiveFlags, weekMs } from "./archive-flags.ts";
+import { archiveMs, bucketIsNeeded, setArchiveFlags, weekMs } from "./archive-flags.ts";
 
 export const archiveOperator: Workload = {
   name: "archive",
@@ -27,7 +27,7 @@ export const archiveOperator: Workload = {
       round.think(random.below(round.activeMs)).then(() => auditor.audit()),
     ]);
     // The cluster must heal, and every operator must finish, without the bucket.
-    const isAbsent = random.chance(250_000);
+    const isAbsent = random.chance(250_000) && !round.remember(bucketIsNeeded, () => false);
     if (isAbsent) await round.think(random.below(round.activeMs));
     const unblock = isAbsent ? infrastructureOf(round.testbed).blockBuckets() : null;
     await round.healed;
@@ -35,6 +35,7 @@ export const archiveOperator: Workload = {
     if (isAbsent) round.mark("healed without the bucket");
     await work;
     await auditor.untilCaughtUp();
+    round.noteEffect("archive");
     await auditor.audit();
   },
 };

@@ -37,6 +37,7 @@ export const authOperator: Workload = {
       await prober.close();
     }
     await round.healed;
+    round.noteEffect("authentication");
     // A rescue or a restore may have undone it.
     if (round.isRolledBack) await administrator.setEnabled(true);
     await administrator.checkListings();

@@ -21,7 +21,6 @@ const versionTables = [13, 14, 15];
 export const damageOperator: Workload = {
   name: "damage",
   percent: 35,
-  excludedBy: ["disaster"],
   needsInfrastructure: true,
   invariants: {
     XR1: "a damaged member becomes whole and serves again",
@@ -43,7 +42,7 @@ export const damageOperator: Workload = {
     const ends = round.testbed.machines.map((machine) => followRepairs(round, machine, scrubs));
     await round.operate(async () => {
       await round.think(50 + round.random.below(round.activeMs / 2));
-      for (let count = 0; round.isActive || count < 2; count++) {
+      for (let count = 0; round.isActive || count < round.tasksMin; count++) {
         await round.exclusively("membership", () =>
           OperatorSession.run(round, application, (session) => damageAndWait(session, scrubs)),
         );
@@ -64,6 +63,7 @@ function followRepairs(round: Round, machine: ServerMachine, scrubs: Map<ServerM
     if (event.kind === "scrub-finished" && event.damaged === 0)
       scrubs.set(machine, round.nowMs - event.durationMs);
     if (event.kind !== "repaired") return;
+    round.noteEffect("repair");
     round.mark(`repaired, state ${event.from}`);
     if (event.fetchedEntries > 0) round.mark("entries fetched");
     const damages = infrastructure.damageCount(machine);

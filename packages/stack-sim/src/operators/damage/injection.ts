@@ -4,6 +4,7 @@
 
 import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
+import { pathsOf } from "../provisioning.ts";
 import { type Batch, batchesIn, sectorBytes } from "./log-batches.ts";
 
 /** Damages one of the batches that `isAllowed` accepts, and returns it; null if there is none. */
@@ -13,7 +14,7 @@ export async function damageLog(
   isAllowed: (batch: Batch) => boolean,
 ): Promise<Batch | null> {
   const { random } = round;
-  const files = await machine.readFiles(logDirectoryOf(machine));
+  const files = await machine.readFiles(pathsOf(machine).logDir);
   const batches = batchesIn(files);
   // Recent entries are the most likely to be needed.
   const allowed = batches.filter(isAllowed).slice(-random.pick([1, 4, 20, 1000]));
@@ -29,7 +30,7 @@ export async function damageLog(
 }
 
 export async function damageSnapshot(round: Round, machine: ServerMachine): Promise<boolean> {
-  const files = await machine.readFiles(logDirectoryOf(machine));
+  const files = await machine.readFiles(pathsOf(machine).logDir);
   const [file, bytes] = [...files].findLast(([name]) => name.startsWith("snapshot-")) ?? [];
   if (file === undefined || bytes === undefined || bytes.length === 0) return false;
   round.note(
@@ -75,7 +76,7 @@ function damageFile(
   mayZero: boolean,
 ): string {
   const { position, bytes, how } = drawDamage(round, files.get(file) as Uint8Array, at, mayZero);
-  infrastructureOf(round.testbed).overwrite(machine, `${logDirectoryOf(machine)}/${file}`, position, bytes);
+  infrastructureOf(round.testbed).overwrite(machine, `${pathsOf(machine).logDir}/${file}`, position, bytes);
   return `${how} of ${file}`;
 }
 
@@ -92,8 +93,4 @@ function drawDamage(
   }
   const bytes = Uint8Array.from(contents.subarray(at, at + 1), (byte) => byte ^ (1 << random.below(8)));
   return { position: at, bytes, how: `flipped a bit in byte ${at}` };
-}
-
-function logDirectoryOf({ flags }: ServerMachine): string {
-  return `${flags.get("data-dir")}/log`;
 }

@@ -8,6 +8,7 @@ import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
 import { untilHealed } from "../../run/until-healed.ts";
 import { type OperatorSession, onlyAt } from "../operator-session.ts";
+import { pathsOf } from "../provisioning.ts";
 import { batchesIn } from "./log-batches.ts";
 
 /** The files of some folders of a data directory. */
@@ -68,7 +69,7 @@ export async function loseTail(session: OperatorSession, victim: ServerMachine):
 
 /** Zeroes the batches of the last segment that no durable mark proves. */
 async function zeroTail(round: Round, machine: ServerMachine): Promise<void> {
-  const directory = `${machine.flags.get("data-dir")}/log`;
+  const directory = pathsOf(machine).logDir;
   const files = await machine.readFiles(directory);
   const numberAt = (file: string, position: number): number =>
     Buffer.from(files.get(file)?.subarray(position, position + 4) ?? []).readUInt32LE();
@@ -127,7 +128,7 @@ async function putBack(round: Round, machine: ServerMachine, copy: Copy): Promis
   // An empty overwrite counts the damage, so that a repair is expected.
   infrastructureOf(round.testbed).overwrite(
     machine,
-    `${machine.flags.get("data-dir")}/log/state-a`,
+    `${pathsOf(machine).logDir}/state-a`,
     0,
     new Uint8Array(0),
   );

@@ -73,6 +73,7 @@ async function operate(round: Round, files: KeyFiles, secrets: Secrets, client: 
     round.mark("enabled by a rolling restart");
   }
   await operator.untilActive();
+  round.noteEffect("encryption");
   // A round that follows a rescue only checks the recovered cluster.
   for (
     let rotations = 0;

@@ -75,6 +75,7 @@ export async function compact(session: OperatorSession): Promise<void> {
   );
   if (outcome.kind !== "ok") return;
   round.mark("compacted");
+  round.noteEffect("maintenance");
   const impossible = {
     "a read before it": () => client.get(operatorKey, { revision: revision - 1 }),
     "the same compaction": () => client.compact(revision),

@@ -40,6 +40,7 @@ export async function isolateAndReinstate(session: OperatorSession, late: LateEf
   );
   if (outcome.kind === "ok") {
     round.mark("isolated");
+    round.noteEffect("isolation");
     if (isNeeded && !force) round.fail("XM7", `the only voter ${machine.name} was isolated without force`);
     await expectIsolated(session, machine);
   } else if (rejectionIn(outcome.error)?.code === "refused") {
@@ -101,7 +102,7 @@ async function reportsIsolation(session: OperatorSession, machine: ServerMachine
 }
 
 /** One attempt to reinstate a machine's member through a member. True if there is nothing left to do. */
-async function reinstate(
+export async function reinstate(
   session: OperatorSession,
   machine: ServerMachine,
   through: ServerMachine,

@@ -37,6 +37,7 @@ export async function transferLeadership(session: OperatorSession): Promise<void
   }
   if (!isLeader || targetId === before.leader) return;
   round.mark("leadership transferred");
+  round.noteEffect("maintenance");
   const after = await session.status(target);
   if (after?.header?.memberId !== targetId) return;
   // The target may have lost its leadership again, but only in a still later term.

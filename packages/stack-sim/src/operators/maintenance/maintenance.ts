@@ -8,7 +8,7 @@ import { OperatorSession } from "../operator-session.ts";
 import { exceedQuota, expectNoCorruption, raiseAndDisarm } from "./alarms.ts";
 import { compact, compareHashes, readStatuses, sendInvalidRequests, verify } from "./inspection.ts";
 import { isolateAndReinstate } from "./isolation.ts";
-import type { LateEffects } from "./late-effects.ts";
+import { type LateEffects, lateEffectsOf } from "./late-effects.ts";
 import { transferLeadership } from "./leadership.ts";
 import { rollingRestart, stopLeader } from "./restarts.ts";
 
@@ -51,7 +51,7 @@ export const maintenanceOperator: Workload = {
   },
   async run(round) {
     const application = round.startApplication("operator");
-    const late: LateEffects = new Map();
+    const late = lateEffectsOf(round);
     const run = (task: Task): Promise<void> =>
       OperatorSession.run(round, application, (session) => task(session, late));
     const repeat = async (countMin: number, step: () => Promise<void>): Promise<void> => {
@@ -68,7 +68,8 @@ export const maintenanceOperator: Workload = {
         repeat(5, () => run(round.nextOf("routine", routineTasks))),
       ]);
       await Promise.all([tasks, undoLateEffects(round, application, late, tasks)]);
-      await round.exclusively("membership", () => run(stopLeader));
+      if (!round.isCombined || round.random.chance(200_000))
+        await round.exclusively("membership", () => run(stopLeader));
     });
     await round.healed;
     await run(expectNoCorruption);

@@ -41,6 +41,7 @@ async function change(
     if (isDone(members)) {
       if (outcomes.every((kind) => kind === "refused"))
         round.fail("XM2", `"${what}" was rejected but took effect`);
+      round.noteEffect("membership change");
       return members;
     }
     if (successes > 0)

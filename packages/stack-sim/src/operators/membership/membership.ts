@@ -7,6 +7,8 @@ import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
 import { OperatorSession, onlyAt, operatorKey } from "../operator-session.ts";
 import { memberOn, spareMachines, wipe } from "../provisioning.ts";
+import { removedByOperator } from "../self-forming/history-check.ts";
+import { settle } from "../self-forming/settling.ts";
 import {
   add,
   decommission,
@@ -109,16 +111,32 @@ export const membershipOperator: Workload = {
       round.exclusively("membership", () => OperatorSession.run(round, application, task));
     await round.operate(async () => {
       await round.pace(3000);
-      for (let count = 0; round.isActive || count < 2; count++) {
-        await locked((session) => runTask(session, moved));
+      for (let count = 0; round.isActive || count < round.tasksMin; count++) {
+        await locked((session) =>
+          round.hasFlag("join") ? removeBesideAutopilot(session) : runTask(session, moved),
+        );
         await round.think(50 + round.random.below(round.activeMs / 2));
       }
       await locked(removeStrays);
     });
     await round.healed;
-    await OperatorSession.run(round, application, compareLists);
+    if (!round.hasFlag("join")) await OperatorSession.run(round, application, compareLists);
   },
 };
+
+/** Removes a running member of a self-forming cluster. It must set its data aside, and return under a new ID. */
+async function removeBesideAutopilot(session: OperatorSession): Promise<void> {
+  const { round } = session;
+  const members = await settle(session);
+  if (members.filter(({ isLearner }) => !isLearner).length < 3) return;
+  const placed = await pickLeaderOrAny(session, place(round, members));
+  round.wipedMachines.add(placed.machine);
+  removedByOperator(round).add(Number(placed.member.id));
+  await remove(session, placed);
+  if ((await settle(session)).some(({ id }) => id === placed.member.id))
+    round.fail("XM4", `${placed.machine.name} has returned with its removed ID`);
+  round.mark("removed beside the autopilot");
+}
 
 async function runTask(session: OperatorSession, moved: Set<bigint>): Promise<void> {
   const { round, client } = session;

@@ -52,6 +52,7 @@ export async function replace(
     round.fail("XM3", `${report}, but the members are ${describeMembers(members)}`);
   }
   await joining;
+  round.noteEffect("membership change");
   await decommission(session, old.machine);
   return { member: fresh ?? old.member, machine: spare };
 }

@@ -63,6 +63,7 @@ async function saveRepeatedly(round: Round, application: Application, ledger: Wr
       round.fail("XB3", `${saved.length} saves succeeded, and left these files: ${names}`);
     if (saved.length === 0) continue;
     round.mark(saved.length === 1 ? "saved" : "saved twice at once");
+    round.noteEffect("backup");
     const bytes = await readBytes(host.disk, path);
     if (!saved.some((one) => one.bytes === bytes.length))
       round.fail("XB1", `the snapshot has ${bytes.length} bytes, which no save reported`);

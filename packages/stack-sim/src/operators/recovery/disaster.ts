@@ -3,11 +3,16 @@
  */
 
 import type { Client } from "@quorate/client";
+import { clusterIdOf } from "@quorate/member";
 import type { Application, ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
 import { provideAllKeys } from "../encryption/key-files.ts";
+import { OperatorSession } from "../operator-session.ts";
 import { addMember, memberOn, readMembership, retire, spareMachines } from "../provisioning.ts";
+import { assignAddresses, publish } from "../self-forming/addresses.ts";
+import { settle } from "../self-forming/settling.ts";
 import type { Recovery, Scene } from "./new-cluster.ts";
+import { clusterNames } from "./new-cluster.ts";
 import { forceNewCluster, rescue } from "./rescue.ts";
 import { restore, takeBackup } from "./restore.ts";
 import { readKeys, WriteLedger, writeKeys } from "./write-ledger.ts";
@@ -23,16 +28,16 @@ export const disasterOperator: Workload = {
   async run(round) {
     // The round that follows a simulated disaster checks the recovered cluster with all invariants in force.
     if (round.testbed.isSimulated && round.number > 1) return;
-    const ledger = new WriteLedger(`${round.prefix}keys/`);
-    const writer = new AbortController();
-    const writing = writeKeys(round, ledger, writer.signal);
-    const stopWriting = (): Promise<void> => {
-      writer.abort();
-      return writing;
-    };
+    // Another operator's rollback would invalidate the ledger, so in a combined run it begins under the lock.
+    const early = round.isCombined ? null : startWriter(round, "keys");
     await round.operate(async () => {
       await round.think(round.activeMs * 0.2 + round.random.below(round.activeMs * 0.5));
-      await round.exclusively("membership", () => loseAndRecover(round, ledger, stopWriting));
+      const labels =
+        round.isCombined && round.random.chance(250_000) ? ["first", "second"] : [String(round.number)];
+      for (const label of labels)
+        await round.exclusively("membership", () =>
+          loseAndRecover(round, label, early ?? startWriter(round, label)),
+        );
     });
     await round.healed;
     const client = round.client(round.startApplication("clean-up"));
@@ -43,11 +48,20 @@ export const disasterOperator: Workload = {
 /** How an old member exits when the new cluster rejects it. */
 const rejectedExit = /removed|another cluster|earlier cluster/;
 
-async function loseAndRecover(
-  round: Round,
-  ledger: WriteLedger,
-  stopWriting: () => Promise<void>,
-): Promise<void> {
+type Writer = { readonly ledger: WriteLedger; readonly stopWriting: () => Promise<void> };
+
+function startWriter(round: Round, name: string): Writer {
+  const ledger = new WriteLedger(`${round.prefix}${name}/`);
+  const writer = new AbortController();
+  const writing = writeKeys(round, ledger, writer.signal);
+  const stopWriting = (): Promise<void> => {
+    writer.abort();
+    return writing;
+  };
+  return { ledger, stopWriting };
+}
+
+async function loseAndRecover(round: Round, label: string, { ledger, stopWriting }: Writer): Promise<void> {
   const { random } = round;
   const way = round.nextOf("way", ["rescue", "restore", "rescue-several", "force", "restore"] as const);
   const bump = random.pick([0, 100_000, 1_000_000_000, 1_000_000_000]);
@@ -57,11 +71,13 @@ async function loseAndRecover(
     ServerMachine,
     ...ServerMachine[],
   ];
-  const names = round.remember("cluster token", () => ({ token: "etcd-cluster" }));
+  const names = clusterNames(round);
   const oldToken = names.token;
   const keepsToken = way === "force" || (way === "restore" && random.below(3) === 0);
-  names.token = keepsToken ? oldToken : `cluster-${round.number}`;
-  const scene: Scene = { round, oldMachines, oldToken, token: names.token, bump };
+  names.token = keepsToken ? oldToken : `cluster-${label}`;
+  const members = round.hasFlag("join") ? await settle(new OperatorSession(round, application)) : [];
+  const hasStandbys = members.some(({ isLearner }) => isLearner);
+  const scene: Scene = { round, label, hasStandbys, oldMachines, oldToken, token: names.token, bump };
 
   // The survivor must at least have the users and the membership.
   await readMembership(round, round.client(application, "root", { endpoints: [survivor.clientUrl] }));
@@ -73,9 +89,10 @@ async function loseAndRecover(
   round.mark(way);
   await lose(round, survivor, others);
   await stopWriting();
+  const oldArchive = survivor.flags.get("archive");
   // The new cluster needs another archive.
   for (const { flags } of round.testbed.machines)
-    if (flags.has("archive")) flags.set("archive", `s3://memory/after-${round.number}`);
+    if (flags.has("archive")) flags.set("archive", `s3://memory/after-${label}`);
 
   let recovery: Recovery;
   if (backup !== null) recovery = await restore(scene, backup);
@@ -89,10 +106,15 @@ async function loseAndRecover(
   const endpoints = recovery.founders.map(({ clientUrl }) => clientUrl);
   const client = round.client(application, "root", { endpoints });
   await checkRecovered(scene, client, recovery, ledger);
+  round.noteEffect(way === "force" ? way : way === "restore" ? "snapshot restore" : "rescue");
   // One old member has no quorum. A majority of them would be a second cluster, which nothing can prevent.
   const old = oldMachines.find(({ isEnabled }) => !isEnabled);
-  if (old !== undefined && oldMachines.length > 2 && random.below(2) === 0)
-    await bringBack(round, application, old);
+  if (
+    old !== undefined &&
+    oldMachines.length - members.filter(({ isLearner }) => isLearner).length > 2 &&
+    random.below(2) === 0
+  )
+    await bringBack(round, application, old, oldArchive);
   await recovery.startRest?.();
   await grow(round, client, oldMachines.length);
   survivor.flags.delete("force-new-cluster");
@@ -142,9 +164,18 @@ async function checkRecovered(
 }
 
 /** Starts a member of the old cluster with its old data. It must not serve. */
-async function bringBack(round: Round, application: Application, machine: ServerMachine): Promise<void> {
+async function bringBack(
+  round: Round,
+  application: Application,
+  machine: ServerMachine,
+  oldArchive: string | undefined,
+): Promise<void> {
   round.note(`the old member ${machine.name} comes back`);
   machine.expectedExits.add(rejectedExit);
+  // With automatic recovery, the new archive would tell it to join.
+  const newArchive = machine.flags.get("archive");
+  if (oldArchive !== undefined && round.hasFlag("archive-auto-recover"))
+    machine.flags.set("archive", oldArchive);
   machine.start();
   const client = round.client(application, "root", {
     endpoints: [machine.clientUrl],
@@ -157,10 +188,12 @@ async function bringBack(round: Round, application: Application, machine: Server
   round.mark("old member came back");
   await machine.stop("kill");
   machine.expectedExits.delete(rejectedExit);
+  if (newArchive !== undefined) machine.flags.set("archive", newArchive);
 }
 
 /** Adds voters, one at a time, and wipes the machines that stay unused. */
 export async function grow(round: Round, client: Client, size: number): Promise<void> {
+  if (round.hasFlag("join")) return growByJoining(round, client, size);
   for (;;) {
     const { members } = await readMembership(round, client);
     const machines = round.enabledMachines;
@@ -172,8 +205,35 @@ export async function grow(round: Round, client: Client, size: number): Promise<
     const spare = spareMachines(round, members);
     if (members.length >= size) {
       for (const machine of spare) await retire(round, machine);
+      // The next operator expects that all members vote.
+      if (!round.isCombined) return;
+      const session = new OperatorSession(round, round.startApplication("operator"));
+      for (const machine of machines) await session.untilVoting(machine);
       return;
     }
     await addMember(round, client, round.random.pick(spare), "voter");
   }
+}
+
+/** Starts empty nodes, which join a self-forming cluster by themselves. */
+async function growByJoining(round: Round, client: Client, size: number): Promise<void> {
+  const { machines } = round.testbed;
+  const { clusterId } = await readMembership(round, client);
+  const { token } = clusterNames(round);
+  for (const { flags } of machines) {
+    flags.set("initial-cluster-token", token).delete("initial-cluster-id");
+    if (clusterId !== clusterIdOf(token).toString(16)) flags.set("initial-cluster-id", clusterId);
+  }
+  const spare = machines.filter(({ isEnabled }) => !isEnabled);
+  for (const machine of spare) await retire(round, machine);
+  const session = new OperatorSession(round, round.startApplication("platform"));
+  // Fewer start at once than could found a cluster of their own.
+  const atOnce = Math.max(1, Number(machines[0]?.flags.get("bootstrap-expect")) - 1);
+  do {
+    const added = spare.splice(0, Math.min(atOnce, size - round.enabledMachines.length));
+    assignAddresses(round, added);
+    for (const machine of added) machine.start();
+    publish(round, round.enabledMachines);
+    await settle(session);
+  } while (round.enabledMachines.length < size);
 }

@@ -5,12 +5,17 @@
 import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
 import { wipe } from "../provisioning.ts";
+import { publish } from "../self-forming/addresses.ts";
 
 /** The lost cluster, and the operator's choices for the new one. */
 export type Scene = {
   readonly round: Round;
-  /** The machines of the old voters. */
+  /** The machines of the old members. */
   readonly oldMachines: readonly ServerMachine[];
+  /** Whether some of those machines have no vote. */
+  readonly hasStandbys: boolean;
+  /** Distinguishes the directories of this disaster from those of others. */
+  readonly label: string;
   readonly oldToken: string;
   readonly token: string;
   /** Revisions to skip. */
@@ -41,7 +46,7 @@ export function addressOf(machine: ServerMachine): string {
 }
 
 function peerUrlOf({ flags }: ServerMachine): string {
-  return flags.get("initial-advertise-peer-urls") as string;
+  return (flags.get("initial-advertise-peer-urls") ?? flags.get("listen-peer-urls")) as string;
 }
 
 /** Deletes a machine's old data, and starts it from a rescued or restored directory. */
@@ -56,9 +61,15 @@ export async function startFounder(
   flags.set("data-dir", dataDir);
   flags.set("name", machine.name);
   flags.set("initial-cluster-token", token);
-  flags.set("initial-cluster", founders.map((one) => `${one.name}=${peerUrlOf(one)}`).join(","));
+  if (flags.has("join")) publish(round, founders);
+  else flags.set("initial-cluster", founders.map((one) => `${one.name}=${peerUrlOf(one)}`).join(","));
   flags.delete("initial-cluster-state");
   flags.delete("initial-cluster-id");
   round.note(`starting ${machine.name} from ${dataDir}`);
   machine.start();
+}
+
+/** The token of the current cluster. */
+export function clusterNames(round: Round): { token: string } {
+  return round.remember("cluster token", () => ({ token: "etcd-cluster" }));
 }

@@ -3,10 +3,11 @@
  */
 
 import { OperationError } from "@quorate/operations";
-import { DiskError } from "@quorate/storage";
+import { DataPaths, DiskError } from "@quorate/storage";
 import type { StoreHost } from "@quorate/store-member/node";
 import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
+import { pathsOf } from "../provisioning.ts";
 import { writeBytes } from "./snapshot-contents.ts";
 
 /** Runs a tool until it ends without a power failure or a disk fault. Returns its value or its OperationError. */
@@ -99,9 +100,9 @@ export async function copyData(
   disk: StoreHost["disk"],
   directory: string,
 ): Promise<void> {
-  const parts = ["log", "state"].map(async (part) => ({
-    target: `${directory}/${part}`,
-    files: await from.readFiles(`${from.flags.get("data-dir")}/${part}`),
+  const parts = (["logDir", "stateDir"] as const).map(async (part) => ({
+    target: new DataPaths({ dataDir: directory })[part],
+    files: await from.readFiles(pathsOf(from)[part]),
   }));
   const contents = await Promise.all(parts);
   await disk.removeTree(directory);

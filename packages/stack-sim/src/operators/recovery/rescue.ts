@@ -29,7 +29,7 @@ export async function rescue(
   const run = others.length === 0 ? alone(machine) : await withCopies(round, machine, others, copies);
   const { report: rehearsed, sources } = await rehearse(scene, machine, run);
   await makeMistake(scene, machine, run);
-  const newDataDir = `${machine.directory}/data-${round.number}`;
+  const newDataDir = `${machine.directory}/data-${scene.label}`;
   const isDefault = bump === 1_000_000_000;
   const result = await createDataDirectory(round, machine, newDataDir, (host, signal) =>
     run(host, {
@@ -69,12 +69,12 @@ export async function forceNewCluster(scene: Scene, machine: ServerMachine): Pro
 
 /** Data from more members than a quorum can spare include every acknowledged write. */
 function recoveryOf(
-  { oldMachines }: Scene,
+  { oldMachines, hasStandbys }: Scene,
   machine: ServerMachine,
   report: StoreRescueReport,
   sources: number,
 ): Recovery {
-  const isComplete = 2 * sources >= oldMachines.length;
+  const isComplete = hasStandbys ? sources === oldMachines.length : 2 * sources >= oldMachines.length;
   const { revision, uncommitted } = report;
   return {
     founders: [machine],

@@ -40,12 +40,14 @@ export async function restore(scene: Scene, { bytes, revision }: Backup): Promis
   const { round, oldMachines, token, bump } = scene;
   const { random } = round;
   const founders =
-    random.below(3) === 0 ? random.sample(round.testbed.machines, random.pick([1, 3])) : oldMachines;
+    random.below(3) === 0 && !round.hasFlag("join")
+      ? random.sample(round.testbed.machines, random.pick([1, 3]))
+      : oldMachines;
   const members = founders.map((one) => ({ name: one.name, addresses: [addressOf(one)] }));
   const starts: (() => Promise<void>)[] = [];
   for (const machine of founders) {
     const { name, directory } = machine;
-    const [file, dataDir] = [`${directory}/snapshot.db`, `${directory}/data-${round.number}`];
+    const [file, dataDir] = [`${directory}/snapshot.db`, `${directory}/data-${scene.label}`];
     const report = await createDataDirectory(round, machine, dataDir, async (host, signal) => {
       await host.disk.createDirectory(directory);
       await host.disk.removeTree(file);

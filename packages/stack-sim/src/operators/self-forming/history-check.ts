@@ -7,6 +7,11 @@ import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
 import { checkChange } from "./decisions.ts";
 
+/** The IDs of the members that an operator has removed, which may leave fewer voters than wanted. */
+export function removedByOperator(round: Round): Set<number> {
+  return round.remember("removed by an operator", () => new Set<number>());
+}
+
 export class HistoryCheck {
   private readonly round: Round;
   /** Every configuration that any member has had, by version. */
@@ -29,6 +34,8 @@ export class HistoryCheck {
       // A standby that was removed for its silence sets its data aside.
       if (last !== undefined && last.id !== member.id) wipedMachines.add(machine);
       this.checked.set(machine, { id: member.id, length: history.length });
+      // A successor rewrites the history, and begins with fewer voters than wanted.
+      if (this.round.isRolledBack || this.round.number > 1) continue;
       this.compare(machine, history);
       this.checkVoters(machine, history);
     }
@@ -57,7 +64,10 @@ export class HistoryCheck {
       if (/(?:paused|resumed) by/.test(by)) isPaused = by.includes("paused by");
       wanted = Number(/set to (\d) voters/.exec(by)?.[1] ?? wanted);
       const voters = config.voters.length;
-      if (voters < Math.min(wanted, before))
+      const isOrdered = history[at - 1]?.config.voters.some(
+        (id) => removedByOperator(this.round).has(id) && !after.members.some((one) => one.id === id),
+      );
+      if (isOrdered !== true && voters < Math.min(wanted, before))
         this.round.fail("XS3", `configuration ${version} has ${voters} of ${wanted} wanted voters (${by})`);
       before = voters;
     }

@@ -3,9 +3,11 @@
  * a new cluster, and the name server is slow. None of it may harm the cluster.
  */
 
+import { DataDirectory } from "@quorate/storage";
 import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
-import { OperatorSession } from "../operator-session.ts";
+import { OperatorSession, onlyAt } from "../operator-session.ts";
+import { pathsOf } from "../provisioning.ts";
 import { copyData, removeTree, runToEnd } from "../recovery/offline-tools.ts";
 import { joinName, peerUrlOf } from "./addresses.ts";
 import { settle } from "./settling.ts";
@@ -14,7 +16,7 @@ import { settle } from "./settling.ts";
 type Task = (session: OperatorSession, spares: readonly ServerMachine[]) => Promise<void>;
 
 const otherName = "other-peers";
-const otherDataDir = "srv/other";
+export const otherDataDir = "srv/other";
 const foreignKey = "neighbours/foreign";
 
 const tasks: Readonly<Record<string, Task>> = {
@@ -60,6 +62,13 @@ const tasks: Readonly<Record<string, Task>> = {
     const { random } = round;
     const [stale, spare] = [random.pick(round.enabledMachines), random.pick(spares)];
     await clone(round, stale, spare);
+    const replaced = new Set<ServerMachine>();
+    const ends = round.enabledMachines.map((machine) =>
+      infrastructureOf(round.testbed).followEvents(machine, (event) => {
+        if (event.kind === "membership" && event.step === "identity-conflict" && event.cause === "replaced")
+          replaced.add(machine);
+      }),
+    );
     await whileStopped(round, [stale], async () => {
       // The flag is accepted only while nobody responds.
       await whileStopped(round, round.enabledMachines, async () => {
@@ -71,8 +80,15 @@ const tasks: Readonly<Record<string, Task>> = {
         await round.sleep(1000);
       });
       await useOutsiders(session, [spare]);
-      // Members that have met their successor wait until they are restarted.
-      await whileStopped(round, round.enabledMachines, () => round.sleep(1));
+      for (const end of ends) end();
+      const others = round.enabledMachines;
+      if (others.every((one) => replaced.has(one))) await expectStillReplaced(session, others);
+      await whileStopped(round, others, async () => {
+        for (const machine of others)
+          await runToEnd(round, machine, ({ disk }) =>
+            new DataDirectory(disk, pathsOf(machine)).clearVerdicts(["replaced"]),
+          );
+      });
     });
   },
   async "slow name server"(session) {
@@ -93,9 +109,12 @@ export const neighboursOperator: Workload = {
   name: "neighbours",
   percent: 60,
   needsInfrastructure: true,
-  invariants: { XN1: "copies and other clusters stay out" },
+  invariants: {
+    XN1: "copies and other clusters stay out",
+    XN2: "a replaced member stays out after a restart",
+  },
   async run(round) {
-    if (!round.testbed.machines.every(({ flags }) => flags.has("join"))) return;
+    if (!round.hasFlag("join")) return;
     const application = round.startApplication("operator");
     await round.operate(async () => {
       await round.pace(500);
@@ -117,9 +136,23 @@ async function runTask(session: OperatorSession): Promise<void> {
     round.fail("XN1", `after "${name}", the cluster has a key that was written to another`);
   for (const spare of spares) await removeTree(round, spare, otherDataDir);
   round.mark(name);
+  round.noteEffect("neighbours");
 }
 
-async function clone(round: Round, from: ServerMachine, to: ServerMachine): Promise<void> {
+/** Restarts a majority that has met its successor, which is gone now. */
+async function expectStillReplaced(
+  { round, client }: OperatorSession,
+  machines: readonly ServerMachine[],
+): Promise<void> {
+  await whileStopped(round, machines, () => round.sleep(1));
+  await round.sleep(2500);
+  const machine = round.random.pick(machines);
+  if ((await round.attempt(client.get(foreignKey, onlyAt(machine)))).kind === "ok")
+    round.fail("XN2", `${machine.name} had learned that it was replaced, and serves after a restart`);
+  round.mark("replaced members restarted");
+}
+
+export async function clone(round: Round, from: ServerMachine, to: ServerMachine): Promise<void> {
   await runToEnd(round, to, ({ disk }) => copyData(from, disk, otherDataDir));
 }
 
@@ -139,17 +172,17 @@ async function whileStopped(
 }
 
 /** The cluster's own clients do not know this port. */
-function clientUrlOf({ clientUrl }: ServerMachine): string {
+export function clientUrlOf({ clientUrl }: ServerMachine): string {
   return clientUrl.replace(/:\d+$/, ":3379");
 }
 
-function startOutsider(
+export function startOutsider(
   { testbed }: Round,
   machine: ServerMachine,
   given: Readonly<Record<string, string>>,
 ): void {
   const inherited = [...machine.flags].filter(([flag]) =>
-    /^(?:encryption|autopilot|bootstrap|bcrypt)/.test(flag),
+    /^(?:encryption|autopilot|bootstrap|bcrypt|initial-cluster-token)/.test(flag),
   );
   const flags = {
     ...Object.fromEntries(inherited),

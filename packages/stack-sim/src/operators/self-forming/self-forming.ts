@@ -106,7 +106,6 @@ const tasks: Readonly<Record<string, Task>> = {
 export const selfFormingOperator: Workload = {
   name: "self-forming",
   percent: 50,
-  excludedBy: ["membership", "disaster"],
   needsInfrastructure: true,
   invariants: {
     XS1: "the nodes form one cluster",
@@ -130,7 +129,7 @@ export const selfFormingOperator: Workload = {
     const locked = (work: (session: OperatorSession) => Promise<void>): Promise<void> =>
       round.exclusively("membership", () => OperatorSession.run(round, application, work));
     // The shortest runs only provide the cluster for `neighbours`.
-    const tasksMin = round.activeMs < 1000 ? 0 : 2;
+    const tasksMin = round.activeMs < 1000 ? 0 : round.tasksMin;
     let isOperating = true;
     const operate = async (): Promise<void> => {
       await round.think(tasksMin === 0 ? round.activeMs + 1 : round.random.below(round.activeMs / 3));
