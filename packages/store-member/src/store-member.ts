@@ -216,7 +216,8 @@ export class StoreMember {
     try {
       const code = checkCommand(command) ?? this.admit(command, options);
       if (code !== null) return Promise.resolve({ ok: false, code });
-      if (this.encryption.isIdle) return this.propose(command, options);
+      // On a member with keys, encryption may begin before the command is applied.
+      if (this.deps.encryption === null && this.encryption.isIdle) return this.propose(command, options);
       return this.encryption.execute(command, options, (encrypted, left) => this.propose(encrypted, left));
     } catch (error) {
       return Promise.reject(toError(error));

@@ -205,3 +205,14 @@ test("a member that lacks a required encryption key fails to start and names the
   await until(all, () => host.member !== null);
   assert.equal(await all.get(all.on(host), "secrets/x"), secret);
 });
+
+test("a write that is under way when encryption begins succeeds, and returns plaintext", async () => {
+  const all = await started(told("k1"));
+  const [one, other] = members(all) as [StoreMember, StoreMember];
+  const put = putRequest({ key: bytesOf("secrets/door"), value: bytesOf(secret), prevKv: true });
+  await all.run(other.execute(put));
+  assert.equal(other.store.encryption, null);
+  const writes = [one.execute(put)];
+  for (; other.store.encryption === null; await all.cluster.advance(1)) writes.push(other.execute(put));
+  for (const outcome of await all.run(Promise.all(writes))) assert.deepEqual(valuesOf(outcome), [secret]);
+});
