@@ -27,6 +27,8 @@ export class SelfManagement implements Management {
   private readonly deps: ManagementDeps;
   private readonly guard: IdentityGuard | null;
   private heard = { messages: 0, atMs: 0 };
+  /** With lease reads, Raft does not let a learner forget a silent leader. */
+  private isLeaderSilent = false;
   /** Null for a static member. */
   private readonly parts: { autopilot: Autopilot; presence: Presence } | null = null;
 
@@ -39,7 +41,7 @@ export class SelfManagement implements Management {
       incarnation: incarnationGuard.incarnation,
       applied: replica.applied,
       lastIndex: node.lastIndex,
-      hasLeader: node.lead !== none,
+      hasLeader: node.lead !== none && !this.isLeaderSilent,
       hasLostQuorum: conditions.hasLostQuorum,
     }));
     if (forming === null || guard === null) return;
@@ -87,8 +89,9 @@ export class SelfManagement implements Management {
     const { id, node, conditions, receivedMessages } = this.deps.engine;
     if (receivedMessages !== this.heard.messages || node.lead === none)
       this.heard = { messages: receivedMessages, atMs: nowMs };
-    else if (nowMs - this.heard.atMs > 2 * conditions.electionMs.high && node.config.learners.includes(id))
-      node.forgetLeader();
+    this.isLeaderSilent =
+      nowMs - this.heard.atMs > 2 * conditions.electionMs.high && node.config.learners.includes(id);
+    if (this.isLeaderSilent) node.forgetLeader();
   }
 
   async serve(request: AutopilotRequest): Promise<unknown> {
