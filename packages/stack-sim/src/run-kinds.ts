@@ -36,7 +36,7 @@ export const archivePercent = 10;
 export const operatorPercents: Readonly<Record<string, number>> = {
   auth: 10,
   encryption: 15,
-  backups: 20,
+  backups: 30,
   archive: 15,
   "archive-restore": 25,
   "archive-recovery": 30,
@@ -49,7 +49,7 @@ export const operatorPercents: Readonly<Record<string, number>> = {
 };
 
 /** The share of the operators' seeds that are combined runs instead, in percent. */
-export const combinedPercent = 20;
+export const combinedPercent = 14;
 
 export const combinedRun: RunKind = {
   workloads: ["writes"],

@@ -6,6 +6,7 @@ import { infrastructureOf } from "@quorate/testkit/testbed";
 import { ArchiveCopy } from "../src/operators/archive/archive-copy.ts";
 import { setArchiveFlags, weekMs } from "../src/operators/archive/archive-flags.ts";
 import { archiveRecoveryOperator } from "../src/operators/archive/archive-recovery.ts";
+import { leaveCopyAlone, leaveIsolatedAlone } from "../src/operators/archive/excluded-members.ts";
 import { type DisasterName, RecoveringCluster } from "../src/operators/archive/recovering-cluster.ts";
 import { Deployment } from "../src/operators/orchestrator/deployment.ts";
 import { steps } from "../src/operators/orchestrator/orchestrator.ts";
@@ -133,6 +134,41 @@ describe("automatic recovery", () => {
         assert.doesNotMatch(log.join("\n"), unexpected);
       },
     );
+
+  for (const [who, leaveAlone] of [
+    ["an isolated member", leaveIsolatedAlone],
+    ["a copy", leaveCopyAlone],
+  ] as const)
+    scenario(
+      `${who} does not take the archive over`,
+      { ...archiveRecoveryOperator, members: 3 },
+      async (round) => {
+        const cluster = new RecoveringCluster(round);
+        await leaveAlone(cluster);
+        await cluster.record.stop();
+        assert.equal(cluster.record.incarnations, 1);
+      },
+    );
+
+  const withLeaseReads: Setup = {
+    ...archiveRecoveryOperator,
+    members: 3,
+    async prepare(context) {
+      await archiveRecoveryOperator.prepare?.(context);
+      for (const { flags } of context.testbed.machines) flags.set("lease-reads", "true");
+    },
+  };
+  scenario("a standby with lease reads takes over from its lost voters", withLeaseReads, async (round) => {
+    const cluster = new RecoveringCluster(round);
+    const [voters, standby] = [round.enabledMachines, round.testbed.machines.slice(3, 4)];
+    cluster.start(standby);
+    await cluster.record.untilServing(standby);
+    await cluster.crash(voters);
+    await round.sleep(cluster.limitMs);
+    await cluster.record.untilServing(standby);
+    await cluster.record.stop();
+    assert.equal(cluster.record.incarnations, 2);
+  });
 
   // With a short limit, the time that a start takes would hide a claim that is too early.
   const withLongLimit: Setup = {

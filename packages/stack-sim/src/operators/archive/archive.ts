@@ -126,10 +126,9 @@ class Auditor {
         last - random.below(Math.min(last - first, 100_000) + 1),
         last - random.below(Math.min(last - first, 100_000) + 1),
       ]);
-    const target =
-      random.chance(600_000) || to.atMs < from.atMs
-        ? within(from.revision, to.revision)
-        : new Date(within(from.atMs, to.atMs));
+    const target = random.chance(600_000)
+      ? within(from.revision, to.revision)
+      : new Date(within(from.atMs, to.atMs));
     const { revision, keys } = await copy.export(target);
     const fail = (text: string): void =>
       round.failUnlessRolledBack(
