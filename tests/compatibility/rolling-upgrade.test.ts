@@ -1,14 +1,14 @@
 /** Real processes of a past release are replaced one at a time, while a client of each member writes. */
 
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { type Client, ClientError, createClient } from "@quorate/client";
 import { freePorts, type Subprocess, scratch, until } from "@quorate/testkit";
 import { program, quorate } from "@quorate/testkit/fixtures/processes";
-import { lastReleases, previousRelease } from "../support/previous-release.ts";
+import { release as lastRelease, lastReleases, previousRelease } from "../support/previous-release.ts";
 import { runCommand } from "../support/run-client-command.ts";
 
 const skip = process.env["QUORATE_LONG_TESTS"] === undefined ? "a drill: it runs past releases" : false;
@@ -34,7 +34,7 @@ async function write(
   }
 }
 
-async function makeMembers(context: TestContext, isSelfForming: boolean) {
+async function makeMembers(context: TestContext, isSelfForming: boolean, flags: readonly string[]) {
   const dir = scratch(context);
   const peers = (await freePorts(names.length)).map((port) => `127.0.0.1:${port}`);
   const urls = (await freePorts(names.length)).map((port) => `http://127.0.0.1:${port}`);
@@ -45,7 +45,7 @@ async function makeMembers(context: TestContext, isSelfForming: boolean) {
   return names.map((name, at) => {
     const [url, peer] = [urls[at] ?? "", `http://${peers[at]}`];
     const args = [
-      ...["serve", "--name", name, "--data-dir", join(dir, name), ...bootstrap],
+      ...["serve", "--name", name, "--data-dir", join(dir, name), ...bootstrap, ...flags],
       ...["--listen-client-urls", url, "--advertise-client-urls", url],
       ...["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer],
       ...["--snapshot-count", `${snapshotCount}`, "--snapshot-catchup-entries", "10"],
@@ -55,6 +55,7 @@ async function makeMembers(context: TestContext, isSelfForming: boolean) {
     let running: Subprocess | null = null;
     return {
       ...{ name, url, client, acknowledged: new Map<string, number>() },
+      wipe: () => rmSync(join(dir, name), { recursive: true, force: true }),
       async start(launcher: string): Promise<void> {
         running = quorate(context, args, {}, "", launcher);
         await running.line(/"event":"ready"/);
@@ -70,8 +71,17 @@ async function makeMembers(context: TestContext, isSelfForming: boolean) {
   });
 }
 
-async function upgrade(context: TestContext, previous: string, isSelfForming: boolean): Promise<void> {
-  const members = await makeMembers(context, isSelfForming);
+/** With an archive, the members then return to the past release, and each release recovers from the loss of all disks. */
+async function upgrade(
+  context: TestContext,
+  previous: string,
+  isSelfForming: boolean,
+  hasArchive = false,
+): Promise<void> {
+  const flags = hasArchive
+    ? ["--archive", scratch(context), "--archive-auto-recover", "--archive-outage-limit", "8s"]
+    : [];
+  const members = await makeMembers(context, isSelfForming, flags);
   type Member = (typeof members)[number];
   const endpoints = ["--endpoints", members.map(({ url }) => url).join()];
   await Promise.all(members.map((member) => member.start(previous)));
@@ -90,10 +100,10 @@ async function upgrade(context: TestContext, previous: string, isSelfForming: bo
         );
       }),
     );
-  const restart = async (member: Member, stop: "SIGTERM" | "SIGKILL"): Promise<void> => {
+  const restart = async (member: Member, stop: "SIGTERM" | "SIGKILL", launcher = program): Promise<void> => {
     await member.stop(stop);
     await untilWritten(members.filter((other) => other !== member));
-    await member.start(program);
+    await member.start(launcher);
     await untilWritten(members);
   };
   const listMembers = async (): Promise<string[]> =>
@@ -111,17 +121,36 @@ async function upgrade(context: TestContext, previous: string, isSelfForming: bo
     await untilWritten(members);
     await restart(member, "SIGKILL");
   }
+  if (hasArchive)
+    for (const member of members)
+      await restart(member, member.name === "b" ? "SIGKILL" : "SIGTERM", previous);
   stopped.abort();
   await Promise.all(writing);
 
   assert.deepEqual(await listMembers(), listed);
   const expected = members.flatMap(({ acknowledged }) => [...acknowledged]);
-  for (const { name, client } of members) {
+  const check = async ({ name, client }: Member): Promise<void> => {
     const stored = new Set(
       (await client.getAll("key/")).map((one) => `${one.keyText()}=${one.text()}@${one.modRevision}`),
     );
     const lost = expected.filter(([key, revision]) => !stored.has(`${key}=${key}@${revision}`));
     assert.deepEqual(lost, [], `${name} has lost writes`);
+  };
+  for (const member of members) await check(member);
+  const [first = assert.fail()] = members;
+  for (const launcher of hasArchive ? [program, previous] : []) {
+    const issued = await first.client.maintenance.waitForArchive(0, { timeoutMs: 30_000 });
+    await Promise.all(members.map((member) => member.stop("SIGKILL")));
+    for (const member of members) member.wipe();
+    await first.start(launcher);
+    await until(() =>
+      first.client.get("token").then(
+        () => true,
+        () => false,
+      ),
+    );
+    await check(first);
+    assert.ok((await first.client.put("token", "")).revision > issued + 1);
   }
   context.diagnostic(`${expected.length} acknowledged writes are on every member`);
 }
@@ -135,3 +164,9 @@ for (const release of lastReleases)
     await context.test("with a static member list", options, (inner) => upgrade(inner, previous, false));
     await context.test("with --join", options, (inner) => upgrade(inner, previous, true));
   });
+
+test(
+  `a rolling upgrade from ${lastRelease} and back, with an archive, loses nothing`,
+  { skip, timeout: 600_000 },
+  (context) => upgrade(context, join(previousRelease(context), "packages/cli/bin/quorate.js"), true, true),
+);

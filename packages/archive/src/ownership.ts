@@ -4,9 +4,9 @@
 
 import { decodeText, encodeText } from "@quorate/bytes";
 import { ArchiveError } from "./archive-error.ts";
-import { ceilingsAbove, type Head, headKey } from "./format/head.ts";
+import { ceilingsAbove, type Head, headKey, releasedLeaseMs } from "./format/head.ts";
 import type { Objects } from "./format/objects.ts";
-import { parseKey } from "./format/records.ts";
+import { parseKey, type RecordName } from "./format/records.ts";
 
 /** The number of former owners and of skipped ranges that the head remembers. */
 const rememberedMax = 32;
@@ -15,11 +15,12 @@ const revisionMax = 2 ** 52;
 /** The first write of the head follows a snapshot and a copy of the registry. */
 const recordsBeforeHeadMax = 2;
 
-/** A cluster that is about to take an archive over. */
-export type Successor = Pick<Head, "cluster" | "members" | "place" | "leaseMs"> & {
-  /** The revision up to which it has the former owner's writes. */
-  readonly keptRevision: number;
-};
+/** A cluster that is about to take an archive over. It may have uploaded its first snapshot, and release the head at once. */
+export type Successor = Pick<Head, "cluster" | "members" | "place" | "leaseMs" | "deployment"> &
+  Partial<Pick<Head, "isReleased" | "last" | "tip" | "snapshot" | "hasRegistry">> & {
+    /** The revision up to which it has the former owner's writes. */
+    readonly keptRevision: number;
+  };
 
 /**
  * For how long a claimant must see a head unchanged. The owner's lease is then over, and so is every lock that it has granted for less
@@ -27,6 +28,17 @@ export type Successor = Pick<Head, "cluster" | "members" | "place" | "leaseMs"> 
  */
 export function expiryMs({ isReleased, leaseMs }: Head): number {
   return isReleased ? 0 : 2 * leaseMs;
+}
+
+/** The records that continue a snapshot, without those that their owner has uploaded after its `lost` head. */
+function restorable(listed: readonly RecordName[], lost: Head | null): readonly RecordName[] {
+  const linked = new Map<string, RecordName>();
+  for (const record of listed) {
+    const isLater = record.generation === lost?.generation && record.sequence > lost.last.sequence;
+    if ((record.kind === "snapshot" && !isLater) || linked.has(record.previous))
+      linked.set(record.id, record);
+  }
+  return [...linked.values()];
 }
 
 export class Ownership {
@@ -61,13 +73,14 @@ export class Ownership {
     return head !== null && head.leaseMs > 0 && this.unchangedMs >= expiryMs(head) + delayMs;
   }
 
-  /** @throws ArchiveError */
-  async read(): Promise<Head | null> {
+  /** `select` returns the records that count as an archive if the head is missing. Default: all. @throws ArchiveError */
+  async read(select = (listed: readonly RecordName[]) => listed): Promise<Head | null> {
     const { objects, head: before } = this;
     this.head = undefined;
     let stored = await objects.bucket.get(headKey);
-    const isUsed = (key: string): boolean => (parseKey(key)?.sequence ?? 0) > recordsBeforeHeadMax;
-    if (stored === null && (await objects.bucket.list("log")).some(isUsed)) {
+    const listed =
+      stored === null ? (await objects.bucket.list("log")).flatMap((key) => parseKey(key) ?? []) : [];
+    if (select(listed).some(({ sequence }) => sequence > recordsBeforeHeadMax)) {
       // It may have been created since the first request.
       stored = await objects.bucket.get(headKey);
       this.etag = null;
@@ -90,11 +103,17 @@ export class Ownership {
 
   /**
    * Reads the head, and lets `cluster` serve for `leaseMs` if no node may take the archive over by itself: the head is its own and has
-   * no lease, or there is no head and `mayServeWithoutHead` is set.
+   * no lease, or there is no head and `mayServeWithoutHead` is set. The owner has the data, so it takes a bucket for empty if that holds
+   * only what it has uploaded after somebody emptied it. `known` is the last head that it has continued.
    */
-  async readAsOwner(cluster: string, leaseMs: number, mayServeWithoutHead: boolean): Promise<Head | null> {
+  async readAsOwner(
+    cluster: string,
+    leaseMs: number,
+    mayServeWithoutHead: boolean,
+    known: Head | null = null,
+  ): Promise<Head | null> {
     const startMs = this.objects.host.clock.now();
-    const head = await this.read();
+    const head = await this.read((listed) => restorable(listed, known));
     if (head === null ? mayServeWithoutHead : head.cluster === cluster && head.leaseMs === 0)
       this.extend(startMs + leaseMs);
     return head;
@@ -138,7 +157,7 @@ export class Ownership {
    * Begins the next generation, if `head` is still the head. The successor must start at its ceilings.
    * @throws ArchiveError; the claim may still take effect
    */
-  async claim(head: Head, { keptRevision, ...successor }: Successor): Promise<boolean> {
+  async claim(head: Head, { keptRevision, isReleased = false, ...successor }: Successor): Promise<boolean> {
     const { revisionCeiling, termCeiling } = head;
     if (revisionCeiling > revisionMax)
       throw new ArchiveError(
@@ -149,11 +168,11 @@ export class Ownership {
     const isWritten = await this.write({
       ...head,
       ...successor,
-      ...ceilingsAbove(revisionCeiling, termCeiling, successor.leaseMs),
+      ...ceilingsAbove(revisionCeiling, termCeiling, isReleased ? releasedLeaseMs : successor.leaseMs),
       generation: head.generation + 1,
       former: [...head.former, head.cluster].slice(-rememberedMax),
       skipped: [...earlier, [keptRevision, revisionCeiling] as const].slice(-rememberedMax),
-      isReleased: false,
+      isReleased,
     }).catch((error: unknown) => {
       if (error instanceof ArchiveError && error.code === "unreachable") return error;
       throw error;
@@ -161,7 +180,8 @@ export class Ownership {
     if (isWritten === true) return true;
     // The response may have been lost, or a proxy may have repeated the request.
     const found = await this.objects.retrying(() => this.read(), new AbortController().signal);
-    if (found?.cluster === successor.cluster) return true;
+    if (found?.cluster === successor.cluster || (isReleased && found?.former.includes(successor.cluster)))
+      return true;
     if (isWritten instanceof ArchiveError && found?.writeId === head.writeId) throw isWritten;
     return false;
   }

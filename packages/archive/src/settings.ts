@@ -55,6 +55,7 @@ export type CompleteSettings = {
 
 const hourMs = 3_600_000;
 export const defaultOutageLimitMs = 30_000;
+export const defaultLagMs = 5000;
 const secretLengthMin = 16;
 
 /** @throws ArchiveError `invalid` */
@@ -87,7 +88,7 @@ export function completeSettings(given: string | ArchiveSettings): CompleteSetti
     1000,
     hourMs,
   );
-  const lagMs = duration("lag", settings.lagMs ?? 5000, 100, hourMs);
+  const lagMs = duration("lag", settings.lagMs ?? defaultLagMs, 100, hourMs);
   const leaseMs = autoRecover ? outageLimitMs : 0;
   return {
     url,

@@ -2,14 +2,10 @@
 
 import assert from "node:assert/strict";
 import { keyOf } from "../src/format/records.ts";
-import { automatic, hanging, type Machine, type Site, scenario, unreachable } from "./site.ts";
+import { archiveKey, automatic, hanging, type Machine, type Site, scenario, unreachable } from "./site.ts";
 
 const leaseMs = automatic.outageLimitMs;
 const recovering = { lagMs: 1000, ...automatic };
-
-async function archiveKey({ client }: Machine, key: string): Promise<number> {
-  return client.maintenance.waitForArchive((await client.put(key, "v")).revision);
-}
 
 /** Starts a member, and a stopped copy of its disk on another machine. */
 async function withCopy(site: Site): Promise<readonly [Machine, Machine]> {

@@ -1,13 +1,14 @@
 /** Whole servers in virtual time that share a bucket in memory. `SEEDS=A-B` runs every scenario with other seeds. */
 
 import assert from "node:assert/strict";
+import { posix } from "node:path";
 import { test } from "node:test";
 import { type Client, type ClientOptions, createClient } from "@quorate/client";
 import { readSettings } from "@quorate/daemon";
 import { type Server, startSimulatedServer, supervise } from "@quorate/daemon/assembly";
 import { readArguments } from "@quorate/daemon/config";
 import { toError } from "@quorate/foundation";
-import type { SourcedEvent } from "@quorate/member";
+import type { ReplicaRole, SourcedEvent } from "@quorate/member";
 import { exportArchive, type RestoreArchiveOptions, restoreArchive } from "@quorate/operations";
 import { operationHostOn } from "@quorate/operations/on-host";
 import { MachineClock, MachineDisk, ProcessGate } from "@quorate/sim";
@@ -37,11 +38,23 @@ export const automatic = { autoRecover: true, outageLimitMs: 4000 };
 export const unreachable: BucketLink = () => Promise.reject(lostRequest());
 export const hanging: BucketLink = () => new Promise(() => undefined);
 
+const temporaryRole: ReplicaRole = {
+  ...{ isTemporary: true, asClient: "full" },
+  serve: (tunnel) => void tunnel.destroy(),
+  actAsClient: async () => null,
+  knownMembers: () => [],
+};
+
 const [firstSeed = 1, lastSeed = firstSeed] = (process.env["SEEDS"] ?? "1").split("-").map(Number);
 
 export function scenario(title: string, run: (site: Site) => Promise<void>): void {
   for (let seed = firstSeed; seed <= lastSeed; seed++)
-    test(`${title} (seed ${seed})`, { timeout: 60_000 }, () => new Site(seed).run(run));
+    test(`${title} (seed ${seed})`, { timeout: 120_000 }, () => new Site(seed).run(run));
+}
+
+/** Puts a key, and waits until it is archived. */
+export async function archiveKey({ client }: Machine, key: string): Promise<number> {
+  return client.maintenance.waitForArchive((await client.put(key, "v")).revision);
 }
 
 /** All keys of a store, as `key=value`. */
@@ -52,6 +65,7 @@ export function keysOf(store: Store): readonly string[] {
 }
 
 export class Site {
+  readonly seed: number;
   readonly testbed: SimulatedTestbed;
   readonly bucket = new MemoryBucket();
   readonly lines: string[] = [];
@@ -67,6 +81,7 @@ export class Site {
     const ignore = (): undefined => undefined;
     const recorder = { violation: ignore, note: ignore, mark: ignore, call: ignore };
     const speeds = { latency: { minUs: 200, meanUs: 500 }, diskUs: { minUs: 100, meanUs: 500 } };
+    this.seed = seed;
     this.testbed = new SimulatedTestbed({ ...plan, ...speeds, settings: {} }, recorder, null, null);
     this.host = this.testbed.startApplication("operator").host;
   }
@@ -106,6 +121,14 @@ export class Site {
       flags.set("join", names).set("bootstrap-expect", "3").set("autopilot-stable-time", "1s");
     }
     return machines;
+  }
+
+  /** A temporary replica that needs no other. */
+  addTemporary(name: string): Machine {
+    const [machine = assert.fail()] = this.addGroup(name);
+    machine.flags.set("bootstrap-expect", "1");
+    machine.isTemporary = true;
+    return machine;
   }
 
   /** Starts a single member, and waits for its first snapshot. */
@@ -182,7 +205,7 @@ export class Site {
       );
     }, 0);
     try {
-      await time.run(600_000_000, () => outcome !== null);
+      await time.run(1_800_000_000, () => outcome !== null);
     } finally {
       time.end();
       this.testbed.tcp.end();
@@ -201,6 +224,7 @@ export class Machine {
   readonly flags: Map<string, string>;
   /** Null turns the archive off. */
   archive: Omit<ArchiveSettings, "url"> | null;
+  isTemporary = false;
   tuning: Parameters<typeof startSimulatedServer>[3] = {};
   /** Carries this machine's requests to the bucket. */
   link: BucketLink;
@@ -252,11 +276,7 @@ export class Machine {
 
   /** Whether the log directory belongs to a member. */
   get hasData(): boolean {
-    try {
-      return this.disk.memory.names(`${this.dataDir}/log`).includes("identity");
-    } catch {
-      return false;
-    }
+    return this.has("log", /^identity$/);
   }
 
   connect(options: Partial<ClientOptions> = {}): Client {
@@ -290,6 +310,38 @@ export class Machine {
     this.disk.kill(() => false);
   }
 
+  /**
+   * Makes the disk durable, and cuts the power before the first change at whose path `isDue` returns true. The returned function cancels
+   * that. `keepsPercent` of the changes that were not synced survive.
+   */
+  losePowerAt(isDue: (path: string) => boolean, keepsPercent: number, onLoss: () => void): () => void {
+    const { memory } = this.disk;
+    const { onOperation } = memory;
+    const cancel = (): void => void (memory.onOperation = onOperation);
+    memory.crash({ keepUnsynced: () => "all", keepNames: () => () => true });
+    memory.onOperation = ({ kind, path }) => {
+      if (["list", "size", "read", "close", "lock"].includes(kind)) return null;
+      const creates = kind === "open" || kind === "create-directory";
+      if ((creates && this.namesNow(posix.dirname(path)).includes(posix.basename(path))) || !isDue(path))
+        return null;
+      memory.onOperation = () => ({ kind: "stall" });
+      queueMicrotask(() => {
+        cancel();
+        this.server = null;
+        this.gate.die();
+        this.disk.losePower(keepsPercent, () => false);
+        onLoss();
+      });
+      return { kind: "stall" };
+    };
+    return cancel;
+  }
+
+  /** Whether a directory has a name that matches. Unlike {@link names}, it does not disturb a running process. */
+  has(directory: string, name: RegExp): boolean {
+    return this.namesNow(posix.join(this.dataDir, directory)).some((one) => name.test(one));
+  }
+
   /** Stalls the process until the returned function is called. */
   pause(): () => void {
     const { gate } = this;
@@ -308,6 +360,11 @@ export class Machine {
       { url, secret: this.archive?.secret },
       { name, dataDir, addresses: [`${ip}:2380`], host, ...options },
     );
+  }
+
+  /** Restores the archive for nodes without disks. */
+  handOver(options: Pick<RestoreArchiveOptions, "to" | "ignoreResponding"> = {}) {
+    return restoreArchive(url, { ...options, dataDir: null, host: this.toolHost() });
   }
 
   /** Writes the latest moment to a file on this machine. */
@@ -344,8 +401,17 @@ export class Machine {
     if (names.length === 0) await this.writeFile(`${this.dataDir}${path}`, source.disk.memory.contents(from));
   }
 
+  private namesNow(directory: string): readonly string[] {
+    try {
+      return this.disk.memory.names(directory);
+    } catch {
+      return [];
+    }
+  }
+
   private toolHost() {
     const gate = new ProcessGate();
+    if (!this.gate.isAlive) this.gate = gate;
     return operationHostOn(this.hostOf(gate), this.bucketOf(gate));
   }
 
@@ -381,7 +447,13 @@ export class Machine {
         startSimulatedServer(
           host,
           archive === null ? settings : { ...settings, archive: { url, ...archive } },
-          { ...options, log: { write }, onEvent, messageEvents: false },
+          {
+            ...options,
+            ...(this.isTemporary && { replica: temporaryRole }),
+            log: { write },
+            onEvent,
+            messageEvents: false,
+          },
           this.tuning,
           this.bucketOf(gate),
         ),

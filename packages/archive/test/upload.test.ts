@@ -1,10 +1,11 @@
 /** What a running cluster uploads, and when. */
 
 import assert from "node:assert/strict";
+import { RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
 import { lostRequest } from "@quorate/testkit/memory-bucket";
 import { keyOf } from "../src/format/records.ts";
 import { ArchiveError } from "../src/index.ts";
-import { automatic, hanging, type Machine, type Site, scenario, unreachable } from "./site.ts";
+import { archiveKey, automatic, hanging, type Machine, type Site, scenario, unreachable } from "./site.ts";
 
 /** Makes members compact their log as soon as they may. */
 function keepLittle(machine: Machine, laggardBytesMax: number): void {
@@ -274,3 +275,57 @@ scenario(
     await assert.rejects(second.client.maintenance.waitForArchive(), /has no archive/);
   },
 );
+
+for (const fault of ["fails for 8 s", "takes one write per key and second"])
+  scenario(`upload: a stop archives everything while the bucket ${fault}`, async (site) => {
+    site.archive = { autoRecover: true };
+    const machine = await site.startAlone();
+    await machine.client.put("last", "v");
+    const startMs = site.nowMs;
+    const writtenAtMs = new Map([["head", startMs]]);
+    machine.link = (request, apply) => {
+      const isWrite = request.method === "put";
+      const isEarly = isWrite && site.nowMs < (writtenAtMs.get(request.key) ?? -1000) + 1000;
+      if (fault === "fails for 8 s" ? site.nowMs < startMs + 8000 : isEarly)
+        return unreachable(request, apply);
+      if (isWrite) writtenAtMs.set(request.key, site.nowMs);
+      return site.direct(request, apply);
+    };
+    await machine.stop();
+    assert.deepEqual([(await site.replay()).keys, site.head.isReleased], [["last=v"], true]);
+  });
+
+for (const autoRecover of [true, false])
+  for (const next of ["a segment", "a snapshot", "a pause", "a crash"])
+    scenario(
+      `emptied bucket: the archive begins again after ${next}, with autoRecover ${autoRecover}`,
+      async (site) => {
+        site.archive = { ...automatic, autoRecover, lagMs: 1000, retentionMs: 20_000 };
+        const machine = await site.startAlone();
+        const registration = Registration.create({ service: "db", id: "one", address: "10.9.9.9", port: 1 });
+        await machine.client.rpc(registryService.methods.register, RegisterRequest.create({ registration }));
+        await site.until(() => site.head.hasRegistry);
+        for (const key of "abc") await archiveKey(machine, key);
+        let isEmptied = false;
+        machine.link = (request, apply) => {
+          if (!isEmptied && request.key.includes(next === "a snapshot" ? "snapshot" : "segment")) {
+            site.bucket.objects.clear();
+            isEmptied = true;
+            if (next === "a crash") machine.kill();
+          }
+          return site.direct(request, apply);
+        };
+        if (next === "a pause") {
+          site.bucket.objects.clear();
+          isEmptied = true;
+          await site.sleep(3000);
+        }
+        await machine.client.put("d", "v");
+        await site.until(() => isEmptied);
+        if (next === "a crash") await machine.start();
+        await site.until(() => site.bucket.objects.has("head"));
+        await archiveKey(machine, "e");
+        assert.deepEqual((await site.replay()).keys, ["a=v", "b=v", "c=v", "d=v", "e=v"]);
+        assert.deepEqual([site.head.hasRegistry, (await site.open()).status().damage], [true, []]);
+      },
+    );

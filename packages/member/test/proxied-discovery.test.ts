@@ -34,6 +34,9 @@ for (const [what, onConnection, isMute] of [
       server.close();
     });
     const running = findRunningMember(makeNodeHost(), access, identity, [address]);
+    const withoutSecret = what.includes("after the poll")
+      ? running
+      : findRunningMember(makeNodeHost(), {}, identity, [address]);
     const { failures } = await discovery.poll();
     await discovery.examineStalled(failures);
     assert.deepEqual(
@@ -41,5 +44,6 @@ for (const [what, onConnection, isMute] of [
       [isMute],
     );
     assert.equal(await running, isMute ? null : address);
+    assert.equal(await withoutSecret, await running);
   });
 }

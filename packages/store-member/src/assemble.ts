@@ -25,6 +25,7 @@ import {
   type WatchLimits,
 } from "@quorate/store";
 import type { AutoCompaction } from "./auto-compaction.ts";
+import { beginCluster } from "./begin-cluster.ts";
 import { type EncryptionSettings, noKeys } from "./encryption/value-encryption.ts";
 import { tuningWithin } from "./memory-limits.ts";
 import { QuotaWatch } from "./quota-watch.ts";
@@ -126,7 +127,7 @@ export async function assembleStoreMember(
     const machine = new StoreMachine(store, timer);
     const stateMachine = seams.observeMachine?.(machine) ?? machine;
     // Revisions are fencing tokens, and must be above those of earlier clusters, of which no data is left.
-    const onTemporaryFounding = (foundedAtUs: number): void => store.leap(foundedAtUs);
+    const onTemporaryFounding = (foundedAtUs: number): void => beginCluster(store, { skip: foundedAtUs });
     member = await assembleMember<Outcome>({ ...settings, stateMachine }, { ...seams, onTemporaryFounding });
     seams.onMember?.(member);
     const { electionTicks, electionSpreadTicks } = member.timing;

@@ -7,11 +7,27 @@
  */
 
 import { definiteError } from "@quorate/member";
-import { DiskError, type HostDisk, joinPath } from "@quorate/storage";
+import { DataPaths, DiskError, type HostDisk, type Identity, joinPath, LogStore } from "@quorate/storage";
+import type { StoreHost } from "./host.ts";
 
-const draftName = "draft";
 /** The parts of a data directory, in the order in which they are moved. */
-const parts = ["state", "log"] as const;
+const parts = ["stateDir", "logDir"] as const;
+
+/** Creates the empty log of a new cluster's member, and opens it for as long as `fill` takes. @internal */
+export async function withNewLog<Value>(
+  { disk, logOptions }: StoreHost,
+  logDir: string,
+  identity: Identity,
+  fill: (log: LogStore) => Promise<Value>,
+): Promise<Value> {
+  await LogStore.initialize(disk, logDir, { ...logOptions, identity });
+  const log = await LogStore.open(disk, logDir, { ...logOptions, identity });
+  try {
+    return await fill(log);
+  } finally {
+    await log.close();
+  }
+}
 
 /**
  * Lets `make` fill a draft with a folder `state`, `log`, or both, and puts them into `dataDir`.
@@ -22,9 +38,11 @@ export async function makeDirectory<Value>(
   dataDir: string,
   make: (draftDir: string) => Promise<Value>,
 ): Promise<Value> {
-  const draftDir = joinPath(dataDir, draftName);
+  const paths = new DataPaths({ dataDir });
+  const { draftDir } = paths;
+  const draft = new DataPaths({ dataDir: draftDir });
   const existed = (await namesIn(disk, dataDir)) !== null;
-  if (!(await isHalfMoved(disk, dataDir))) await checkFree(disk, dataDir);
+  if (!(await isHalfMoved(disk, paths, draft))) await checkFree(disk, dataDir);
   // Other users must not read the database, whose own permissions would let them.
   for (const directory of [dataDir, draftDir]) await disk.createDirectory(directory, 0o700);
   const lock = await disk.lock(draftDir).catch((cause: unknown) => {
@@ -37,26 +55,26 @@ export async function makeDirectory<Value>(
   });
   const moved: string[] = [];
   try {
-    if (await isHalfMoved(disk, dataDir)) await disk.removeTree(joinPath(dataDir, "state"));
+    if (await isHalfMoved(disk, paths, draft)) await disk.removeTree(paths.stateDir);
     // Another attempt may have finished since the first check.
     await checkFree(disk, dataDir);
     for (const name of await disk.list(draftDir)) await disk.removeTree(joinPath(draftDir, name));
     const made = await make(draftDir);
-    const names = await disk.list(draftDir);
+    const drafted = await pathsIn(disk, draftDir);
     for (const part of parts) {
-      if (!names.includes(part)) continue;
+      if (!drafted.includes(draft[part])) continue;
       // Neither LMDB nor a file copy syncs the name of the database.
-      await disk.syncDirectory(joinPath(draftDir, part));
-      await disk.rename(joinPath(draftDir, part), joinPath(dataDir, part));
-      moved.push(part);
+      await disk.syncDirectory(draft[part]);
+      await disk.rename(draft[part], paths[part]);
+      moved.push(paths[part]);
       await disk.syncDirectory(dataDir);
     }
     return made;
   } catch (error) {
-    for (const part of moved.toReversed()) await disk.removeTree(joinPath(dataDir, part));
+    for (const path of moved.toReversed()) await disk.removeTree(path);
     throw error;
   } finally {
-    const isUnused = !existed && ((await namesIn(disk, dataDir)) ?? []).every((name) => name === draftName);
+    const isUnused = !existed && (await pathsIn(disk, dataDir)).every((path) => path === draftDir);
     const remove = (): Promise<void> => disk.removeTree(isUnused ? dataDir : draftDir);
     // Under the lock, so that it is not the next attempt's draft. Windows removes the lock's file only when it is closed.
     const isRemoved = await remove().then(
@@ -69,11 +87,11 @@ export async function makeDirectory<Value>(
 }
 
 /** Whether an attempt was killed after it had moved the state to its place, and before the log. */
-async function isHalfMoved(disk: HostDisk, dataDir: string): Promise<boolean> {
-  const names = (await namesIn(disk, dataDir)) ?? [];
-  if (!names.includes("state") || names.includes("log")) return false;
-  const drafted = (await namesIn(disk, joinPath(dataDir, draftName))) ?? [];
-  return drafted.includes("log") && !drafted.includes("state");
+async function isHalfMoved(disk: HostDisk, paths: DataPaths, draft: DataPaths): Promise<boolean> {
+  const present = await pathsIn(disk, paths.dataDir);
+  if (!present.includes(paths.stateDir) || present.includes(paths.logDir)) return false;
+  const drafted = await pathsIn(disk, draft.dataDir);
+  return drafted.includes(draft.logDir) && !drafted.includes(draft.stateDir);
 }
 
 /**
@@ -82,12 +100,16 @@ async function isHalfMoved(disk: HostDisk, dataDir: string): Promise<boolean> {
  * @throws MemberError `refused`
  */
 export async function checkFree(disk: HostDisk, directory: string): Promise<void> {
-  const names = (await namesIn(disk, directory)) ?? [];
-  if (names.every((name) => name === "lost+found" || name === draftName)) return;
+  const allowed = [joinPath(directory, "lost+found"), new DataPaths({ dataDir: directory }).draftDir];
+  if ((await pathsIn(disk, directory)).every((path) => allowed.includes(path))) return;
   throw definiteError(
     "refused",
     `${directory} is not empty: the new member needs a directory of its own; choose another, or move its contents away`,
   );
+}
+
+async function pathsIn(disk: HostDisk, directory: string): Promise<readonly string[]> {
+  return ((await namesIn(disk, directory)) ?? []).map((name) => joinPath(directory, name));
 }
 
 /** Null if the directory does not exist. */

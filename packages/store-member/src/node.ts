@@ -20,8 +20,9 @@ import { repairableState } from "./repairable-state.ts";
 import { readRestoredOn } from "./snapshots/restored-member.ts";
 import type { StoreMember } from "./store-member.ts";
 
+export { beginCluster } from "./begin-cluster.ts";
 export { type BackendFile, makeNodeStoreHost, type OpenBackend, type StoreHost } from "./host.ts";
-export { makeDirectory } from "./new-directory.ts";
+export { makeDirectory, withNewLog } from "./new-directory.ts";
 export { writeRegistryBackup } from "./registry-backup.ts";
 export {
   allowNewCluster,
@@ -30,6 +31,7 @@ export {
   answeringMembersOn,
   continueAlone,
   type FoundSurvivor,
+  findPredecessors,
   forceNewCluster,
   forceNewClusterOn,
   type NewClusterSettings,

@@ -20,6 +20,7 @@ import {
 import { findRunningMember, type NodeSettings, readMemberIdentityOn } from "@quorate/member/node";
 import {
   DataDirectory,
+  DataPaths,
   DiskError,
   type HostDisk,
   type Identity,
@@ -28,11 +29,10 @@ import {
   nodeSha256,
 } from "@quorate/storage";
 import { Store, StoreMachine } from "@quorate/store";
-import { isPortOpen } from "@quorate/transport";
+import { beginCluster, type TokenFloor } from "./begin-cluster.ts";
 import { makeNodeStoreHost, type StoreHost } from "./host.ts";
-import { makeDirectory } from "./new-directory.ts";
+import { makeDirectory, withNewLog } from "./new-directory.ts";
 import { registryBackupOf, writeRegistryBackup } from "./registry-backup.ts";
-import { bumpRevision, bumpRevisionDefault } from "./revision-bump.ts";
 
 /** The directories of a surviving member's data. */
 export type SurvivorPlace = {
@@ -90,7 +90,11 @@ export type RescueSurvivorsSettings = NewClusterSettings & {
   readonly confirm: (all: readonly FoundSurvivor[], best: StoreSurvey) => Promise<void>;
 };
 
-const answerMs = 2000;
+/** Where a survivor's new cluster begins. */
+type Successor = Omit<NewBeginning, "amendState"> & { readonly floor: TokenFloor };
+
+/** What etcd's guide to recovery suggests: eleven days at 1,000 writes a second. */
+const bumpRevisionDefault = 1_000_000_000;
 
 /**
  * Inspects the data of a stopped member without changing them.
@@ -120,8 +124,25 @@ export async function answeringMembersOn(
   const { members, identity } = found;
   const others = members.filter(({ id }) => id !== identity.memberId);
   const places = others.flatMap(({ name, addresses }) => addresses.map((address) => ({ name, address })));
-  const answers = await Promise.all(places.map(({ address }) => isPortOpen(address, answerMs, host.sockets)));
-  return places.filter((_place, index) => answers[index]);
+  const running = await findPredecessors(
+    host,
+    identity.clusterId,
+    places.map(({ address }) => address),
+  );
+  return places.filter(({ address }) => running.includes(address));
+}
+
+/** Those of the peer addresses at which `findRunningMember` finds one, for a caller without an ID or credentials. @internal */
+export async function findPredecessors(
+  host: StoreHost,
+  clusterId: bigint,
+  addresses: readonly string[],
+): Promise<readonly string[]> {
+  const stranger = { clusterId, memberId: 1 + host.random.below(2 ** 48) };
+  const found = await Promise.all(
+    addresses.map((address) => findRunningMember(host, {}, stranger, [address])),
+  );
+  return addresses.filter((_address, at) => found[at] !== null);
 }
 
 /**
@@ -140,10 +161,10 @@ export async function rescueStoreMemberOn(
 ): Promise<StoreRescueReport> {
   const { disk } = host;
   return makeDirectory(disk, settings.newDataDir, async (draftDir) => {
-    const stateDir = joinPath(draftDir, "state");
+    const { stateDir, stateFile } = pathsOf(draftDir);
     await disk.createDirectory(stateDir);
     return withSurvivor(host, settings, async (identity, log) => {
-      await disk.copyFile(stateFileOf(settings.dataDir), joinPath(stateDir, stateName));
+      await disk.copyFile(pathsOf(settings.dataDir).stateFile, stateFile);
       return build(host, draftDir, settings, identity, log);
     });
   });
@@ -183,7 +204,7 @@ export async function rescueSurvivorsOn(
       } catch (error) {
         if (!isDamage(error)) throw error;
         const text = error.message
-          .replaceAll(joinPath(copyDir, "log"), logOf(place))
+          .replaceAll(pathsOf(copyDir).logDir, logOf(place))
           .replaceAll(copyDir, place.dataDir);
         all.push({ ...place, found: null, damage: new Error(text, { cause: error }) });
         await disk.removeTree(copyDir);
@@ -195,7 +216,7 @@ export async function rescueSurvivorsOn(
     }
     const { copyDir, found, dataDir } = best;
     await settings.confirm(all, found);
-    await disk.rename(joinPath(copyDir, "state"), joinPath(draftDir, "state"));
+    await disk.rename(pathsOf(copyDir).stateDir, pathsOf(draftDir).stateDir);
     return withSurvivor(host, { dataDir: copyDir }, (identity, log) =>
       build(host, draftDir, { ...settings, dataDir }, identity, log),
     );
@@ -224,7 +245,8 @@ export async function forceNewClusterOn(
 ): Promise<StoreRescueReport | null> {
   const { disk } = host;
   const hasData = (await readMemberIdentityOn(disk, logOf(place))) !== null;
-  if (!hasData || (await disk.list(place.dataDir)).includes(forcedName)) return null;
+  const { forcedMark } = new DataDirectory(disk, place);
+  if (!hasData || (await forcedMark.isSet())) return null;
   const report = await withSurvivor(host, place, async (identity, log) => {
     const found = await surveyOpen(host, place, identity, log);
     const others = found.members.filter(({ id }) => id !== identity.memberId);
@@ -242,13 +264,14 @@ export async function forceNewClusterOn(
         `cannot force a new cluster while another member may be running: there is a response from ${running} (${name}). If a majority is running, start this member normally; otherwise stop the others first`,
       );
     }
-    return rescueInPlace(host, place, log, found, (store) =>
-      newBeginning(host, null, store, place.bumpRevision ?? 0),
-    );
+    const floor = { skip: place.bumpRevision ?? 0 };
+    return rescueInPlace(host, place, log, found, {
+      birth: randomIncarnation(host.random),
+      former: null,
+      floor,
+    });
   });
-  const mark = await disk.open(joinPath(place.dataDir, forcedName), "create");
-  await mark.close();
-  await disk.syncDirectory(place.dataDir);
+  await forcedMark.set("A forced start has made this member a new cluster");
   return report;
 }
 
@@ -259,17 +282,10 @@ export async function forceNewClusterOn(
 export function continueAlone(
   host: StoreHost,
   place: SurvivorPlace,
-  {
-    incarnation,
-    revision,
-    term,
-  }: { readonly incarnation: number; readonly revision: number; readonly term: number },
+  successor: Successor,
 ): Promise<StoreRescueReport> {
   return withSurvivor(host, place, async (identity, log) =>
-    rescueInPlace(host, place, log, await surveyOpen(host, place, identity, log), (store) => ({
-      ...{ birth: incarnation, former: null, termMin: term },
-      amendState: () => bumpRevision(store, Math.max(1, revision - store.revision)),
-    })),
+    rescueInPlace(host, place, log, await surveyOpen(host, place, identity, log), successor),
   );
 }
 
@@ -278,15 +294,22 @@ async function rescueInPlace(
   place: SurvivorPlace,
   log: LogStore,
   { self }: StoreSurvey,
-  beginningOf: (store: Store) => NewBeginning,
+  successor: Successor,
 ): Promise<StoreRescueReport> {
   if (self === null)
     throw definiteError(
       "refused",
       "this member was removed from its cluster: use the data of another member",
     );
-  return withMachine(host, joinPath(place.dataDir, "state"), async (machine, store) => {
-    const made = await rescue(log, log, machine, self, memberLimitsDefault.sessionsMax, beginningOf(store));
+  return withMachine(host, place.dataDir, async (machine, store) => {
+    const made = await rescue(
+      log,
+      log,
+      machine,
+      self,
+      memberLimitsDefault.sessionsMax,
+      beginningOf(store, successor),
+    );
     await new DataDirectory(host.disk, place).clearVerdicts();
     return { ...made, self, revision: store.revision };
   });
@@ -299,12 +322,9 @@ export async function allowNewCluster(dataDir: string): Promise<void> {
 
 /** {@link allowNewCluster} on the given host. */
 export async function allowNewClusterOn(host: StoreHost, dataDir: string): Promise<void> {
-  await host.disk.removeTree(joinPath(dataDir, forcedName));
+  const { forcedMark } = new DataDirectory(host.disk, { dataDir });
+  if (await forcedMark.isSet()) await forcedMark.clear();
 }
-
-/** The marker file of a member that was restarted by {@link forceNewCluster}. */
-const forcedName = "new-cluster-was-forced";
-const stateName = "data.mdb";
 
 /** Opens a survivor's log for as long as `use` takes. */
 async function withSurvivor<Value>(
@@ -331,8 +351,7 @@ async function surveyOpen(
   log: LogStore,
 ): Promise<StoreSurvey> {
   // The survivor's own directory must stay as it is, also if an earlier release wrote it.
-  const stateDir = joinPath(place.dataDir, "state");
-  const found = await withMachine(host, stateDir, (machine) => survey(log, machine), {
+  const found = await withMachine(host, place.dataDir, (machine) => survey(log, machine), {
     skipsMigration: true,
   });
   return { ...found, identity, self: found.members.find(({ id }) => id === identity.memberId) ?? null };
@@ -360,9 +379,7 @@ async function build(
     );
   }
   signal?.throwIfAborted();
-  const stateDir = joinPath(draftDir, "state");
-  const logDir = joinPath(draftDir, "log");
-  return withMachine(host, stateDir, async (machine, store) => {
+  return withMachine(host, draftDir, async (machine, store) => {
     const { members } = await survey(source, machine);
     const known = members.find(({ id }) => id === memberId);
     const name = givenName ?? known?.name ?? "";
@@ -376,31 +393,27 @@ async function build(
       draftDir,
       registryBackupOf(host.disk, dataDir, [{ id: memberId, name }]),
     );
-    await LogStore.initialize(host.disk, logDir, { ...host.logOptions, identity });
-    const target = await LogStore.open(host.disk, logDir, { ...host.logOptions, identity });
-    try {
-      const { sessionsMax } = memberLimitsDefault;
-      const beginning = newBeginning(host, former, store, bump ?? bumpRevisionDefault);
-      const made = await rescue(source, target, machine, self, sessionsMax, beginning);
-      signal?.throwIfAborted();
-      return { ...made, self: { clientUrls: [], awaitsVote: false, ...self }, revision: store.revision };
-    } finally {
-      await target.close();
-    }
+    const floor = { skip: bump ?? bumpRevisionDefault };
+    const beginning = beginningOf(store, { birth: randomIncarnation(host.random), former, floor });
+    const made = await withNewLog(host, pathsOf(draftDir).logDir, identity, (target) =>
+      rescue(source, target, machine, self, memberLimitsDefault.sessionsMax, beginning),
+    );
+    signal?.throwIfAborted();
+    return { ...made, self: { clientUrls: [], awaitsVote: false, ...self }, revision: store.revision };
   });
 }
 
-function newBeginning(host: StoreHost, former: bigint | null, store: Store, revisions: number): NewBeginning {
-  return { birth: randomIncarnation(host.random), former, amendState: () => bumpRevision(store, revisions) };
+function beginningOf(store: Store, { floor, ...beginning }: Successor): NewBeginning {
+  return { ...beginning, amendState: () => beginCluster(store, floor) };
 }
 
 async function withMachine<Value>(
   host: StoreHost,
-  stateDir: string,
+  dataDir: string,
   use: (machine: StoreMachine, store: Store) => Promise<Value>,
   { skipsMigration = false } = {},
 ): Promise<Value> {
-  const backend = await host.openBackend({ path: joinPath(stateDir, stateName) });
+  const backend = await host.openBackend({ path: pathsOf(dataDir).stateFile });
   try {
     const store = new Store({ backend, sha256: nodeSha256, skipsMigration });
     return await use(new StoreMachine(store), store);
@@ -414,13 +427,13 @@ async function copySurvivor(disk: HostDisk, place: SurvivorPlace, copyDir: strin
   const logDir = logOf(place);
   if ((await readMemberIdentityOn(disk, logDir)) === null)
     throw definiteError("invalid", `${logDir} contains no member log: there is nothing to rescue`);
-  const lock = await disk.lock(logDir);
+  const lock = await (disk.lockToRead?.(logDir) ?? disk.lock(logDir));
   try {
-    await disk.createDirectory(joinPath(copyDir, "log"));
+    await disk.createDirectory(pathsOf(copyDir).logDir);
     for (const name of await disk.list(logDir))
-      await disk.copyFile(joinPath(logDir, name), joinPath(joinPath(copyDir, "log"), name));
-    await disk.createDirectory(joinPath(copyDir, "state"));
-    await disk.copyFile(stateFileOf(place.dataDir), stateFileOf(copyDir));
+      await disk.copyFile(joinPath(logDir, name), joinPath(pathsOf(copyDir).logDir, name));
+    await disk.createDirectory(pathsOf(copyDir).stateDir);
+    await disk.copyFile(pathsOf(place.dataDir).stateFile, pathsOf(copyDir).stateFile);
   } finally {
     await lock.release();
   }
@@ -447,10 +460,10 @@ function isDamage(error: unknown): error is Error {
   return ["corrupt", "format", "version", "invalid", "wiped"].includes(String(error.code));
 }
 
-function stateFileOf(dataDir: string): string {
-  return joinPath(joinPath(dataDir, "state"), stateName);
+function pathsOf(dataDir: string): DataPaths {
+  return new DataPaths({ dataDir });
 }
 
-function logOf({ dataDir, walDir }: SurvivorPlace): string {
-  return walDir ?? joinPath(dataDir, "log");
+function logOf(place: SurvivorPlace): string {
+  return new DataPaths(place).logDir;
 }

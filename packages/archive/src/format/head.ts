@@ -23,6 +23,8 @@ export type Head = {
   readonly deployment?: string;
   /** How long after the start of this write the owner may serve. 0: without limit, and no node takes over by itself. */
   readonly leaseMs: number;
+  /** The longest time between a write of the owner and its upload. Absent: the default. */
+  readonly lagMs?: number;
   /** The owner has stopped in order, and will not serve again before it has written the head. */
   readonly isReleased: boolean;
   /** No owner so far reaches this revision or this term. The next one begins there. */
@@ -67,16 +69,42 @@ export function clusterIdIn(cluster: string): bigint {
   return BigInt(`0x${cluster.split("-")[0]}`);
 }
 
+/** The revisions that a cluster without a lease may issue after a write of the head: 115 days at 100,000 writes a second. */
+export const unleasedRevisions = 1e12;
+/** After a release, only commands that were already proposed can be applied. They get the revisions of a lease of this length. */
+export const releasedLeaseMs = 100;
+
 /**
- * Ceilings that are far above a revision and a term. A cluster under a lease cannot get far without a write of the head. Any other must
- * not wait for the bucket, and gets a trillion revisions: 115 days at 100,000 writes a second.
+ * Whether a revision descends from temporary founders, who count from the time in microseconds. It must stay behind the clock, because
+ * the next founders know nothing else. Other clusters do not get that far.
+ */
+export function followsClock(revision: number): boolean {
+  return revision >= 1e15;
+}
+
+/**
+ * Ceilings that a cluster cannot reach before its next write of the head. One that follows the clock gets a revision for each
+ * microsecond of its lease, so the clock has passed the ceiling when the lease is over.
  */
 export function ceilingsAbove(
   revision: number,
   term: number,
   leaseMs: number,
 ): Pick<Head, "revisionCeiling" | "termCeiling"> {
-  return { revisionCeiling: revision + (leaseMs > 0 ? 1e9 : 1e12), termCeiling: term + 1e9 };
+  const leased = followsClock(revision) ? leaseMs * 1000 : 1e9;
+  return { revisionCeiling: revision + (leaseMs > 0 ? leased : unleasedRevisions), termCeiling: term + 1e9 };
+}
+
+/** The head with the ceilings at which a successor begins at this time. */
+export function forSuccessor(head: Head, wallMs: number): Head {
+  const { revisionCeiling, leaseMs, tip } = head;
+  if (!followsClock(tip.revision)) return head;
+  const nowUs = Math.floor(wallMs) * 1000;
+  // Without a lease the ceiling is days ahead. A clock that is a second past the last recorded revision replaces it.
+  const recorded = Math.max(tip.revision, revisionCeiling - unleasedRevisions);
+  return nowUs > (leaseMs > 0 ? revisionCeiling : recorded + 1e6)
+    ? { ...head, revisionCeiling: nowUs }
+    : head;
 }
 
 /** The head of an archive without records, which is never stored. */

@@ -3,22 +3,31 @@
  */
 
 import { pause } from "@quorate/foundation";
-import { joinPath } from "@quorate/storage";
-import { makeDirectory, type StoreHost } from "@quorate/store-member/node";
-import { isPortOpen } from "@quorate/transport";
+import { DataPaths, joinPath } from "@quorate/storage";
+import { findPredecessors, makeDirectory, type StoreHost } from "@quorate/store-member/node";
 import { hasCode } from "../archive-error.ts";
 import type { Bucket } from "../buckets/bucket.ts";
 import { openBucket } from "../buckets/open-bucket.ts";
-import { clusterIdIn } from "../format/head.ts";
+import { clusterIdIn, followsClock } from "../format/head.ts";
 import { Objects } from "../format/objects.ts";
 import type { Moment } from "../format/records.ts";
 import { expiryMs } from "../ownership.ts";
-import { type ArchiveAccess, completeSettings } from "../settings.ts";
+import { type ArchiveAccess, completeSettings, defaultLagMs, defaultOutageLimitMs } from "../settings.ts";
 import { type Catalog, findSpan, isComplete, readCatalog, type Target } from "./catalog.ts";
 import { type Replayed, type ReplayOptions, replay } from "./replay.ts";
 import { type Restored, type RestoreOptions, restoreCluster, stillWritten } from "./restore.ts";
 
-const responseMs = 2000;
+/** What an upload may take beyond the permitted lag. */
+const uploadMs = 1000;
+/** An archive whose last write is older than this is not being written, whatever the time zones of the two clocks. */
+const idleMs = 24 * 3_600_000;
+
+type WaitOptions = {
+  readonly signal: AbortSignal;
+  readonly onWait?: (doneMs: number, totalMs: number) => void;
+  /** Whether to wait only for the default lag, if the owner's is longer. */
+  readonly ignoresLag?: boolean;
+};
 
 /** The contents of an archive. */
 export type ArchiveStatus = {
@@ -104,49 +113,74 @@ export class ArchiveReader {
     }
   }
 
-  /** The peer addresses of the owner's members at which something responds. */
-  async respondingMembers(): Promise<readonly string[]> {
-    const { members } = this.catalog.head;
-    const isOpen = await Promise.all(
-      members.map((address) => isPortOpen(address, responseMs, this.host.sockets)),
-    );
-    return members.filter((_address, at) => isOpen[at]);
+  /** The peer addresses at which a member of the owner may be running. */
+  respondingMembers(): Promise<readonly string[]> {
+    const { cluster, members } = this.catalog.head;
+    return findPredecessors(this.host, clusterIdIn(cluster), members);
+  }
+
+  /** Whether the owner has neither automatic recovery nor temporary founders, so that a restore is useful only in a data directory. */
+  get needsDirectory(): boolean {
+    const { leaseMs, tip } = this.catalog.head;
+    return leaseMs === 0 && !followsClock(tip.revision);
   }
 
   /**
-   * Creates a data directory atomically, and makes its cluster the archive's owner. If the former owner recovers automatically, this
-   * waits until its lease is over.
+   * Creates a data directory atomically, and makes its cluster the archive's owner. `isScratch`: the directory is removed afterwards.
+   * Then, and for temporary replicas with automatic recovery, the restored state is handed over through the archive.
    * @throws ArchiveError; MemberError `refused` if the directory is not empty; DiskError, StorageError, StoreError
    */
-  restore(
-    options: Omit<RestoreOptions, "logDir" | "leaseMs" | "place" | "beforeClaim"> & {
-      readonly onWait?: (doneMs: number, totalMs: number) => void;
-    },
+  async restore(
+    options: ReplayOptions &
+      Pick<RestoreOptions, "dataDir" | "name" | "addresses"> &
+      WaitOptions & { readonly isScratch?: boolean },
   ): Promise<Restored> {
     const { host, catalog } = this;
-    const { head, ownership } = catalog;
-    const { clock } = host;
-    // The claim succeeds only if the head is unchanged, so the time of the download counts.
-    const waitMs = expiryMs(head);
-    const endMs = clock.now() + waitMs;
-    const beforeClaim = async (): Promise<void> => {
-      while (clock.now() < endMs && !options.signal.aborted) {
-        options.onWait?.(waitMs - (endMs - clock.now()), waitMs);
-        await pause(clock, Math.min(1000, endMs - clock.now()), options.signal);
-        const found = await catalog.objects
-          .retrying(() => ownership.read(), options.signal)
-          .catch((error: unknown) => {
-            if (catalog.headDamage !== null && hasCode(error, "damaged")) return head;
-            throw error;
-          });
-        if (found?.writeId !== head.writeId) throw stillWritten(catalog);
-      }
-    };
-    return makeDirectory(host.disk, options.dataDir, (draft) =>
+    const { head, headDamage } = catalog;
+    const { isScratch = false } = options;
+    const handsOver =
+      isScratch || (headDamage === null && head.leaseMs > 0 && followsClock(head.tip.revision));
+    const startMs = host.clock.now();
+    const restored = await makeDirectory(host.disk, options.dataDir, (dataDir) =>
       restoreCluster(host, catalog, {
-        ...options,
-        ...{ dataDir: draft, logDir: joinPath(draft, "log"), leaseMs: 0, place: "", beforeClaim },
+        ...{ ...options, dataDir, logDir: new DataPaths({ dataDir }).logDir, place: "", handsOver },
+        leaseMs: handsOver ? head.leaseMs || defaultOutageLimitMs : 0,
+        // Going back in time must not let a waiting node of another deployment in.
+        deployment: options.target === null ? "" : (head.deployment ?? ""),
+        untilStopped: () => this.untilStopped(startMs, options),
       }),
     );
+    if (isScratch) await host.disk.removeTree(options.dataDir);
+    return restored;
+  }
+
+  /** Watches the head. The claim succeeds only if that is unchanged, so the time of the download counts. @throws ArchiveError `conflict` */
+  private async untilStopped(
+    startMs: number,
+    { signal, onWait, ignoresLag = false }: WaitOptions,
+  ): Promise<void> {
+    const { catalog } = this;
+    const { head, ownership } = catalog;
+    const { clock } = this.host;
+    const waitMs = head.leaseMs > 0 ? expiryMs(head) : this.quietMs(ignoresLag);
+    for (const endMs = startMs + waitMs; clock.now() < endMs; ) {
+      onWait?.(clock.now() - startMs, waitMs);
+      await pause(clock, Math.min(1000, endMs - clock.now()), signal);
+      const found = await catalog.objects
+        .retrying(() => ownership.read(), signal)
+        .catch((error: unknown) => {
+          if (catalog.headDamage !== null && hasCode(error, "damaged")) return head;
+          throw error;
+        });
+      if (found?.writeId !== head.writeId) throw stillWritten(catalog);
+    }
+  }
+
+  /** The time within which an owner without a lease changes the head, if it takes writes. A long lag counts from its last upload. */
+  private quietMs(ignoresLag: boolean): number {
+    const { lagMs = defaultLagMs, tip } = this.catalog.head;
+    const ageMs = Math.max(0, this.host.wallNow() - tip.atMs);
+    if (ageMs > idleMs) return 0;
+    return uploadMs + Math.max(Math.min(lagMs, defaultLagMs), ignoresLag ? 0 : lagMs - ageMs);
   }
 }

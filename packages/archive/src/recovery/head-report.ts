@@ -2,6 +2,7 @@
  * What the head shows about its owner, to nodes with and without data.
  */
 
+import { shellWord } from "@quorate/foundation";
 import type { ArchiveReport } from "@quorate/member";
 import type { ArchiveContext } from "../context.ts";
 import type { Head } from "../format/head.ts";
@@ -15,7 +16,13 @@ export function ownerOf({ cluster, isReleased, leaseMs }: Head): NonNullable<Arc
 }
 
 /** Why this node could not have joined the head's owner; null if it could, or if the head does not say. */
-export function otherDeployment({ deployment, objects }: ArchiveContext, head: Head): string | null {
+export function otherDeployment(
+  { deployment, objects, settings }: ArchiveContext,
+  head: Head,
+): string | null {
   if (!head.deployment || head.deployment === deployment) return null;
-  return `${objects.bucket.name} belongs to a deployment with another cluster secret or token, so this node does not take it over. Give each deployment its own archive. If you have changed the secret, hand the archive over with quorate archive restore`;
+  const url = shellWord(/^s3:/i.test(settings.url) ? settings.url : objects.bucket.name);
+  const secret = settings.secrets.length > 0 ? " --archive-secret-file archive-secret" : "";
+  const before = secret === "" ? "" : ", put the archive's secret in the file archive-secret,";
+  return `${objects.bucket.name} belongs to a deployment with another cluster secret or token, so this node does not take it over. Give each deployment its own archive. If you have changed the secret, stop the nodes that have the old one${before} and run: quorate archive restore ${url}${secret} --despite-answers --yes`;
 }

@@ -26,6 +26,13 @@ export class SurvivorWatch {
     this.succession = new Succession(context.objects, ownership);
   }
 
+  /** Whether the member is isolated, or its data must not serve. It then writes nothing to the bucket. */
+  get isSidelined(): boolean {
+    const { isIsolated, life } = this.storeMember.member;
+    const verdict = life?.contents.verdict;
+    return isIsolated || verdict === "copy" || verdict === "outdated";
+  }
+
   /** Call after each read of the head. @throws ArchiveError, `conflict` if the archive has nothing to do with `cluster` */
   async decide(cluster: string): Promise<void> {
     const { head } = this.ownership;
@@ -81,7 +88,7 @@ export class SurvivorWatch {
     // A cluster that has archived nothing yet continues from everything in the archive.
     const isCurrent = tip.cluster === cluster ? reachesTip(log, tip) : true;
     const end = isCurrent ? { term: log.termAt(log.lastIndex()), index: log.lastIndex() } : null;
-    if (!(await this.succession.isNext(end))) return { finding: "archive-leased" };
+    if (this.isSidelined || !(await this.succession.isNext(end))) return { finding: "archive-leased" };
     const text = `no leader has renewed the lease on ${name}`;
     return isCurrent
       ? { finding: "archive-expired", text }

@@ -8,7 +8,7 @@ import { DataDirectory } from "@quorate/storage";
 import { continueAlone } from "@quorate/store-member/node";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
-import { clusterIdIn, clusterName, type Head } from "../format/head.ts";
+import { clusterIdIn, clusterName, forSuccessor, type Head } from "../format/head.ts";
 import { describeMoment } from "../format/records.ts";
 import { Ownership } from "../ownership.ts";
 import { readCatalog } from "../reader/catalog.ts";
@@ -24,7 +24,7 @@ export async function restoreFromArchive(
   writeId: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const { host, objects, settings, dataDir, logDir, name, addresses, place, log } = context;
+  const { host, objects, settings, dataDir, logDir, name, addresses, place, deployment, log } = context;
   const directory = new DataDirectory(host.disk, { dataDir, walDir: logDir });
   const archive = objects.bucket.name;
   await directory.writeNote({ action: "discard" });
@@ -34,7 +34,17 @@ export async function restoreFromArchive(
     if (catalog.head.writeId === writeId) {
       log("archive-recovery", `restoring the cluster from ${archive}`, { archive });
       const restored = await restoreCluster(host, catalog, {
-        ...{ dataDir, logDir, name, addresses, place, signal, target: null, leaseMs: settings.leaseMs },
+        ...{
+          dataDir,
+          logDir,
+          name,
+          addresses,
+          place,
+          deployment,
+          signal,
+          target: null,
+          leaseMs: settings.leaseMs,
+        },
         onDamage: (error) => log("archive-failed", error, { archive, error }),
       });
       const loss = catalog.head.isReleased ? "" : "; writes that were not archived are lost";
@@ -62,7 +72,7 @@ export async function continueFromOwnData(
   note: { readonly writeId: string; readonly revision: number },
   signal: AbortSignal,
 ): Promise<void> {
-  const { host, objects, settings, dataDir, logDir, place, log } = context;
+  const { host, objects, settings, dataDir, logDir, place, deployment, log } = context;
   const archive = objects.bucket.name;
   const ownership = new Ownership(objects);
   const incarnation = randomIncarnation(host.random);
@@ -70,8 +80,16 @@ export async function continueFromOwnData(
   try {
     head = await objects.retrying(() => ownership.read(), signal);
     if (head?.writeId !== note.writeId || settings.leaseMs === 0) return;
+    head = forSuccessor(head, host.wallNow());
     const cluster = clusterName(clusterIdIn(head.cluster), incarnation);
-    const successor = { cluster, members: [], place, leaseMs: settings.leaseMs, keptRevision: note.revision };
+    const successor = {
+      cluster,
+      members: [],
+      place,
+      deployment,
+      leaseMs: settings.leaseMs,
+      keptRevision: note.revision,
+    };
     if (!(await ownership.claim(head, successor))) return;
   } catch (error) {
     throwIfAborted(signal, "it was claiming the archive");
@@ -81,7 +99,12 @@ export async function continueFromOwnData(
   const done = new AbortController();
   const keeping = keepClaim(context, ownership, done.signal);
   try {
-    const beginning = { incarnation, revision: head.revisionCeiling, term: head.termCeiling };
+    const beginning = {
+      birth: incarnation,
+      former: null,
+      floor: { ceiling: head.revisionCeiling },
+      termMin: head.termCeiling,
+    };
     const { revision } = await continueAlone(host, { dataDir, walDir: logDir }, beginning);
     const text = `this member's data were ahead of ${archive}, and continue as a new cluster at revision ${revision}; writes that only the other members had are lost`;
     log("archive-recovery", text, { archive, newRevision: revision });

@@ -9,7 +9,7 @@ import type { LogAccess } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
-import { clusterName } from "../format/head.ts";
+import { clusterName, unleasedRevisions } from "../format/head.ts";
 import type { Mark } from "../format/records.ts";
 import { Ownership } from "../ownership.ts";
 import { SurvivorWatch } from "../recovery/survivor-watch.ts";
@@ -22,6 +22,8 @@ import { type RegistrySource, Uploader } from "./uploader.ts";
 
 /** How long a stop waits for the last upload. */
 const stopMs = 10_000;
+/** The longest pause between its attempts. */
+const stopRetryMsMax = 1000;
 
 type Parts = { readonly uploader: Uploader; readonly writer: HeadWriter };
 
@@ -155,15 +157,24 @@ export class Archiver {
     this.isStopping = true;
     this.cancelTick();
     const timeout = pause(host.clock, stopMs, ended.signal);
-    if (this.parts !== null && this.isActive)
-      await Promise.race([timeout, this.finish(this.parts, ended.signal)]);
+    const { isSidelined } = this.watch;
+    const isLate =
+      this.parts !== null &&
+      this.isActive &&
+      !isSidelined &&
+      (await Promise.race([
+        timeout.then(() => true),
+        this.finish(this.parts, ended.signal).then(() => false),
+      ]));
     ended.abort();
     this.parts?.uploader.reset();
     this.progress.stop();
-    if (!this.isActive || this.marks.archivedIndex >= this.marks.latest.index) return;
+    if (!this.isActive || isSidelined || this.marks.archivedIndex >= this.marks.latest.index) return;
     const error = this.problem ?? "the upload has taken too long";
     const text = `this member stops before the writes after revision ${this.revision} are archived: ${error}`;
-    log("archive-failed", text, { archive: objects.bucket.name, error });
+    const hasFailed = isLate || this.failureLog.message !== null;
+    const lastCopy = hasFailed && (this.isLastMember || this.storeMember.member.lead === 0);
+    log("archive-failed", text, { archive: objects.bucket.name, error, lastCopy });
   }
 
   private get cluster(): string {
@@ -216,9 +227,10 @@ export class Archiver {
     }
     const startMs = this.now();
     if (this.working !== null || startMs < failureLog.retryAtMs) return;
-    if (!member.isLeader && !this.isWatching) failureLog.forget();
-    else if (member.isLeader || startMs >= this.watchAtMs)
-      this.working = (member.isLeader ? parts.writer.lead() : this.follow())
+    const isWriter = member.isLeader && !this.watch.isSidelined;
+    if (!isWriter && !this.isWatching) failureLog.forget();
+    else if (isWriter || startMs >= this.watchAtMs)
+      this.working = (isWriter ? parts.writer.lead() : this.follow())
         .then(
           (hasSucceeded) => (hasSucceeded ? failureLog.noteSuccess() : undefined),
           (error: unknown) => this.noteFailure(error, startMs),
@@ -268,7 +280,7 @@ export class Archiver {
   private async follow(): Promise<true> {
     const { ownership, cluster } = this;
     const { leaseMs, tickMs } = this.context.settings;
-    const isExempt = this.leader.isExempt && this.storeMember.member.lead !== 0;
+    const isExempt = this.leader.isExempt && this.storeMember.member.lead !== 0 && !this.watch.isSidelined;
     const head = await ownership.readAsOwner(cluster, leaseMs, isExempt);
     // Nobody may take over from a leader that would keep serving.
     if (isExempt && head?.cluster === cluster && head.leaseMs > 0) {
@@ -277,7 +289,7 @@ export class Archiver {
         ...head,
         leaseMs: 0,
         isReleased: false,
-        revisionCeiling: revisionCeiling + 1e12,
+        revisionCeiling: revisionCeiling + unleasedRevisions,
       });
     } else {
       await this.watch.decide(cluster);
@@ -298,8 +310,8 @@ export class Archiver {
     const { index } = this.mark();
     for (
       let failures = 0;
-      !signal.aborted && member.isRunning && failures < 3;
-      await pause(host.clock, settings.tickMs / 5, signal)
+      !signal.aborted && member.isRunning;
+      await pause(host.clock, Math.min(stopRetryMsMax, (settings.tickMs / 5) * 2 ** failures), signal)
     ) {
       const startMs = this.now();
       try {
@@ -314,7 +326,9 @@ export class Archiver {
       } catch (error) {
         this.noteFailure(error, startMs);
         if (error instanceof ArchiveError && error.code !== "unreachable") return;
-        failures++;
+        // A member with nothing to save does not wait for the bucket.
+        const isSaved = marks.archivedIndex >= index && (!member.isLeader || uploader.isRegistryArchived);
+        if (++failures >= 3 && isSaved && !mayRelease) return;
       }
     }
   }

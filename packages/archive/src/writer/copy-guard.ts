@@ -4,12 +4,12 @@
  */
 
 import type { Member } from "@quorate/member";
-import { isLoopback, isPortOpen, parseAddress } from "@quorate/transport";
+import { findPredecessors } from "@quorate/store-member/node";
+import { isLoopback, parseAddress } from "@quorate/transport";
 import { ArchiveError } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
+import { clusterIdIn } from "../format/head.ts";
 import type { Ownership } from "../ownership.ts";
-
-const responseMs = 1000;
 
 type Endpoint = { readonly host: string; readonly port: number };
 
@@ -24,7 +24,7 @@ export class CopyGuard {
 
   /**
    * Whether this member may continue the head that it has just read. One that the head does not list waits for the end of the lease or,
-   * if there is none, checks that nothing responds at the listed addresses. `hasLease`: it or a follower has one from the listed members.
+   * if there is none, checks that no member responds at the listed addresses. `hasLease`: it or a follower has one from the listed members.
    * @throws ArchiveError `conflict`
    */
   async mayWrite({ head, unchangedMs }: Ownership, hasLease: boolean): Promise<boolean> {
@@ -47,9 +47,9 @@ export class CopyGuard {
       (ownPorts.has(port) && (isLoopback(host) || context.interfaceAddresses().includes(host)));
     // The members have other names now, or were replaced one by one.
     if (listed.some(isOurs)) return true;
-    for (const address of head.members)
-      if (await isPortOpen(address, responseMs, context.host.sockets))
-        throw this.conflict(`a server responds at ${address}, where a member that wrote it ran`);
+    const [address] = await findPredecessors(context.host, clusterIdIn(head.cluster), head.members);
+    if (address !== undefined)
+      throw this.conflict(`a server responds at ${address}, where a member that wrote it ran`);
     return true;
   }
 

@@ -40,6 +40,9 @@ export class HeadWriter {
   private readonly guard: CopyGuard;
   /** The term in which this member has checked that its log continues the archived one. */
   private checkedTerm = 0;
+  /** The last head that this member has tried to continue. */
+  private continued: Head | null = null;
+  private hadHead = false;
   private probe: Promise<void> | null = null;
   private probeError: Error | null = null;
   private wroteAtMs = Number.NEGATIVE_INFINITY;
@@ -106,8 +109,10 @@ export class HeadWriter {
   private async append(head: Head, action: LeaseAction): Promise<void> {
     const { context, ownership, uploader, progress } = this.deps;
     const startMs = this.now();
+    if (head.writeId !== "") this.continued = head;
     const isWritten = await uploader.append(head, context.settings.leaseMs > 0 ? action : "keep");
     if (!isWritten || !ownership.head || ownership.head === head) return;
+    this.hadHead = true;
     this.wroteAtMs = this.now();
     if (action === "renew") this.renewedAtMs = startMs;
     progress.note(archivedBy(ownership.head));
@@ -122,7 +127,10 @@ export class HeadWriter {
     const cluster = this.deps.cluster();
     this.checkedTerm = 0;
     this.waiting = null;
-    const head = await ownership.readAsOwner(cluster, leaseMs, ownership.remainingMs > 0);
+    const head = await ownership.readAsOwner(cluster, leaseMs, ownership.remainingMs > 0, this.continued);
+    // An emptied bucket has also lost the registry, and the parts of uploads that are in progress.
+    if (head === null && this.hadHead) this.deps.uploader.reset();
+    this.hadHead = head !== null;
     if (head !== null && head.cluster !== cluster) {
       if (leaseMs > 0) await watch.decide(cluster);
       throw new ArchiveError(

@@ -6,9 +6,9 @@ import { toError } from "@quorate/foundation";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { Head } from "../format/head.ts";
 import type { Objects } from "../format/objects.ts";
+import { partBytes } from "../format/stream-upload.ts";
 import { chainOf, isComplete, listRecords, spansOf } from "../reader/catalog.ts";
 import { deleteExpired } from "./retention.ts";
-import { partBytes } from "./stream-upload.ts";
 
 /** A listing costs as much as a write. */
 const everyMs = 6 * 3_600_000;

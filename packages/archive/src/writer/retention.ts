@@ -6,8 +6,8 @@
 import type { Head } from "../format/head.ts";
 import type { Objects } from "../format/objects.ts";
 import { keyOf, type RecordName, streamIdOf } from "../format/records.ts";
+import { uploadMsMax } from "../format/stream-upload.ts";
 import { chainOf } from "../reader/catalog.ts";
-import { uploadMsMax } from "./stream-upload.ts";
 
 /** Keeps the last snapshot that is not later than `keptFromMs`, and all that follows it. Returns the time of the oldest that remains. */
 export async function deleteExpired(

@@ -5,15 +5,21 @@
 import { ByteWriter } from "@quorate/bytes";
 import { pause } from "@quorate/foundation";
 import type { StoreMember } from "@quorate/store-member";
-import { ceilingsAbove, type Head, type Tip } from "../format/head.ts";
+import { ceilingsAbove, followsClock, type Head, releasedLeaseMs, type Tip } from "../format/head.ts";
 import { type Objects, reusedBytes } from "../format/objects.ts";
-import { encodeHeader, keyOf, type Mark, notBefore, type RecordName, writeEntry } from "../format/records.ts";
+import { encodeHeader, type Mark, notBefore, writeEntry } from "../format/records.ts";
+import {
+  appendRecord,
+  type StreamSource,
+  StreamUpload,
+  type UploadedStream,
+  uploadMsMax,
+} from "../format/stream-upload.ts";
 import { fingerprintAt } from "../log-position.ts";
 import type { Ownership } from "../ownership.ts";
 import type { CompleteSettings } from "../settings.ts";
 import { Maintenance } from "./maintenance.ts";
 import type { Marks } from "./marks.ts";
-import { type StreamSource, StreamUpload, type UploadedStream, uploadMsMax } from "./stream-upload.ts";
 
 /** The registry's AP namespaces, which are not in the log. */
 export type RegistrySource = {
@@ -277,7 +283,7 @@ export class Uploader {
     const name = { kind: "segment", first, index, revision, atMs, id: this.deps.objects.newId() } as const;
     const logBytes = head.snapshot.logBytes + contents.length + entries.length * replayBytes;
     const snapshot = { ...head.snapshot, logBytes, segments: head.snapshot.segments + 1 };
-    return this.appendRecord({ ...head, tip, snapshot }, name, [
+    return appendRecord(this.deps.objects, { ...head, tip, snapshot }, name, [
       encodeHeader({ marks: dated }),
       contents.view(),
     ]);
@@ -315,27 +321,13 @@ export class Uploader {
     head: Head,
     kind: "snapshot" | "registry",
     upload: StreamUpload,
-    { mark: { index, revision, atMs, digest }, term, parts, bytes, end }: UploadedStream,
+    uploaded: UploadedStream,
   ): Promise<Head> {
-    const { startedAtMs } = upload;
-    // An earlier attempt may have stored this stream after other records, and a link must not lead to that one.
-    const id = `${upload.id}_${this.deps.objects.newId()}`;
-    if (parts > 0 && this.deps.objects.host.wallNow() - startedAtMs > uploadMsMax) {
+    if (uploaded.parts > 0 && this.deps.objects.host.wallNow() - upload.startedAtMs > uploadMsMax) {
       upload.outcome = new Error(`the upload of a ${kind} has taken too long, and is repeated`);
       this.checkUploads();
     }
-    const header = encodeHeader({ startedAtMs, parts, bytes, cluster: head.cluster, term, digest });
-    return this.appendRecord(head, { kind, first: index, index, revision, atMs, id }, [header, end]);
-  }
-
-  private appendRecord(
-    head: Head,
-    name: Omit<RecordName, "sequence" | "generation" | "previous">,
-    body: readonly Uint8Array[],
-  ): Promise<Head> {
-    const sequence = head.last.sequence + 1;
-    const key = keyOf({ ...name, sequence, generation: head.generation, previous: head.last.id });
-    return this.deps.objects.write(key, body).then(() => ({ ...head, last: { sequence, id: name.id } }));
+    return upload.record(head, kind, uploaded);
   }
 
   /** Adds what every write of the head brings up to date. */
@@ -349,7 +341,14 @@ export class Uploader {
         ? Math.max(settings.leaseMs, head.leaseMs)
         : settings.leaseMs;
     const leaseMs = ownLeaseMs === 0 || (isOwn(head) && action !== "keep") ? ownLeaseMs : head.leaseMs;
-    const ceilings = ceilingsAbove(store.revision, member.term, leaseMs);
+    const isReleased = action === "release" && isOwn(head) && head.tip.index >= this.deps.marks.latest.index;
+    // A renewal or a release covers all earlier leases, so it may lower a ceiling that is ahead of the clock.
+    const mayLower = followsClock(store.revision) && action !== "keep" && head.leaseMs > 0;
+    const ceilings = ceilingsAbove(
+      store.revision,
+      member.term,
+      mayLower && isReleased ? releasedLeaseMs : leaseMs,
+    );
     const valueKeys = new Map(head.valueKeys);
     const isFirst = head.writeId === "" && head.tip.index === member.appliedIndex;
     // A snapshot that a member with a faster clock has taken may still need the key.
@@ -360,10 +359,11 @@ export class Uploader {
     return {
       ...head,
       ...{ place, deployment, leaseMs, members: [...member.addresses, ...others], valueKeys: [...valueKeys] },
-      revisionCeiling: Math.max(head.revisionCeiling, ceilings.revisionCeiling),
+      revisionCeiling: Math.max(mayLower ? 0 : head.revisionCeiling, ceilings.revisionCeiling),
       termCeiling: Math.max(head.termCeiling, ceilings.termCeiling),
       fromMs: Math.max(head.fromMs, this.maintenance.fromMs),
-      isReleased: action === "release" && isOwn(head) && head.tip.index >= this.deps.marks.latest.index,
+      lagMs: settings.lagMs,
+      isReleased,
     };
   }
 }

@@ -187,20 +187,20 @@ export async function findRunningMember(
   recorded: readonly string[],
 ): Promise<string | null> {
   const discovery = openDiscovery(host, access, access.join ?? [], identity);
+  const mute = new Set<string>();
   try {
     // The second poll includes the contacts of the nodes that have responded to the first.
     for (let round = 0; round < 2; round++) {
       discovery.mention(recorded);
       const { statuses, foreign, failures: all } = await discovery.poll();
-      // Without credentials, a connection that ends without a byte may also be a member that requires them.
-      const isSecured = access.secret !== undefined || access.tls !== undefined;
-      if (isSecured) await discovery.examineStalled(all);
-      const failures = all.filter((failure) => !(isSecured && discovery.isMute(failure)));
+      await discovery.examineStalled(all);
+      const failures = all.filter((failure) => !discovery.isMute(failure));
       const [found] = [
         ...membersAmong([...statuses, ...foreign]),
         ...failures.filter(({ cause }) => cause !== null),
       ];
       if (found !== undefined) return found.address;
+      for (const failure of all) if (!failures.includes(failure)) mute.add(failure.address);
       const unknown = failures.find(({ sign }) => sign === "name-error");
       if (unknown !== undefined)
         throw definiteError(
@@ -208,7 +208,9 @@ export async function findRunningMember(
           `cannot check whether other members are running at ${unknown.address}: ${unknown.text}. Repair the name server, or give IP addresses in --join`,
         );
     }
-    return null;
+    if (mute.size === 0 || access.secret !== undefined || access.tls !== undefined) return null;
+    // A member that requires TLS also ends a plain connection without a byte. Unlike a proxy, it rejects a handshake with an alert.
+    return await findRunningMember(host, { secret: "not the secret of any cluster" }, identity, [...mute]);
   } finally {
     discovery.close();
   }

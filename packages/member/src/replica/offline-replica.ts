@@ -17,7 +17,7 @@ const bufferedBytesMax = 32 * 1024 * 1024;
 /** Every method may throw StateMachineError, FormatError, or an error of the machine's disk. @internal */
 export class OfflineReplica {
   private readonly machine: StateMachine;
-  private readonly replica: Replica<unknown>;
+  private replica: Replica<unknown>;
   private readonly durable: DurableState;
 
   /** The machine must be durable and empty. */
@@ -49,7 +49,7 @@ export class OfflineReplica {
   }
 
   /** Makes the state the first of a new one-member cluster, whose log is empty and begins in `term`. Sessions end. */
-  async beginCluster(
+  async writeFirstState(
     log: MemberLog,
     self: NewMember & Pick<MemberInfo, "name">,
     incarnation: number,
@@ -60,5 +60,16 @@ export class OfflineReplica {
     const first = new Replica(this.machine, memberLimitsDefault.sessionsMax);
     this.durable.advance(index, term);
     await makeFirstState(first, log, [{ ...self, isVoter: true }], incarnation, { index, content: "" });
+    this.replica = first;
+  }
+
+  /** Streams a full snapshot, which {@link load} reads. */
+  async *snapshot(): AsyncGenerator<Uint8Array, void, void> {
+    const reader = this.replica.snapshot();
+    try {
+      for (let chunk = reader.next(); chunk !== null; chunk = reader.next()) yield chunk;
+    } finally {
+      reader.close();
+    }
   }
 }

@@ -48,7 +48,7 @@ export type RestoreArchiveOptions = ArchiveOptions & {
   /** The new member's name, and its peer addresses as `host:port`. */
   readonly name: string;
   readonly addresses: readonly string[];
-  /** Continue, with a warning, although something responds at the peer address of a former member. */
+  /** Continue, with a warning, although something responds at the peer address of a former member; and wait at most 6 s for its next upload. */
   readonly ignoreResponding?: boolean;
   /** Called before anything is written. Throw to cancel the restore. */
   readonly confirm?: (status: ArchiveStatus) => Promise<void>;
@@ -110,15 +110,26 @@ export function exportArchive(
 
 /**
  * Creates a one-member cluster from a moment, and makes it the archive's owner. It starts above every revision that the archive's
- * clusters have issued, so no fencing token repeats.
+ * clusters have issued, so no fencing token repeats. With `dataDir: null`, it leaves the moment in the archive, from which the next node
+ * with automatic recovery continues.
  * @throws OperationError, `member-responding` if a former member may be running; whatever `confirm` throws
  */
 export function restoreArchive(
   archive: string | ArchiveAccess,
-  options: RestoreArchiveOptions & HostOption,
+  options: (
+    | RestoreArchiveOptions
+    | (VerifyArchiveOptions &
+        Pick<RestoreArchiveOptions, "ignoreResponding" | "confirm"> & { readonly dataDir: null })
+  ) &
+    HostOption,
 ): Promise<Restored> {
-  const { dataDir, name, addresses, onProgress, onWarning } = options;
+  const { onProgress, onWarning } = options;
   return withArchive(archive, options, async (reader, replay) => {
+    if (options.dataDir === null && reader.needsDirectory)
+      throw new OperationError(
+        "invalid-argument",
+        "without automatic recovery, archive restore needs either --data-dir, to replace a lost cluster, or --export, to get keys back",
+      );
     reader.checkTarget(replay.target);
     const responding = await reader.respondingMembers();
     if (responding.length > 0) {
@@ -138,7 +149,11 @@ export function restoreArchive(
         done: Math.floor(doneMs / 1000),
         total: Math.ceil(totalMs / 1000),
       });
-    return reader.restore({ ...replay, dataDir, name, addresses, onWait });
+    const member =
+      options.dataDir === null
+        ? { dataDir: scratchDirOf(options), name: "restored", addresses: ["localhost:2380"], isScratch: true }
+        : { dataDir: options.dataDir, name: options.name, addresses: options.addresses };
+    return reader.restore({ ...replay, ...member, onWait, ignoresLag: options.ignoreResponding === true });
   });
 }
 

@@ -3,9 +3,9 @@
  */
 
 import nodeCluster from "node:cluster";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join as joinPath } from "node:path";
+import { basename, dirname, join as joinPath } from "node:path";
 import type { Client, Schedule, ScheduleRun } from "@quorate/client";
 import { nodeVersionProblem } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
@@ -28,7 +28,8 @@ export type JoinedCluster = Client & {
   /**
    * Stops singletons and schedules, hands this member's vote and leadership over, and stops it. A temporary replica leaves the cluster,
    * and with `leave` so does one with a `dataDir`.
-   * @throws JoinError `handover` if it has left with its vote, so that the others may have no quorum. It is closed all the same
+   * @throws JoinError `handover` if it has left with its vote, so that the others may have no quorum, or if the last temporary
+   * replica could not archive its writes, and has kept its directory. It is closed all the same
    */
   close(options?: { readonly leave?: boolean }): Promise<void>;
   /** The URLs of the dashboard and of etcd's API; empty without `clientPort`. */
@@ -53,7 +54,12 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
     { settings: { ...settings, dataDir }, isTemporary },
     (options.log && toServerLog(options.log)) ?? undefined,
   );
-  const stopMember = (): Promise<void> => member.stop().then(() => removeIfTemporary(dataDir));
+  const stopMember = async (): Promise<void> => {
+    await member.stop();
+    if (member.uploadFailure !== null && temporaryDirectories.has(dataDir))
+      member.handoverFailure = keepUnsaved(dataDir, member.uploadFailure);
+    removeIfTemporary(dataDir);
+  };
   let client: Client;
   let urls: readonly string[];
   try {
@@ -61,7 +67,8 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
     [client, urls] = await Promise.all([createClient(member, options), untilReady(member, options)]);
     await client.ready();
   } catch (error) {
-    await stopMember();
+    await member.stop();
+    removeIfTemporary(dataDir);
     throw error;
   }
   const destroy = client.destroy.bind(client);
@@ -126,6 +133,15 @@ function makeTemporaryDirectory(): string {
   const path = mkdtempSync(joinPath(tmpdir(), temporaryPrefix));
   if (temporaryDirectories.add(path).size === 1) process.on("exit", removeAllTemporary);
   return path;
+}
+
+/** Renames a temporary directory, so that no replica cleans it up. Returns the remedy, which is also a process warning. */
+function keepUnsaved(path: string, reason: string): string {
+  const kept = joinPath(dirname(path), basename(path).replace(temporaryPrefix, "quorate-unsaved-"));
+  renameSync(path, kept);
+  const text = `${reason}. Its data are kept in ${kept}. To archive them, run one replica with that dataDir before any other starts; otherwise delete the directory`;
+  process.emitWarning(text, { code: "QUORATE_UNSAVED_DATA" });
+  return text;
 }
 
 function removeIfTemporary(path: string): void {

@@ -12,8 +12,8 @@ import { type FromThread, Outbox, type ScheduleSample, type ThreadData, type ToT
 import { isWaiting, standardErrorLog } from "./standard-error-log.ts";
 import { ThreadChannel } from "./thread-channel.ts";
 
-/** A graceful stop takes less, even if its handover times out, unless the disk hangs. */
-const stopTimeoutMs = 25_000;
+/** A graceful stop takes less, even if its handover and its last upload time out, unless the disk hangs. */
+const stopTimeoutMs = 35_000;
 
 /** The remedies in terms of `join`'s options. */
 const remedies: Partial<Record<JoinErrorCode, string>> = {
@@ -38,6 +38,8 @@ export class MemberHandle {
   onHolds: (notice: ClusterStatus["holds"]) => void = () => undefined;
   /** Set at the stop: why the member has kept its vote. */
   handoverFailure: string | null = null;
+  /** Set at the stop: why its data directory may have the only copy of writes that belong in the archive. */
+  uploadFailure: string | null = null;
   private readonly worker: Worker;
   private readonly outbox: Outbox<ToThread>;
   private readonly exited: Promise<unknown>;
@@ -115,6 +117,7 @@ export class MemberHandle {
   }
 
   private write(log: ServerLog, { level, message, fields }: Extract<FromThread, { kind: "log" }>): void {
+    if (fields["event"] === "archive-failed" && fields["lastCopy"] === true) this.uploadFailure = message;
     // Every retry with a wrong secret fails a handshake, and that line does not name the cause.
     const isVague = fields["event"] === "handshake-failed" && this.lastWarning !== "";
     // An outage says more than the warnings that it causes.

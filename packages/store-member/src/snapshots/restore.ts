@@ -7,7 +7,7 @@
  */
 
 import { clusterIdOf, definiteError, memberIdOf } from "@quorate/member";
-import { joinPath } from "@quorate/storage";
+import { DataPaths } from "@quorate/storage";
 import { makeNodeStoreHost, type StoreHost } from "../host.ts";
 import { checkFree, makeDirectory } from "../new-directory.ts";
 import { writeRegistryBackup } from "../registry-backup.ts";
@@ -65,14 +65,14 @@ export async function restoreSnapshotOn(host: StoreHost, settings: RestoreSettin
     return await makeDirectory(disk, dataDir, async (draftDir) => {
       const progress = new Progress(settings, snapshot.contentBytes);
       const digest = await snapshot.digest(settings.skipsDigest !== true, (bytes) => progress.add(bytes));
-      const stateDir = joinPath(draftDir, "state");
+      const { stateDir, stateFile } = new DataPaths({ dataDir: draftDir });
       await disk.createDirectory(stateDir);
-      const made = await makeState(host, joinPath(stateDir, "data.mdb"), snapshot, leap, progress);
+      const made = await makeState(host, stateFile, snapshot, leap, progress);
       await writeRegistryBackup(disk, draftDir, snapshot.registry());
       const clusterId = clusterIdOf(token);
       const content = `${Buffer.from(digest).toString("hex")}+${leap}`;
       const origin = { index: made.index, content };
-      await writeRestored(disk, stateDir, { id: self.id, clusterId, peers, origin, join: false });
+      await writeRestored(disk, draftDir, { id: self.id, clusterId, peers, origin, join: false });
       return { kind: snapshot.kind, revision: made.revision, id: self.id, clusterId };
     });
   } finally {

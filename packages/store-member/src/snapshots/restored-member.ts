@@ -6,7 +6,7 @@ import { decodeText, encodeText } from "@quorate/bytes";
 import { errorMessage } from "@quorate/foundation";
 import { definiteError, type PeerSpec } from "@quorate/member";
 import type { StartSettings } from "@quorate/member/node";
-import { type Disk, DiskError, joinPath, NodeDisk } from "@quorate/storage";
+import { DataPaths, type Disk, DiskError, NodeDisk } from "@quorate/storage";
 
 /** The settings that override a restored member's configuration at its first start. */
 export type RestoredSettings = Required<Pick<StartSettings<unknown>, "id" | "clusterId" | "origin">> & {
@@ -24,17 +24,18 @@ type RestoredFile = Omit<RestoredSettings, "clusterId" | "join"> & {
 
 /** Where the file is. */
 export function restoredPath(dataDir: string): string {
-  return `${dataDir}/state/restored.json`;
+  return new DataPaths({ dataDir }).restoredFile;
 }
 
 /** Writes the identity file into the state's directory. */
 export async function writeRestored(
   disk: Disk,
-  stateDir: string,
+  dataDir: string,
   { id, clusterId, peers, origin }: RestoredSettings,
 ): Promise<void> {
   const content: RestoredFile = { format, id, clusterId: clusterId.toString(16), peers, origin };
-  const file = await disk.open(joinPath(stateDir, "restored.json"), "create");
+  const { stateDir, restoredFile } = new DataPaths({ dataDir });
+  const file = await disk.open(restoredFile, "create");
   try {
     await file.write(encodeText(`${JSON.stringify(content)}\n`), 0);
     await file.datasync();

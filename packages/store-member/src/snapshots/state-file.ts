@@ -4,8 +4,8 @@
 
 import { nodeSha256 } from "@quorate/storage";
 import { Store } from "@quorate/store";
+import { beginCluster } from "../begin-cluster.ts";
 import type { StoreHost } from "../host.ts";
-import { bumpRevision } from "../revision-bump.ts";
 import { importEtcd } from "./etcd-import.ts";
 import type { SnapshotFile } from "./snapshot-file.ts";
 
@@ -56,7 +56,7 @@ async function fill(
     const store = new Store({ backend, sha256: nodeSha256 });
     if (snapshot.kind === "quorate") await snapshot.explain(() => takeState(store, snapshot, progress));
     if (store.appliedIndex < leastIndex) store.advance(leastIndex, Math.max(1, store.appliedTerm));
-    bumpRevision(store, leap);
+    beginCluster(store, { skip: leap });
     await persisted(store);
     return { index: store.appliedIndex, revision: store.revision };
   } finally {

@@ -142,14 +142,17 @@ that the cluster recorded on the way. It changes nothing.`,
 function addRestore(group: Command, io: CommandIo): void {
   defineCommand(group, io, {
     name: "restore",
-    usage: "<archive> (--data-dir {dir} | --export {file}) [--to {moment}]",
+    usage: "<archive> [--data-dir {dir} | --export {file}] [--to {moment}]",
     summary: "restore any moment of an archive, as a new cluster or as an export",
     details: `With --data-dir, it creates a one-member cluster that replaces the archived one and takes its archive over.
 The new cluster starts above every revision that was issued before, so fencing tokens never repeat. Other members then
 join it with empty directories.
 
 With --export, it writes the keys to a file for 'quorate import', and leaves the archive and its cluster alone. Use that
-to bring a deleted prefix back, or to make a staging copy.`,
+to bring a deleted prefix back, or to make a staging copy.
+
+With neither, it leaves the moment in the archive, and the next node with automatic recovery continues from it. Use that for
+replicas without disks. Without --to, that node may have another cluster secret.`,
     examples: [
       "quorate archive restore s3://backups/quorate --data-dir /var/lib/quorate --name a --initial-advertise-peer-urls http://10.0.0.1:2380",
       "quorate archive restore s3://backups/quorate --to 2027-01-05T09:30:00Z --prefix config/ --export config.jsonl",
@@ -157,9 +160,9 @@ to bring a deleted prefix back, or to make a staging copy.`,
     flags: restoreFlags,
     async run({ args, flags }, context) {
       rejectOtherFormats(context.output);
-      if ((flags["data-dir"] === "") === (flags.export === ""))
+      if (flags["data-dir"] !== "" && flags.export !== "")
         throw badArguments(
-          "archive restore needs either --data-dir, to replace a lost cluster, or --export, to get keys back",
+          "archive restore takes either --data-dir, to replace a lost cluster, or --export, to get keys back",
         );
       if (flags.export === "" && flags.prefix !== "")
         throw badArguments("--prefix needs --export; a new cluster always gets all keys");
@@ -207,7 +210,8 @@ async function restoreCluster(
   const { name, "data-dir": dataDir } = flags;
   if (/[=,\s]/.test(name)) throw badArguments(`--name ${name}: a member's name has no "=", comma or space`);
   const options = {
-    ...{ ...targetOf(flags), dataDir, name, onWarning: warningOn(io) },
+    ...{ ...targetOf(flags), name, onWarning: warningOn(io) },
+    ...(dataDir === "" ? { dataDir: null, ...scratchOf(flags) } : { dataDir }),
     addresses: readAddresses(flags["initial-advertise-peer-urls"]),
     ignoreResponding: flags["despite-answers"],
   };
@@ -222,7 +226,7 @@ Is that cluster lost, or stopped for good? Type yes to restore: `,
       });
     return restoreArchive(access, { ...options, ...labelled(controls), ...(flags.yes ? {} : { confirm }) });
   });
-  const { newRevision, clusterId, memberId } = restored;
+  const { newRevision, clusterId, memberId, isHandedOver = false } = restored;
   const identity = [
     "--data-dir",
     dataDir,
@@ -233,10 +237,13 @@ Is that cluster lost, or stopped for good? Type yes to restore: `,
   ];
   output.show({
     simple() {
-      output.line(`Restored ${describe(restored)} to ${dataDir}`);
+      output.line(`Restored ${describe(restored)} to ${dataDir || "the archive"}`);
       output.line(`The new cluster continues at revision ${newRevision}`);
+      if (isHandedOver)
+        io.stderr.write("\nStart the replicas with automatic recovery: they continue from this moment.\n");
+      if (dataDir === "") return;
       io.stderr.write(`
-Start its member with the usual flags, including --archive, and with
+${isHandedOver ? "To use the directory instead, first start" : "Start"} its member with the usual flags, including --archive, and with
   ${identity.map(shellWord).join(" ")}
 If it uses --wal-dir, first move ${dataDir}/log there.
 Then start the others with empty directories. With --join they join by
@@ -246,6 +253,7 @@ themselves; otherwise add each one: quorate member add NAME --peer-urls URL
     json: () => ({
       ...jsonOf(restored),
       newRevision,
+      isHandedOver,
       dataDir,
       name,
       clusterId: hex(clusterId),
@@ -257,7 +265,7 @@ themselves; otherwise add each one: quorate member add NAME --peer-urls URL
 const phaseLabels: Readonly<Record<string, string>> = {
   snapshot: "loading the snapshot",
   log: "replaying the log",
-  lease: "waiting for the old lease",
+  lease: "watching for the old cluster",
 };
 
 function labelled({ signal, onProgress }: Required<OperationOptions>): Required<OperationOptions> {

@@ -4,8 +4,9 @@
  */
 
 import { toError } from "@quorate/foundation";
-import type { Objects } from "../format/objects.ts";
-import { type Mark, partKey } from "../format/records.ts";
+import type { Head } from "./head.ts";
+import type { Objects } from "./objects.ts";
+import { encodeHeader, keyOf, type Mark, partKey, type RecordName } from "./records.ts";
 
 export const partBytes = 2 * 1024 * 1024;
 /** Parts that no record refers to are deleted at twice this age, so no upload may take longer. */
@@ -23,6 +24,18 @@ export type UploadedStream = Omit<StreamSource, "chunks"> & {
   readonly bytes: number;
   readonly end: Uint8Array;
 };
+
+/** Uploads the record that follows a head's last one, and returns the head that leads to it. */
+export function appendRecord(
+  objects: Objects,
+  head: Head,
+  name: Omit<RecordName, "sequence" | "generation" | "previous">,
+  body: readonly Uint8Array[],
+): Promise<Head> {
+  const sequence = head.last.sequence + 1;
+  const key = keyOf({ ...name, sequence, generation: head.generation, previous: head.last.id });
+  return objects.write(key, body).then(() => ({ ...head, last: { sequence, id: name.id } }));
+}
 
 export class StreamUpload {
   readonly id: string;
@@ -47,6 +60,19 @@ export class StreamUpload {
   /** The result, if the upload is complete. */
   get uploaded(): UploadedStream | null {
     return this.outcome instanceof Error ? null : this.outcome;
+  }
+
+  /** Puts the end of the stream into a record; see {@link appendRecord}. */
+  record(
+    head: Head,
+    kind: "snapshot" | "registry",
+    { mark: { index, revision, atMs, digest }, term, parts, bytes, end }: UploadedStream,
+  ): Promise<Head> {
+    const { objects, startedAtMs } = this;
+    // An earlier attempt may have stored this stream after other records, and a link must not lead to that one.
+    const id = `${this.id}_${objects.newId()}`;
+    const header = encodeHeader({ startedAtMs, parts, bytes, cluster: head.cluster, term, digest });
+    return appendRecord(objects, head, { kind, first: index, index, revision, atMs, id }, [header, end]);
   }
 
   abort(): void {

@@ -1,0 +1,70 @@
+/** Archives of temporary replicas, which have no disk, and whose revisions follow the clock. */
+
+import assert from "node:assert/strict";
+import { RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
+import { archiveKey, automatic, scenario } from "./site.ts";
+
+const recovering = { lagMs: 1000, ...automatic };
+
+for (const autoRecover of [true, false])
+  for (const end of ["stop", "kill"] as const)
+    scenario(
+      `tokens: rise after each ${end} and on an empty archive, with autoRecover ${autoRecover}`,
+      async (site) => {
+        site.archive = { ...recovering, autoRecover };
+        let issued = 0;
+        for (const name of "abcd") {
+          const machine = site.addTemporary(name);
+          if (name === "d") site.bucket.objects.clear();
+          else if (name !== "a" && !autoRecover) await machine.restore();
+          await machine.start();
+          assert.ok((await archiveKey(machine, name)) > issued, name);
+          issued = (await machine.client.put("last", "v")).revision;
+          await machine[end]();
+        }
+      },
+    );
+
+for (const autoRecover of [true, false])
+  scenario(
+    `tokens: rise at a successor whose clock is an hour slow, with autoRecover ${autoRecover}`,
+    async (site) => {
+      site.archive = { ...recovering, autoRecover };
+      const [first, second] = [site.addTemporary("a"), site.addTemporary("b")];
+      await first.start();
+      await archiveKey(first, "a");
+      for (const key of "xyz") await first.client.put(key, "v");
+      const { revision } = first.running.storeMember.store;
+      first.kill();
+      second.clock.wallOffsetMs -= 3_600_000;
+      if (!autoRecover) await second.restore();
+      await second.start();
+      assert.ok(second.running.storeMember.store.revision > revision);
+    },
+  );
+
+for (const way of ["without a directory", "beside the restored directory", "in the restored directory"])
+  scenario(`going back: a replica continues from an earlier moment ${way}`, async (site) => {
+    site.archive = recovering;
+    const [first, second, operator] = [site.addTemporary("a"), site.addTemporary("b"), site.add("o")];
+    await first.start();
+    const registration = Registration.create({ service: "db", id: "one", address: "10.9.9.9", port: 1 });
+    await first.client.rpc(registryService.methods.register, RegisterRequest.create({ registration }));
+    await site.until(() => site.head.hasRegistry);
+    const to = await archiveKey(first, "good");
+    const bad = await archiveKey(first, "bad");
+    await first.stop();
+    if (way === "without a directory") await operator.handOver({ to });
+    else await (way === "in the restored directory" ? second : operator).restore({ to });
+    assert.deepEqual(await operator.names("/tmp"), []);
+    await second.start();
+    assert.ok((await archiveKey(second, "next")) > bad);
+    assert.deepEqual([second.keys, (await site.replay()).keys], [["good=v", "next=v"], second.keys]);
+    assert.equal(second.running.registry.directory.instances("default", "db").length, 1);
+    await assert.rejects(second.client.maintenance.waitForArchive(bad), /may be lost/);
+    assert.deepEqual((await site.replay({ revision: bad })).keys, ["bad=v", "good=v"]);
+    if (way !== "beside the restored directory") return;
+    void operator.start();
+    await site.until(() => site.logged(/o: this member's data are outdated/) > 0);
+    assert.equal(await operator.accepts("rival"), false);
+  });

@@ -1,0 +1,38 @@
+/**
+ * The beginning of a cluster that succeeds another. Revisions are fencing tokens, so a successor starts above every revision that its
+ * predecessors are known or assumed to have issued:
+ *
+ * | successor | floor |
+ * |---|---|
+ * | snapshot restore, force | `skip`: the operator's number; by default 0, as in etcd |
+ * | rescue | `skip`: the operator's number; by default a billion |
+ * | temporary founders | `skip`: the time in microseconds |
+ * | archive restore, archive continue | `ceiling`: from the archive's head |
+ */
+
+import { definiteError } from "@quorate/member";
+import type { Store } from "@quorate/store";
+
+/** The number of revisions that predecessors may have issued after the store's, or a revision that none has reached. @internal */
+export type TokenFloor = { readonly skip: number } | { readonly ceiling: number };
+
+/** Leaves half of the safe integers for the writes that follow. */
+const revisionMax = 2 ** 52;
+
+/**
+ * Makes a store the first state of a successor: raises its revision to the floor, and compacts its history. Skipping 0 keeps both. The
+ * change is in memory, and becomes durable with the successor's first snapshot.
+ * @throws MemberError `invalid` if the floor is not a whole number, or too large
+ * @internal
+ */
+export function beginCluster(store: Store, floor: TokenFloor): void {
+  const revisions = "skip" in floor ? floor.skip : Math.max(1, floor.ceiling - store.revision);
+  if (revisions === 0) return;
+  const most = revisionMax - store.revision;
+  if (!Number.isInteger(revisions) || revisions < 0 || revisions > most)
+    throw definiteError(
+      "invalid",
+      `the revision cannot be bumped by ${revisions}: give a whole number from 0 to ${most}`,
+    );
+  store.leap(revisions);
+}

@@ -1,0 +1,71 @@
+/** What `join()` advises a replica with an archive to do, carried out on real sockets. */
+
+import assert from "node:assert/strict";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join as joinPath } from "node:path";
+import { suite, type TestContext, test } from "node:test";
+import { type JoinOptions, join } from "@quorate/quorate";
+import { freePorts, scratch, until } from "@quorate/testkit";
+import { runCommand } from "../support/run-client-command.ts";
+
+/** Starts a replica with the archived key `a`. */
+async function startFirst(context: TestContext) {
+  const [port = 0, otherPort = 0] = await freePorts(2);
+  const url = scratch(context);
+  const lines: string[] = [];
+  const start = async (options: JoinOptions = {}) => {
+    const cluster = await join({
+      ...{
+        peers: `127.0.0.1:${port}`,
+        host: "127.0.0.1",
+        port,
+        expect: 1,
+        secret: "a secret of some length",
+      },
+      archive: { url, autoRecover: true },
+      log: { write: (_level: string, message: string) => void lines.push(message) },
+      ...{ signal: context.signal, ...options },
+    });
+    context.after(() => cluster.close().catch(() => undefined));
+    return cluster;
+  };
+  const first = await start();
+  await first.maintenance.waitForArchive((await first.put("a", "1")).revision);
+  return { first, start, url, lines, otherPort };
+}
+
+suite("temporary replicas with an archive", { concurrency: 2, timeout: 120_000 }, () => {
+  test("a replica with a new secret names the secret, and then a command that hands it the archive", async (context) => {
+    const { first, start, url, lines, otherPort } = await startFirst(context);
+    const starting = start({ port: otherPort, secret: "another secret of some length" });
+    await until(
+      () => lines.some((line) => /waiting.*secret/.test(line) && !line.includes(url)),
+      () => lines.join("\n"),
+    );
+    const tool = ["archive", "restore", url, "--yes"];
+    assert.match((await runCommand(tool)).stderr, /a server responds at/);
+    await first.close();
+    const command = (): string | undefined => /run: quorate (.*)/.exec(lines.join("\n"))?.[1];
+    await until(
+      () => command() !== undefined,
+      () => lines.join("\n"),
+    );
+    const { code, stderr } = await runCommand(command()?.split(" ") ?? []);
+    assert.equal(code, 0, stderr);
+    assert.equal((await (await starting).get("a"))?.text(), "1");
+  });
+
+  test("close() keeps the directory if the last upload fails, and a replica archives it later", async (context) => {
+    const { first, start, url } = await startFirst(context);
+    const headFile = joinPath(url, "head");
+    const head = readFileSync(headFile);
+    writeFileSync(headFile, "damaged");
+    await first.put("b", "2");
+    const message = await first.close().then(() => "closed", String);
+    const dataDir = /kept in (\S+)\. /.exec(message)?.[1] ?? assert.fail(message);
+    context.after(() => rmSync(dataDir, { recursive: true, force: true }));
+    writeFileSync(headFile, head);
+    await (await start({ dataDir })).close();
+    assert.equal((await (await start()).get("b"))?.text(), "2");
+  });
+});
