@@ -45,7 +45,7 @@ suite("temporary replicas with an archive", { concurrency: 2, timeout: 120_000 }
     const tool = ["archive", "restore", url, "--yes"];
     assert.match((await runCommand(tool)).stderr, /a server responds at/);
     await first.close();
-    const command = (): string | undefined => /run: quorate (.*)/.exec(lines.join("\n"))?.[1];
+    const command = (): string | undefined => /run "quorate (.*?)"/.exec(lines.join("\n"))?.[1];
     await until(
       () => command() !== undefined,
       () => lines.join("\n"),

@@ -45,7 +45,7 @@ for (const end of ["stop", "kill"] as const)
       await site.add("o").handOver({ to: revision });
       await site.sleep(leaseMs);
       assert.equal(other.hasData, false);
-      assert.ok(site.logged(/run: quorate archive restore s3:\/\/memory --despite-answers --yes$/) > 0);
+      assert.ok(site.logged(/run "quorate archive restore s3:\/\/memory --despite-answers --yes"/) > 0);
       await site.add("o").handOver({ ignoreResponding: true });
       await starting;
       assert.deepEqual(other.keys, ["a=v"]);

@@ -24,5 +24,5 @@ export function otherDeployment(
   const url = shellWord(/^s3:/i.test(settings.url) ? settings.url : objects.bucket.name);
   const secret = settings.secrets.length > 0 ? " --archive-secret-file archive-secret" : "";
   const before = secret === "" ? "" : ", put the archive's secret in the file archive-secret,";
-  return `${objects.bucket.name} belongs to a deployment with another cluster secret or token, so this node does not take it over. Give each deployment its own archive. If you have changed the secret, stop the nodes that have the old one${before} and run: quorate archive restore ${url}${secret} --despite-answers --yes`;
+  return `${objects.bucket.name} belongs to a deployment with another cluster secret or token, so this node does not take it over. Give each deployment its own archive. If you have changed the secret, stop the nodes that have the old one${before} and run "quorate archive restore ${url}${secret} --despite-answers --yes"`;
 }
