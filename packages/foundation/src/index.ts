@@ -26,4 +26,5 @@ export { nearest } from "./nearest.ts";
 export { nodeVersionProblem } from "./node-version.ts";
 export { RisingMap } from "./rising-map.ts";
 export { shellWord } from "./shell-word.ts";
+export { describeMember, settingName, useJoinTerms } from "./terms.ts";
 export { errorMessage, errorStack, isError, toError } from "./thrown.ts";

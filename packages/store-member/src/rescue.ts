@@ -258,7 +258,8 @@ export async function forceNewClusterOn(
     );
     if (running !== null) {
       const name =
-        others.find(({ addresses }) => addresses.includes(running))?.name ?? "found through --join";
+        others.find(({ addresses }) => addresses.includes(running))?.name ??
+        "found through the names to join";
       throw definiteError(
         "refused",
         `cannot force a new cluster while another member may be running: there is a response from ${running} (${name}). If a majority is running, start this member normally; otherwise stop the others first`,

@@ -12,7 +12,7 @@
 
 import { createCipheriv, createDecipheriv, hkdfSync } from "node:crypto";
 import { crc32, encodeText, equalBytes } from "@quorate/bytes";
-import { pause } from "@quorate/foundation";
+import { pause, settingName } from "@quorate/foundation";
 import type { StoreHost } from "@quorate/store-member/node";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { Bucket } from "../buckets/bucket.ts";
@@ -147,7 +147,7 @@ export class Objects {
     if (found === undefined)
       throw new ArchiveError(
         "secret",
-        `${place} is encrypted with ${this.keys.length === 0 ? "a" : "another"} secret; give it with --archive-secret-file`,
+        `${place} is encrypted with ${this.keys.length === 0 ? "a" : "another"} secret; give it with ${settingName("--archive-secret-file")}`,
       );
     try {
       const nonce = bytes.subarray(plainHeadBytes + idBytes, encryptedHeadBytes);

@@ -2,7 +2,13 @@
  * Creates a server's memory budget.
  */
 
-import { bytesText, MemoryBudget, memoryBudgetBytesMin, memoryShares } from "@quorate/foundation";
+import {
+  bytesText,
+  MemoryBudget,
+  memoryBudgetBytesMin,
+  memoryShares,
+  settingName,
+} from "@quorate/foundation";
 import type { MemberClock } from "@quorate/member";
 import { defaultMemoryBudgetBytes, LineLimit, type Logger, type ServerSettings } from "@quorate/server";
 import { memoryGauge } from "./memory-gauge.ts";
@@ -36,7 +42,7 @@ export function makeBudget(
       if (lines.take(peer) === null) return;
       log(
         "response-dropped",
-        `dropped a response of ${bytesText(bytes)} that its client did not read, because other calls need the memory; fix the client, or raise --memory-budget`,
+        `dropped a response of ${bytesText(bytes)} that its client did not read, because other calls need the memory; fix the client, or raise ${settingName("--memory-budget")}`,
         { peer, bytes, ...(user === null ? {} : { user }) },
       );
     },

@@ -5,6 +5,7 @@
 import { randomFillSync } from "node:crypto";
 import { hostname } from "node:os";
 import type { ConsulSettings } from "@quorate/consul";
+import { settingName } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { clusterIdOf, type Recovery, withStartSignal } from "@quorate/member";
@@ -153,14 +154,14 @@ async function forceNewCluster(host: StoreHost, settings: ServerSettings, log: L
   log(
     "new-cluster-forced",
     made === null
-      ? "no new cluster was created: the data directory is empty, or an earlier start created it. Remove --force-new-cluster; the flag takes effect again only after a start without it"
-      : `a new cluster was created from the data of ${made.self.name}, which is its only member, with all entries up to ${made.index - 1}. ${settings.join === undefined ? "Add the others with quorate member add and empty data directories" : "Start the others with empty data directories"}, and remove --force-new-cluster`,
+      ? `no new cluster was created: the data directory is empty, or an earlier start created it. Remove ${settingName("--force-new-cluster")}; the flag takes effect again only after a start without it`
+      : `a new cluster was created from the data of ${made.self.name}, which is its only member, with all entries up to ${made.index - 1}. ${settings.join === undefined ? "Add the others with quorate member add and empty data directories" : "Start the others with empty data directories"}, and remove ${settingName("--force-new-cluster")}`,
   );
   if (made === null) return;
   log(
     "new-cluster-forced",
     bumpRevision === 0
-      ? `the new cluster continues at revision ${made.revision}: later revisions that clients saw are issued again, so fencing tokens can repeat. To prevent that, start once without --force-new-cluster, then with it and --force-new-cluster-bump-revision 1000000000, before adding members`
+      ? `the new cluster continues at revision ${made.revision}: later revisions that clients saw are issued again, so fencing tokens can repeat. To prevent that, start once without ${settingName("--force-new-cluster")}, then with it and ${settingName("--force-new-cluster-bump-revision")} 1000000000, before adding members`
       : `the revision was bumped by ${bumpRevision} to ${made.revision} and the history was compacted: watchers must read again`,
   );
 }

@@ -5,7 +5,7 @@
  * carry client data, so nested values are never printed as they come.
  */
 
-import { connectionErrorOf } from "@quorate/foundation";
+import { connectionErrorOf, settingName } from "@quorate/foundation";
 import type { CodedLine } from "@quorate/foundation/log-events";
 import type { SourcedEvent } from "@quorate/member";
 import { MessageType, Role, roleName } from "@quorate/raft";
@@ -176,7 +176,7 @@ const memberLines: Table<EventOf<"member">> = {
   ],
   "repair-waiting": ({ reason }) => [
     "repair-waiting",
-    `the repair is waiting: ${reason}. Start the other members; if no good copy exists, restore a backup, or start with --auto-repair=false to serve what is intact`,
+    `the repair is waiting: ${reason}. Start the other members; if no good copy exists, restore a backup, or start with ${settingName("--auto-repair=false")} to serve what is intact`,
     { error: reason },
   ],
   "tail-waiting": ({ peers }) => [

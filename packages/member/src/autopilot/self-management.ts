@@ -2,6 +2,7 @@
  * Connects a running member to the nodes that look for a cluster and, if it found its own by name, to its autopilot.
  */
 
+import { settingName } from "@quorate/foundation";
 import { none } from "@quorate/raft";
 import type { AutopilotRequest, Management, ManagementDeps } from "../cluster/peer-server.ts";
 import type { Discovery } from "../forming/discovery.ts";
@@ -132,5 +133,8 @@ export class SelfManagement implements Management {
 }
 
 function staticMember(who: string): MemberError {
-  return definiteError("refused", `${who} runs without an autopilot; start all members with --join`);
+  return definiteError(
+    "refused",
+    `${who} runs without an autopilot; start all members with ${settingName("--join")}`,
+  );
 }

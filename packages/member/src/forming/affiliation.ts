@@ -4,6 +4,7 @@
  * resolve. See "Identity rules" in the README.
  */
 
+import { settingName } from "@quorate/foundation";
 import type { Roster } from "../replica/roster.ts";
 import {
   addressesPolledMax,
@@ -105,7 +106,7 @@ export function chooseCluster(
   const chosen = own.length === 1 ? own[0] : own.find((members) => namedShare(self, members) > 0.5);
   if (chosen !== undefined) return chosen;
   if (own.length > 1)
-    return `the addresses to join lead to two clusters, at ${own.map(([first]) => first?.address).join(" and at ")}. Stop one of them, or correct --join`;
+    return `the addresses to join lead to two clusters, at ${own.map(([first]) => first?.address).join(" and at ")}. Stop one of them, or correct ${settingName("--join")}`;
   const doubtful = found.find(
     ({ address, scope }) =>
       self.scope.addresses.includes(address) ||
@@ -113,7 +114,7 @@ export function chooseCluster(
       shareOf(self.scope.addresses, scope?.addresses ?? []) > 0.5,
   );
   if (doubtful === undefined) return [];
-  return `the member at ${doubtful.address} may belong to another cluster, because its --join stands for other addresses. To join it, name its members in --join; to bootstrap a new cluster, use addresses that it does not`;
+  return `the member at ${doubtful.address} may belong to another cluster, because its ${settingName("--join")} stands for other addresses. To join it, name its members in ${settingName("--join")}; to bootstrap a new cluster, use addresses that it does not`;
 }
 
 function isOwnCluster(self: Applicant, members: readonly FoundMember[]): boolean {

@@ -3,6 +3,7 @@
  * cycle whether it may use its ID, was removed, or has a second cluster beside it. None of that needs a quorum, so all members may move at once.
  */
 
+import { settingName } from "@quorate/foundation";
 import type { LifeCycleReason } from "@quorate/foundation/log-events";
 import type { NodeId } from "@quorate/raft";
 import { isAddress, type TcpTransport, type TransportEvent } from "@quorate/transport";
@@ -30,6 +31,7 @@ import {
   type StatusQuestion,
 } from "./messages.ts";
 import { RivalWatch } from "./rival-watch.ts";
+import { adviseForce } from "./shortage.ts";
 
 /** What a running member, or one under repair, knows of itself. */
 export type OwnState = {
@@ -161,7 +163,7 @@ export class IdentityGuard {
     const { ahead } = this;
     if (ahead === undefined || (ahead.commit ?? 0) <= lastIndex) return !this.isAccused;
     this.report(
-      `the member at ${ahead.address} has committed entries that this one lacks, so this data directory is an older copy. Start the other voters; if there are none, stop all members, and start that one once with --force-new-cluster`,
+      `the member at ${ahead.address} has committed entries that this one lacks, so this data directory is an older copy. Start the other voters; if there are none, ${adviseForce("that one")}`,
       lastingMs,
     );
     return false;
@@ -450,7 +452,7 @@ export class IdentityGuard {
 
   private reportOtherCluster(address: string): void {
     this.report(
-      `the member at ${address} belongs to another cluster with the same token, and the names to join lead from one to the other. The two clusters have different data: stop one of them, or correct --join`,
+      `the member at ${address} belongs to another cluster with the same token, and the names to join lead from one to the other. The two clusters have different data: stop one of them, or correct ${settingName("--join")}`,
     );
   }
 

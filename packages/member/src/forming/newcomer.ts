@@ -3,6 +3,7 @@
  * cluster" in the README.
  */
 
+import { settingName } from "@quorate/foundation";
 import type { NodeId, Random } from "@quorate/raft";
 import type { RecordFile } from "@quorate/storage";
 import { isAddress, isLoopback, parseAddress } from "@quorate/transport";
@@ -350,9 +351,9 @@ export class Newcomer {
       !isAddress(address) || isLoopback(parseAddress(address).host);
     const isHidden =
       this.deps.self.addresses.every(isLocal) && !failures.every(({ address }) => isLocal(address));
-    const missing = `${isHidden ? "; other machines cannot reach this node, which listens on a loopback address without --peer-secret-file" : ""}${describeFailures(failures)}`;
+    const missing = `${isHidden ? `; other machines cannot reach this node, which listens on a loopback address without ${settingName("--peer-secret-file")}` : ""}${describeFailures(failures)}`;
     if (this.expect === 0)
-      return `no member of a cluster responds, and this node bootstraps none without an expected number of founders${missing}`;
+      return `no member of a cluster responds, and this node bootstraps none without ${settingName("--bootstrap-expect")}${missing}`;
     const nodes = [this.deps.self, ...[...peers.values()].map(({ node }) => node)];
     const founders = this.foundersAmong([this.deps.self.id, ...peers.keys()], peers);
     if (founders.length < this.expect) {
@@ -390,7 +391,7 @@ function describeRefusal({ address, text }: Failure): string {
   const otherCluster = /^cluster \w+ is not (\w+)$/.exec(text)?.[1];
   return otherCluster === undefined
     ? `${address} accepts connections, and may belong to a cluster: ${text}`
-    : `${address} has another cluster token; to join its cluster, use the same token or --initial-cluster-id ${otherCluster}`;
+    : `${address} has another cluster token; to join its cluster, use the same token or ${settingName("--initial-cluster-id")} ${otherCluster}`;
 }
 
 function clashes(one: Candidate, other: Candidate): boolean {

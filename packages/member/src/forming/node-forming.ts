@@ -2,6 +2,7 @@
  * What a self-forming member needs from its host before it starts: its ID, its address, and a way to find the others.
  */
 
+import { settingName } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
 import { type DataDirectory, type Identity, StorageError } from "@quorate/storage";
 import {
@@ -205,7 +206,7 @@ export async function findRunningMember(
       if (unknown !== undefined)
         throw definiteError(
           "refused",
-          `cannot check whether other members are running at ${unknown.address}: ${unknown.text}. Repair the name server, or give IP addresses in --join`,
+          `cannot check whether other members are running at ${unknown.address}: ${unknown.text}. Repair the name server, or give IP addresses in ${settingName("--join")}`,
         );
     }
     if (mute.size === 0 || access.secret !== undefined || access.tls !== undefined) return null;

@@ -2,6 +2,7 @@
  * Keeps a running member findable: it keeps its entry in the member list current, and responds to polls.
  */
 
+import { settingName } from "@quorate/foundation";
 import { none } from "@quorate/raft";
 import type { Engine } from "../loop/engine.ts";
 import { MemberError } from "../member-error.ts";
@@ -69,7 +70,7 @@ export class Presence {
       : isPaused
         ? "the autopilot is paused"
         : "other running members expect another number, or run an earlier release";
-    const message = `--bootstrap-expect is ${expect}, but the number of voters stays ${voters}, because ${cause}`;
+    const message = `${settingName("--bootstrap-expect")} is ${expect}, but the number of voters stays ${voters}, because ${cause}`;
     engine.emit({ kind: "membership", step: "voters-differ", message });
   }
 

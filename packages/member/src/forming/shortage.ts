@@ -2,6 +2,7 @@
  * Which members a cluster without a quorum is waiting for.
  */
 
+import { settingName } from "@quorate/foundation";
 import { majoritySize } from "@quorate/raft";
 import type { Engine } from "../loop/engine.ts";
 import type { Shortage } from "./messages.ts";
@@ -45,9 +46,14 @@ export function describeShortage(
   const restart =
     withDisk === ""
       ? "stop all replicas and then start them, with an empty store"
-      : `restart ${withDisk} once with --force-new-cluster, which continues from its data`;
+      : `${adviseForce(withDisk)}, which continues from its data`;
   const remedy = areTemporary
     ? `Temporary replicas never return, even under the same name: unless they are only cut off, ${restart}`
-    : "Start what is missing with its data; if that is lost, restart one survivor once with --force-new-cluster";
+    : `Start what is missing with its data; if that is lost, ${adviseForce("one survivor")}`;
   return `the cluster has no quorum, and needs ${who}. ${remedy}`;
+}
+
+/** Without the bump, the new cluster would repeat fencing tokens. */
+export function adviseForce(member: string): string {
+  return `stop the other members, set ${settingName("--force-new-cluster-bump-revision")} to 1000000000, and restart ${member} once with ${settingName("--force-new-cluster")}`;
 }

@@ -6,7 +6,7 @@
  */
 
 import { encodeText } from "@quorate/bytes";
-import { errorMessage } from "@quorate/foundation";
+import { describeMember, errorMessage } from "@quorate/foundation";
 import type { ConfState, NodeId } from "@quorate/raft";
 import { decodeText, FormatError } from "../format.ts";
 import { voterListId } from "../identity.ts";
@@ -72,10 +72,7 @@ export type Candidate = {
 /** When a node would rather act as a client: if the cluster has enough temporary members, or only if its member list is full. */
 export type ClientWhen = "enough" | "full";
 
-/** Formats a member for a message. */
-export function describeMember({ id, name }: Pick<MemberInfo, "id" | "name">): string {
-  return name === "" ? String(id) : `${name} (${id})`;
-}
+export { describeMember };
 
 /** The data that accompanies a membership change. */
 export type ChangeContext = {

@@ -5,7 +5,6 @@
 import type { HoldNotice } from "@quorate/client/embedded";
 import type { LifeCycleReason } from "@quorate/foundation/log-events";
 import type { Member, PeerStatus } from "@quorate/member";
-import { inJoinTerms } from "./join-terms.ts";
 
 /** One member of a {@link ClusterStatus}. Replicas that act as clients are not listed. */
 export type ReplicaStatus = {
@@ -57,10 +56,10 @@ export function statusOf(member: Member<unknown>): ClusterStatus {
     if (hasLostQuorum) {
       const outage =
         member.describeOutage() ?? "the voters have not elected a leader; check that they reach each other";
-      return { state: "unavailable", message: inJoinTerms(outage) };
+      return { state: "unavailable", message: outage };
     }
     const fence = member.logAccess.fenceReason();
-    if (fence !== null) return { state: "unavailable", message: inJoinTerms(fence) };
+    if (fence !== null) return { state: "unavailable", message: fence };
     if (reason === "second-cluster" || reason === "older-cluster")
       return { state: "degraded", message: text, reason };
     if (leader === undefined || failed.length === voters.length)

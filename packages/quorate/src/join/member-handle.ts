@@ -7,7 +7,6 @@ import { systemClock } from "@quorate/foundation/system-clock";
 import type { ServerLog } from "@quorate/server";
 import { type ClusterStatus, withoutMember } from "./cluster-status.ts";
 import { JoinError, type JoinErrorCode } from "./join-error.ts";
-import { inJoinTerms } from "./join-terms.ts";
 import { type FromThread, Outbox, type ScheduleSample, type ThreadData, type ToThread } from "./messages.ts";
 import { isWaiting, standardErrorLog } from "./standard-error-log.ts";
 import { ThreadChannel } from "./thread-channel.ts";
@@ -138,8 +137,7 @@ function withoutPreloads(options: string): string {
   return options.replaceAll(preload, (flag) => (flag.includes(".pnp.") ? flag : ""));
 }
 
-function failure(code: JoinErrorCode, text: string): JoinError {
-  const message = inJoinTerms(text);
+function failure(code: JoinErrorCode, message: string): JoinError {
   const remedy = remedies[code];
   return new JoinError(code, remedy === undefined ? message : `${message.replace(/\.$/, "")}. ${remedy}`);
 }

@@ -10,6 +10,7 @@ import {
   saveCodeCache,
   startEmbeddedServer,
 } from "@quorate/daemon/embedded";
+import { useJoinTerms } from "@quorate/foundation";
 import type { FailureReason } from "@quorate/foundation/log-events";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { autopilotTimingDefault, clusterIdOf, memberLimitsDefault } from "@quorate/member";
@@ -18,7 +19,6 @@ import { defaultMemoryBudgetBytes, loggerFor, type ServerLog } from "@quorate/se
 import { DataPaths } from "@quorate/storage";
 import type { CallRouter } from "./call-router.ts";
 import type { ReplicaStatus } from "./cluster-status.ts";
-import { inJoinTerms } from "./join-terms.ts";
 import type { FromThread, Outbox, ScheduleSample, ThreadData } from "./messages.ts";
 import { Replica, type ReplicaDeps } from "./replica.ts";
 import type { SharedDirectory } from "./shared-directory.ts";
@@ -54,6 +54,7 @@ export function reasonOf(error: unknown): FailureReason {
 /** Runs the replica until the application stops it. Throws the error of a failed start or a failed member. */
 export async function runOwner(context: OwnerContext): Promise<void> {
   const { settings, isTemporary, outbox, router, directory, signal } = context;
+  useJoinTerms();
   const log = openLog(context);
   const write = loggerFor(log);
   await prepare(context);
@@ -133,11 +134,8 @@ async function startServer(
 function openLog({ settings, outbox }: OwnerContext): ServerLog {
   let lineCount = 0;
   const log: ServerLog = {
-    write(level, text, given = {}) {
+    write(level, message, fields = {}) {
       if (level === "debug") return;
-      const message = inJoinTerms(text);
-      const fields =
-        typeof given["error"] === "string" ? { ...given, error: inJoinTerms(given["error"]) } : given;
       const head = {
         level,
         time: new Date().toISOString(),

@@ -61,7 +61,7 @@ const remedies: Readonly<Record<RefusalCauseName, string>> = {
   certificate:
     "Give this member a certificate that is signed by a CA the other members trust and is valid for client authentication.",
   identity:
-    "If the process runs on a copy of a data directory, stop it. If the member has moved, update its address (member update), or check its --join.",
+    "If the process runs on a copy of a data directory, stop it. If the member has moved, update its address (member update), or check its names to join.",
 };
 
 /** What an operator can do about a refused connection. */

@@ -1,0 +1,34 @@
+/**
+ * What messages call settings and members. An operator of a server has flags and member IDs. An application has the options of `join()`,
+ * and knows members only by name.
+ */
+
+const joinOptions = {
+  "--join": "peers",
+  "--bootstrap-expect": "the option expect",
+  "--peer-secret-file": "secret",
+  "--archive-secret-file": "archive.secret",
+  "--force-new-cluster": "server: { forceNewCluster: true }",
+  "--force-new-cluster-bump-revision": "server.forceNewClusterBumpRevision",
+  "--auto-repair=false": "server: { autoRepair: false }",
+  "--initial-cluster-id": "server.joinClusterId",
+  "--memory-budget": "server.memoryBudgetBytes",
+};
+
+let isApplication = false;
+
+/** Applies to the calling thread, in which `join()` runs nothing but its member. */
+export function useJoinTerms(): void {
+  isApplication = true;
+}
+
+/** The name by which the reader of a message knows a flag. */
+export function settingName(flag: keyof typeof joinOptions): string {
+  return isApplication ? joinOptions[flag] : flag;
+}
+
+/** A member in a message. One that has no name yet is its ID. */
+export function describeMember({ id, name }: { readonly id: number; readonly name: string }): string {
+  if (name === "") return String(id);
+  return isApplication ? name : `${name} (${id})`;
+}
