@@ -84,6 +84,8 @@ export class Newcomer {
   private countedAtMs = 0;
   private startedAtMs = 0;
   private leadAtMs = 0;
+  /** The duration of the last poll. */
+  private pollMs = 0;
   private reported = { reason: "", atMs: 0 };
 
   constructor(deps: NewcomerDeps) {
@@ -124,6 +126,7 @@ export class Newcomer {
         throwIfAborted(signal, reason);
         const polledAtMs = clock.now();
         const poll = await discovery.poll({ needsOneMember: true });
+        this.pollMs = Math.min(clock.now() - polledAtMs, pollGapMsMax);
         const members = this.observe(poll);
         const step = nextWhileEmpty(life);
         const outcome =
@@ -199,15 +202,21 @@ export class Newcomer {
   }
 
   private countQuorum(poll: Poll): void {
-    const { self, clock, random, expect } = this.deps;
+    const { self, clock, expect } = this.deps;
     const nowMs = clock.now();
     if (expect === "all") this.expect = Math.min(poll.named.length, votersMax);
     if (!this.isQuorum(poll, [self.id, ...newcomersIn(poll).keys()])) this.quorumForMs = null;
     else if (this.quorumForMs === null) {
       this.quorumForMs = 0;
-      this.leadAtMs = nowMs + stallMs + random.below(stallMs);
+      this.postponeBallot();
     } else this.quorumForMs += Math.min(nowMs - this.countedAtMs, pollGapMsMax);
     this.countedAtMs = nowMs;
+  }
+
+  /** A ballot takes four polls, which silent addresses slow down. An earlier one would only interrupt it. */
+  private postponeBallot(): void {
+    const { clock, random } = this.deps;
+    this.leadAtMs = clock.now() + 4 * this.pollMs + stallMs + random.below(stallMs);
   }
 
   private isQuorum(poll: Poll, ids: readonly NodeId[]): boolean {
@@ -319,7 +328,7 @@ export class Newcomer {
     });
     if (vote !== own) {
       await this.save(vote);
-      this.leadAtMs = clock.now() + stallMs + random.below(stallMs);
+      this.postponeBallot();
     }
     if (chosen === null) return objection ?? this.describeWait(poll, peers);
     if (chosen.founders.some(({ id }) => id === self.id)) return chosen;
