@@ -100,8 +100,11 @@ async function isHalfMoved(disk: HostDisk, paths: DataPaths, draft: DataPaths): 
  * @throws MemberError `refused`
  */
 export async function checkFree(disk: HostDisk, directory: string): Promise<void> {
-  const allowed = [joinPath(directory, "lost+found"), new DataPaths({ dataDir: directory }).draftDir];
-  if ((await pathsIn(disk, directory)).every((path) => allowed.includes(path))) return;
+  const allowed = new Set([
+    joinPath(directory, "lost+found"),
+    new DataPaths({ dataDir: directory }).draftDir,
+  ]);
+  if ((await pathsIn(disk, directory)).every((path) => allowed.has(path))) return;
   throw definiteError(
     "refused",
     `${directory} is not empty: the new member needs a directory of its own; choose another, or move its contents away`,

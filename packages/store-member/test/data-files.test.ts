@@ -22,7 +22,7 @@ async function openDirectory(context: TestContext) {
     start: () => startStoreMember({ name: "a", dataDir, peers, exitOnFailure: false }),
     withBits: (bits: number) =>
       names().filter((name) => (fs.statSync(join(dataDir, name)).mode & bits) !== 0),
-    setModes(folders: number, files: number) {
+    setModes: (folders: number, files: number) => {
       for (const path of names().map((name) => join(dataDir, name)))
         fs.chmodSync(path, fs.statSync(path).isDirectory() ? folders : files);
     },

@@ -452,7 +452,7 @@ export class IdentityGuard {
 
   private reportOtherCluster(address: string): void {
     this.report(
-      `the member at ${address} belongs to another cluster with the same token, and the names to join lead from one to the other. The two clusters have different data: stop one of them, or correct ${settingName("--join")}`,
+      `the member at ${address} belongs to another cluster with the same token, and the names to join lead from one to the other. The two clusters have different data. Unless one of them gives way by itself, stop one, or correct ${settingName("--join")}`,
     );
   }
 
