@@ -20,12 +20,14 @@ export async function leaveIsolatedAlone(cluster: RecoveringCluster): Promise<vo
   // The maintenance operator may reinstate any member at any time.
   if (lateEffectsOf(round).has("isolation")) return;
   const machine = round.random.pick(round.enabledMachines);
+  // The archive must not get ahead of the member by chance.
+  const unblock = infrastructureOf(round.testbed).blockBuckets();
   await untilHealed(round, "XV8", async () => {
     const request = setMemberStatus(session.access(machine), machine.name, {
       status: "isolated",
       force: true,
     });
-    const outcome = await session.attempt(`isolate ${machine.name}`, request);
+    const outcome = await session.attempt(`isolate ${machine.name}`, request).finally(unblock);
     return outcome.kind === "ok" ? null : outcome.error.message;
   });
   round.noteEffect("isolation");
@@ -63,7 +65,7 @@ async function leaveAlone(
   const infrastructure = infrastructureOf(round.testbed);
   const others = round.enabledMachines.filter((one) => one !== machine);
   // A member that is behind the archive would restore it, and one that is not would continue from its own data.
-  if (round.random.chance(600_000)) {
+  if (round.random.chance(500_000)) {
     await round.sleep(200);
     const client = round.client(session.application, "root", {
       endpoints: others.map((one) => one.clientUrl),
