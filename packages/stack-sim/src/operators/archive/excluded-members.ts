@@ -8,10 +8,10 @@ import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import { untilHealed } from "../../run/until-healed.ts";
 import { reinstate } from "../maintenance/isolation.ts";
 import { lateEffectsOf } from "../maintenance/late-effects.ts";
+import { clientUrlOf, clone, otherDataDir, startOutsider } from "../neighbours/neighbours.ts";
 import { operatorKey } from "../operator-session.ts";
 import { removeTree } from "../recovery/offline-tools.ts";
 import { joinName } from "../self-forming/addresses.ts";
-import { clientUrlOf, clone, otherDataDir, startOutsider } from "../self-forming/neighbours.ts";
 import { settle } from "../self-forming/settling.ts";
 import type { RecoveringCluster } from "./recovering-cluster.ts";
 

@@ -9,8 +9,8 @@ import type { Round, Workload } from "../../run/round.ts";
 import { OperatorSession, onlyAt } from "../operator-session.ts";
 import { pathsOf } from "../provisioning.ts";
 import { copyData, removeTree, runToEnd } from "../recovery/offline-tools.ts";
-import { joinName, peerUrlOf } from "./addresses.ts";
-import { settle } from "./settling.ts";
+import { joinName, peerUrlOf } from "../self-forming/addresses.ts";
+import { settle } from "../self-forming/settling.ts";
 
 /** A task begins in a settled cluster of at least three, with at least two spare machines. */
 type Task = (session: OperatorSession, spares: readonly ServerMachine[]) => Promise<void>;
