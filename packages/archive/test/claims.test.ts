@@ -126,3 +126,34 @@ scenario("claim: empty nodes that wait at the former addresses do not prevent a 
   await machines[0].restore();
   assert.equal(site.head.generation, 2);
 });
+
+scenario(
+  "claim: a replaced member leaves the archive alone if its successor does not use it",
+  async (site) => {
+    site.archive = recovering;
+    const machines = await site.startThree();
+    for (const machine of machines) machine.kill();
+    const [replaced] = machines;
+    await replaced.writeFile(`${replaced.dataDir}/log/replaced`, new Uint8Array());
+    void replaced.start();
+    await site.sleep(5 * leaseMs);
+    assert.deepEqual([site.head.generation, await replaced.accepts("key")], [1, false]);
+  },
+);
+
+scenario(
+  "claim: a restore into a directory does not open the archive to another deployment",
+  async (site) => {
+    site.archive = recovering;
+    const first = site.addTemporary("a");
+    await first.start();
+    await archiveKey(first, "a");
+    first.kill();
+    const other = site.addTemporary("s");
+    other.flags.set("initial-cluster-token", "staging");
+    void other.start();
+    await site.add("b").restore();
+    await site.sleep(3 * leaseMs);
+    assert.deepEqual([other.hasData, site.head.generation], [false, 2]);
+  },
+);

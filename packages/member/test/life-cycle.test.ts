@@ -28,7 +28,7 @@ const allSettings = product<Evidence["settings"]>({
   autoRecover: both,
 });
 const surroundings = product<Omit<Evidence, "directory" | "settings">>({
-  ...{ isRunning: both, isRemovalProven: both, isOwnerAlive: both },
+  ...{ isRunning: both, isRemovalProven: both, isOwnerAlive: both, isClaimUnfinished: both },
   doubt: [null, "moved", "accused"],
   peers: [
     "peers-unknown",
@@ -56,12 +56,12 @@ const surroundings = product<Omit<Evidence, "directory" | "settings">>({
   ],
 });
 
-const mayClaim = ({ settings, directory, isOwnerAlive }: Evidence): boolean =>
+const mayClaim = ({ settings, directory, isOwnerAlive, isClaimUnfinished }: Evidence): boolean =>
   settings.autoRecover &&
   !isOwnerAlive &&
   !directory.isIsolated &&
   !directory.isDamaged &&
-  (directory.verdict ?? "replaced") === "replaced";
+  (directory.verdict === null || (directory.verdict === "replaced" && isClaimUnfinished));
 
 /** Safety: what must hold whenever a step is taken. */
 const needs: Record<Step["kind"], readonly [string, (evidence: Evidence) => boolean]> = {
@@ -159,13 +159,22 @@ const needs: Record<Step["kind"], readonly [string, (evidence: Evidence) => bool
 
 test("every input of the life cycle gives a step that keeps the invariants", { timeout: 60_000 }, (t) => {
   const [kinds, reasons] = [new Set<string>(), new Set<string>()];
-  for (const { isRunning, isRemovalProven, isOwnerAlive, doubt, peers, archive } of surroundings)
+  for (const {
+    isRunning,
+    isRemovalProven,
+    isOwnerAlive,
+    isClaimUnfinished,
+    doubt,
+    peers,
+    archive,
+  } of surroundings)
     for (const directory of directories)
       for (const settings of allSettings) {
         const evidence = {
           isRunning,
           isRemovalProven,
           isOwnerAlive,
+          isClaimUnfinished,
           doubt,
           peers,
           archive,

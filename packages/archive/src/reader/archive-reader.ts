@@ -145,8 +145,8 @@ export class ArchiveReader {
       restoreCluster(host, catalog, {
         ...{ ...options, dataDir, logDir: new DataPaths({ dataDir }).logDir, place: "", handsOver },
         leaseMs: handsOver ? head.leaseMs || defaultOutageLimitMs : 0,
-        // Going back in time must not let a waiting node of another deployment in.
-        deployment: options.target === null ? "" : (head.deployment ?? ""),
+        // Only the command for a changed secret lets a waiting node of another deployment in.
+        deployment: isScratch && options.target === null ? "" : (head.deployment ?? ""),
         untilStopped: () => this.untilStopped(startMs, options),
       }),
     );

@@ -11,8 +11,12 @@ import type { Head } from "../format/head.ts";
 export const reportValidMs = 10_000;
 
 /** An owner that has released the head has ended, however recently it was heard. */
-export function ownerOf({ cluster, isReleased, leaseMs }: Head): NonNullable<ArchiveReport["owner"]> {
-  return { incarnation: Number(cluster.split("-")[1]), leaseMs: isReleased ? 0 : leaseMs };
+export function ownerOf({ cluster, isReleased, leaseMs, tip }: Head): NonNullable<ArchiveReport["owner"]> {
+  return {
+    incarnation: Number(cluster.split("-")[1]),
+    leaseMs: isReleased ? 0 : leaseMs,
+    isClaimUnfinished: tip.cluster !== cluster,
+  };
 }
 
 /** Why this node could not have joined the head's owner; null if it could, or if the head does not say. */

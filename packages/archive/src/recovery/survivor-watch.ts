@@ -88,7 +88,7 @@ export class SurvivorWatch {
     // A cluster that has archived nothing yet continues from everything in the archive.
     const isCurrent = tip.cluster === cluster ? reachesTip(log, tip) : true;
     const end = isCurrent ? { term: log.termAt(log.lastIndex()), index: log.lastIndex() } : null;
-    if (this.isSidelined || !(await this.succession.isNext(end))) return { finding: "archive-leased" };
+    if (!(await this.succession.isNext(this.isSidelined ? null : end))) return { finding: "archive-leased" };
     const text = `no leader has renewed the lease on ${name}`;
     return isCurrent
       ? { finding: "archive-expired", text }

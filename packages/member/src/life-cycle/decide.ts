@@ -68,6 +68,8 @@ export type Evidence = {
   readonly archive: ArchiveFinding;
   /** Whether a leader of the cluster that owns the archive was heard within one lease. */
   readonly isOwnerAlive: boolean;
+  /** Whether that cluster has claimed the archive and uploaded nothing, so that it has never served. */
+  readonly isClaimUnfinished: boolean;
 };
 
 /**
@@ -138,8 +140,8 @@ function endMembership({
 
 function withData(evidence: Evidence): Step {
   const { isRunning, directory, peers, archive } = evidence;
+  if (!isRunning && directory.isRecovering && archive === "archive-unknown") return step("ask", archive);
   if (mayClaim(evidence)) {
-    if (!isRunning && directory.isRecovering && archive === "archive-unknown") return step("ask", archive);
     if (archive === "archive-expired") return step("continue", archive);
     if (archive === "archive-ahead") return step("set-aside", archive);
   }
@@ -167,9 +169,10 @@ function withoutData(evidence: Evidence): Step {
   return step(peers === "no-cluster" ? "found" : "wait", peers);
 }
 
-/** A replaced member may claim: if its successor were serving, the head would not have expired. */
-function mayClaim({ settings, directory: { verdict }, isOwnerAlive }: Evidence): boolean {
-  return settings.autoRecover && !isOwnerAlive && (verdict === null || verdict === "replaced");
+/** A successor that an operator has made uses another archive, so an expired head says nothing about it. */
+function mayClaim({ settings, directory: { verdict }, isOwnerAlive, isClaimUnfinished }: Evidence): boolean {
+  const couldServe = verdict === null || (verdict === "replaced" && isClaimUnfinished);
+  return settings.autoRecover && !isOwnerAlive && couldServe;
 }
 
 function step(kind: Step["kind"], reason: LifeCycleReason): Step {

@@ -35,7 +35,11 @@ export type ArchiveReport = {
   readonly text?: string;
   readonly validMs: number;
   /** The cluster incarnation in the head, and for how long a sign of its leader prevents a claim. */
-  readonly owner?: { readonly incarnation: number; readonly leaseMs: number };
+  readonly owner?: {
+    readonly incarnation: number;
+    readonly leaseMs: number;
+    readonly isClaimUnfinished?: boolean;
+  };
   /** Why the archive is unusable. */
   readonly error?: Error;
 };
@@ -134,9 +138,9 @@ export class LifeCycle {
 
   next(): Decision {
     const { running, settings, peers, isRemovalProven, doubt, archive, leader } = this;
-    const { incarnation, leaseMs = 0 } = archive?.owner ?? {};
+    const { incarnation, leaseMs = 0, isClaimUnfinished = false } = archive?.owner ?? {};
     const step = decide({
-      ...{ settings, peers, isRemovalProven, doubt, isRunning: running !== null },
+      ...{ settings, peers, isRemovalProven, doubt, isClaimUnfinished, isRunning: running !== null },
       directory: {
         ...this.contents,
         ...(running && { data: "member", isIsolated: running.isIsolated(), isDamaged: running.isDamaged() }),
@@ -152,10 +156,8 @@ export class LifeCycle {
     const { directory, peerReport, archiveReport } = this;
     if (reason === "copy")
       return `another process runs or ran with this member's ID, so this data directory is a copy, and takes no part in the cluster. To add this machine, empty the directory; to copy a cluster, restore a snapshot; to move the member here, stop the other process, delete ${directory.verdictFile(reason)} and restart this one`;
-    if (reason === "replaced" && this.settings.autoRecover)
-      return "a new cluster reports that this member was removed. The member waits until the archive shows which cluster continues";
     if (reason === "replaced")
-      return `a member that was rescued, or forced to be a new cluster, reports that this one was removed. This member keeps its data and ${this.settings.isStatic ? "stops" : "waits"}. If the other cluster is the right one, move this member's data directory away; otherwise stop the other cluster, and delete ${directory.verdictFile(reason)}. Then restart this member`;
+      return `a member that was rescued, or forced to be a new cluster, reports that this one was removed. This member keeps its data and ${this.settings.isStatic ? "stops" : "waits"}. ${this.settings.autoRecover ? "If that cluster continues this archive, no action is needed. Otherwise, if" : "If"} the other cluster is the right one, move this member's data directory away; otherwise stop the other cluster, and delete ${directory.verdictFile(reason)}. Then restart this member`;
     if (reason === "unfinished-restore")
       return `${directory.paths.dataDir} was being restored, or rescued from a survivor, and that was interrupted: run it again, which removes the partial data, or remove ${directory.paths.draftDir}`;
     const meaning = lifeCycleReasons[reason];
