@@ -51,8 +51,7 @@ const names = {
   ...{ state: "state", registry: "registry", draft: "draft", restored: "restored.json" },
   ...{ note: "archive-recovery", forced: "new-cluster-was-forced" },
 };
-const namesWithData =
-  /^(?:(?:state|registry|draft|share|log-spare)$|(?:log|snapshot)-\d{16}|(?:removed|damaged)-[0-9a-f]+\.)/;
+const logNames = /^(?:log-spare$|(?:log|snapshot)-\d{16}|(?:removed|damaged)-[0-9a-f]+\.)/;
 const noteFormat = 1;
 const noteBytesMax = 4096;
 
@@ -131,9 +130,10 @@ export class DataDirectory {
     if (disk.makePrivate === undefined) return;
     const { dataDir, logDir } = this.paths;
     const paths = logDir === new DataPaths({ dataDir }).logDir ? [logDir] : [];
+    const folders = dataDir === logDir ? [] : [names.state, names.registry, names.draft];
     for (const directory of new Set([dataDir, logDir]))
       for (const name of await this.list(directory).catch(() => []))
-        if (namesWithData.test(name)) paths.push(joinPath(directory, name));
+        if (logNames.test(name) || folders.includes(name)) paths.push(joinPath(directory, name));
     for (const path of paths) await disk.makePrivate(path);
   }
 

@@ -27,6 +27,10 @@ export async function lockFile(path: string): Promise<KernelLock> {
     const fail = (cause: unknown): never => {
       throw new DiskError("io", path, errorMessage(cause), cause);
     };
+    // SQLite does not say why it cannot open a file.
+    await fs.promises
+      .access(path, fs.constants.R_OK | fs.constants.W_OK)
+      .catch((cause: NodeJS.ErrnoException) => (cause.code === "ENOENT" ? undefined : fail(cause)));
     if (!garbledCodes.has(codeOf(error)) || fs.statSync(path).size === 0) fail(error);
     // SQLite has read the file, so nobody holds the lock.
     await fs.promises.truncate(path).catch(fail);
