@@ -213,3 +213,11 @@ scenario("the clusters merge although each response has 8 random records of 20",
   await platform.until(() => areMerged(pods));
   await assertOrigin(pods, "old");
 });
+
+scenario("the clusters merge if only the younger one's list of addresses has grown", async (platform) => {
+  const old = await platform.deploy("old", 3);
+  await platform.deploy("young", 4);
+  platform.answer = (group) => (group === old ? old : platform.pods);
+  await platform.until(() => areMerged(platform.pods), 50_000);
+  await assertOrigin(platform.pods, "old");
+});

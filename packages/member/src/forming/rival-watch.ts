@@ -9,7 +9,7 @@ import type { LifeCycle } from "../life-cycle/life-cycle.ts";
 import type { Roster } from "../replica/roster.ts";
 import { type FoundMember, isOtherIncarnation } from "./affiliation.ts";
 import { type Discovery, membersAmong, type Poll } from "./discovery.ts";
-import { decodeStatus, membersMax, type Standing, type StatusQuestion } from "./messages.ts";
+import { decodeStatus, membersMax, type Scope, type Standing, type StatusQuestion } from "./messages.ts";
 import { standingOf, tokenMargin, yieldsTo } from "./rivalry.ts";
 
 type RivalWatchDeps = {
@@ -73,7 +73,9 @@ export class RivalWatch {
     for (const address of unpolled)
       if (!others.some((one) => one.address === address)) this.callers.delete(address);
     const rivals =
-      incarnation === null || life.settings.autoRecover ? [] : others.filter((one) => this.isRival(one));
+      incarnation === null || life.settings.autoRecover
+        ? []
+        : others.filter((one) => this.isRival(one, poll.scope));
     const members = membersAmong(poll.statuses);
     const [rival] = rivals;
     for (const { address } of rivals) if (this.callers.size < membersMax) this.callers.add(address);
@@ -91,7 +93,7 @@ export class RivalWatch {
     ];
     const older = rivals.filter(
       (one) =>
-        this.listsBoth(one, ours) &&
+        (this.listsBoth(one, ours) || hasGrown(one.scope, poll.scope, ours)) &&
         // All members that report this founding time must agree on the age, because one may have a wrong clock.
         rivals.every(
           ({ standing }) => standing?.sinceUs !== one.standing?.sinceUs || yieldsTo(own, standing),
@@ -135,8 +137,8 @@ export class RivalWatch {
   }
 
   /** A member of another deployment may have taken over an address of this one, but its names stand for mostly other addresses. */
-  private isRival({ hasLeader, scope }: FoundMember): boolean {
-    return hasLeader === true && this.wereMostListed(scope?.addresses ?? []);
+  private isRival({ hasLeader, scope }: FoundMember, own: Scope): boolean {
+    return hasLeader === true && (this.wereMostListed(scope?.addresses ?? []) || includesAll(scope, own));
   }
 
   /** Dropping data needs more evidence: the rival's names stand for nodes of both clusters at once. */
@@ -165,4 +167,18 @@ export class RivalWatch {
     const target = (Math.ceil(revision / tokenMargin) + 1) * tokenMargin;
     void tokens.raise(target).then(() => (this.isRaising = false));
   }
+}
+
+/** Whether the later list is the earlier one plus some of `added`, as when a deployment that lists its addresses is scaled up. */
+function hasGrown(earlier: Scope | undefined, later: Scope, added: readonly string[]): boolean {
+  const isAdded = (address: string): boolean => added.includes(address);
+  return (
+    includesAll(later, earlier) && later.addresses.some(isAdded) && earlier?.addresses.some(isAdded) === false
+  );
+}
+
+/** A single address may have changed hands. */
+function includesAll(list: Scope | undefined, part: Scope | undefined): boolean {
+  const addresses = part?.addresses ?? [];
+  return addresses.length > 1 && addresses.every((address) => list?.addresses.includes(address));
 }
