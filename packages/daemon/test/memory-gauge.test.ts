@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextIteration } from "node:timers/promises";
+import { getHeapStatistics } from "node:v8";
 import { memoryGauge } from "../src/assembly/memory-gauge.ts";
 
 const mebibyte = 1024 * 1024;
@@ -23,7 +24,9 @@ test("the memory gauge collects a large heap in the background, and follows the 
   const numbers = Array.from({ length: mebibyte / 8 }, () => 0.5);
   const heap = Array.from({ length: 128 }, () => numbers.slice());
   const measureFill = memoryGauge(1024 * mebibyte, () => chargedBytes);
-  const measure = (): number => measureFill(800 * mebibyte);
+  // Other tests share this heap. With all of it, the usable 896 MiB are exceeded by 40.
+  const { used_heap_size, external_memory } = getHeapStatistics();
+  const measure = (): number => measureFill(936 * mebibyte - used_heap_size - external_memory);
   heap.length = 48;
   const withGarbage = measure();
   assert.ok(withGarbage > 1, "it has not stalled to collect");
