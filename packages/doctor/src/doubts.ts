@@ -13,6 +13,7 @@ import { showsLeader } from "./history/leadership.ts";
 import { isId } from "./history/roster.ts";
 import { around, endOf, lengthOf, momentsOf, SpanSet } from "./history/spans.ts";
 import type { Doubt } from "./judgement.ts";
+import { lifeCycleProblems } from "./problems/life-cycle.ts";
 import { clientOf } from "./problems/remedies.ts";
 
 /** Kinds of events that need a finding. Rules and doubts of their own judge the other kinds. */
@@ -44,6 +45,7 @@ export function doubtsOf(history: History, findings: readonly LogFinding[]): rea
   const open = history.events.filter((event) => {
     const { kind, level, atMs } = event;
     if (explained.has(event) || kind === "removed") return false;
+    if (lifeCycleProblems.get(event.problem)?.isOnlyWhileLasting === true) return false;
     const isExcused = (ms: number): boolean => operations.overlaps(around(ms)) || found.during(around(ms));
     if (kind === "symptom" && level !== "fatal" && isExcused(atMs) && isExcused(endOf(event))) return false;
     return level === "fatal" || troubleKinds.has(kind);

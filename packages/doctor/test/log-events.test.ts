@@ -138,8 +138,13 @@ test("a finding has the reason of the life cycle, and a wait that has ended is n
     "text",
     { level: "info", event: "join-waiting", reason: "archive-unknown", error: "503" },
   ];
+  const ready: QuorateLine = [9, 1, "text", { level: "info", event: "ready" }];
+  assert.doesNotMatch(
+    JSON.stringify(examineLogs({ "a.log": quorate("a", [waiting, ready]) })),
+    /no rule explains/,
+  );
   assert.deepEqual(reasons(waiting), ["archive-unknown"]);
-  assert.deepEqual(reasons(waiting, [9, 1, "text", { level: "info", event: "ready" }]), []);
+  assert.deepEqual(reasons(waiting, ready), []);
   assert.deepEqual(
     reasons([0, 1, "text", { level: "warn", event: "identity-conflict", reason: "copy", error: "text" }]),
     ["copy"],

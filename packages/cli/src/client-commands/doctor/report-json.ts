@@ -71,6 +71,7 @@ function findingJson(finding: Finding): GoJson {
     rule,
     severity,
     confidence,
+    ...(finding.reason !== undefined && { reason: finding.reason }),
     title,
     members,
     from: isoTime(fromMs),
