@@ -4,7 +4,7 @@
 
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
-import { memberIdOf } from "@quorate/member";
+import { type LifeCycle, memberIdOf } from "@quorate/member";
 import type { EarlyPorts } from "@quorate/rpc/early-ports";
 import type { Server, ServerSettings } from "@quorate/server";
 import type { OpenTracing } from "@quorate/tracing";
@@ -156,7 +156,7 @@ async function runServers(deps: RunDeps): Promise<DaemonOutcome> {
   if (result.kind === "failed") return reportFailedMember(deps, result.error);
   if (result.kind === "start-failed" && !service.isRejectedAsRemoved)
     return reportFailedStart(deps, result.error, events.failureCause);
-  if (result.kind !== "stopped" && service.isStarting) logRemoval(deps);
+  if (result.kind !== "stopped" && service.isStarting) service.logRemoval();
   endClockCheck?.();
   await Promise.race([tracing?.close(), new Promise((end) => setTimeout(end, lastTracesMs))]);
   log.write("stopped", "stopped");
@@ -171,6 +171,7 @@ class Service {
   private readonly deps: RunDeps;
   private readonly extension: NodeJS.Timeout;
   private starting: Promise<Server> | null = null;
+  private life: LifeCycle | null = null;
   private isLoaded = false;
   private isReady = false;
 
@@ -191,7 +192,11 @@ class Service {
     this.starting = startNodeServer(
       settings.server,
       {
-        ...options,
+        signal: options.signal,
+        onMember: (member) => {
+          this.life = member.life;
+          options.onMember(member);
+        },
         ...(tracing === null ? {} : { tracing }),
         log: log.forServer,
         recentLog: () => recent.lines(),
@@ -229,11 +234,24 @@ class Service {
     const { kind } = await ending;
     over.abort();
     if (kind === "restart") return;
-    if (kind === "removed") logRemoval(this.deps);
+    if (kind === "removed") this.logRemoval();
     this.close();
     events.stopReminding();
     manager.stopping();
   };
+
+  logRemoval(): void {
+    const { log, settings } = this.deps;
+    const next =
+      settings.server.join === undefined
+        ? "To rejoin, it must be added again with an empty data directory"
+        : "At its next start it joins with a new ID";
+    const { reason, text } = this.life?.next() ?? {};
+    log.write(
+      "removed",
+      `this member was removed from the cluster and is shutting down${reason === "replaced" ? `: ${text}` : `. ${next}`}`,
+    );
+  }
 
   close(): void {
     clearInterval(this.extension);
@@ -267,13 +285,6 @@ class Service {
         () => undefined,
       );
   }
-}
-
-function logRemoval({ log, settings }: RunDeps): void {
-  log.write(
-    "removed",
-    `this member was removed from the cluster and is shutting down. ${settings.server.join === undefined ? "To rejoin, it must be added again with an empty data directory" : "At its next start it joins with a new ID"}`,
-  );
 }
 
 /** How long a shutdown waits for the last traces to be exported. */

@@ -353,7 +353,7 @@ const transportLines: Table<EventOf<"transport">> = {
   ],
   "refused-by-peer": ({ peer, address, cause, text, remedy }, nameOf) => [
     "rejected-by-peer",
-    `${nameOf(peer)} rejected this member: ${text}. ${remedy}`,
+    `${peer === 0 ? "another member" : nameOf(peer)} rejected this member: ${text}. ${remedy}`,
     { peer: nameOf(peer), address, cause, error: text },
   ],
   "stranger-dropped": ({ address, cause, text }) => [
