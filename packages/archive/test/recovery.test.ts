@@ -350,6 +350,21 @@ scenario(
 );
 
 scenario(
+  "static members: a late founder joins its running cluster while it cannot reach the bucket",
+  async (site) => {
+    const machines = [site.add("a"), site.add("b"), site.add("c")] as const;
+    const [first, second, late] = machines;
+    for (const { flags } of machines)
+      flags.set("initial-cluster", machines.map(({ name, ip }) => `${name}=http://${ip}:2380`).join());
+    await Promise.all([first.start(), second.start()]);
+    await archiveKey(first, "a");
+    late.link = unreachable;
+    await late.start();
+    assert.deepEqual(late.keys, ["a=v"]);
+  },
+);
+
+scenario(
   "static members: three that have lost their disks begin no cluster over their archive",
   async (site) => {
     const machines = [site.add("a"), site.add("b"), site.add("c")] as const;

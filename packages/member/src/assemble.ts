@@ -353,12 +353,13 @@ async function assemble<Result>(
  * yields the cluster incarnation. The same applies to an existing log that was never written to.
  */
 async function openLog<Result>(
-  { logPlace: place, life, clock }: MemberSeams,
+  seams: MemberSeams,
   { stateMachine, join, origin, bootstrapGuard, signal }: MemberSettings<Result>,
   bootstrap: Bootstrap,
   gate: Gate,
   onWaiting: (step: Decision) => void,
 ): Promise<{ readonly log: MemberLog; readonly incarnation: number | null; readonly isNew: boolean }> {
+  const { logPlace: place, life } = seams;
   const log = await place.open();
   if (log !== null && (join === true || !isUntouched(log))) return { log, incarnation: null, isNew: false };
   try {
@@ -371,7 +372,7 @@ async function openLog<Result>(
       gate.noteEmpty(bootstrap);
       const incarnation = await bootstrap.find();
       if (empty !== undefined && join !== true)
-        await untilMayFound(empty, incarnation, clock, onWaiting, signal);
+        await untilMayFound(empty, incarnation, seams, onWaiting, signal);
       return incarnation;
     });
     const objection = join === true ? null : (guard?.objection(found) ?? null);

@@ -2,10 +2,14 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
 import { type AddressInfo, createServer, type Socket } from "node:net";
+import { tmpdir } from "node:os";
 import { test } from "node:test";
 import { findRunningMember, openDiscovery } from "../src/forming/node-forming.ts";
 import { makeNodeHost } from "../src/host.ts";
+import { defineMachine } from "../src/machine/define-machine.ts";
+import { startMember } from "../src/node.ts";
 
 const identity = { clusterId: 1n, memberId: 1 };
 const access = { secret: "0123456789abcdef0123456789abcdef" };
@@ -47,3 +51,26 @@ for (const [what, onConnection, isMute] of [
     assert.equal(await withoutSecret, await running);
   });
 }
+
+for (const [own, theirs] of [
+  [access, {}],
+  [{}, access],
+] as const)
+  test(`a member ${theirs === access ? "with" : "without"} a secret is no proxy to a node that differs in that`, {
+    timeout: 30_000,
+  }, async (t) => {
+    const dataDir = mkdtempSync(`${tmpdir()}/quorate-`);
+    const machine = defineMachine({ initial: {}, commands: {} });
+    const { member } = await startMember({
+      name: "a",
+      peers: { a: "127.0.0.1:0" },
+      dataDir,
+      machine,
+      ...theirs,
+    });
+    t.after(() => member.stop().then(() => rmSync(dataDir, { recursive: true })));
+    assert.equal(
+      await findRunningMember(makeNodeHost(), own, identity, member.addresses),
+      member.addresses[0],
+    );
+  });

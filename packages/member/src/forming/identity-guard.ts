@@ -169,6 +169,16 @@ export class IdentityGuard {
     return false;
   }
 
+  /** Whether one of the transport's peers runs as a member of this cluster incarnation. */
+  async hasRunningPeer(incarnation: number | null): Promise<boolean> {
+    const { discovery, transport } = this.deps;
+    const responses = await discovery.probe(
+      transport.peers().flatMap((peer) => transport.addressesOf(peer)),
+      incarnation,
+    );
+    return membersAmong(responses).some((one) => one.incarnation === incarnation);
+  }
+
   /** Whether discovery has found this member at these addresses. If not, a search follows. */
   isExpected(peer: NodeId, addresses: readonly string[]): boolean {
     if (this.deps.isStatic) return true;

@@ -233,7 +233,12 @@ export class Newcomer {
     const { failures, mayBeTruncated } = poll;
     void discovery.examineStalled(failures);
     const refusal = failures.find((failure) => failure.cause !== null && !discovery.isMute(failure));
-    if (refusal !== undefined) return ["unidentified-peer", describeRefusal(refusal)];
+    if (refusal !== undefined) {
+      // A busy member may later end a connection without a byte, so the wait for silent addresses begins again.
+      if (refusal.cause === "rejected" && this.quorumForMs !== null)
+        this.quorumForMs = Math.min(this.quorumForMs, patienceMs + 1);
+      return ["unidentified-peer", describeRefusal(refusal)];
+    }
     const witness = [...newcomersIn(poll).values()].find(({ hasSeenCluster }) => hasSeenCluster)?.node.name;
     if (this.hasSeenCluster || witness !== undefined)
       return [

@@ -8,6 +8,7 @@ import { type DataDirectory, type Identity, StorageError } from "@quorate/storag
 import {
   formatAddress,
   Inquirer,
+  type InquiryResponse,
   isAddress,
   isLoopback,
   isWildcard,
@@ -37,6 +38,7 @@ export type PeerAccess = {
 const portDefault = 2380;
 const listenDefault = `0.0.0.0:${portDefault}`;
 const tunnelTimeoutMs = 1000;
+const recheckTimeoutMs = 1000;
 const idMax = 2 ** 52 - 1;
 /** How long a start waits for a member to report whether this one was removed. */
 const removalCheckMs = 1000;
@@ -98,6 +100,30 @@ export function openDiscovery(
     opening ??= Inquirer.open({ clusterId, sockets, clock, wallNow, ...security });
     return opening;
   };
+  const isSecured = tls !== undefined || secret !== undefined;
+  /** Between TLS and plain TCP, a member ends the connection without a byte, as a proxy does. It responds to the other kind. */
+  const respondsOtherwise = async (address: string): Promise<boolean> => {
+    const other = { tls: null, secret: isSecured ? null : "not the secret of any cluster" };
+    const inquirer = await Inquirer.open({ clusterId: 0n, sockets, clock, wallNow, ...other });
+    const response = await inquirer
+      .ask(address, new Uint8Array(), recheckTimeoutMs)
+      .finally(() => inquirer.close());
+    return (
+      response.ok || response.cause !== null || (response.contact === "rejected" && response.sign !== "mute")
+    );
+  };
+  const ask = async (
+    inquirer: Inquirer,
+    address: string,
+    question: Uint8Array,
+    timeoutMs: number,
+  ): Promise<InquiryResponse> => {
+    const response = await inquirer.ask(address, question, timeoutMs);
+    if (response.ok || response.sign !== "mute" || !(await respondsOtherwise(address).catch(() => false)))
+      return response;
+    const text = `${response.text}; ${isSecured ? "the peer uses neither a shared secret nor TLS" : "the peer requires a shared secret or TLS"}`;
+    return { ok: false, cause: null, contact: "rejected", text };
+  };
   return new Discovery({
     ...{ names, port, clock, process: random.below(idMax) },
     self: { id: memberId, addresses: advertise.filter(isAddress) },
@@ -105,7 +131,7 @@ export function openDiscovery(
     async inquire(address, question, timeoutMs) {
       if (isClosed) return { ok: false, cause: null, text: "the search has ended" };
       return open().then(
-        (inquirer) => inquirer.ask(address, question, timeoutMs),
+        (inquirer) => ask(inquirer, address, question, timeoutMs),
         (error: unknown) => {
           opening = null;
           return { ok: false, cause: null, text: (error as Error).message, contact: "rejected" };
@@ -188,7 +214,6 @@ export async function findRunningMember(
   recorded: readonly string[],
 ): Promise<string | null> {
   const discovery = openDiscovery(host, access, access.join ?? [], identity);
-  const mute = new Set<string>();
   try {
     // The second poll includes the contacts of the nodes that have responded to the first.
     for (let round = 0; round < 2; round++) {
@@ -201,7 +226,6 @@ export async function findRunningMember(
         ...failures.filter(({ cause }) => cause !== null),
       ];
       if (found !== undefined) return found.address;
-      for (const failure of all) if (!failures.includes(failure)) mute.add(failure.address);
       const unknown = failures.find(({ sign }) => sign === "name-error");
       if (unknown !== undefined)
         throw definiteError(
@@ -209,9 +233,7 @@ export async function findRunningMember(
           `cannot check whether other members are running at ${unknown.address}: ${unknown.text}. Repair the name server, or give IP addresses in ${settingName("--join")}`,
         );
     }
-    if (mute.size === 0 || access.secret !== undefined || access.tls !== undefined) return null;
-    // A member that requires TLS also ends a plain connection without a byte. Unlike a proxy, it rejects a handshake with an alert.
-    return await findRunningMember(host, { secret: "not the secret of any cluster" }, identity, [...mute]);
+    return null;
   } finally {
     discovery.close();
   }

@@ -8,7 +8,7 @@ import { throwIfAborted } from "../start-signal.ts";
 import type { Decision, LifeCycle } from "./life-cycle.ts";
 import { RestartRequest } from "./outcome.ts";
 
-const recheckMs = 100;
+const recheckMs = 250;
 
 /** Runs `search` while the archive's head is watched. */
 export async function whileEmpty<Value>(
@@ -48,13 +48,24 @@ export function nextWhileEmpty(life: LifeCycle): Decision {
 export async function untilMayFound(
   life: LifeCycle,
   incarnation: number | null,
-  clock: MemberClock,
+  {
+    clock,
+    guard,
+  }: {
+    readonly clock: MemberClock;
+    readonly guard?: { hasRunningPeer(incarnation: number | null): Promise<boolean> };
+  },
   onWaiting: (step: Decision) => void,
   signal: AbortSignal = new AbortController().signal,
 ): Promise<void> {
   for (let reported = ""; ; await pause(clock, recheckMs, signal)) {
-    // The other founders may have begun the archive already.
-    life.notePeers(life.archive?.owner?.incarnation === incarnation ? "cluster-found" : "no-cluster");
+    // The other founders may be running, and have begun the archive.
+    const isUnknown =
+      life.recovery !== null && (life.archive?.finding ?? "archive-unknown") === "archive-unknown";
+    const exists = isUnknown
+      ? await guard?.hasRunningPeer(incarnation)
+      : life.archive?.owner?.incarnation === incarnation;
+    life.notePeers(exists === true ? "cluster-found" : "no-cluster");
     const step = nextWhileEmpty(life);
     if (step.kind !== "wait") return;
     throwIfAborted(signal, step.text);
