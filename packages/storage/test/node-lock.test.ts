@@ -1,7 +1,7 @@
 /** The lock of a real directory, against other processes and threads. */
 
 import assert from "node:assert/strict";
-import { execFile, execFileSync, spawnSync } from "node:child_process";
+import { execFile, execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -95,4 +95,17 @@ test("a killed process and a terminated thread leave no stale lock", async (cont
   await worker.terminate();
   await (await disk.lock(directory)).release();
   assert.deepEqual(readdirSync(directory), ["lock"]);
+});
+
+test("a holder that was stalled while another container took its directory exits", {
+  ...namespaces,
+  timeout: 30_000,
+}, async (context) => {
+  const directory = scratch(context);
+  const stall = `fs.readFileSync(${JSON.stringify(join(directory, "lock"))}); fs.writeSync(1, "read"); fs.readFileSync(0); setTimeout(() => {}, 5000)`;
+  const holder = spawn("unshare", [...container, process.execPath, "-e", contender(directory, stall)]);
+  await once(holder.stdout, "data");
+  const lock = await disk.lock(directory).finally(() => holder.stdin.end());
+  context.after(() => lock.release());
+  assert.deepEqual(await once(holder, "exit"), [70, null]);
 });

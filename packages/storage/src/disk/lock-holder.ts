@@ -7,6 +7,7 @@
  * 1. The name gives the holder's descriptor. If `/proc` shows it, the holder is alive, even if it is paused.
  * 2. If `/proc` would show it and does not, or the name is for another directory, the file is left over from a crash or a copy.
  * 3. Otherwise the contender keeps the kernel lock for a second. A holder that cannot take it again responds by touching its file.
+ *    One that was stalled for all that time exits when it resumes.
  *
  * A socket would need no waiting, but `fs.cp` fails on a directory that contains one.
  */
@@ -90,8 +91,11 @@ class Holder {
 
   keep(): DiskLock {
     const clock = createSystemClock({ keepsAlive: false });
+    const lockInode = this.lockInode();
     const renew = (): void => {
-      if (this.kernel.renew?.() !== true) this.touch();
+      const isRenewed = this.kernel.renew?.();
+      if (isRenewed === false) this.exitIfDisplaced(lockInode);
+      if (isRenewed !== true) this.touch();
       this.cancelRenewal = clock.setTimer(renew, renewEveryMs);
     };
     this.cancelRenewal = clock.setTimer(renew, renewEveryMs);
@@ -107,6 +111,26 @@ class Holder {
       await fs.promises.unlink(this.file.path).catch(() => undefined);
     }
     await this.kernel.release();
+  }
+
+  /** A contender has taken this holder for dead, and removed its file. Any further write could destroy that one's data. */
+  private exitIfDisplaced(lockInode: bigint | null): void {
+    if (this.file === null || fs.fstatSync(this.file.descriptor).nlink > 0) return;
+    // The whole directory was removed.
+    if (lockInode === null || this.lockInode() !== lockInode) return;
+    fs.writeSync(
+      2,
+      `quorate: another process has taken ${this.directory} while this one was stalled; give each its own data directory\n`,
+    );
+    process.exit(70);
+  }
+
+  private lockInode(): bigint | null {
+    try {
+      return fs.statSync(joinPath(this.directory, lockName), { bigint: true }).ino;
+    } catch {
+      return null;
+    }
   }
 
   /** The time is random, because a clock may be too coarse to show a change, or be frozen by a test. */
