@@ -107,7 +107,9 @@ export class Replica {
     };
     this.client = client;
     const started = new AbortController();
+    let isRemoved = false;
     const onMember: typeof options.onMember = (member) => {
+      void member.outcome.then(({ kind }) => (isRemoved = kind === "removed"));
       options.onMember(member);
       void this.watchStart(member, started.signal);
     };
@@ -115,6 +117,8 @@ export class Replica {
       return await this.deps.start({ ...options, onEvent, onMember, replica });
     } catch (error) {
       client.end();
+      // Until a peer confirms the removal, every start ends like this one.
+      if (isRemoved) await pause(clock, refreshEveryMs, this.stopping.signal);
       throw error;
     } finally {
       started.abort();
