@@ -78,8 +78,11 @@ export class ClusterRun {
       own.note("the faults have ended");
       state.active.abort();
       await this.within(
-        // The operators wait for each other.
-        own.isCombined ? 3 * operationsMsMax : operationsMsMax,
+        // The other operators wait for a recovery.
+        own.isCombined &&
+          workloads.some(({ name }) => ["disaster", "archive-restore", "archive-recovery"].includes(name))
+          ? 3 * operationsMsMax
+          : operationsMsMax,
         "X2",
         () => `an operator does not finish: ${stuck()}`,
         settle(state),

@@ -122,7 +122,11 @@ export class StackSimulation {
       end: () => faults.end(),
     });
     if (!isRolledBack) return;
-    const again = workloads.filter(({ name }) => !(context.isCombined && name in operatorPercents));
+    // The rollback has suspended the checks of these operators.
+    const rechecked = new Set(["auth", "encryption", "backups", "archive"]);
+    const again = workloads.filter(
+      ({ name }) => !context.isCombined || !(name in operatorPercents) || rechecked.has(name),
+    );
     await run.round(plan.safetyMs / 4, { begin: () => undefined, end: () => undefined }, again);
   }
 }

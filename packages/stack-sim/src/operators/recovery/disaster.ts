@@ -76,8 +76,8 @@ async function loseAndRecover(round: Round, label: string, { ledger, stopWriting
   const keepsToken = way === "force" || (way === "restore" && random.below(3) === 0);
   names.token = keepsToken ? oldToken : `cluster-${label}`;
   const members = round.hasFlag("join") ? await settle(new OperatorSession(round, application)) : [];
-  const hasStandbys = members.some(({ isLearner }) => isLearner);
-  const scene: Scene = { round, label, hasStandbys, oldMachines, oldToken, token: names.token, bump };
+  const standbys = members.filter(({ isLearner }) => isLearner).length;
+  const scene: Scene = { round, label, standbys, oldMachines, oldToken, token: names.token, bump };
 
   // The survivor must at least have the users and the membership.
   await readMembership(round, round.client(application, "root", { endpoints: [survivor.clientUrl] }));

@@ -12,8 +12,8 @@ export type Scene = {
   readonly round: Round;
   /** The machines of the old members. */
   readonly oldMachines: readonly ServerMachine[];
-  /** Whether some of those machines have no vote. */
-  readonly hasStandbys: boolean;
+  /** How many of those machines have no vote. */
+  readonly standbys: number;
   /** Distinguishes the directories of this disaster from those of others. */
   readonly label: string;
   readonly oldToken: string;

@@ -69,12 +69,12 @@ export async function forceNewCluster(scene: Scene, machine: ServerMachine): Pro
 
 /** Data from more members than a quorum can spare include every acknowledged write. */
 function recoveryOf(
-  { oldMachines, hasStandbys }: Scene,
+  { oldMachines, standbys }: Scene,
   machine: ServerMachine,
   report: StoreRescueReport,
   sources: number,
 ): Recovery {
-  const isComplete = hasStandbys ? sources === oldMachines.length : 2 * sources >= oldMachines.length;
+  const isComplete = 2 * (sources - standbys) >= oldMachines.length - standbys;
   const { revision, uncommitted } = report;
   return {
     founders: [machine],

@@ -67,7 +67,7 @@ export class HistoryCheck {
       const isOrdered = history[at - 1]?.config.voters.some(
         (id) => removedByOperator(this.round).has(id) && !after.members.some((one) => one.id === id),
       );
-      if (isOrdered !== true && voters < Math.min(wanted, before))
+      if (voters < Math.min(wanted, before - (isOrdered === true ? 1 : 0)))
         this.round.fail("XS3", `configuration ${version} has ${voters} of ${wanted} wanted voters (${by})`);
       before = voters;
     }
