@@ -4,6 +4,7 @@
 
 import type { CodedLine, LogEventCode } from "@quorate/foundation/log-events";
 import type { StoreHost } from "@quorate/store-member/node";
+import type { Deployment } from "./deployment.ts";
 import type { Objects } from "./format/objects.ts";
 import type { CompleteSettings } from "./settings.ts";
 
@@ -18,8 +19,7 @@ export type ArchiveMember = {
   readonly addresses: readonly string[];
   /** Empty if it finds its cluster by name; otherwise its machine and directory. */
   readonly place: string;
-  /** A short hash of its cluster secret and token, which nodes need in order to join it. */
-  readonly deployment: string;
+  readonly deployment: Deployment;
   /** The release of Quorate. */
   readonly release: string;
   readonly interfaceAddresses: () => readonly string[];

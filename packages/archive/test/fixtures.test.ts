@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { cpSync } from "node:fs";
+import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { promisify } from "node:util";
@@ -16,7 +16,8 @@ import {
   startTestServer,
   temporaryDirectory,
 } from "@quorate/testkit/fixtures/server/server-fixture";
-import { keysOf } from "./site.ts";
+import { hasLabel } from "../src/deployment.ts";
+import { keysOf, scenario } from "./site.ts";
 
 /** Nothing else keeps this process alive while the restore waits for the end of a lease. */
 const restoreProgram = `
@@ -59,3 +60,15 @@ for (const [name, secret] of Object.entries({ plain: undefined, encrypted: "the 
     await server.stop();
   });
 }
+
+scenario("format 1: a head with the optional fields still belongs to its deployment", async (site) => {
+  const bytes = readFileSync(join(import.meta.dirname, "fixtures", "format-1-optional-fields", "head"));
+  await site.bucket.client().put("head", bytes, null);
+  const { lagMs, deployment: label = "" } = site.head;
+  const owns = (ca: string, peer: string): boolean =>
+    hasLabel({ secret: "", token: "fixture", authorities: () => [ca], peers: [peer] }, label);
+  assert.deepEqual(
+    [lagMs, owns("ca", "other"), owns("other", "app"), owns("other", "other")],
+    [1000, true, true, false],
+  );
+});

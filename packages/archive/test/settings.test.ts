@@ -13,7 +13,7 @@ const member = {
     dataDir: "/data",
     logDir: "/data/log",
     addresses: [],
-    deployment: "",
+    deployment: { secret: "", token: "", authorities: () => [], peers: [] },
     place: "",
     release: "test",
   },

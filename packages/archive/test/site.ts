@@ -225,6 +225,8 @@ export class Machine {
   /** Null turns the archive off. */
   archive: Omit<ArchiveSettings, "url"> | null;
   isTemporary = false;
+  /** Whether it has reported at a stop that its data must be kept. */
+  hasLastCopy = false;
   tuning: Parameters<typeof startSimulatedServer>[3] = {};
   /** Carries this machine's requests to the bucket. */
   link: BucketLink;
@@ -434,7 +436,8 @@ export class Machine {
     const { assignments } = readArguments([...this.flags].map(([flag, value]) => `--${flag}=${value}`));
     const readFile = (path: string): Buffer => Buffer.from(this.disk.memory.contents(path));
     const { server: settings } = readSettings({ assignments, notices: [] }, () => this.hasData, readFile);
-    const write = (level: string, text: string): void => {
+    const write = (level: string, text: string, fields: Record<string, unknown> = {}): void => {
+      this.hasLastCopy ||= fields["lastCopy"] === true;
       if (gate.isAlive && level !== "debug")
         site.lines.push(`${(site.nowMs / 1000).toFixed(3)} ${name}: ${text}`);
     };

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
-import { archiveKey, automatic, scenario } from "./site.ts";
+import { archiveKey, automatic, type Site, scenario, unreachable } from "./site.ts";
 
 const recovering = { lagMs: 1000, ...automatic };
 
@@ -68,3 +68,67 @@ for (const way of ["without a directory", "beside the restored directory", "in t
     await site.until(() => site.logged(/o: this member's data are outdated/) > 0);
     assert.equal(await operator.accepts("rival"), false);
   });
+
+/** A machine with a restored directory and no automatic recovery, and an empty replica that has it. */
+async function restoreBesideReplica(site: Site) {
+  site.archive = recovering;
+  const first = site.addTemporary("a");
+  await first.start();
+  await archiveKey(first, "a");
+  await first.stop();
+  const [restored = assert.fail(), empty = assert.fail()] = site.addGroup("bc");
+  await restored.restore();
+  restored.archive = { lagMs: 1000 };
+  return { restored, empty };
+}
+
+scenario("restored directory: it waits for the bucket, and joins a replica that was first", async (site) => {
+  const { restored, empty } = await restoreBesideReplica(site);
+  await empty.start();
+  await empty.client.put("b", "v");
+  restored.link = unreachable;
+  const starting = restored.start();
+  await site.sleep(2000);
+  assert.equal(await restored.accepts("rival"), false);
+  restored.link = site.direct;
+  await starting;
+  assert.deepEqual(restored.keys, ["a=v", "b=v"]);
+});
+
+scenario("restored directory: once it serves, no replica takes the archive over", async (site) => {
+  const { restored } = await restoreBesideReplica(site);
+  restored.link = (request, apply) => (restored.server ? unreachable : site.direct)(request, apply);
+  await restored.start();
+  const stranger = site.addTemporary("s");
+  void stranger.start();
+  await site.sleep(3 * automatic.outageLimitMs);
+  assert.deepEqual([stranger.hasData, await restored.accepts("key")], [false, true]);
+});
+
+scenario("restored directory: without the archive, it starts only if no replica serves", async (site) => {
+  const { restored, empty } = await restoreBesideReplica(site);
+  await empty.start();
+  restored.archive = null;
+  await assert.rejects(restored.start(), /may have continued from the same restore/);
+  await empty.stop();
+  await restored.start();
+  assert.deepEqual(restored.keys, ["a=v"]);
+});
+
+scenario(
+  "last copy: the last replica reports it in an outage, although a crashed one is listed",
+  async (site) => {
+    const machines = site.addGroup("abc");
+    for (const machine of machines) machine.isTemporary = true;
+    await Promise.all(machines.map((machine) => machine.start()));
+    const leader = await site.leaderOf(machines);
+    const [follower = assert.fail(), crashed = assert.fail()] = machines.filter((one) => one !== leader);
+    await archiveKey(leader, "a");
+    crashed.kill();
+    await site.sleep(3000);
+    for (const machine of machines) machine.link = unreachable;
+    await leader.client.put("unsaved", "v");
+    for (const machine of [follower, leader]) await machine.stop();
+    assert.deepEqual([follower.hasLastCopy, leader.hasLastCopy], [false, true]);
+  },
+);

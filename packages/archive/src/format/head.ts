@@ -19,7 +19,7 @@ export type Head = {
   readonly members: readonly string[];
   /** The machine and directory of an owner that runs alone, whose address says nothing; otherwise empty. */
   readonly place: string;
-  /** The owner's `ArchiveMember.deployment`. If it is absent or empty, any node may take over. */
+  /** The label of the owner's deployment: see `deployment.ts`. If it is absent or empty, any node may take over. */
   readonly deployment?: string;
   /** How long after the start of this write the owner may serve. 0: without limit, and no node takes over by itself. */
   readonly leaseMs: number;

@@ -3,7 +3,7 @@
  */
 
 import { pause } from "@quorate/foundation";
-import { DataPaths, joinPath } from "@quorate/storage";
+import { DataDirectory, DataPaths, joinPath } from "@quorate/storage";
 import { findPredecessors, makeDirectory, type StoreHost } from "@quorate/store-member/node";
 import { hasCode } from "../archive-error.ts";
 import type { Bucket } from "../buckets/bucket.ts";
@@ -148,6 +148,10 @@ export class ArchiveReader {
         // Only the command for a changed secret lets a waiting node of another deployment in.
         deployment: isScratch && options.target === null ? "" : (head.deployment ?? ""),
         untilStopped: () => this.untilStopped(startMs, options),
+        // The note is in place before the data are.
+        async onClaimed(cluster) {
+          if (handsOver) await new DataDirectory(host.disk, options).writeNote({ action: "settle", cluster });
+        },
       }),
     );
     if (isScratch) await host.disk.removeTree(options.dataDir);

@@ -5,6 +5,7 @@
 import { shellWord } from "@quorate/foundation";
 import type { ArchiveReport } from "@quorate/member";
 import type { ArchiveContext } from "../context.ts";
+import { hasLabel } from "../deployment.ts";
 import type { Head } from "../format/head.ts";
 
 /** How long one read of the head counts as evidence. */
@@ -24,9 +25,9 @@ export function otherDeployment(
   { deployment, objects, settings }: ArchiveContext,
   head: Head,
 ): string | null {
-  if (!head.deployment || head.deployment === deployment) return null;
+  if (!head.deployment || hasLabel(deployment, head.deployment)) return null;
   const url = shellWord(/^s3:/i.test(settings.url) ? settings.url : objects.bucket.name);
   const secret = settings.secrets.length > 0 ? " --archive-secret-file archive-secret" : "";
   const before = secret === "" ? "" : ", put the archive's secret in the file archive-secret,";
-  return `${objects.bucket.name} belongs to a deployment with another cluster secret or token, so this node does not take it over. Give each deployment its own archive. If you have changed the secret, stop the nodes that have the old one${before} and run "quorate archive restore ${url}${secret} --despite-answers --yes"`;
+  return `${objects.bucket.name} belongs to a deployment with another cluster secret or token, or with another CA and other peers, so this node does not take it over. Give each deployment its own archive. If you have changed these settings, stop the nodes that have the old ones${before} and run "quorate archive restore ${url}${secret} --despite-answers --yes"`;
 }

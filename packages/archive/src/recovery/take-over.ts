@@ -8,6 +8,7 @@ import { DataDirectory } from "@quorate/storage";
 import { continueAlone } from "@quorate/store-member/node";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
+import { labelOf } from "../deployment.ts";
 import { clusterIdIn, clusterName, forSuccessor, type Head } from "../format/head.ts";
 import { describeMoment } from "../format/records.ts";
 import { Ownership } from "../ownership.ts";
@@ -40,7 +41,7 @@ export async function restoreFromArchive(
           name,
           addresses,
           place,
-          deployment,
+          deployment: labelOf(deployment),
           signal,
           target: null,
           leaseMs: settings.leaseMs,
@@ -86,7 +87,7 @@ export async function continueFromOwnData(
       cluster,
       members: [],
       place,
-      deployment,
+      deployment: labelOf(deployment),
       leaseMs: settings.leaseMs,
       keptRevision: note.revision,
     };

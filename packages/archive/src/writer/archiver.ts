@@ -46,6 +46,8 @@ export class Archiver {
   /** When a member that is not the leader may read the head again. */
   private watchAtMs = 0;
   private isStopping = false;
+  /** Whether another member has responded as the leader to the latest request of this one's stop. */
+  private isLeftToLeader = false;
   /** When this member last was not the leader. */
   private followedAtMs = Number.NEGATIVE_INFINITY;
   private hasServed = false;
@@ -173,7 +175,11 @@ export class Archiver {
     const error = this.problem ?? "the upload has taken too long";
     const text = `this member stops before the writes after revision ${this.revision} are archived: ${error}`;
     const hasFailed = isLate || this.failureLog.message !== null;
-    const lastCopy = hasFailed && (this.isLastMember || this.storeMember.member.lead === 0);
+    const { member } = this.storeMember;
+    // The other members that are listed may have crashed, so a voter relies only on a leader that responds.
+    const isVoter = member.status().config.voters.includes(member.id);
+    const lastCopy =
+      hasFailed && (this.isLastMember || member.lead === 0 || (isVoter && !this.isLeftToLeader));
     log("archive-failed", text, { archive: objects.bucket.name, error, lastCopy });
   }
 
@@ -315,7 +321,8 @@ export class Archiver {
     ) {
       const startMs = this.now();
       try {
-        if (!member.isLeader && (await leader.poll(true))) {
+        this.isLeftToLeader = !member.isLeader && (await leader.poll(true));
+        if (this.isLeftToLeader) {
           if (marks.archivedIndex >= index || leader.problem !== null) return;
           continue;
         }

@@ -5,6 +5,7 @@
 import { ByteWriter } from "@quorate/bytes";
 import { pause } from "@quorate/foundation";
 import type { StoreMember } from "@quorate/store-member";
+import { type Deployment, labelOf } from "../deployment.ts";
 import { ceilingsAbove, followsClock, type Head, releasedLeaseMs, type Tip } from "../format/head.ts";
 import { type Objects, reusedBytes } from "../format/objects.ts";
 import { encodeHeader, type Mark, notBefore, writeEntry } from "../format/records.ts";
@@ -41,7 +42,7 @@ export type UploaderDeps = {
   /** The release of Quorate. Entries are replayed by later releases, so each begins with a snapshot of its own. */
   readonly release: string;
   readonly place: string;
-  readonly deployment: string;
+  readonly deployment: Deployment;
   /** Called when a background upload has ended. */
   readonly wake: () => void;
   readonly onSnapshot: (revision: number, bytes: number, isAfterGap: boolean) => void;
@@ -358,11 +359,12 @@ export class Uploader {
     const others = member.members().flatMap(({ id, addresses }) => (id === member.id ? [] : addresses));
     return {
       ...head,
-      ...{ place, deployment, leaseMs, members: [...member.addresses, ...others], valueKeys: [...valueKeys] },
+      ...{ place, leaseMs, members: [...member.addresses, ...others], valueKeys: [...valueKeys] },
       revisionCeiling: Math.max(mayLower ? 0 : head.revisionCeiling, ceilings.revisionCeiling),
       termCeiling: Math.max(head.termCeiling, ceilings.termCeiling),
       fromMs: Math.max(head.fromMs, this.maintenance.fromMs),
       lagMs: settings.lagMs,
+      deployment: labelOf(deployment),
       isReleased,
     };
   }

@@ -2,7 +2,7 @@
  * Opens the archive of a server.
  */
 
-import { createHmac } from "node:crypto";
+import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import type { Bucket, MemberArchive } from "@quorate/archive";
 import { packagedBuild } from "@quorate/foundation/packaged-build";
@@ -29,18 +29,37 @@ export function openArchiveOn(
 ): MemberArchive {
   const { name, dataDir, peerSecret = "", clusterToken, initialCluster, clusterState, archive } = settings;
   const isStatic = settings.join === undefined;
+  const addresses = settings.advertisePeerUrls.map(peerAddress);
   const member = {
     ...{ name, dataDir, interfaceAddresses, log },
     logDir: new DataPaths(settings).logDir,
-    // 32 bits tell deployments apart, and are too few to confirm a guess of the secret.
-    deployment: createHmac("sha256", peerSecret)
-      .update(`deployment ${clusterToken}`)
-      .digest("hex")
-      .slice(0, 8),
-    addresses: settings.advertisePeerUrls.map(peerAddress),
+    deployment: {
+      secret: peerSecret,
+      token: clusterToken,
+      authorities: authoritiesOf(settings),
+      peers: settings.join ?? addresses,
+    },
+    addresses,
     place: isStatic ? `${hostName}:${resolve(dataDir)}` : "",
     hasFixedPeers: isStatic && (initialCluster.length > 1 || clusterState === "existing"),
     release: packagedBuild?.version ?? "checkout",
   };
   return new Archive(host, archive ?? "", member, bucket);
+}
+
+/** Each trusted CA, with the names that it may certify. The file is read at every call, because it may be replaced. */
+function authoritiesOf({ peerTls }: ServerSettings): () => readonly string[] {
+  if (!peerTls?.caFile) return () => [];
+  const { caFile, allowedCn, allowedHostnames } = peerTls;
+  const names = [...allowedCn, ...allowedHostnames].sort().join();
+  let certificates: readonly string[] = [];
+  return () => {
+    try {
+      certificates =
+        readFileSync(caFile, "latin1").match(/(?<=BEGIN CERTIFICATE-----)[^-]+/g) ?? certificates;
+    } catch {
+      // The transport reports the file, and also keeps its last contents.
+    }
+    return certificates.map((text) => `${text.replaceAll(/\s/g, "")} ${names}`);
+  };
 }

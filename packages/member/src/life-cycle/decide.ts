@@ -49,7 +49,7 @@ export type Evidence = {
     readonly verdict: Verdict | null;
     readonly isIsolated: boolean;
     readonly isDamaged: boolean;
-    /** Whether an earlier process has stopped in order to take the archive over. */
+    /** Whether an earlier process has left a step that depends on the archive's head. */
     readonly isRecovering: boolean;
   };
   readonly settings: {

@@ -20,7 +20,7 @@ export type Recovery = {
   readonly isAutomatic: boolean;
   /** Reports the head until `signal` is aborted. Resolves after the first report, or after a few seconds. */
   watch(life: LifeCycle, signal: AbortSignal): Promise<void>;
-  /** Reports whether the head is still the expired one of this note. */
+  /** Reports whether the head is still the one that this note expects. */
   confirm(life: LifeCycle, note: RecoveryNote, signal: AbortSignal): Promise<void>;
   /** Claims the head that was last reported as expired, and begins a successor. Does nothing if another node is first. */
   takeOver(source: "continue" | "restore", signal: AbortSignal): Promise<void>;
