@@ -130,5 +130,26 @@ scenario(
     await leader.client.put("unsaved", "v");
     for (const machine of [follower, leader]) await machine.stop();
     assert.deepEqual([follower.hasLastCopy, leader.hasLastCopy], [false, true]);
+    assert.equal(site.logged(/forceNewCluster/), 0);
   },
 );
+
+scenario("last copy: a replica without a quorum names the forced start that archives it", async (site) => {
+  const machines = site.addGroup("abc");
+  for (const machine of machines) machine.isTemporary = true;
+  await Promise.all(machines.map((machine) => machine.start()));
+  const last = await site.leaderOf(machines);
+  await archiveKey(last, "a");
+  last.link = unreachable;
+  await last.client.put("unsaved", "v");
+  for (const machine of machines) if (machine !== last) machine.kill();
+  await last.stop();
+  assert.equal(site.logged(/forceNewCluster: true.*new archive prefix/), 1);
+  site.bucket.objects.clear();
+  last.link = site.direct;
+  last.isTemporary = false;
+  last.flags.set("force-new-cluster", "true").set("force-new-cluster-bump-revision", "1000000000");
+  await last.start();
+  await last.stop();
+  assert.deepEqual((await site.replay()).keys, ["a=v", "unsaved=v"]);
+});

@@ -24,6 +24,8 @@ import { type RegistrySource, Uploader } from "./uploader.ts";
 const stopMs = 10_000;
 /** The longest pause between its attempts. */
 const stopRetryMsMax = 1000;
+const forceRemedy =
+  "It has no quorum alone, so if the other replicas are gone, its next start needs server: { forceNewCluster: true, forceNewClusterBumpRevision: 1e9 } and a new archive prefix, which all replicas then use";
 
 type Parts = { readonly uploader: Uploader; readonly writer: HeadWriter };
 
@@ -177,10 +179,14 @@ export class Archiver {
     const hasFailed = isLate || this.failureLog.message !== null;
     const { member } = this.storeMember;
     // The other members that are listed may have crashed, so a voter relies only on a leader that responds.
-    const isVoter = member.status().config.voters.includes(member.id);
+    const { voters, votersOutgoing } = member.status().config;
+    const isVoter = voters.includes(member.id);
     const lastCopy =
       hasFailed && (this.isLastMember || member.lead === 0 || (isVoter && !this.isLeftToLeader));
-    log("archive-failed", text, { archive: objects.bucket.name, error, lastCopy });
+    const needsOthers =
+      this.leaseMs === null && [...voters, ...votersOutgoing].some((id) => id !== member.id);
+    const remedy = lastCopy && needsOthers && member.life?.settings.isTemporary ? `. ${forceRemedy}` : "";
+    log("archive-failed", text + remedy, { archive: objects.bucket.name, error, lastCopy });
   }
 
   private get cluster(): string {
