@@ -22,6 +22,9 @@ type RivalWatchDeps = {
 };
 type OwnCluster = { readonly roster: Roster; readonly incarnation: number | null };
 
+/** A peer that has been silent for this long does not hold up a raise. A restart takes less. */
+const silenceMsMax = 30_000;
+
 export class RivalWatch {
   /** Whether the last poll has found another cluster, or listed addresses that could hide one. */
   isAlert = false;
@@ -32,6 +35,8 @@ export class RivalWatch {
   /** Members of other clusters that have polled this one, or were found earlier. The names may omit them. */
   private readonly callers = new Set<string>();
   private isRaising = false;
+  /** When a raise first had to consider each peer. The silence of one that was never heard counts from then. */
+  private readonly consideredAtMs = new Map<number, number>();
 
   constructor(deps: RivalWatchDeps) {
     this.deps = deps;
@@ -154,14 +159,21 @@ export class RivalWatch {
     );
   }
 
+  /** An earlier release fails at the raise. For a peer that is down, that is a lesser harm than two clusters that grant locks. */
+  private blocksRaise(peer: number): boolean {
+    const stats = this.deps.transport.stats(peer);
+    if ((stats?.protocolVersion ?? 0) >= raisedRevisionsVersion) return false;
+    const nowMs = this.deps.clock.now();
+    const sinceMs = this.consideredAtMs.get(peer) ?? nowMs;
+    this.consideredAtMs.set(peer, sinceMs);
+    return nowMs - (stats?.lastHeardAtMs ?? sinceMs) < silenceMsMax;
+  }
+
   private raiseAbove(revision: number): void {
     const { life, transport } = this.deps;
     const { tokens } = life;
     if (tokens === null || tokens.latest() > revision || this.isRaising) return;
-    if (
-      transport.peers().some((peer) => (transport.stats(peer)?.protocolVersion ?? 0) < raisedRevisionsVersion)
-    )
-      return;
+    if (transport.peers().filter((peer) => this.blocksRaise(peer)).length > 0) return;
     this.isRaising = true;
     // Rounded, so that the requests of several members lead to one raise.
     const target = (Math.ceil(revision / tokenMargin) + 1) * tokenMargin;
