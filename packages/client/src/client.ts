@@ -97,9 +97,9 @@ export class Client implements AsyncDisposable {
     this.auth = new Auth(caller);
   }
 
-  /** Has a client's singletons replace fencing tokens below `floor`. @internal */
+  /** Has a client give up its queue keys with fencing tokens below `floor`. @internal */
   static noteTokenFloor(client: Client, floor: number): void {
-    client.coordinator.noteTokenFloor(floor);
+    for (const key of [...client.caller.queueKeys]) key.noteTokenFloor(floor);
   }
 
   /** Ends all that a client holds, without waiting for the TTLs. @internal */

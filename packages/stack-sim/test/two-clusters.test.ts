@@ -2,12 +2,15 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { Hold } from "@quorate/client";
+import { protocolVersions } from "@quorate/transport";
 import { Pod } from "../src/operators/orchestrator/pod.ts";
 import { featuresOf, stackPlan } from "../src/plan.ts";
 import { type Recorder, Round, RoundState } from "../src/run/round.ts";
 import { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
 
 const [firstSeed = 1, lastSeed = firstSeed] = (process.env["SEEDS"] ?? "1").split("-").map(Number);
+const skipLong = process.env["QUORATE_LONG_TESTS"] === undefined && "expensive: npm run test:drills";
 const ignore = (): void => undefined;
 
 /** Pods that each get their own response from the name server. */
@@ -45,18 +48,17 @@ class Platform {
     this.round = new Round(context, new RoundState(), "orchestrator", 1, 0);
   }
 
-  /** Starts a cluster, which stores its name. */
+  /** Starts a cluster, or further pods of `group`, and stores the name. */
   async deploy(
     name: string,
     count: number,
-    { isTemporary = true, lagMs = (): number => 0 } = {},
+    { isTemporary = true, lagMs = (): number => 0, hasArchive = false, group = [] as Pod[] } = {},
   ): Promise<[Pod, ...Pod[]]> {
-    const group: Pod[] = [];
     this.next = { group, lagMs };
     for (let at = 0; at < count; at++)
-      group.push(new Pod(this.round, `${name}-${at}`, 3, false, isTemporary));
-    this.pods.push(...group);
-    await this.until(() => group.every(({ isReady }) => isReady) && areHealthy(group));
+      group.push(new Pod(this.round, `${name}-${group.length}`, 3, hasArchive, isTemporary));
+    this.pods.push(...group.slice(-count));
+    await this.until(() => group.every(({ isReady }) => isReady) && areHealthy(group), 180_000);
     await (await group[0]?.client.map("data"))?.set("origin", name);
     return group as [Pod, ...Pod[]];
   }
@@ -82,9 +84,13 @@ class Platform {
   }
 }
 
-function scenario(title: string, run: (platform: Platform) => Promise<void>): void {
+function scenario(
+  title: string,
+  run: (platform: Platform) => Promise<void>,
+  skip: string | false = false,
+): void {
   for (let seed = firstSeed; seed <= lastSeed; seed++)
-    test(`${title} (seed ${seed})`, { timeout: 120_000 }, async () => {
+    test(`${title} (seed ${seed})`, { timeout: 120_000, skip }, async () => {
       const platform = new Platform(seed);
       const { world, tcp } = platform.testbed;
       let isOver = false;
@@ -116,8 +122,8 @@ for (const isTemporary of [true, false])
     async (platform) => {
       const { pods, round } = platform;
       const old = await platform.deploy("old", 3, { isTemporary });
-      const young = await platform.deploy("young", 7);
-      assert.ok(young.some(({ status }) => status?.role === "client"));
+      const young = await platform.deploy("young", skipLong ? 3 : 7);
+      assert.ok(skipLong || young.some(({ status }) => status?.role === "client"));
       const runs: { pod: Pod; token: number; startMs: number; endMs: number }[] = [];
       for (const pod of pods)
         pod.client.singleton("only", async ({ fencingToken: token, signal }) => {
@@ -164,19 +170,24 @@ for (const isTemporary of [true, false])
       );
       assert.ok(last.token > revision && last.startMs >= first.endMs);
     },
+    !isTemporary && skipLong,
   );
 
-scenario("with disks on the younger side, nobody is healthy until one cluster stops", async (platform) => {
-  const old = await platform.deploy("old", 6);
-  const young = await platform.deploy("young", 3, { isTemporary: false });
-  platform.answer = () => platform.pods;
-  await platform.until(() => areWarned(platform.pods));
-  await platform.always(() => areWarned(platform.pods), 35_000);
-  await assertOrigin(young, "young");
-  for (const { application } of young) application.kill();
-  await platform.until(() => areHealthy(old), 10_000);
-  await assertOrigin(old, "old");
-});
+scenario(
+  "with disks on the younger side, nobody is healthy until one cluster stops",
+  async (platform) => {
+    const old = await platform.deploy("old", 6);
+    const young = await platform.deploy("young", 3, { isTemporary: false });
+    platform.answer = () => platform.pods;
+    await platform.until(() => areWarned(platform.pods));
+    await platform.always(() => areWarned(platform.pods), 35_000);
+    await assertOrigin(young, "young");
+    for (const { application } of young) application.kill();
+    await platform.until(() => areHealthy(old), 10_000);
+    await assertOrigin(old, "old");
+  },
+  skipLong,
+);
 
 scenario(
   "founders with a slow clock do not displace the original, even after it is corrected",
@@ -202,22 +213,131 @@ scenario("two deployments with one secret that exchange an address keep their da
   await assertOrigin(young, "young");
 });
 
-scenario("the clusters merge although each response has 8 random records of 20", async (platform) => {
+scenario(
+  "the clusters merge although each response has 8 random records of 20",
+  async (platform) => {
+    const { pods, round } = platform;
+    await platform.deploy("old", 10);
+    await platform.deploy("young", 10);
+    platform.answer = () => {
+      const rest = [...pods];
+      return Array.from({ length: 8 }, () => rest.splice(round.random.below(rest.length), 1)).flat();
+    };
+    await platform.until(() => areMerged(pods));
+    await assertOrigin(pods, "old");
+  },
+  skipLong,
+);
+
+scenario(
+  "the clusters merge if only the younger one's list of addresses has grown",
+  async (platform) => {
+    const old = await platform.deploy("old", 3);
+    await platform.deploy("young", 4);
+    platform.answer = (group) => (group === old ? old : platform.pods);
+    await platform.until(() => areMerged(platform.pods), 50_000);
+    await assertOrigin(platform.pods, "old");
+  },
+  skipLong,
+);
+
+scenario("holders of low tokens are told, and their successors get high ones", async (platform) => {
   const { pods, round } = platform;
-  await platform.deploy("old", 10);
-  await platform.deploy("young", 10);
-  platform.answer = () => {
-    const rest = [...pods];
-    return Array.from({ length: 8 }, () => rest.splice(round.random.below(rest.length), 1)).flat();
+  const [{ client }, { client: other } = assert.fail()] = await platform.deploy("old", 3);
+  const [young] = await platform.deploy("young", 3);
+  const [brief, lasting] = [{ ttlSeconds: 3 }, { ttlSeconds: 600 }];
+  const one = { limit: 1, ...brief };
+  const finished = Promise.withResolvers<void>();
+  const early = await client.lock("early");
+  const released = await client.lock("released", lasting);
+  const holds: Hold[] = [
+    released,
+    await client.campaign("again", "", lasting),
+    await client.campaign("abandoned", "", brief),
+    await client.semaphore("abandoned", one).acquire(),
+  ];
+  const granted: Hold[] = [];
+  const note = (hold: Hold): void => void granted.push(hold);
+  const work = (hold: Hold): Promise<void> => {
+    holds.push(hold);
+    return finished.promise;
   };
-  await platform.until(() => areMerged(pods));
-  await assertOrigin(pods, "old");
+  const works = Promise.all([
+    assert.rejects(client.withLock("working", work, brief), { code: "lease-lost" }),
+    assert.rejects(client.semaphore("working", one).run(work), { code: "lost" }),
+  ]);
+  client.singleton("working", (hold) => (holds.length < 7 ? work(hold) : note(hold)), brief);
+  await platform.until(() => holds.length === 7);
+  other.singleton("working", note);
+  for (const waiter of [
+    other.lock("early"),
+    other.lock("released", { lease: await other.lease(lasting) }),
+    other.campaign("abandoned", ""),
+    other.semaphore("abandoned", one).acquire(),
+    client.lock("working"),
+    other.semaphore("working", one).acquire(),
+  ])
+    waiter.then(note, (error) => platform.violations.push(String(error)));
+  const { revision } = await young.client.put("dropped", "");
+  const expectGrants = async (count: number, afterMs: number): Promise<void> => {
+    await round.sleep(afterMs);
+    assert.deepEqual(
+      granted.map(({ fencingToken, signal }) => fencingToken > revision && !signal.aborted),
+      Array(count).fill(true),
+    );
+  };
+
+  platform.answer = () => pods;
+  await platform.until(() => (pods[0]?.member?.life?.tokens?.latest() ?? 0) > revision);
+  await early.release();
+  await expectGrants(1, 1000);
+  assert.ok(holds.every(({ signal }) => signal.aborted));
+  await released.release();
+  note(await client.campaign("again", "", { waitMs: 0 }));
+  await expectGrants(3, 500);
+  await expectGrants(5, 5000);
+  finished.resolve();
+  await works;
+  await expectGrants(8, 1000);
 });
 
-scenario("the clusters merge if only the younger one's list of addresses has grown", async (platform) => {
-  const old = await platform.deploy("old", 3);
-  await platform.deploy("young", 4);
-  platform.answer = (group) => (group === old ? old : platform.pods);
-  await platform.until(() => areMerged(platform.pods), 50_000);
-  await assertOrigin(platform.pods, "old");
+scenario(
+  "a member of an earlier release delays the merge only while it runs",
+  async (platform) => {
+    const group = await platform.deploy("old", 3, { isTemporary: false });
+    const { max } = protocolVersions;
+    // Links keep the version that they have agreed on.
+    Object.assign(protocolVersions, { max: 5 });
+    await platform
+      .deploy("old", 1, { isTemporary: false, group })
+      .finally(() => Object.assign(protocolVersions, { max }));
+    await platform.deploy("young", 3);
+    platform.answer = () => platform.pods;
+    await platform.until(() => areWarned(platform.pods));
+    await platform.always(() => areWarned(platform.pods), 35_000);
+    platform.pods.splice(3, 1)[0]?.application.kill();
+    await platform.always(() => areWarned(platform.pods), 20_000);
+    await platform.until(
+      () => platform.pods.every(({ status }) => status?.leader?.startsWith("old")),
+      30_000,
+    );
+    await assertOrigin(platform.pods, "old");
+  },
+  skipLong,
+);
+
+scenario("the revisions that a recovery skips end no hold", async (platform) => {
+  const group = await platform.deploy("old", 3, { hasArchive: true });
+  const [{ client }] = group;
+  const holds: Hold[] = [await client.lock("kept", { ttlSeconds: 600 })];
+  client.singleton("kept", (hold) => void holds.push(hold), { ttlSeconds: 600 });
+  await platform.round.sleep(6000);
+  for (const { application } of group.splice(1)) application.kill();
+  await platform.round.sleep(10_000);
+  await platform.deploy("new", 2, { hasArchive: true, group });
+  assert.ok((await client.put("later", "")).revision > (holds[0]?.fencingToken ?? 0) + 1_000_000);
+  assert.deepEqual(
+    holds.map(({ signal }) => signal.aborted),
+    [false, false],
+  );
 });

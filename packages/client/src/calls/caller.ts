@@ -97,6 +97,8 @@ export class Caller {
   readonly leasedWrites = new LeasedWrites();
   /** @internal */
   readonly ownDeletions = new OwnDeletions();
+  /** The keys that wait or hold in a queue. @internal */
+  readonly queueKeys = new Set<{ noteTokenFloor(floor: number): void }>();
   private readonly closing = new AbortController();
   private readonly tokens: TokenSource | null;
   /** A server has rejected a call that had no token: older releases take no password with a registry call. */

@@ -22,7 +22,7 @@ import { RunningJobs } from "./running-jobs.ts";
 export type ErrorListener = (error: Error) => unknown;
 
 /** A primitive with background work, which ends before the client closes. `stop` never rejects. */
-export type Task = { stop(): Promise<void>; noteTokenFloor?(floor: number): void };
+export type Task = { stop(): Promise<void> };
 
 /** Jobs stop first, and may use the other primitives until they have ended. */
 type Phase = "jobs" | "rest";
@@ -117,11 +117,6 @@ export class Coordinator {
     }
     tasks.add(task);
     return () => tasks.delete(task);
-  }
-
-  /** Tells the jobs that outside resources may reject fencing tokens below `floor`. */
-  noteTokenFloor(floor: number): void {
-    for (const task of [...this.tasks.jobs]) task.noteTokenFloor?.(floor);
   }
 
   /** Stops all background work gracefully, and revokes unused leases, the locks' too. Returns null if there is nothing to do. */

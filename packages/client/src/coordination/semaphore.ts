@@ -91,6 +91,7 @@ export class Semaphore {
     const finished = Promise.withResolvers<void>();
     const { permit, queueKey } = await this.take(options, finished.promise);
     queueKey.isVerified = true;
+    queueKey.isScoped = true;
     let result: Result;
     try {
       result = await work(permit);
@@ -192,6 +193,7 @@ export class Semaphore {
       releasing ??= queueKey.withdraw(false).then(finish);
       return releasing;
     };
+    queueKey.onOutdated = (reason) => end(lostError(subject, reason));
     queueKey.whenLost((reason) => {
       end(lease.signal.aborted ? lostError(subject, reason) : this.deletedError());
       void release();

@@ -12,7 +12,7 @@ import { releaseTimeoutMs } from "../leases/lease.ts";
 import type { HeldPosition, QueuePosition } from "../locks/position.ts";
 import { acquireFirstPosition } from "../locks/queue.ts";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "./coordinator.ts";
-import { explain, lostError, stoppedError } from "./errors.ts";
+import { explain, stoppedError } from "./errors.ts";
 import { createHold, type Hold, isCausedByAbort } from "./hold.ts";
 
 /** The work of a singleton. It must stop when the signal is aborted. */
@@ -55,9 +55,6 @@ export class Singleton implements AsyncDisposable {
   private readonly stopping = new AbortController();
   private readonly running: Promise<void>;
   private position: QueuePosition | null = null;
-  /** The lowest usable token, if one was reported since this replica joined the queue. */
-  private tokenFloor = 0;
-  private checkToken = (): void => undefined;
 
   /** Use `client.singleton`. */
   constructor(coordinator: Coordinator, name: string, task: SingletonTask, options: SingletonOptions) {
@@ -74,11 +71,7 @@ export class Singleton implements AsyncDisposable {
       stopTimeoutMs: checkInteger("stopTimeoutMs", options.stopTimeoutMs ?? 5_000, 0),
     };
     this.onError = checkErrorListener(options.onError);
-    const noteTokenFloor = (floor: number): void => {
-      this.tokenFloor = floor;
-      this.checkToken();
-    };
-    const remove = coordinator.add("jobs", { stop: () => this.end(), noteTokenFloor });
+    const remove = coordinator.add("jobs", { stop: () => this.end() });
     this.running = this.run().finally(remove);
   }
 
@@ -132,10 +125,7 @@ export class Singleton implements AsyncDisposable {
     for (let failures = 1; !signal.aborted; failures++) {
       try {
         const { ttlSeconds } = this.settings;
-        this.tokenFloor = 0;
-        const held = await acquireFirstPosition(coordinator, this.key, value, { ttlSeconds, signal });
-        if (held.position.fencingToken >= this.tokenFloor) return held;
-        await held.leave({ timeoutMs: releaseTimeoutMs });
+        return await acquireFirstPosition(coordinator, this.key, value, { ttlSeconds, signal });
       } catch (cause) {
         const error = explain(cause, this.subject);
         // A replica that only loses its queue position has lost nothing that its program knew of.
@@ -150,22 +140,13 @@ export class Singleton implements AsyncDisposable {
   }
 
   /** Runs the task until the role ends, and releases the role. Resolves to whether the task failed. */
-  private async serve({ position, leave }: HeldPosition, stopped: AbortSignal): Promise<boolean> {
+  private async serve({ position, queueKey, leave }: HeldPosition, stopped: AbortSignal): Promise<boolean> {
     const { key, fencingToken, lease } = position;
     const { hold, end } = createHold(this.subject, key, fencingToken, lease, position.signal);
     const forget = onAbort(stopped, () => end(stoppedError(this.subject)));
     let hasFailed = false;
     this.position = position;
-    // The key stays until the task has ended, so that no other replica starts beside it.
-    this.checkToken = () => {
-      if (fencingToken < this.tokenFloor)
-        end(
-          lostError(
-            this.subject,
-            new ClientError("lease-lost", "another cluster may have issued higher fencing tokens"),
-          ),
-        );
-    };
+    queueKey.isScoped = true;
     const call = (): unknown => position.isHeld() && !hold.signal.aborted && this.task(hold);
     const finished = this.coordinator.jobs.call(this, call).catch((error: unknown) => {
       if (hold.signal.aborted && isCausedByAbort(error, hold.signal)) return;

@@ -2,17 +2,19 @@
  * Leader election: one leader at a time, with a value that observers can read.
  */
 
+import { onAbort } from "../abort.ts";
 import { checkOptions, rule } from "../arguments.ts";
 import { type CallOptions, callRules } from "../calls/caller.ts";
 import { ClientError } from "../client-error.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { range } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
-import type { Bytes } from "../keys/selection.ts";
+import { type Bytes, keyId } from "../keys/selection.ts";
 import { beginTxn } from "../keys/txn.ts";
 import { Watch } from "../watches/watch.ts";
 import type { QueuePosition } from "./position.ts";
 import { acquireFirstPosition, type QueueDeps, type QueueOptions, queuePrefix } from "./queue.ts";
+import type { QueueKey } from "./queue-key.ts";
 
 /** Options of `campaign`. */
 export type CampaignOptions = QueueOptions;
@@ -31,6 +33,9 @@ export type Leadership = QueuePosition & {
   resign(): Promise<void>;
 };
 
+/** The keys of each client's leaders that were told to stop because of their tokens, by election. */
+const outdatedKeys = new WeakMap<QueueDeps, Map<string, QueueKey>>();
+
 /** Waits to be elected. Throws ClientError. */
 export async function campaign(
   deps: QueueDeps,
@@ -38,7 +43,15 @@ export async function campaign(
   value: Bytes,
   options: CampaignOptions,
 ): Promise<Leadership> {
-  const { position, leave } = await acquireFirstPosition(deps, name, value ?? "", options);
+  const id = keyId(queuePrefix(name));
+  // A leader that campaigns again has stopped its work, and must not wait behind its own key.
+  const outdated = outdatedKeys.get(deps)?.get(id);
+  outdatedKeys.get(deps)?.delete(id);
+  if (outdated !== undefined) await outdated.withdraw(false);
+  const { position, queueKey, leave } = await acquireFirstPosition(deps, name, value ?? "", options);
+  onAbort(position.signal, () => {
+    if (queueKey.isOutdated) outdatedKeys.set(deps, (outdatedKeys.get(deps) ?? new Map()).set(id, queueKey));
+  });
   const proclaim = async (next: Bytes, callOptions: CallOptions = {}): Promise<void> => {
     const txn = position.guard(beginTxn(deps.caller)).do(op.put(position.key, next, { keepLease: true }));
     const { succeeded } = await txn.commit(callOptions);

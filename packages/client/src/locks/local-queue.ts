@@ -237,8 +237,7 @@ export class LocalQueue {
       const waiter = this.waiterAt.get(place) as Waiter;
       const rejoins = isLoss(error) && (isSpare || recipe.alwaysRejoins === true);
       if (waiter === opener && !rejoins) return this.fail(waiter, error);
-      this.assign(waiter, null);
-      void this.withdraw(place, true);
+      this.rejoin(waiter, place);
     };
     place.enter(Math.min(timeoutMs, Math.max(attemptMsMin, this.patienceMs(opener)))).then(
       (key) => this.waiterAt.has(place) && (key === null ? onRefused() : this.grant(place, key)),
@@ -246,8 +245,15 @@ export class LocalQueue {
     );
   }
 
+  /** Gives up a place, so that its task takes a new one at the back. */
+  private rejoin(waiter: Waiter, place: Place): void {
+    this.assign(waiter, null);
+    void this.withdraw(place, true);
+  }
+
   private grant(place: Place, key: QueueKey): void {
     const assigned = this.waiterAt.get(place) as Waiter;
+    if (key.isOutdated) return this.rejoin(assigned, place);
     const oldest = this.oldest() as Waiter;
     const mayExchange = mayTake(oldest, place) && (oldest.place === null || mayTake(assigned, oldest.place));
     const winner = mayExchange ? oldest : assigned;

@@ -51,6 +51,7 @@ export async function withLock<T>(
   const acquired = await acquireFirstPosition(deps, name, null, options);
   const { queueKey } = acquired;
   queueKey.isVerified = true;
+  queueKey.isScoped = true;
   // The work may commit and unlock in one transaction, which proves that it still had the lock.
   let hasUnlocked = false;
   onGuardedDeletion(acquired.position.held, () => (hasUnlocked = true));

@@ -76,6 +76,7 @@ export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueK
   const isHeld = (): boolean => lease.isHeld() && !signal.aborted;
 
   onAbort(signal, caller.settings.clock.setTimer(watchKey, watchAfterMs));
+  queueKey.onOutdated = (reason) => ended.abort(reason);
   queueKey.whenLost((reason) => {
     ended.abort(reason);
     void queueKey.vacate();

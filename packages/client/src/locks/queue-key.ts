@@ -66,6 +66,12 @@ export class QueueKey {
   /** Called when the removal begins, and when its first attempt has ended. */
   onLeaving: () => void = () => undefined;
   onLeft: () => void = () => undefined;
+  /** Tells the holder to stop because its token is outdated. Null until the grant. */
+  onOutdated: ((reason: ClientError) => void) | null = null;
+  /** Whether the client runs the holder's work, and removes the key when that ends. */
+  isScoped = false;
+  private tokenFloor = 0;
+  private cancelEviction: (() => void) | null = null;
   private readonly caller: Caller;
   private readonly forgetLease: () => void;
   private cancelAudit: () => void = () => undefined;
@@ -82,6 +88,7 @@ export class QueueKey {
     this.keyLease = keyLease;
     this.lease = lease;
     this.key = joinBytes(prefix, toBytes(lease.id.toString(16)));
+    caller.queueKeys.add(this);
     this.forgetLease = onAbort(lease.signal, () => this.lose(toClientError(lease.signal.reason)));
   }
 
@@ -101,6 +108,28 @@ export class QueueKey {
     this.planAudit();
   }
 
+  /** Whether outside resources may reject the token of this stored key. */
+  get isOutdated(): boolean {
+    return this.createRevision < this.tokenFloor;
+  }
+
+  /**
+   * Tells a holder with a lower token to stop. Its key stays, so that no successor starts beside it. A program need not release
+   * what it has lost, so a key that is not scoped is removed after one TTL.
+   */
+  noteTokenFloor(floor: number): void {
+    this.tokenFloor = Math.max(this.tokenFloor, floor);
+    if (this.onOutdated === null || !this.isOutdated || !this.caller.queueKeys.delete(this)) return;
+    const reason = new ClientError("lease-lost", "another cluster may have issued higher fencing tokens");
+    const evict = (): void => {
+      this.lose(reason);
+      void this.withdraw(false);
+    };
+    if (!this.isScoped)
+      this.cancelEviction = this.caller.settings.clock.setTimer(evict, this.lease.ttlSeconds * 1_000);
+    this.onOutdated(reason);
+  }
+
   /** Replaces the listener for the loss of the key or its lease. It is called at once if that has happened. */
   whenLost(listener: (reason: ClientError) => void): void {
     this.onLost = listener;
@@ -111,7 +140,7 @@ export class QueueKey {
   lose(reason = goneError(this.key)): void {
     if (this.isLeaving || this.lostWith !== null) return;
     this.lostWith = reason;
-    this.cancelAudit();
+    this.stopChecks();
     this.onLost(reason);
   }
 
@@ -165,7 +194,7 @@ export class QueueKey {
   private async tryToRemove(options: CallOptions): Promise<void> {
     this.isLeaving = true;
     this.forgetLease();
-    this.cancelAudit();
+    this.stopChecks();
     this.reportLeaving();
     try {
       if (this.lease.isHeld()) await this.keyLease.remove(this, options);
@@ -176,6 +205,12 @@ export class QueueKey {
     } finally {
       this.reportLeft();
     }
+  }
+
+  private stopChecks(): void {
+    this.cancelAudit();
+    this.cancelEviction?.();
+    this.caller.queueKeys.delete(this);
   }
 
   private reportLeaving(): void {

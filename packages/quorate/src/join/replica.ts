@@ -36,6 +36,8 @@ const refreshEveryMs = 1000;
 const noticeMs = 2000;
 /** How long a stop waits for the remaining times of the leases to be recorded. */
 const checkpointWaitMs = 1000;
+/** Far less than any raise. While an entry is applied, the revision may be slightly ahead of the index. */
+const skipMin = 1000;
 
 export class Replica {
   readonly links: ServedLinks;
@@ -55,6 +57,7 @@ export class Replica {
   private handoverFailure: string | null = null;
   private checkpointLeases = (): Promise<void> => Promise.resolve();
   private readTokenFloor = (): number => 0;
+  private tokenFloor = 0;
   private checkpointing = Promise.resolve();
 
   constructor(deps: ReplicaDeps) {
@@ -137,10 +140,14 @@ export class Replica {
     const { storeMember } = server;
     const { member } = storeMember;
     const { signal } = this.stopping;
-    const calls = new LocalCalls(server, (response) => router.respond(response));
+    const calls = new LocalCalls(server, (response) => {
+      // The notice must arrive before any response that could grant a lower token.
+      if (this.readTokenFloor() > this.tokenFloor) this.refresh();
+      router.respond(response);
+    });
     const over = new AbortController();
     this.member = member;
-    this.readTokenFloor = followTokenFloor(storeMember.store);
+    this.readTokenFloor = () => 0;
     this.checkpointLeases = () => storeMember.checkpointLeases();
     if (this.isLeaving !== null) member.handover?.begin(this.isLeaving);
     this.links.onSample = (sample) => server.schedules.note(sample);
@@ -149,6 +156,8 @@ export class Replica {
     this.refresh();
     if ((await Promise.race([ending, untilCurrent(storeMember, over.signal, clock)])) === undefined) {
       this.isCurrent = true;
+      // An earlier skip may be that of a recovery, which holds survive.
+      this.readTokenFloor = followTokenFloor(storeMember.store);
       this.refresh();
       if ((await Promise.race([ending, this.untilEligible(member, over.signal)])) === undefined)
         this.reportReady(server.urls);
@@ -221,8 +230,9 @@ export class Replica {
     const byState = peers.toSorted(
       (one, other) => order.indexOf(stateOf(one)) - order.indexOf(stateOf(other)),
     );
+    this.tokenFloor = this.readTokenFloor();
     this.publish(
-      { ...statusOf(member), holds: { tokenFloor: this.readTokenFloor() } },
+      { ...statusOf(member), holds: { tokenFloor: this.tokenFloor } },
       byState.flatMap(({ addresses }) => addresses.slice(0, 1)),
     );
     if (links.has("client") && member.hasRoom()) links.invite();
@@ -238,15 +248,15 @@ export class Replica {
 }
 
 /**
- * Returns a function that gives a revision within the store's latest skip. An entry adds at most one revision unless it skips some,
- * so this also notices a skip that has arrived in a snapshot.
+ * Returns a function that gives a revision within the store's latest skip from now on, or 0. An entry adds at most one revision unless
+ * it skips some, so this also notices a skip that has arrived in a snapshot.
  */
 function followTokenFloor(store: Server["storeMember"]["store"]): () => number {
-  let [floor, lastRevision, lastIndex] = [0, 0, 0];
+  let [floor, lastRevision, lastIndex] = [0, store.revision, store.appliedIndex];
   return () => {
     const { revision, appliedIndex } = store;
     const unexplained = revision - (appliedIndex - lastIndex);
-    if (unexplained > lastRevision) floor = unexplained;
+    if (unexplained > lastRevision + skipMin) floor = unexplained;
     [lastRevision, lastIndex] = [revision, appliedIndex];
     return floor;
   };
