@@ -109,8 +109,8 @@ describe("system calls of a server", { skip }, () => {
   });
 
   for (const [subject, path, deadline] of [
-    // Opening the new log takes its lock a second time.
-    ["the identity file", /\/log\/identity$/, () => find("create", /\/log\/lock$/)[1] ?? response(0)],
+    // The lock is taken to open the database, to create the log, and then to open the log.
+    ["the identity file", /\/log\/identity$/, () => find("create", /\/log\/lock$/)[2] ?? response(0)],
     ["a snapshot", /\/log\/snapshot-/, () => response(0)],
     ["a new registry journal", /\/registry\/journal$/, () => response(1)],
     ["a defragmented database", /\/data\.mdb$/, () => response(2)],
