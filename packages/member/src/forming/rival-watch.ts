@@ -107,7 +107,7 @@ export class RivalWatch {
     if (own === undefined || older.length === 0) {
       const remedy = yieldsTo(rival.standing, own)
         ? "That one is younger, and gives way once all replicas run this release"
-        : "Stop the members of one, and start them without their data";
+        : `Stop the members of one, and start them without their data. This one is at revision ${own?.revision ?? "unknown"} and that one at ${rival.standing?.revision ?? "unknown"}: to keep the lower one, force it with a revision bump above the difference, or fencing tokens fall`;
       life.notePeers(
         "second-cluster",
         `the member at ${rival.address} belongs to another cluster of this deployment. Both grant locks, and they have different data. ${remedy}`,
