@@ -65,7 +65,7 @@ export const lifeCycleReasons = {
   "archive-unknown": "No new cluster begins while the archive cannot be read",
   "archive-unusable": "The archive's settings or permissions are wrong",
   "archive-needs-restore": "The archive holds a cluster that only an operator may restore",
-  "archive-of-other-deployment": "The archive belongs to nodes with another cluster secret or token",
+  "archive-of-other-deployment": "The archive belongs to nodes with another cluster secret, token or CA",
   "archive-leased": "A cluster holds the lease on the archive",
   "archive-released": "The archive's owner has stopped in order",
   "archive-expired": "No leader has renewed the lease on the archive",

@@ -35,7 +35,8 @@ export function openArchiveOn(
     logDir: new DataPaths(settings).logDir,
     deployment: {
       secret: peerSecret,
-      token: clusterToken,
+      // The token of `join()` without peers only marks its directory. A server with the default token may continue its archive.
+      token: clusterToken === "quorate-standalone" ? "etcd-cluster" : clusterToken,
       authorities: authoritiesOf(settings),
       peers: settings.join ?? addresses,
     },
