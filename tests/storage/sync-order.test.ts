@@ -109,8 +109,15 @@ describe("system calls of a server", { skip }, () => {
   });
 
   for (const [subject, path, deadline] of [
-    // The lock is taken to open the database, to create the log, and then to open the log.
-    ["the identity file", /\/log\/identity$/, () => find("create", /\/log\/lock$/)[2] ?? response(0)],
+    // Opening the new log takes its lock again.
+    [
+      "the identity file",
+      /\/log\/identity$/,
+      () =>
+        find("create", /\/log\/lock$/).find(
+          ({ start }) => start > find("rename", /\/log\/identity$/)[0].start,
+        ) ?? assert.fail("the new log was not opened"),
+    ],
     ["a snapshot", /\/log\/snapshot-/, () => response(0)],
     ["a new registry journal", /\/registry\/journal$/, () => response(1)],
     ["a defragmented database", /\/data\.mdb$/, () => response(2)],
