@@ -122,8 +122,8 @@ for (const isTemporary of [true, false])
     async (platform) => {
       const { pods, round } = platform;
       const old = await platform.deploy("old", 3, { isTemporary });
-      const young = await platform.deploy("young", skipLong ? 3 : 7);
-      assert.ok(skipLong || young.some(({ status }) => status?.role === "client"));
+      const young = await platform.deploy("young", 7);
+      assert.ok(young.some(({ status }) => status?.role === "client"));
       const runs: { pod: Pod; token: number; startMs: number; endMs: number }[] = [];
       for (const pod of pods)
         pod.client.singleton("only", async ({ fencingToken: token, signal }) => {
@@ -173,21 +173,17 @@ for (const isTemporary of [true, false])
     !isTemporary && skipLong,
   );
 
-scenario(
-  "with disks on the younger side, nobody is healthy until one cluster stops",
-  async (platform) => {
-    const old = await platform.deploy("old", 6);
-    const young = await platform.deploy("young", 3, { isTemporary: false });
-    platform.answer = () => platform.pods;
-    await platform.until(() => areWarned(platform.pods));
-    await platform.always(() => areWarned(platform.pods), 35_000);
-    await assertOrigin(young, "young");
-    for (const { application } of young) application.kill();
-    await platform.until(() => areHealthy(old), 10_000);
-    await assertOrigin(old, "old");
-  },
-  skipLong,
-);
+scenario("with disks on the younger side, nobody is healthy until one cluster stops", async (platform) => {
+  const old = await platform.deploy("old", 6);
+  const young = await platform.deploy("young", 3, { isTemporary: false });
+  platform.answer = () => platform.pods;
+  await platform.until(() => areWarned(platform.pods));
+  await platform.always(() => areWarned(platform.pods), 35_000);
+  await assertOrigin(young, "young");
+  for (const { application } of young) application.kill();
+  await platform.until(() => areHealthy(old), 10_000);
+  await assertOrigin(old, "old");
+});
 
 scenario(
   "founders with a slow clock do not displace the original, even after it is corrected",
@@ -229,17 +225,13 @@ scenario(
   skipLong,
 );
 
-scenario(
-  "the clusters merge if only the younger one's list of addresses has grown",
-  async (platform) => {
-    const old = await platform.deploy("old", 3);
-    await platform.deploy("young", 4);
-    platform.answer = (group) => (group === old ? old : platform.pods);
-    await platform.until(() => areMerged(platform.pods), 50_000);
-    await assertOrigin(platform.pods, "old");
-  },
-  skipLong,
-);
+scenario("the clusters merge if only the younger one's list of addresses has grown", async (platform) => {
+  const old = await platform.deploy("old", 3);
+  await platform.deploy("young", 4);
+  platform.answer = (group) => (group === old ? old : platform.pods);
+  await platform.until(() => areMerged(platform.pods), 50_000);
+  await assertOrigin(platform.pods, "old");
+});
 
 scenario("holders of low tokens are told, and their successors get high ones", async (platform) => {
   const { pods, round } = platform;
@@ -277,7 +269,7 @@ scenario("holders of low tokens are told, and their successors get high ones", a
     client.lock("working"),
     other.semaphore("working", one).acquire(),
   ])
-    waiter.then(note, (error) => platform.violations.push(String(error)));
+    waiter.then(note, (error: unknown) => platform.violations.push(String(error)));
   const { revision } = await young.client.put("dropped", "");
   const expectGrants = async (count: number, afterMs: number): Promise<void> => {
     await round.sleep(afterMs);

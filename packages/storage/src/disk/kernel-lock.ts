@@ -30,7 +30,9 @@ export async function lockFile(path: string): Promise<KernelLock> {
     // SQLite does not say why it cannot open a file.
     await fs.promises
       .access(path, fs.constants.R_OK | fs.constants.W_OK)
-      .catch((cause: NodeJS.ErrnoException) => (cause.code === "ENOENT" ? undefined : fail(cause)));
+      .catch((cause: unknown) =>
+        (cause as NodeJS.ErrnoException).code === "ENOENT" ? undefined : fail(cause),
+      );
     if (!garbledCodes.has(codeOf(error)) || fs.statSync(path).size === 0) fail(error);
     // SQLite has read the file, so nobody holds the lock.
     await fs.promises.truncate(path).catch(fail);
