@@ -78,7 +78,7 @@ export type Evidence = {
  * - `ask`: gather evidence before the data are opened.
  * - `join`, `found`: become a member of a running cluster, or of a new one.
  * - `force`, `continue`, `restore`: begin a successor: on an operator's order, from the own data, or from the archive.
- * - `repair`, `set-aside`, `discard`: mend the data, rename them, or delete what no member has used.
+ * - `repair`, `set-aside`, `discard`: restore damaged data, rename them, or delete what no member has used.
  * - `stop`: end with this reason.
  * @internal
  */
