@@ -60,15 +60,23 @@ suite("three replicas", { timeout: 240_000 }, () => {
   test("serve an execution trace of the worker thread", async () => {
     const [replica] = replicas;
     const debug = `${replica.urls[0]}/debug/pprof`;
-    let isOver = false;
-    const traced = fetch(`${debug}/trace?seconds=1`).finally(() => (isOver = true));
-    while (!isOver) {
-      await replica.put("traced", "1");
-      await (await fetch(`${debug}/heap?gc=1`)).arrayBuffer();
-    }
-    const text = await (await traced).text();
-    for (const name of ["iteration", "log write", "major GC"])
-      assert.match(text, new RegExp(`"name":"${name}".*"ts":[1-9]\\d{0,6},`));
+    // On a busy machine, the trace can end before a write and a collection have both taken place in it.
+    const patterns = ["iteration", "log write", "major GC"].map(
+      (name) => new RegExp(`"name":"${name}".*"ts":[1-9]\\d{0,6},`),
+    );
+    await until(async () => {
+      let isOver = false;
+      const traced = fetch(`${debug}/trace?seconds=1`).finally(() => (isOver = true));
+      const repeat = async (work: () => Promise<unknown>): Promise<void> => {
+        while (!isOver) await work();
+      };
+      await Promise.all([
+        repeat(() => replica.put("traced", "1")),
+        repeat(async () => (await fetch(`${debug}/heap?gc=1`)).arrayBuffer()),
+      ]);
+      const text = await (await traced).text();
+      return patterns.every((pattern) => pattern.test(text));
+    });
   });
 
   test("serve the dashboard if it is enabled", async () => {
