@@ -1,34 +1,11 @@
-/** A long life of deploys, in virtual time. Default campaigns cover the kinds of deploys and their faults. */
+/** Restarts and a long life of deploys, in virtual time. Default campaigns cover the kinds of deploys and their faults. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Deployment } from "../src/operators/orchestrator/deployment.ts";
-import { featuresOf, stackPlan } from "../src/plan.ts";
-import { type Recorder, Round, RoundState } from "../src/run/round.ts";
-import { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
+import type { Deployment } from "../src/operators/orchestrator/deployment.ts";
+import { simulate } from "./simulated-deployment.ts";
 
 const skip = process.env["QUORATE_LONG_TESTS"] === undefined && "takes minutes: npm run test:drills";
-const ignore = (): void => undefined;
-
-async function simulate(run: (deployment: Deployment) => Promise<void>): Promise<void> {
-  const plan = { ...stackPlan(1, { members: 1, workloads: [], hasFaults: false }), settings: {} };
-  const violations: string[] = [];
-  const recorder: Recorder = {
-    violation: (invariant, text) => void violations.push(`${invariant}: ${text}`),
-    ...{ note: ignore, mark: ignore, call: ignore },
-  };
-  const testbed = new SimulatedTestbed(plan, recorder, null, null);
-  const { time, streams } = testbed.world;
-  const context = { testbed, recorder, features: featuresOf(plan), streams, memory: new Map() };
-  let isOver = false;
-  const done = run(new Deployment(new Round(context, new RoundState(), "orchestrator", 1, 0), 3));
-  done.catch(ignore).finally(() => (isOver = true));
-  await time.run(86_400_000_000, () => isOver || violations.length > 0);
-  time.end();
-  testbed.tcp.end();
-  assert.deepEqual(violations, []);
-  await done;
-}
 
 /** What the leader keeps. */
 async function measure({ pods, round }: Deployment) {
@@ -65,3 +42,14 @@ test("the state after 1,000 replacements is as large as after 500", { skip, time
     assert.ok(end.kibibytes <= 1.02 * half.kibibytes);
   }),
 );
+
+test("pods that all crash and keep their directories lose nothing", () =>
+  simulate(async (deployment) => {
+    await deployment.start(3);
+    await deployment.untilHeld();
+    await deployment.untilReady(
+      deployment.serving.map((pod) => deployment.restart(pod, true)),
+      10_000,
+    );
+    await deployment.verify();
+  }));

@@ -88,6 +88,10 @@ export type Infrastructure = {
   partition(machines: readonly ServerMachine[]): () => void;
   /** Drops all packets from and to an application, until the returned function is called. */
   disconnect(application: Application): () => void;
+  /** Partitions the machines of these applications from all others, until the returned function is called. */
+  separate(applications: readonly Application[]): () => void;
+  /** Kills an application, and starts another at its address, with its files or with an empty disk. */
+  restartApplication(application: Application, keepsFiles: boolean): Application;
   /** Makes an application's monotonic clock run fast by this many parts per million, until a fault changes that. */
   setDrift(application: Application, ppm: number): void;
   isPaused(application: Application): boolean;

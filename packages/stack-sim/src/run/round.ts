@@ -15,7 +15,12 @@ import {
 } from "@quorate/client";
 import { pause } from "@quorate/foundation";
 import type { RandomStream, RandomStreams } from "@quorate/sim";
-import type { Application, ServerMachine, Testbed } from "@quorate/testkit/testbed";
+import {
+  type Application,
+  infrastructureOf,
+  type ServerMachine,
+  type Testbed,
+} from "@quorate/testkit/testbed";
 import { type Effect, effectMark } from "./overlaps.ts";
 
 /** When a feature is enabled: never, before the first round, or by an operator during a round. */
@@ -187,6 +192,13 @@ export class Round {
   /** Starts a process, which ends with the round. */
   startApplication(name: string): Application {
     const application = this.testbed.startApplication(`${this.name}-${name}`);
+    this.state.applications.add(application);
+    return application;
+  }
+
+  /** See `Infrastructure.restartApplication`. The new process ends with the round. */
+  restartApplication(previous: Application, keepsFiles: boolean): Application {
+    const application = infrastructureOf(this.testbed).restartApplication(previous, keepsFiles);
     this.state.applications.add(application);
     return application;
   }

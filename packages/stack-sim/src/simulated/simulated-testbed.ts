@@ -54,6 +54,7 @@ const segmentBytes = 64 * 1024;
 export type SimulatedApplication = Application & {
   readonly gate: ProcessGate;
   readonly machineClock: MachineClock;
+  readonly disk: MachineDisk;
 };
 
 export class SimulatedTestbed implements Testbed, Infrastructure {
@@ -73,6 +74,7 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
   private readonly dns = new Map<string, readonly string[]>();
   private readonly byIp = new Map<string, Machine>();
   private readonly disconnectedIps = new Set<string>();
+  private readonly separatedIps = new Set<ReadonlySet<string>>();
   private readonly random: RandomStream;
   /** Each process, by its clock. */
   private readonly bucketUsers = new WeakMap<object, BucketUser>();
@@ -122,18 +124,22 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     );
   }
 
-  startApplication(name: string): SimulatedApplication {
+  startApplication(
+    name: string,
+    place: Partial<Pick<SimulatedApplication, "ip" | "disk">> = {},
+  ): SimulatedApplication {
     const { time, streams, plan } = this.world;
     const number = ++this.processes;
     const random = streams.stream(`application ${name} ${number}`);
-    const ip = `10.1.${number >> 8}.${number & 0xff}`;
+    const ip = place.ip ?? `10.1.${number >> 8}.${number & 0xff}`;
     const gate = new ProcessGate();
     const machineClock = new MachineClock(time, random, random.below(1_000_000));
-    const host = this.makeHost(ip, gate, machineClock, new MachineDisk(time, random, plan.diskUs));
+    const disk = place.disk ?? new MachineDisk(time, random, plan.diskUs);
+    const host = this.makeHost(ip, gate, machineClock, disk);
     const clock = host.clock;
     let port = 8000;
     const application: SimulatedApplication = {
-      ...{ name, ip, host, clock, gate, machineClock, directory: "home", reservePort: () => ++port },
+      ...{ name, ip, host, clock, gate, machineClock, disk, directory: "home", reservePort: () => ++port },
       clientSeams: ({ keepaliveTimeMs = 10_000, keepaliveTimeoutMs = 5000 }) => ({
         clock,
         random: () => random.next() / 2 ** 32,
@@ -161,6 +167,15 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     };
     this.applications.add(application);
     return application;
+  }
+
+  restartApplication(
+    { name, ip, disk, kill }: SimulatedApplication,
+    keepsFiles: boolean,
+  ): SimulatedApplication {
+    kill();
+    disk.kill(() => false);
+    return this.startApplication(name, keepsFiles ? { ip, disk } : { ip });
   }
 
   publish(name: string, addresses: readonly string[]): void {
@@ -202,6 +217,12 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
       this.disconnectedIps.delete(ip);
       unblock();
     };
+  }
+
+  separate(applications: readonly Application[]): () => void {
+    const side = new Set(applications.map(({ ip }) => ip));
+    this.separatedIps.add(side);
+    return () => void this.separatedIps.delete(side);
   }
 
   setDrift({ machineClock }: SimulatedApplication, ppm: number): void {
@@ -312,6 +333,7 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
   private route(fromIp: string, toIp: string): number | null {
     const { random, world, disconnectedIps } = this;
     if (disconnectedIps.has(fromIp) || disconnectedIps.has(toIp)) return null;
+    for (const side of this.separatedIps) if (side.has(fromIp) !== side.has(toIp)) return null;
     const from = this.byIp.get(fromIp);
     const to = this.byIp.get(toIp);
     if (from !== undefined && to !== undefined && from !== to) {

@@ -3,9 +3,10 @@
  */
 
 import { pause } from "@quorate/foundation";
-import { infrastructureOf } from "@quorate/testkit/testbed";
+import { type Application, infrastructureOf } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import { Pod, serviceName } from "./pod.ts";
+import { NameServer } from "./name-server.ts";
+import { Pod } from "./pod.ts";
 
 /** Longer than the autopilot's default times, except that of a dead standby. */
 const settleMsMax = 45_000;
@@ -14,7 +15,13 @@ export class Deployment {
   /** The processes that exist, the oldest first. */
   readonly pods: Pod[] = [];
   readonly round: Round;
+  readonly dns: NameServer;
   expect: number;
+  /** These two apply to the pods that start from now on. */
+  recoverAfterMs: number | undefined;
+  isTemporary = true;
+  /** Whether the address of a deleted pod drops packets. Otherwise it refuses connections. */
+  areDeletedSilent = false;
   /** How long DNS takes to follow the pods. */
   dnsLagMs = 0;
   /** Whether the pods recover from an archive. Set it before the first one starts. */
@@ -22,6 +29,9 @@ export class Deployment {
   /** The longest time that a write has taken without a fault. */
   longestWriteMs = 0;
   private count = 0;
+  private writes = 0;
+  private readonly unlisted = new Set<string>();
+  private readonly working = new WeakSet<Pod>();
   private acknowledged: string[] = [];
   /** The end of the latest fault, or of its effects. Writes that began earlier may fail. */
   private faultUntilMs = 0;
@@ -31,6 +41,7 @@ export class Deployment {
   constructor(round: Round, expect: number) {
     this.round = round;
     this.expect = expect;
+    this.dns = new NameServer(round.testbed.clock);
   }
 
   /** The pods that are ready and stay. */
@@ -44,29 +55,88 @@ export class Deployment {
   }
 
   /** Resolves when the new pods are ready. */
-  async start(count: number): Promise<void> {
-    const pods = Array.from({ length: count }, () => this.launch());
+  start(count: number): Promise<void> {
+    return this.untilReady(Array.from({ length: count }, () => this.launch()));
+  }
+
+  /** Each pod begins its work when it is ready. */
+  async untilReady(pods: readonly Pod[], limitMs = settleMsMax): Promise<void> {
     await Promise.all(
       pods.map(async (pod) => {
-        await this.until("XO3", () => (pod.isReady ? null : `${pod.name} is not ready`));
-        this.work(pod);
+        await this.until("XO3", () => (pod.isReady ? null : `${pod.name} is not ready`), limitMs);
+        if (!this.working.has(pod)) this.work(pod);
       }),
     );
   }
 
   launch(): Pod {
-    const pod = new Pod(this.round, `pod-${++this.count}`, this.expect, this.hasArchive);
-    this.round.note(`starting ${pod.name}`);
+    const pod = this.create(`pod-${++this.count}`, this.isTemporary);
     this.pods.push(pod);
     this.publish();
     return pod;
+  }
+
+  /** Kills a pod's process. The name still lists its address, which refuses connections. */
+  crash(pod: Pod): void {
+    this.round.note(`crashing ${pod.name}`);
+    this.noteFault(5000);
+    pod.isClosing = true;
+    pod.application.kill();
+  }
+
+  /** Starts another process at a pod's address. A temporary replica's name lasts as long as its directory. */
+  restart(pod: Pod, keepsDirectory: boolean): Pod {
+    if (pod.application.isAlive()) this.crash(pod);
+    const name = keepsDirectory || !pod.isTemporary ? pod.name : `pod-${++this.count}`;
+    const next = this.create(
+      name,
+      pod.isTemporary,
+      this.round.restartApplication(pod.application, keepsDirectory),
+    );
+    this.pods[this.pods.indexOf(pod)] = next;
+    return next;
+  }
+
+  /** Partitions these pods from all others, including future ones, until the returned function is called. */
+  partition(pods: readonly Pod[]): () => void {
+    const { round } = this;
+    round.note(`partitioning ${namesOf(pods)}`);
+    const heal = infrastructureOf(round.testbed).separate(pods.map(({ application }) => application));
+    return () => {
+      round.note(`reconnecting ${namesOf(pods)}`);
+      heal();
+    };
+  }
+
+  /** Takes running pods out of the name, until the returned function is called. */
+  unlist(pods: readonly Pod[]): () => void {
+    this.round.note(`unlisting ${namesOf(pods)}`);
+    for (const { address } of pods) this.unlisted.add(address);
+    this.publish();
+    return () => {
+      for (const { address } of pods) this.unlisted.delete(address);
+      this.publish();
+    };
+  }
+
+  /** Lets writes and handovers fail, until shortly after the returned function is called. */
+  beginOutage(): () => void {
+    this.faultUntilMs = Number.POSITIVE_INFINITY;
+    return () => {
+      this.faultUntilMs = this.round.nowMs + 5000;
+    };
+  }
+
+  /** Lets the writes so far be lost. */
+  forgetWrites(): void {
+    this.acknowledged = [];
   }
 
   /** Closes pods at the same time. Those that still run after `graceMs` are killed. */
   async stop(pods: readonly Pod[], graceMs = 30_000): Promise<void> {
     const { round } = this;
     const beganMs = round.nowMs;
-    round.note(`closing ${pods.map(({ name }) => name).join(", ")}`);
+    round.note(`closing ${namesOf(pods)}`);
     const stopOne = async (pod: Pod): Promise<void> => {
       const ended = new AbortController();
       const outcome = await Promise.race([pod.close(), pause(round.testbed.clock, graceMs, ended.signal)]);
@@ -135,11 +205,22 @@ export class Deployment {
     return this.until("XO4", () => (this.holder?.isHeld() ? null : "no pod runs the singleton"));
   }
 
-  async until(invariant: string, findObstacle: () => string | null): Promise<void> {
+  async until(invariant: string, findObstacle: () => string | null, limitMs = settleMsMax): Promise<void> {
     const { round } = this;
-    for (const endMs = round.nowMs + settleMsMax; findObstacle() !== null; await round.sleep(20))
-      if (round.nowMs > endMs)
-        return round.fail(invariant, `after ${settleMsMax / 1000} s, ${findObstacle()}`);
+    for (const endMs = round.nowMs + limitMs; findObstacle() !== null; await round.sleep(20))
+      if (round.nowMs > endMs) return round.fail(invariant, `after ${limitMs / 1000} s, ${findObstacle()}`);
+  }
+
+  private create(name: string, isTemporary: boolean, application?: Application): Pod {
+    const { round, recoverAfterMs } = this;
+    const lookUp = (asking: Pod) => this.dns.lookUp(asking, this.dnsLagMs);
+    const pod = new Pod(round, name, this.expect, this.hasArchive, isTemporary, {
+      application,
+      lookUp,
+      recoverAfterMs,
+    });
+    round.note(`starting ${name} at ${pod.address}`);
+    return pod;
   }
 
   private noteFault(forMs: number): void {
@@ -149,19 +230,19 @@ export class Deployment {
   private remove(pod: Pod): void {
     pod.isClosing = true;
     pod.application.kill();
+    if (this.areDeletedSilent) infrastructureOf(this.round.testbed).disconnect(pod.application);
     this.pods.splice(this.pods.indexOf(pod), 1);
     this.publish();
   }
 
   private publish(): void {
-    const { testbed } = this.round;
-    const addresses = this.pods.map(({ address }) => address);
-    testbed.clock.setTimer(() => infrastructureOf(testbed).publish(serviceName, addresses), this.dnsLagMs);
+    this.dns.publish(this.pods.map(({ address }) => address).filter((one) => !this.unlisted.has(one)));
   }
 
   private work(pod: Pod): void {
     const { round } = this;
     const { name, application } = pod;
+    this.working.add(pod);
     const singleton = pod.client.singleton("only", ({ fencingToken: token, signal }) => {
       const { holder } = this;
       if (pod.isClosing) round.fail("XO4", `${name} gets the singleton while it closes`);
@@ -181,8 +262,8 @@ export class Deployment {
 
   private async write(pod: Pod): Promise<void> {
     const { round } = this;
-    for (let number = 0; !pod.isClosing; number++) {
-      const [key, beganMs] = [`k/${pod.name}/${number}`, round.nowMs];
+    while (!pod.isClosing) {
+      const [key, beganMs] = [`k/${pod.name}/${++this.writes}`, round.nowMs];
       const outcome = await round.attempt(pod.client.put(key, ""));
       if (pod.isClosing) return;
       if (outcome.kind === "ok") this.acknowledged.push(key);
@@ -194,4 +275,8 @@ export class Deployment {
       await round.sleep(round.random.below(100 * this.pods.length + 100));
     }
   }
+}
+
+function namesOf(pods: readonly Pod[]): string {
+  return pods.map(({ name }) => name).join(", ");
 }

@@ -18,16 +18,25 @@ import { type Application, infrastructureOf } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
 
 /** The DNS name that stands for all pods. */
-export const serviceName = "app";
+const serviceName = "app";
 
 /** Short enough that a recovery ends within the time that a pod has to become ready. */
 const podArchive = { url: "s3://memory/pods", autoRecover: true, outageLimitMs: 15_000 };
+
+type PodOptions = {
+  /** Default: a new process at a new address. */
+  readonly application?: Application | undefined;
+  /** Resolves the name of the pods. Default: the testbed's name server. */
+  readonly lookUp?: (pod: Pod) => Promise<readonly string[]>;
+  readonly recoverAfterMs?: number | undefined;
+};
 
 export class Pod {
   readonly name: string;
   readonly application: Application;
   readonly address: string;
   readonly client: Client;
+  readonly isTemporary: boolean;
   isReady = false;
   isClosing = false;
   status: ClusterStatus | null = null;
@@ -36,9 +45,18 @@ export class Pod {
   private readonly replica: Replica;
   private readonly running: Promise<string | null>;
 
-  constructor(round: Round, name: string, expect: number, hasArchive: boolean, isTemporary = true) {
-    const application = round.startApplication(name);
-    const { host, clock, ip } = application;
+  constructor(
+    round: Round,
+    name: string,
+    expect: number,
+    hasArchive: boolean,
+    isTemporary = true,
+    more: PodOptions = {},
+  ) {
+    const { application = round.startApplication(name), lookUp, recoverAfterMs } = more;
+    const { clock, ip } = application;
+    const host = { ...application.host, ...(lookUp && { resolveName: () => lookUp(this) }) };
+    this.isTemporary = isTemporary;
     this.name = name;
     this.application = application;
     this.address = `${ip}:2380`;
@@ -50,6 +68,9 @@ export class Pod {
       host: ip,
       secret: "-".repeat(16),
       archive: hasArchive ? podArchive : undefined,
+      ...(recoverAfterMs !== undefined && {
+        server: { autopilot: { ...autopilotTimingDefault, recoverAfterMs } },
+      }),
     });
     const bucket = infrastructureOf(round.testbed).bucketFor(host, podArchive.url);
     const settings = completeSettings({ ...given, dataDir: application.directory });
