@@ -1,7 +1,9 @@
 /** `startMember` with names to join, on real sockets and disks, and the limits of a start. */
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import type { Member } from "@quorate/member";
@@ -94,4 +96,25 @@ test("empty nodes do not bootstrap while a node with another secret is among the
       assert.rejects(start(at, settings), /accepts connections, and may belong to a cluster/),
     ),
   );
+});
+
+test("founders stop waiting for silent addresses in time for their start timeout", {
+  timeout: 60_000,
+}, async (context) => {
+  const { addresses, start } = await nodesFor(context);
+  // A proxy in front of a machine that is switched off.
+  const proxy = createServer((socket) => socket.destroy());
+  await once(proxy.listen(Number(addresses[2]?.split(":")[1]), "127.0.0.1"), "listening");
+  context.after(() => void proxy.close());
+  const reasons: string[] = [];
+  const members = await Promise.all(
+    [0, 1].map((at) =>
+      start(at, {
+        ...{ join: addresses, bootstrapExpect: 2, startTimeoutMs: 20_000 },
+        onEvent: ({ event }) => event.kind === "join-waiting" && reasons.push(event.reason),
+      }),
+    ),
+  );
+  assert.match(reasons.join(), /the founders wait 10 s/);
+  assert.equal(await members[0]?.ready({ quorumWaitMs: 30_000 }), true);
 });

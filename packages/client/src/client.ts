@@ -102,6 +102,11 @@ export class Client implements AsyncDisposable {
     for (const key of [...client.caller.queueKeys]) key.noteTokenFloor(floor);
   }
 
+  /** See `Coordinator.noteOrigin`. @internal */
+  static noteOrigin(client: Client, atMs: number, hasData: boolean): void {
+    client.coordinator.noteOrigin(atMs, hasData);
+  }
+
   /** Ends all that a client holds, without waiting for the TTLs. @internal */
   static loseLeases(client: Client, why: string): void {
     client.leases.loseAll(why);

@@ -33,12 +33,22 @@ export function createEmbeddedClient(
 export type HoldNotice = {
   /** The cluster has skipped revisions: tokens below this one were issued before that, and outside resources may reject them. */
   readonly tokenFloor?: number;
-  /** The cluster has given way to an older one, so its leases are void. */
+  /** The cluster has given way to another one, so its leases are void. */
   readonly hasYielded?: boolean;
+  /** Another cluster may be about to take its place. */
+  readonly hasLapsed?: boolean;
+  /** How the store has begun, in milliseconds since 1970. The claims of earlier slots may be missing. */
+  readonly origin?: { readonly kind: "empty" | "survivor"; readonly atMs: number } | undefined;
 };
 
 /** Ends the holds that the notice makes invalid. */
-export function applyHoldNotice(client: Client, { tokenFloor, hasYielded }: HoldNotice = {}): void {
-  if (hasYielded === true) Client.loseLeases(client, "its cluster has given way to an older one");
+export function applyHoldNotice(
+  client: Client,
+  { tokenFloor, hasYielded, hasLapsed, origin }: HoldNotice = {},
+): void {
+  if (hasYielded === true) Client.loseLeases(client, "its cluster has given way to another one");
+  if (hasLapsed === true)
+    Client.loseLeases(client, "this replica is cut off, and the others may continue without it");
+  if (origin !== undefined) Client.noteOrigin(client, origin.atMs, origin.kind === "survivor");
   if (tokenFloor !== undefined) Client.noteTokenFloor(client, tokenFloor);
 }

@@ -247,6 +247,7 @@ async function assemble<Result>(
             signal: settings.signal,
             guard: settings.bootstrapGuard,
             onWaiting,
+            emit: (event) => emit({ source: "member", event }),
           }),
           gate,
         )
@@ -265,7 +266,10 @@ async function assemble<Result>(
     if (!isOld && opened.founders !== null) {
       const incarnation = opened.incarnation ?? unnumbered;
       const foundedAtUs = foundingTimeOf(incarnation);
-      if (foundedAtUs !== null) seams.onTemporaryFounding?.(foundedAtUs);
+      if (foundedAtUs !== null) {
+        seams.onTemporaryFounding?.(foundedAtUs);
+        emit({ source: "member", event: { kind: "started-empty" } });
+      }
       await makeFirstState(replica, log, opened.founders, incarnation, origin);
     }
     // Before the member takes part: a record that outlived the log would give its ID to an empty disk.
@@ -313,7 +317,7 @@ async function assemble<Result>(
         mark,
         inquire: seams.inquire ?? inquireNobody,
       },
-      (deps) => new SelfManagement(deps, forming, seams.guard ?? null),
+      (deps) => new SelfManagement(deps, forming, seams.guard ?? null, life),
       (request) => answerRepairRequest(engine, request),
     );
     const scrubber = new Scrubber(engine, (cause) => damage.stopFor(cause));

@@ -66,6 +66,10 @@ export type MemberEvent =
   | { readonly kind: "join-waiting"; readonly reason: string; readonly cause?: LifeCycleReason }
   /** The data of this machine's former member now has names that match `paths`. */
   | { readonly kind: "data-set-aside"; readonly paths: readonly string[]; readonly cause?: LifeCycleReason }
+  /** Temporary replicas have founded a cluster. */
+  | { readonly kind: "started-empty" }
+  /** This replica has given up temporary members that are gone. */
+  | { readonly kind: "members-given-up"; readonly message: string }
   /** Emitted by the leader, when an action of the autopilot has taken effect. */
   | { readonly kind: "autopilot"; readonly reason: string }
   /** The log, a snapshot or the machine's own disk is damaged. The member keeps running, unless `repair-needed` follows. */

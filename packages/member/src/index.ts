@@ -57,7 +57,7 @@ export {
 } from "./forming/settings.ts";
 export { clusterIdOf, memberIdOf, newMemberId } from "./identity.ts";
 export { LeaderLoss, type LeaderLossReason, type LostLeader } from "./leader-loss.ts";
-export type { ArchiveReport, LifeCycle, Recovery } from "./life-cycle/life-cycle.ts";
+export type { ArchiveReport, LifeCycle, Prospects, Recovery } from "./life-cycle/life-cycle.ts";
 export { type MemberOutcome, RestartRequest } from "./life-cycle/outcome.ts";
 export type { LogAccess } from "./log-access.ts";
 export type { Consistency } from "./loop/engine.ts";

@@ -147,7 +147,14 @@ export function startFromDirectory<Settings extends NodeSettings, Started>(
   plan: StartPlan<Settings, Started>,
 ): Promise<Started> {
   return withStartSignal(host.clock, settings, (signal) => {
-    const limited = { ...settings, dataDir: plan.directory.paths.logDir, signal, startTimeoutMs: undefined };
+    const autopilot = { startTimeoutMs: settings.startTimeoutMs, ...settings.autopilot };
+    const limited = {
+      ...settings,
+      autopilot,
+      dataDir: plan.directory.paths.logDir,
+      signal,
+      startTimeoutMs: undefined,
+    };
     return new Start<Settings, Started>(host, limited, plan, (one, life) => openSeams(host, one, life)).run();
   });
 }
@@ -179,7 +186,7 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
   const { directory } = life;
   const { sockets, disk, clock, wallNow, random } = host;
   const token = settings.token ?? "quorate";
-  const forming = readForming(settings);
+  const forming = readForming(settings, life.recovery !== null);
   const memberId =
     forming === null
       ? await ownId(disk, settings, token)
@@ -266,7 +273,14 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
     inquire: (address, question) => inquireOnce(host, { clusterId, ...security }, address, question),
   };
   if (forming === null) return seams;
-  const self = { id: memberId, name: settings.name, addresses: advertised, placement: forming.placement };
+  const self = {
+    id: memberId,
+    name: settings.name,
+    addresses: advertised,
+    get placement() {
+      return forming.replica === undefined ? forming.placement : { ...forming.placement, ...discovery.marks };
+    },
+  };
   return { ...seams, forming: { ...forming, discovery, self, record: directory.joinRecord } };
 }
 

@@ -34,6 +34,8 @@ export type StartPlan<Settings extends NodeSettings, Started> = StartHooks & {
   readonly directory: DataDirectory;
   /** Null for a machine that is kept in snapshots. */
   readonly state: RepairableState | null;
+  /** Makes the data a cluster of one, whose voters have been gone for `goneMs`. Resolves to its first revision. */
+  readonly continueAlone?: (goneMs: number) => Promise<number>;
   /** Assembles the member, and takes ownership of the seams. */
   readonly open: (settings: Settings, seams: MemberSeams) => Promise<Started>;
 };
@@ -113,7 +115,8 @@ export class Start<Settings extends NodeSettings, Started> {
           break;
         case "continue":
         case "restore":
-          await plan.recovery?.takeOver(step.kind, this.signal);
+          if (step.reason === "survivor") await this.continueAsSurvivor();
+          else await plan.recovery?.takeOver(step.kind, this.signal);
           await this.forgetData();
           break;
         case "repair":
@@ -199,6 +202,15 @@ export class Start<Settings extends NodeSettings, Started> {
     this.identified = settings;
     if (note !== null) life.recovery?.reportSetAside(paths);
     else this.given.onEvent?.({ source: "member", event: { kind: "data-set-aside", paths, cause: reason } });
+  }
+
+  private async continueAsSurvivor(): Promise<void> {
+    const { plan, given, life } = this;
+    const goneMs = readForming(given, life.recovery !== null)?.placement.recoverAfterMs;
+    if (goneMs === undefined || plan.continueAlone === undefined)
+      return plan.directory.clearVerdicts(["survivor"]);
+    const message = `most voters are gone, so this replica continues from its own data at revision ${await plan.continueAlone(goneMs)}; the last writes before the outage may be missing`;
+    given.onEvent?.({ source: "member", event: { kind: "members-given-up", message } });
   }
 
   /** Ends a step that has replaced the data, to which the evidence so far does not apply. */

@@ -18,7 +18,7 @@ function product<Value>(choices: { [Key in keyof Value]: readonly Value[Key][] }
 
 const directories = product<Evidence["directory"]>({
   data: ["none", "member", "unfinished-restore", "unfinished-download", "unfinished-set-aside"],
-  verdict: [null, "removed", "outdated", "copy", "replaced"],
+  verdict: [null, "removed", "outdated", "copy", "replaced", "survivor"],
   ...{ isIsolated: both, isDamaged: both, isRecovering: both },
 });
 const allSettings = product<Evidence["settings"]>({
@@ -88,11 +88,12 @@ const needs: Record<Step["kind"], readonly [string, (evidence: Evidence) => bool
     ({ directory, peers }) => directory.data === "none" && peers === "cluster-found",
   ],
   continue: [
-    "a claim needs an expired head, no living owner, and a member that could serve",
+    "a member that could serve continues as the best survivor, or claims an expired head without a living owner",
     (one) =>
-      mayClaim(one) &&
+      (one.directory.verdict === "survivor"
+        ? !one.directory.isIsolated && !one.directory.isDamaged
+        : mayClaim(one) && one.archive === "archive-expired") &&
       one.directory.data === "member" &&
-      one.archive === "archive-expired" &&
       !one.isRemovalProven,
   ],
   restore: [
@@ -112,7 +113,8 @@ const needs: Record<Step["kind"], readonly [string, (evidence: Evidence) => bool
         return true;
       if (directory.isIsolated) return false;
       if (directory.verdict === "outdated") return true;
-      if (!settings.autoRecover) return peers === "older-cluster" && settings.isTemporary;
+      const isExcluded = !one.isRunning && (directory.verdict === "copy" || directory.verdict === "replaced");
+      if (!settings.autoRecover) return (peers === "older-cluster" || isExcluded) && settings.isTemporary;
       return archive === "archive-has-successor" || (archive === "archive-ahead" && mayClaim(one));
     },
   ],

@@ -8,13 +8,14 @@
  * | rescue | `skip`: the operator's number; by default a billion |
  * | temporary founders | `skip`: the time in microseconds |
  * | archive restore, archive continue | `ceiling`: from the archive's head |
+ * | best survivor | `ceiling`: the time in microseconds; in case that clock is slow, `skip`: 100,000 per second of the grace period |
  */
 
 import { definiteError } from "@quorate/member";
 import type { Store } from "@quorate/store";
 
 /** The number of revisions that predecessors may have issued after the store's, or a revision that none has reached. @internal */
-export type TokenFloor = { readonly skip: number } | { readonly ceiling: number };
+export type TokenFloor = { readonly skip: number } | { readonly ceiling: number; readonly skip?: number };
 
 /** Leaves half of the safe integers for the writes that follow. */
 const revisionMax = 2 ** 52;
@@ -26,7 +27,8 @@ const revisionMax = 2 ** 52;
  * @internal
  */
 export function beginCluster(store: Store, floor: TokenFloor): void {
-  const revisions = "skip" in floor ? floor.skip : Math.max(1, floor.ceiling - store.revision);
+  const revisions =
+    "ceiling" in floor ? Math.max(floor.skip ?? 1, floor.ceiling - store.revision) : floor.skip;
   if (revisions === 0) return;
   const most = revisionMax - store.revision;
   if (!Number.isInteger(revisions) || revisions < 0 || revisions > most)

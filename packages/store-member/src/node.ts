@@ -17,6 +17,7 @@ import { assembleStoreMember, type StoreMemberSeams, type StoreMemberSettings } 
 import { makeNodeStoreHost, type OpenBackend, type StoreHost } from "./host.ts";
 import { limitsWithin } from "./memory-limits.ts";
 import { repairableState } from "./repairable-state.ts";
+import { continueAsSurvivor } from "./rescue.ts";
 import { readRestoredOn } from "./snapshots/restored-member.ts";
 import type { StoreMember } from "./store-member.ts";
 
@@ -123,6 +124,7 @@ export async function startStoreMemberOn(
     ...hooks,
     directory,
     state: repairableState(host, dataDir, settings),
+    continueAlone: (goneMs) => continueAsSurvivor(host, given, goneMs),
     async identify() {
       const names = namesToJoin(given.join);
       return {

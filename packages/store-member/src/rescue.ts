@@ -91,7 +91,11 @@ export type RescueSurvivorsSettings = NewClusterSettings & {
 };
 
 /** Where a survivor's new cluster begins. */
-type Successor = Omit<NewBeginning, "amendState"> & { readonly floor: TokenFloor };
+type Successor = Omit<NewBeginning, "amendState"> & {
+  readonly floor: TokenFloor;
+  /** For how long no lease has been renewed. Default 0. */
+  readonly idleSeconds?: number;
+};
 
 /** What etcd's guide to recovery suggests: eleven days at 1,000 writes a second. */
 const bumpRevisionDefault = 1_000_000_000;
@@ -290,6 +294,23 @@ export function continueAlone(
   );
 }
 
+/** {@link continueAlone} for the best survivor of temporary voters that have been gone for `goneMs`. Resolves to the new revision. */
+export function continueAsSurvivor(host: StoreHost, place: SurvivorPlace, goneMs: number): Promise<number> {
+  return withSurvivor(host, place, async (identity, log) => {
+    const found = await surveyOpen(host, place, identity, log);
+    const continuedAtMs = Math.floor(host.wallNow());
+    // Of two clusters, the later one has the higher incarnation, even if a clock is slow.
+    const birth = Math.max(continuedAtMs * 1000, found.clusterIncarnation ?? 0) + 1 + host.random.below(1000);
+    const { revision } = await rescueInPlace(host, place, log, found, {
+      ...{ birth, former: null, continuedAtMs },
+      floor: { ceiling: birth, skip: Math.floor(goneMs) * 100 },
+      // Voters that were only cut off may have renewed leases for the rest of that time.
+      idleSeconds: Math.floor((3 * goneMs) / 7000),
+    });
+    return revision;
+  });
+}
+
 async function rescueInPlace(
   host: StoreHost,
   place: SurvivorPlace,
@@ -404,8 +425,12 @@ async function build(
   });
 }
 
-function beginningOf(store: Store, { floor, ...beginning }: Successor): NewBeginning {
-  return { ...beginning, amendState: () => beginCluster(store, floor) };
+function beginningOf(store: Store, { floor, idleSeconds = 0, ...beginning }: Successor): NewBeginning {
+  const amendState = (): void => {
+    beginCluster(store, floor);
+    if (idleSeconds > 0) store.ageLeases(idleSeconds);
+  };
+  return { ...beginning, amendState };
 }
 
 async function withMachine<Value>(

@@ -707,6 +707,15 @@ export class Store {
     this.placeMoved = true;
   }
 
+  /** Takes time from every lease, as a checkpoint does. Like {@link leap}, it is only for the first state of a cluster. @internal */
+  ageLeases(seconds: number): void {
+    const { lessor } = this.state;
+    for (const lease of lessor.leases()) {
+      const leftSeconds = Math.max(1, lease.ttlSeconds - seconds);
+      lessor.set({ ...lease, remainingTtlSeconds: leftSeconds });
+    }
+  }
+
   /**
    * Starts making everything applied so far durable, in one transaction with the applied index. Does nothing if there
    * is nothing new, or while a commit is in progress, unless {@link Store.isCommitFull}: then another commit is queued

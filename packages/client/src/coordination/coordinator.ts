@@ -46,6 +46,9 @@ export class Coordinator {
   readonly random: Random;
   /** This process in the dashboard and in lists of holders and runs. */
   readonly replica: string;
+  /** The store may lack what was written up to this time, in milliseconds since 1970. */
+  lostUntilMs = 0;
+  private originAtMs: number | null = null;
   private readonly tasks = { jobs: new Set<Task>(), rest: new Set<Task>() };
   private readonly stopped = new Set<Phase>();
   /** Primitives whose state in memory is shared by all callers with the same arguments. */
@@ -67,6 +70,14 @@ export class Coordinator {
     this.clock = clock;
     this.random = random;
     this.replica = coordination.replica;
+  }
+
+  /** Notes when the store has begun. An empty one has lost nothing that a client would miss, unless that has known another. */
+  noteOrigin(atMs: number, hasData: boolean): void {
+    if (atMs === this.originAtMs) return;
+    if (hasData || this.originAtMs !== null)
+      this.lostUntilMs = Math.max(this.lostUntilMs, Math.min(atMs, this.wallMs()));
+    this.originAtMs = atMs;
   }
 
   /** Milliseconds since 1970. */

@@ -91,7 +91,12 @@ export async function startNodeServer(
   };
   return withStartSignal(host.clock, options, async (signal) => {
     const limited = { ...options, signal, startTimeoutMs: undefined };
-    return assembleServer({ ...(await withOwnHost(host, settings, limited)), consul }, limited, nodeSeams);
+    const autopilot = { startTimeoutMs: options.startTimeoutMs, ...settings.autopilot };
+    return assembleServer(
+      { ...(await withOwnHost(host, settings, limited)), autopilot, consul },
+      limited,
+      nodeSeams,
+    );
   });
 }
 

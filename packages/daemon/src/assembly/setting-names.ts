@@ -44,7 +44,7 @@ export const serverSettingNames: OptionNames<ServerSettings> = {
   auth: namesIn("auth"),
   // One flag, --backup-retention, feeds both limits.
   backups: { ...namesIn("backups"), keptCount: true, keptMs: true },
-  autopilot: namesIn("autopilot"),
+  autopilot: { ...namesIn("autopilot"), recoverAfterMs: true, startTimeoutMs: true },
   registry: namesIn("registry"),
   encryption: namesIn("encryption"),
 };

@@ -158,6 +158,12 @@ const memberLines: Table<EventOf<"member">> = {
     `${cause === "outdated" ? "this member's cluster has given way to another" : "the cluster has removed this member"}, so it joins with a new ID. Its former data is in ${paths.join(" and ")}, and can be deleted`,
     { paths, ...(cause && { reason: cause }) },
   ],
+  "started-empty": () => [
+    "started-empty",
+    "the temporary replicas have founded a cluster, with an empty store",
+    {},
+  ],
+  "members-given-up": ({ message }) => ["members-given-up", message, {}],
   autopilot: ({ reason }) => ["autopilot-acted", `autopilot: ${reason}`, { decision: reason }],
   "damage-found": ({ message, cause }) => [
     "damage-found",

@@ -36,6 +36,15 @@ export const lifeCycleProblems: ReadonlyMap<string, Problem> = new Map([
   entry("ambiguous-cluster", { ...twoClusters, title: "cannot tell which cluster to join" }),
   entry("second-cluster", twoClusters),
   entry("older-cluster", { ...conflict, severity: "warning", isOutcome: true, title: "gave its data up" }),
+  [
+    lifeCycleKey("survivor"),
+    {
+      ...{ rule: "wrong-cluster", severity: "warning", isOutcome: true, title: "gave up a lost majority" },
+      cause:
+        "most temporary voters were gone with their directories, so a new cluster began. Writes that only they had are lost",
+      remedy: () => ["keep TMPDIR across restarts, or give the replicas a dataDir"],
+    },
+  ],
   entry("no-cluster", waiting),
   entry("no-quorum", waiting),
   entry("unidentified-peer", waiting),

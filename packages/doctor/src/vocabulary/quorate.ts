@@ -111,6 +111,7 @@ const meanings: Meanings = {
   isolated: () => as("isolated"),
   "new-cluster-forced": routine,
   "members-needed": routine,
+  "members-given-up": () => problem(lifeCycleKey("survivor")),
   "handover-failed": routine,
   // --- storage
   "disk-slow": (field) => as("slow-disk", { ms: number(field("durationMs")) }),

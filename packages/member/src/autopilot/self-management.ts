@@ -7,10 +7,12 @@ import { none } from "@quorate/raft";
 import type { AutopilotRequest, Management, ManagementDeps } from "../cluster/peer-server.ts";
 import type { Discovery } from "../forming/discovery.ts";
 import type { IdentityGuard } from "../forming/identity-guard.ts";
+import { MajorityWatch } from "../forming/majority-watch.ts";
 import { type Admitted, decodeQuestion, encodeMessage } from "../forming/messages.ts";
 import { describeMembership, Presence } from "../forming/presence.ts";
 import type { Forming } from "../forming/settings.ts";
 import { describeShortage, findShortage, latestShortage } from "../forming/shortage.ts";
+import type { LifeCycle } from "../life-cycle/life-cycle.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import { definiteError, type MemberError } from "../member-error.ts";
 import type { Candidate, ClientWhen } from "../replica/roster.ts";
@@ -33,7 +35,12 @@ export class SelfManagement implements Management {
   /** Null for a static member. */
   private readonly parts: { autopilot: Autopilot; presence: Presence } | null = null;
 
-  constructor(deps: ManagementDeps, forming: SelfForming | null, guard: IdentityGuard | null) {
+  constructor(
+    deps: ManagementDeps,
+    forming: SelfForming | null,
+    guard: IdentityGuard | null,
+    life?: LifeCycle,
+  ) {
     this.deps = deps;
     this.guard = guard;
     const { replica, incarnationGuard, node, conditions } = deps.engine;
@@ -48,6 +55,9 @@ export class SelfManagement implements Management {
     if (forming === null || guard === null) return;
     conditions.mayLeadAlone = () => guard.mayLeadAlone(node.lastIndex);
     const { self, discovery, timing, expect } = forming;
+    const { recoverAfterMs: graceMs } = self.placement;
+    if (graceMs !== undefined && life !== undefined)
+      guard.majority = new MajorityWatch({ ...deps, life, discovery, self, graceMs });
     this.handover = new Handover(deps, self);
     const isStopping = (): boolean => this.isStopping;
     this.parts = {
@@ -111,7 +121,8 @@ export class SelfManagement implements Management {
     if (this.parts === null) throw staticMember("this member");
     if (this.deps.engine.conditions.hasLostQuorum)
       throw definiteError("no-quorum", this.describeOutage() ?? "its cluster has no quorum");
-    return encodeMessage(await this.register(question.candidate, question.asClient));
+    const admitted = await this.register(question.candidate, question.asClient);
+    return encodeMessage({ ...admitted, tenureMs: this.guard?.majority?.tenureMs });
   }
 
   hasRoom(): boolean {
@@ -124,7 +135,9 @@ export class SelfManagement implements Management {
     if (!engine.conditions.hasLostQuorum) return null;
     const own = { commit: engine.node.commit, shortage: findShortage(engine) };
     const shortage = latestShortage([own, ...(this.guard?.members ?? [])]);
-    return shortage && describeShortage(shortage, engine.fence !== null);
+    const majority = this.guard?.majority ?? null;
+    const outlook = majority?.describeOutlook();
+    return shortage && describeShortage({ outlook, ...shortage }, engine.fence !== null && majority === null);
   }
 
   private async register(candidate: Candidate, asClient?: ClientWhen): Promise<Admitted> {

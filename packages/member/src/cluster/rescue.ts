@@ -68,6 +68,8 @@ export type NewBeginning = {
   readonly amendState?: () => void;
   /** The lowest term in which the new cluster may begin. Default: the one after the survivor's. */
   readonly termMin?: number;
+  /** Set if no operator has ordered this: the time in milliseconds since 1970. @internal */
+  readonly continuedAtMs?: number;
 };
 
 const pageBytes = 1024 * 1024;
@@ -135,6 +137,12 @@ export async function rescue<Result>(
   replica.beginAt(index, newTerm);
   replica.noteChange(config, { members: [self], by: `rescue by ${self.name}`, atMs: 0, origin });
   if (beginning !== null) replica.roster.beginAnew(beginning.birth, beginning.former);
+  const { roster } = replica;
+  if (beginning?.continuedAtMs !== undefined && roster.autopilot !== null)
+    roster.autopilot = {
+      ...roster.autopilot,
+      continued: { incarnation: beginning.birth, atMs: beginning.continuedAtMs },
+    };
   const draft = await target.beginSnapshot({ index, term: newTerm, confState: config });
   const reader = replica.snapshot();
   for (let chunk = reader.next(); chunk !== null; chunk = reader.next()) await draft.write(chunk);

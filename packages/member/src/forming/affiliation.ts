@@ -27,6 +27,12 @@ export function isUnrelated(own: Scope, { scope, contacts, node }: Status): bool
 
 /** A list that still names the members that have left for good would make a cluster that has shrunk look unrelated to its next members. */
 export function withoutLeavers(scope: Scope, roster: Roster | undefined): Scope {
+  const left = leaversOf(roster);
+  return { ...scope, addresses: scope.addresses.filter((address) => !left.has(address)) };
+}
+
+/** The addresses of the former members that have left in order. */
+export function leaversOf(roster: Roster | undefined): ReadonlySet<string> {
   const left = new Set<string>();
   for (const { members } of roster?.history().slice(-addressesPolledMax) ?? [])
     for (const { addresses, placement } of members)
@@ -36,7 +42,7 @@ export function withoutLeavers(scope: Scope, roster: Roster | undefined): Scope 
       }
   // A member that is leaving still belongs to its cluster.
   for (const { addresses } of roster?.list() ?? []) for (const address of addresses) left.delete(address);
-  return { ...scope, addresses: scope.addresses.filter((address) => !left.has(address)) };
+  return left;
 }
 
 /** Whether two cluster incarnations are both known, and differ. */
@@ -94,7 +100,7 @@ export function chooseCluster(
   const reported = found.find(({ incarnation }) => incarnation !== undefined)?.incarnation;
   const clusters = [...Map.groupBy(found, ({ incarnation = reported }) => incarnation).values()];
   const related = clusters.filter((members) => isOwnCluster(self, members));
-  const leading = related.flat().filter(({ hasLeader }) => hasLeader);
+  const leading = related.flat().filter(({ hasLeader, tenureMs }) => hasLeader && tenureMs !== 0);
   const own = related.filter(
     ([first]) =>
       !leading.some(

@@ -8,7 +8,7 @@ import type { NodeId } from "@quorate/raft";
 import type { InquiryResponse, RefusalCauseName, Tunnel } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import { FormatError } from "../format.ts";
-import { clusterIdOf } from "../identity.ts";
+import type { Placement } from "../replica/roster.ts";
 import { type FoundMember, isUnrelated } from "./affiliation.ts";
 import {
   addressesPolledMax,
@@ -18,6 +18,7 @@ import {
   type Scope,
   type Status,
 } from "./messages.ts";
+import { hashOfNames } from "./settings.ts";
 
 /** Returns the `host:port` addresses that a name stands for. `port` applies if the name has none. Rejects if there are none. */
 export type ResolveName = (name: string, port: number) => Promise<readonly string[]>;
@@ -45,8 +46,23 @@ export type Failure = {
   readonly sign?: "absent" | "mute" | "name-error" | undefined;
 };
 
+/** The last look-up of the names. */
+export type Listing = {
+  /** When it began, on the monotonic clock. */
+  readonly atMs: number;
+  /** Empty if it has failed. */
+  readonly addresses: readonly string[];
+  /** Whether it shows that the names stand for no other address. */
+  readonly isComplete: boolean;
+};
+
 /** The result of polling every address once. */
 export type Poll = {
+  /** When it began, on the monotonic clock. */
+  readonly atMs: number;
+  readonly listing: Listing;
+  /** Every result, by address. */
+  readonly responses: ReadonlyMap<string, Status | Failure>;
   /** The other nodes, by the address at which each responded. */
   readonly statuses: ReadonlyMap<string, Status>;
   /** The same for nodes of other clusters. Their contacts are not followed. */
@@ -95,6 +111,10 @@ export class Discovery {
   contacts: readonly string[] = [];
   /** See `StatusQuestion`. */
   memberAt: number | undefined;
+  hasLeader = false;
+  listing: Listing = { atMs: Number.NEGATIVE_INFINITY, addresses: [], isComplete: false };
+  /** What the names have shown about this node so far. */
+  marks: Pick<Placement, "isListed" | "isBound"> = {};
   readonly process: number;
   readonly openTunnel: DiscoveryDeps["openTunnel"];
   private readonly deps: DiscoveryDeps;
@@ -103,6 +123,8 @@ export class Discovery {
   private readonly muteAtMs = new Map<string, number>();
   private examining: Promise<void> | null = null;
   private mayBeTruncated = false;
+  /** The most addresses that one name has stood for. */
+  private recordsMax = 0;
   private scope: Scope;
   private unresolved: readonly Failure[] = [];
   private resolvedAtMs = Number.NEGATIVE_INFINITY;
@@ -112,7 +134,7 @@ export class Discovery {
     this.deps = deps;
     this.process = deps.process;
     this.openTunnel = deps.openTunnel;
-    this.scope = { names: clusterIdOf(deps.names.toSorted().join()).toString(16), addresses: [] };
+    this.scope = { names: hashOfNames(deps.names), addresses: [] };
   }
 
   close(): void {
@@ -172,7 +194,8 @@ export class Discovery {
     const { self } = this.deps;
     await this.resolve();
     this.mention([]);
-    const { scope, unresolved, mayBeTruncated } = this;
+    const { scope, listing, unresolved, mayBeTruncated } = this;
+    const atMs = this.deps.clock.now();
     const named = scope.addresses;
     const statuses = new Map<string, Status>();
     const foreign = new Map<string, Status>();
@@ -181,7 +204,8 @@ export class Discovery {
     const targets = [...new Set([...named, ...this.mentionedAtMs.keys()])].filter(
       (one) => !responders.has(one),
     );
-    for (const [address, result] of await this.askAll(targets, options)) {
+    const responses = new Map(await this.askAll(targets, options));
+    for (const [address, result] of responses) {
       if ("cause" in result) {
         if (result.cause !== null || named.includes(address)) failures.push(result);
         continue;
@@ -196,6 +220,9 @@ export class Discovery {
         continue;
       }
       statuses.set(address, result);
+      // The name stands for replicas, and not for one seed or a load balancer, although it may not list this one yet.
+      if (this.recordsMax > 1 && named.includes(address) && result.node.addresses.includes(address))
+        this.marks = { ...this.marks, isBound: true };
       this.mention([address, ...result.contacts]);
     }
     const membersFirst = [...statuses].toSorted(
@@ -206,7 +233,7 @@ export class Discovery {
     ].slice(0, addressesPolledMax);
     const counted = withoutUnusedFamily(named, (address) => responders.has(address));
     return {
-      ...{ statuses, foreign, scope, mayBeTruncated },
+      ...{ atMs, listing, responses, statuses, foreign, scope, mayBeTruncated },
       failures: failures.filter(
         ({ address, cause }) => cause !== null || counted.includes(address) || !named.includes(address),
       ),
@@ -292,6 +319,7 @@ export class Discovery {
       process,
       ...(incarnation !== null && { incarnation }),
       ...(this.memberAt !== undefined && { memberAt: this.memberAt }),
+      ...(this.hasLeader && { hasLeader: true }),
     };
   }
 
@@ -308,7 +336,8 @@ export class Discovery {
 
   /** Node gives look-ups at most half of the threads that the log's writes use too. */
   private async resolveNames(): Promise<void> {
-    const { names, port, resolve, clock } = this.deps;
+    const { names, port, resolve, clock, self } = this.deps;
+    const atMs = clock.now();
     const addresses = new Set<string>();
     const failures: Failure[] = [];
     const results = await Promise.all(names.map((name) => resolve(name, port).catch(toError)));
@@ -322,7 +351,15 @@ export class Discovery {
       }
       for (const address of found) addresses.add(address);
       const v6 = found.filter(isV6).length;
-      this.mayBeTruncated ||= v6 === truncatedRecords || found.length - v6 === truncatedRecords;
+      const records = Math.max(v6, found.length - v6);
+      this.recordsMax = Math.max(this.recordsMax, records);
+      this.mayBeTruncated ||= records === truncatedRecords && this.recordsMax === records;
+      if (found.some((address) => self.addresses.includes(address)))
+        this.marks = {
+          ...this.marks,
+          isListed: true,
+          ...(!isFixed(names[at] as string) && { isBound: true }),
+        };
     }
     // Of too many addresses, all nodes use the same ones, so that any two quorums of founders still share a node.
     const used =
@@ -331,6 +368,14 @@ export class Discovery {
         : [...addresses];
     this.scope = { ...this.scope, addresses: used };
     this.unresolved = failures;
+    const listed = withoutUnusedFamily(used, (address) =>
+      self.addresses.some((own) => isV6(own) === isV6(address)),
+    );
+    // A machine that is cut off may still resolve its own name.
+    const areResolved = failures.every(({ sign }) => sign === "absent" && listed.length > 1);
+    const isComplete =
+      listed.length > 0 && areResolved && !this.mayBeTruncated && used.length === addresses.size;
+    this.listing = { atMs, addresses: listed, isComplete };
     this.resolvedAtMs = clock.now();
     for (const address of used) this.listedAtMs.set(address, this.resolvedAtMs);
     for (const [address, atMs] of this.listedAtMs)
@@ -354,6 +399,11 @@ function withoutUnusedFamily(
 ): readonly string[] {
   const families = new Set(addresses.filter(responds).map(isV6));
   return families.size === 1 ? addresses.filter((address) => families.has(isV6(address))) : addresses;
+}
+
+/** Whether a name always stands for the same address. */
+function isFixed(name: string): boolean {
+  return isV6(name) || /^(?:[\d.]+|localhost)(?::|$)/.test(name);
 }
 
 function isV6(address: string): boolean {

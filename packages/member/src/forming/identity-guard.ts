@@ -6,6 +6,7 @@
 import { settingName } from "@quorate/foundation";
 import type { LifeCycleReason } from "@quorate/foundation/log-events";
 import type { NodeId } from "@quorate/raft";
+import type { Verdict } from "@quorate/storage";
 import { isAddress, type TcpTransport, type TransportEvent } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import type { MemberEvent } from "../event.ts";
@@ -22,6 +23,7 @@ import {
 } from "./affiliation.ts";
 import { type Discovery, type Failure, membersAmong, type Poll } from "./discovery.ts";
 import { isRemovalProven, moveDelayMs } from "./identity-rules.ts";
+import type { MajorityWatch } from "./majority-watch.ts";
 import {
   addressesPolledMax,
   type Claim,
@@ -65,6 +67,8 @@ type Refusal = Extract<TransportEvent, { kind: "refused-by-peer" }>;
 /** The first search starts so long after the leader was lost, which is after an ordinary election. Later pauses grow. */
 const searchAfterMs = 500;
 const searchEveryMsMax = 5000;
+/** The longest pause while a majority may be lost. */
+const watchEveryMs = 750;
 /** With a leader, a search only serves to notice a second cluster. */
 const routineSearchMs = 30_000;
 /** How long a sole voter waits for its first search, which a name server may delay. */
@@ -81,6 +85,8 @@ const replacedRemedy =
 export class IdentityGuard {
   /** The other members of this cluster that responded to the last search. */
   members: readonly FoundMember[] = [];
+  /** Null unless this is a replica that allows a recovery from a lost majority. */
+  majority: MajorityWatch | null = null;
   private readonly deps: IdentityGuardDeps;
   private readState: (() => OwnState) | null = null;
   private claim: Claim;
@@ -101,6 +107,7 @@ export class IdentityGuard {
   private searchedAtMs = Number.NEGATIVE_INFINITY;
   private isSearching = false;
   private hasNews = false;
+  private isSearchUrgent = false;
   /** A dial's failure is reported right after the refusal that caused it. */
   private isRefusalTaken = false;
   private readonly conflicts = new Map<string, { expiresAtMs: number; reportAtMs: number }>();
@@ -146,11 +153,15 @@ export class IdentityGuard {
       : this.rivals.isAlert
         ? searchEveryMsMax
         : routineSearchMs;
-    const isDue = nowMs - this.searchedAtMs >= Math.max(searchAfterMs, this.hasNews ? 0 : pauseMs);
+    if (this.majority?.check(hasLeader) === true) this.isSearchUrgent = true;
+    const isWatching = this.majority?.wantsPoll === true && (hasLeader || isUrgent);
+    const waitMs = this.hasNews ? 0 : isWatching ? Math.min(pauseMs, watchEveryMs) : pauseMs;
+    const isDue = this.isSearchUrgent || nowMs - this.searchedAtMs >= Math.max(searchAfterMs, waitMs);
     if (this.isSearching || !isDue || (this.deps.isStatic && this.rejection === null && !this.isReplaced))
       return null;
     this.isSearching = true;
     this.hasNews = false;
+    this.isSearchUrgent = false;
     return this.search(this.readState).finally(() => (this.isSearching = false));
   }
 
@@ -207,6 +218,8 @@ export class IdentityGuard {
     } else if (at !== undefined) discovery.mention([at]);
     return {
       ...status,
+      ...this.majority?.answer(question),
+      ...(status.shortage && { shortage: { ...status.shortage, outlook: this.majority?.describeOutlook() } }),
       ...{ claim, hasLeader: hasLeader && !this.isSuspended, process: discovery.process },
       ...(incarnation !== null && { incarnation }),
       ...(standing && { standing }),
@@ -290,10 +303,12 @@ export class IdentityGuard {
         : transport.peers().flatMap((peer) => transport.addressesOf(peer))),
     ];
     const recorded = claim !== "held" && this.hasMoved ? this.elsewhere(roster.get(id)?.addresses) : [];
+    const [polledAtMs, hadLeader] = [clock.now(), discovery.hasLeader];
     const [poll, testimony, former] = await Promise.all([
       discovery.poll({
         incarnation,
         isForeign: (scope, status) => this.isForeign(readState(), scope, status),
+        onStatus: (status) => this.majority?.noteStatus(status, polledAtMs),
       }),
       discovery.probe(witnesses, incarnation),
       discovery.probe(recorded, incarnation),
@@ -316,6 +331,11 @@ export class IdentityGuard {
       if (one.hasLeader === true && incarnation !== null) life.noteLeader(incarnation);
     this.judgeClaim(readState(), poll, former);
     if (this.claim === "copy") await this.exclude("copy");
+    const verdict = this.majority?.observe(poll, hadLeader, (one) => this.rivals.isRival(one, poll.scope));
+    if (verdict && this.claim !== "copy" && (verdict === "outdated" || !this.isReplaced)) {
+      await this.exclude(verdict);
+      throw new RestartRequest("other-incarnation", life.explain(verdict));
+    }
     await this.judgeRemoval(readState(), poll, testimony, rejection);
     if (await this.rivals.observe(readState, poll)) this.hasNews = true;
     if (this.readState === null) return;
@@ -330,7 +350,7 @@ export class IdentityGuard {
   }
 
   /** Records a verdict. The links close without waiting for the disk. */
-  private async exclude(verdict: "copy" | "replaced" | "outdated"): Promise<void> {
+  private async exclude(verdict: Verdict): Promise<void> {
     const recording = this.deps.life.noteVerdict(verdict);
     this.updateLinks();
     await recording;
@@ -408,7 +428,8 @@ export class IdentityGuard {
     for (const failure of poll.failures)
       if (failure.cause === "removed") responses.set(failure.address, failure);
     for (const one of membersAmong(responses))
-      if (this.isFork(state, poll.scope, one)) responses.delete(one.address);
+      if (this.isFork(state, poll.scope, one) || this.majority?.settles(one) === true)
+        responses.delete(one.address);
     const related = membersAmong(responses);
     const members = related.filter((one) => !isOtherIncarnation(incarnation, one.incarnation));
     const [accuser] =

@@ -27,7 +27,18 @@ export type Shortage = {
   readonly areTemporary: boolean;
   /** A member that has a disk, and so can continue alone; empty if there is none. */
   readonly withDisk: string;
+  /** What happens without an operator, if anything. */
+  readonly outlook?: string | undefined;
 };
+
+/** What shows that a silent member is gone: nothing, another process at its address, or also its absence from the name. */
+export type Loss = "never" | "address" | "name";
+
+/** How a cluster's members may be given up: after how long, and on what evidence for all of them. @internal */
+export type Terms = { readonly graceMs: number; readonly loss: Loss };
+
+/** How long ago a node has heard each member. The ID 0 stands for any member that had a leader. */
+export type Heard = readonly { readonly id: NodeId; readonly ageMs: number }[];
 
 /** Here and in the statuses, earlier releases omit the optional fields. */
 export type StatusQuestion = {
@@ -44,6 +55,7 @@ export type StatusQuestion = {
   readonly memberAt?: number;
   /** The requester's cluster gives way to an older one, once that has passed this revision. */
   readonly yieldsAbove?: number;
+  readonly hasLeader?: boolean;
 };
 
 /** What decides between two clusters of one deployment. */
@@ -75,13 +87,14 @@ export type NewcomerStatus = {
   /** The number of founders that it waits for; 0 if it only joins. */
   readonly expect: number;
   readonly vote: Vote;
-  /** Whether a member has responded to it since it started. */
+  /** Whether it knows of a cluster that may still exist. */
   readonly hasSeenCluster: boolean;
   /** Whether it acts as a client. Its contacts are then the members. */
   readonly isClient?: boolean;
   /** Other nodes that it is in contact with. */
   readonly contacts: readonly string[];
   readonly scope?: Scope;
+  readonly heard?: Heard;
 };
 
 /** The status of a member, with or without a leader. */
@@ -103,6 +116,15 @@ export type MemberStatusResponse = {
   readonly lineage?: Lineage;
   readonly standing?: Standing;
   readonly shortage?: Shortage | null;
+  /** This and the next four are sent only by replicas that allow a recovery from a lost majority. */
+  readonly heard?: Heard;
+  readonly terms?: Terms;
+  /** For how long it may serve; see `Tenure`. */
+  readonly tenureMs?: number;
+  /** The survivor with the highest rank continues: cluster incarnation, last term, last index and ID. */
+  readonly rank?: readonly number[];
+  /** Whether its cluster has begun in that way. */
+  readonly isSuccessor?: boolean;
   /** The member with the requester's ID, or else with its address. Only a leader knows the last index that it has `acknowledged`. */
   readonly requester?: Pick<Candidate, "name" | "addresses"> & { readonly acknowledged: number };
 };
@@ -112,6 +134,8 @@ export type Status = NewcomerStatus | MemberStatusResponse;
 /** The response to a join: the requester is in the member list, unless it is to act as a client. */
 export type Admitted = {
   readonly isClient?: boolean;
+  /** As in a member's status. */
+  readonly tenureMs?: number | undefined;
   readonly incarnation: number;
   readonly members: readonly Pick<Candidate, "id" | "addresses">[];
 };
@@ -143,6 +167,7 @@ export function decodeQuestion(bytes: Uint8Array): Question | null {
     from: addressesOf(fields.from ?? []),
     ...processOf(fields),
     ...(fields.memberAt !== undefined && { memberAt: wholeOf(fields.memberAt) }),
+    ...(fields.hasLeader === true && { hasLeader: true }),
     ...(fields.yieldsAbove !== undefined && { yieldsAbove: wholeOf(fields.yieldsAbove) }),
   };
 }
@@ -151,7 +176,11 @@ export function decodeQuestion(bytes: Uint8Array): Question | null {
 export function decodeStatus(bytes: Uint8Array): Status {
   const fields = parse(bytes);
   const { stage, node, contacts, scope, expect, vote, hasSeenCluster } = fields;
-  const common = { contacts: addressesOf(contacts), ...(scope !== undefined && { scope: scopeOf(scope) }) };
+  const common = {
+    contacts: addressesOf(contacts),
+    ...(scope !== undefined && { scope: scopeOf(scope) }),
+    ...(fields.heard !== undefined && { heard: heardOf(fields.heard) }),
+  };
   if (stage === "member") {
     const { founding, isRemoved, hasLeader, commit = 0, lineage, claim = "held", requester } = fields;
     check(claim === "held" || claim === "pending" || claim === "copy", "claim");
@@ -164,6 +193,10 @@ export function decodeStatus(bytes: Uint8Array): Status {
       commit: wholeOf(commit),
       ...(lineage !== undefined && { lineage: lineageOf(lineage) }),
       ...(fields.standing !== undefined && { standing: standingIn(fields.standing) }),
+      ...(fields.terms !== undefined && { terms: termsIn(fields.terms) }),
+      ...(fields.tenureMs !== undefined && { tenureMs: wholeOf(fields.tenureMs) }),
+      ...(fields.rank !== undefined && { rank: listOf(fields.rank, wholeOf) }),
+      ...(fields.isSuccessor === true && { isSuccessor: true }),
       ...((fields.shortage ?? null) !== null && { shortage: shortageOf(fields.shortage) }),
     };
   }
@@ -180,11 +213,12 @@ export function decodeStatus(bytes: Uint8Array): Status {
 
 /** @throws FormatError */
 export function decodeAdmitted(bytes: Uint8Array): Admitted {
-  const { incarnation, members, isClient } = parse(bytes);
+  const { incarnation, members, isClient, tenureMs } = parse(bytes);
   return {
     incarnation: wholeOf(incarnation),
     members: listOf(members, locationOf),
     ...(isClient === true && { isClient }),
+    ...(tenureMs !== undefined && { tenureMs: wholeOf(tenureMs) }),
   };
 }
 
@@ -232,14 +266,24 @@ function standingIn(value: unknown): Standing {
   };
 }
 
+function heardOf(value: unknown): Heard {
+  return listOf(value, fieldsOf).map(({ id, ageMs }) => ({ id: wholeOf(id), ageMs: wholeOf(ageMs) }));
+}
+
+function termsIn(value: unknown): Terms {
+  const { graceMs, loss } = fieldsOf(value);
+  return { graceMs: wholeOf(graceMs), loss: loss === "name" || loss === "address" ? loss : "never" };
+}
+
 function shortageOf(value: unknown): Shortage {
-  const { needed, names, areTemporary, withDisk } = fieldsOf(value);
+  const { needed, names, areTemporary, withDisk, outlook } = fieldsOf(value);
   check(typeof withDisk === "string", "member with a disk");
   return {
     needed: wholeOf(needed),
     names: listOf(names, String),
     areTemporary: areTemporary === true,
     withDisk,
+    ...(typeof outlook === "string" && { outlook }),
   };
 }
 
@@ -277,7 +321,8 @@ function foundingOf(value: unknown): Founding {
 
 function candidateOf(value: unknown): Candidate {
   const { name, placement } = fieldsOf(value);
-  const { zone, leaderPriority, expect, isTemporary } = fieldsOf(placement);
+  const { zone, leaderPriority, expect, isTemporary, names, recoverAfterMs, isListed, isBound } =
+    fieldsOf(placement);
   check(typeof name === "string" && name !== "" && typeof zone === "string", "name or zone");
   return {
     ...locationOf(value),
@@ -287,6 +332,10 @@ function candidateOf(value: unknown): Candidate {
       leaderPriority: wholeOf(leaderPriority),
       ...(expect !== undefined && { expect: Math.min(wholeOf(expect), votersMax) }),
       ...(isTemporary === true && { isTemporary }),
+      ...(typeof names === "string" && { names }),
+      ...(recoverAfterMs !== undefined && { recoverAfterMs: wholeOf(recoverAfterMs) }),
+      ...(isListed === true && { isListed }),
+      ...(isBound === true && { isBound }),
     },
   };
 }

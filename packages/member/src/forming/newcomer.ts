@@ -9,6 +9,7 @@ import type { RecordFile } from "@quorate/storage";
 import { isAddress, isLoopback, parseAddress } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import { datedIncarnation, randomIncarnation } from "../cluster/bootstrap.ts";
+import type { MemberEvent } from "../event.ts";
 import type { PeerFinding } from "../life-cycle/decide.ts";
 import { nextWhileEmpty } from "../life-cycle/entrance.ts";
 import type { Decision, LifeCycle } from "../life-cycle/life-cycle.ts";
@@ -27,7 +28,8 @@ import {
   type Question,
   votersMax,
 } from "./messages.ts";
-import type { BootstrapGuard, ReplicaRole } from "./settings.ts";
+import { SeenCluster } from "./seen-cluster.ts";
+import type { AutopilotTiming, BootstrapGuard, ReplicaRole } from "./settings.ts";
 import { describeShortage, latestShortage } from "./shortage.ts";
 
 /** How a node became a member. */
@@ -38,6 +40,8 @@ export type NewcomerDeps = {
   /** The number of founders; 0 to join only; `all` for one per address that the names stand for. */
   readonly expect: number | "all";
   readonly replica: ReplicaRole | undefined;
+  readonly timing: AutopilotTiming;
+  readonly emit: (event: MemberEvent) => void;
   readonly life: LifeCycle;
   readonly guard?: BootstrapGuard | undefined;
   readonly wallNow: () => number;
@@ -77,7 +81,9 @@ export class Newcomer {
   /** Null until the ID is durable. */
   private vote: Vote | null = null;
   private expect = 0;
-  private hasSeenCluster = false;
+  private readonly seen: SeenCluster;
+  /** The cluster incarnation of an agreement whose founders are gone. */
+  private voided: number | null = null;
   private isClient = false;
   /** For how long the responders have been a quorum; null while they are none. */
   private quorumForMs: number | null = null;
@@ -90,21 +96,25 @@ export class Newcomer {
 
   constructor(deps: NewcomerDeps) {
     this.deps = deps;
+    this.seen = new SeenCluster(deps.self);
     if (deps.expect !== "all") this.expect = deps.expect;
   }
 
   /** The response to another node; null if this one cannot respond yet. */
   answer(question: Question): NewcomerStatus | null {
-    const { vote, expect, hasSeenCluster } = this;
-    const { self, discovery, replica } = this.deps;
+    const { vote, expect, seen } = this;
+    const { self, discovery, replica, clock } = this.deps;
     if (vote === null || question.ask !== "status") return null;
     discovery.mention(question.at.slice(0, 1));
+    if (question.incarnation !== undefined)
+      seen.census.hear(question.id, question.hasLeader === true, clock.now());
     return {
       stage: "newcomer",
       node: self,
       expect,
       vote,
-      hasSeenCluster,
+      hasSeenCluster: seen.exists,
+      ...(self.placement.recoverAfterMs !== undefined && { heard: seen.census.report(clock.now()) }),
       contacts: discovery.contacts,
       ...(this.isClient && { isClient: true, contacts: replica?.knownMembers() ?? [] }),
       scope: discovery.refreshedScope(),
@@ -128,6 +138,7 @@ export class Newcomer {
         const poll = await discovery.poll({ needsOneMember: true });
         this.pollMs = Math.min(clock.now() - polledAtMs, pollGapMsMax);
         const members = this.observe(poll);
+        if (members === null && this.seen.expire(poll, clock.now())) await this.forgetCluster();
         const step = nextWhileEmpty(life);
         const outcome =
           members === null
@@ -168,6 +179,19 @@ export class Newcomer {
     this.vote = vote;
   }
 
+  private async forgetCluster(): Promise<void> {
+    const { self, emit } = this.deps;
+    const { promised, accepted } = this.vote ?? noVote;
+    this.isClient = false;
+    this.voided = accepted?.founding.incarnation ?? this.voided;
+    if (accepted !== null)
+      await this.save({ promised: { round: promised.round + 1, leader: self.id }, accepted: null });
+    emit({
+      kind: "members-given-up",
+      message: "all replicas that held data are gone, so the others start with an empty store",
+    });
+  }
+
   /** Reports a poll to the life cycle. Returns the members to join through, or null if none has responded. */
   private observe(poll: Poll): readonly FoundMember[] | null {
     const { self, life } = this.deps;
@@ -191,7 +215,15 @@ export class Newcomer {
       life.notePeers("ambiguous-cluster", members);
       return [];
     }
-    this.hasSeenCluster = true;
+    this.seen.noteMembers(
+      members.flatMap(({ node, contacts }) => [...node.addresses.slice(0, 1), ...contacts]),
+      members.toSorted((one, other) => (other.commit ?? 0) - (one.commit ?? 0))[0]?.terms,
+    );
+    for (const { node, hasLeader = false } of members)
+      this.seen.census.hear(node.id, hasLeader, this.deps.clock.now());
+    life.firstTenureUntilMs = Math.max(
+      ...members.map(({ tenureMs }) => (tenureMs ? poll.atMs + tenureMs : Number.NEGATIVE_INFINITY)),
+    );
     const canRespond = members.some(
       ({ hasLeader, founding, isRemoved }) => hasLeader || founding !== null || isRemoved,
     );
@@ -240,18 +272,22 @@ export class Newcomer {
       return ["unidentified-peer", describeRefusal(refusal)];
     }
     const witness = [...newcomersIn(poll).values()].find(({ hasSeenCluster }) => hasSeenCluster)?.node.name;
-    if (this.hasSeenCluster || witness !== undefined)
+    if (this.seen.exists || witness !== undefined)
       return [
         "cluster-seen",
-        `${this.hasSeenCluster ? "this node" : witness} has seen a cluster, whose members do not respond now. Start them, or restart all waiting nodes to bootstrap a new cluster`,
+        `${this.seen.exists ? "this node" : witness} has seen a cluster, whose members do not respond now. Start them, or restart all waiting nodes to bootstrap a new cluster${this.seen.describeOutlook()}`,
       ];
     // Without a quorum, nothing is proposed.
     if (this.quorumForMs === null) return ["no-cluster", ""];
     const isSilent = failures.length >= restartingMin || failures.some(({ sign }) => sign !== "absent");
-    if ((isSilent || mayBeTruncated) && this.quorumForMs < longPatienceMs)
+    const waitMs = Math.min(
+      longPatienceMs,
+      (this.deps.timing.startTimeoutMs ?? Number.POSITIVE_INFINITY) / 2,
+    );
+    if ((isSilent || mayBeTruncated) && this.quorumForMs < waitMs)
       return [
         "silent-peers",
-        `the founders wait ${longPatienceMs / 1000} s for an existing cluster, because ${isSilent ? "some addresses to join are silent" : "the name server may have returned only some of the addresses"}`,
+        `the founders wait ${waitMs / 1000} s for an existing cluster, because ${isSilent ? "some addresses to join are silent" : "the name server may have returned only some of the addresses"}`,
       ];
     const waitedMs = failures.length > 0 ? this.quorumForMs : clock.now() - this.startedAtMs;
     return waitedMs < patienceMs
@@ -279,20 +315,25 @@ export class Newcomer {
 
   /** A replica that is not needed as a member stays here, until a member reports room or none serves it. */
   private async askToJoin(first: string): Promise<Admitted | string> {
-    const { self, discovery, replica } = this.deps;
+    const { self, discovery, replica, life, clock } = this.deps;
     const question = {
       ask: "join",
       candidate: self,
       ...(replica && { asClient: replica.asClient }),
     } as const;
     for (let address: string | null = first; address !== null; ) {
+      const askedAtMs = clock.now();
       const response: Admitted | Failure = await discovery.ask(address, question, decodeAdmitted);
       if ("cause" in response) return `the member at ${address} cannot add this node: ${response.text}`;
+      if (response.tenureMs) life.firstTenureUntilMs = askedAtMs + response.tenureMs;
       if (response.isClient !== true || replica === undefined) return response;
       const members = response.members.flatMap(({ addresses }) => addresses.slice(0, 1));
       this.isClient = true;
+      // The agreement is over, and its value must not be chosen again when these members are gone.
+      if (this.vote?.accepted) await this.save({ ...this.vote, accepted: null });
       address = await replica.actAsClient([...new Set([address, ...members])], discovery.openTunnel);
       discovery.mention(replica.knownMembers());
+      this.seen.noteMembers(replica.knownMembers(), replica.knownTerms?.());
     }
     return "no member serves this replica";
   }
@@ -314,7 +355,12 @@ export class Newcomer {
     const { vote, chosen } = advance({
       self: self.id,
       own,
-      others: new Map([...peers].map(([id, status]) => [id, status.vote])),
+      others: new Map(
+        [...peers].map(([id, { vote }]) => [
+          id,
+          vote.accepted?.founding.incarnation === this.voided ? { ...vote, accepted: null } : vote,
+        ]),
+      ),
       isQuorum: (ids) => this.isQuorum(poll, ids),
       wantsToLead:
         this.quorumForMs !== null && ((isFirst && own.promised.round === 0) || nowMs >= this.leadAtMs),
@@ -326,7 +372,10 @@ export class Newcomer {
           founders.some(({ placement }) => placement.isTemporary) &&
           founders.every(({ placement }) => placement.expect !== undefined);
         return {
-          founders,
+          // Earlier releases drop the fields that they do not know, and all founders must make the same first state.
+          founders: [...peers.values()].every(({ node }) => node.placement.names !== undefined)
+            ? founders.map((one) => ({ ...one }))
+            : founders.map(withReleasedFields),
           incarnation: isDated ? datedIncarnation(random, wallNow()) : randomIncarnation(random),
         };
       },
@@ -336,7 +385,11 @@ export class Newcomer {
       this.postponeBallot();
     }
     if (chosen === null) return objection ?? this.describeWait(poll, peers);
-    if (chosen.founders.some(({ id }) => id === self.id)) return chosen;
+    if (chosen.founders.some(({ id }) => id === self.id)) {
+      this.deps.life.firstTenureUntilMs = poll.atMs + (self.placement.recoverAfterMs ?? 0) / 2;
+      return chosen;
+    }
+    this.seen.noteFounders(chosen.founders);
     const names = chosen.founders.map(({ name }) => name).join(", ");
     return `the chosen founders (${names}) have not started the cluster yet. If they never do because their data is lost, ${self.placement.isTemporary ? "restart all replicas" : "empty this node's data directory too"}`;
   }
@@ -392,6 +445,21 @@ export class Newcomer {
     this.reported = { reason, atMs: nowMs };
     this.deps.onWaiting(step);
   }
+}
+
+function withReleasedFields({
+  placement: { zone, leaderPriority, expect, isTemporary },
+  ...node
+}: Candidate): Candidate {
+  return {
+    ...node,
+    placement: {
+      zone,
+      leaderPriority,
+      ...(expect !== undefined && { expect }),
+      ...(isTemporary && { isTemporary }),
+    },
+  };
 }
 
 function newcomersIn({ statuses }: Poll): ReadonlyMap<NodeId, NewcomerStatus> {

@@ -20,6 +20,8 @@ import { findShortage } from "./shortage.ts";
 const registerEveryMs = 1000;
 /** Members expect different numbers of voters for the length of a deploy. */
 const disagreementMs = 60_000;
+/** For so long after its start, a replica checks every second whether the names list it. */
+const listingMs = 60_000;
 
 export type PresenceDeps = {
   readonly engine: Engine;
@@ -32,13 +34,20 @@ export type PresenceDeps = {
 
 export class Presence {
   private readonly deps: PresenceDeps;
+  private readonly startedAtMs: number;
   private isBusy = false;
   private registerAtMs = 0;
   private reportedConflict = "";
   private agreedAtMs: number | null = null;
 
   constructor(deps: PresenceDeps) {
+    const { engine, self, discovery } = deps;
     this.deps = deps;
+    this.startedAtMs = engine.clock.now();
+    // The other members rely on what an earlier process has recorded.
+    const { names, isListed, isBound } = engine.replica.roster.get(self.id)?.placement ?? {};
+    if (names === self.placement.names)
+      discovery.marks = { ...discovery.marks, ...(isListed && { isListed }), ...(isBound && { isBound }) };
   }
 
   /** Called ten times per second. */
@@ -48,6 +57,9 @@ export class Presence {
     const nowMs = clock.now();
     const { roster } = replica;
     this.compareVoters(nowMs);
+    const { names, isListed } = self.placement;
+    if (names !== undefined && isListed !== true && nowMs - this.startedAtMs < listingMs)
+      this.deps.discovery.refreshedScope();
     if (this.isBusy || nowMs < this.registerAtMs || conditions.isIsolated || roster.isRemoved(self.id))
       return;
     if (this.deps.guard.isSuspended || roster.isCurrent(self)) return;

@@ -80,7 +80,7 @@ export class RivalWatch {
     const rivals =
       incarnation === null || life.settings.autoRecover
         ? []
-        : others.filter((one) => this.isRival(one, poll.scope));
+        : others.filter((one) => one.tenureMs !== 0 && this.isRival(one, poll.scope));
     const members = membersAmong(poll.statuses);
     const [rival] = rivals;
     for (const { address } of rivals) if (this.callers.size < membersMax) this.callers.add(address);
@@ -142,7 +142,7 @@ export class RivalWatch {
   }
 
   /** A member of another deployment may have taken over an address of this one, but its names stand for mostly other addresses. */
-  private isRival({ hasLeader, scope }: FoundMember, own: Scope): boolean {
+  isRival({ hasLeader, scope }: FoundMember, own: Scope): boolean {
     return hasLeader === true && (this.wereMostListed(scope?.addresses ?? []) || includesAll(scope, own));
   }
 

@@ -3,9 +3,10 @@
  */
 
 import { isAddress, type Tunnel } from "@quorate/transport";
+import { clusterIdOf } from "../identity.ts";
 import { definiteError } from "../member-error.ts";
 import type { ClientWhen, Placement } from "../replica/roster.ts";
-import { addressesPolledMax, votersMax } from "./messages.ts";
+import { addressesPolledMax, type Terms, votersMax } from "./messages.ts";
 
 /** The times after which the autopilot acts, in milliseconds. */
 export type AutopilotTiming = {
@@ -15,7 +16,14 @@ export type AutopilotTiming = {
   readonly deadVoterMs: number;
   /** How long a standby must be silent before it is removed. Default 24 h. */
   readonly deadStandbyMs: number;
+  /** See the option of `join()`. @internal */
+  readonly recoverAfterMs?: number;
+  /** The limit of the whole start, of which founders spend at most half on silent addresses. @internal */
+  readonly startTimeoutMs?: number | undefined;
 };
+
+/** Longer than the 30 s for which CoreDNS caches a response by default. */
+const recoverAfterMsDefault = 35_000;
 
 /** @internal */
 export const autopilotTimingDefault: AutopilotTiming = {
@@ -53,7 +61,7 @@ export type BootstrapGuard = {
 
 /** What distinguishes a replica of an application from a server. @internal */
 export type ReplicaRole = {
-  /** Whether its data ends with its process. */
+  /** Whether its data may end with its process. */
   readonly isTemporary: boolean;
   readonly asClient: ClientWhen;
   /** Takes the tunnel of a replica that acts as a client. */
@@ -68,6 +76,7 @@ export type ReplicaRole = {
   ): Promise<string | null>;
   /** The addresses of the members, as far as it knows them as a client. */
   knownMembers(): readonly string[];
+  knownTerms?(): Terms | undefined;
 };
 
 export type Forming = {
@@ -93,6 +102,7 @@ export function namesToJoin(
 /** Null for a static member. @throws MemberError `invalid` */
 export function readForming(
   settings: FormingSettings & { readonly name: string; readonly join?: boolean | string | readonly string[] },
+  hasArchive = false,
 ): Forming | null {
   const names = namesToJoin(settings.join);
   const { name, bootstrapExpect: expect = 0, zone = "", leaderPriority = 0 } = settings;
@@ -121,16 +131,24 @@ export function readForming(
   require(isShortText(zone), `zone must be a text of at most ${textBytesMax} bytes`);
   const given = Object.entries(settings.autopilot ?? {}).filter(([, ms]) => ms !== undefined);
   for (const [option, ms] of given)
-    require(ms > 0, `autopilot.${option} must be a positive number, not ${ms}`);
+    require(Number(ms) > 0, `autopilot.${option} must be a positive number, not ${ms}`);
   const timing = { ...autopilotTimingDefault, ...Object.fromEntries(given) };
   const { replica } = settings;
+  const { recoverAfterMs = recoverAfterMsDefault } = timing;
   const placement = {
     zone,
     leaderPriority,
     expect: expect === "all" ? 0 : expect,
     ...(replica?.isTemporary === true && { isTemporary: true }),
+    ...(replica && { names: hashOfNames(names) }),
+    // A successor could not continue the archive.
+    ...(replica && !hasArchive && Number.isFinite(recoverAfterMs) && { recoverAfterMs }),
   };
   return { names, expect, placement, timing, replica };
+}
+
+export function hashOfNames(names: readonly string[]): string {
+  return clusterIdOf(names.toSorted().join()).toString(16);
 }
 
 /** Whether a text is a host, with or without a port. @internal */

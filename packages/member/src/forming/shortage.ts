@@ -36,7 +36,7 @@ export function latestShortage(
 }
 
 export function describeShortage(
-  { needed, names, areTemporary, withDisk }: Shortage,
+  { needed, names, areTemporary, withDisk, outlook }: Shortage,
   recovers = false,
 ): string {
   const who = needed === names.length ? names.join(" and ") : `${needed} of ${names.join(", ")}`;
@@ -48,7 +48,7 @@ export function describeShortage(
       ? "stop all replicas and then start them, with an empty store"
       : `${adviseForce(withDisk)}, which continues from its data`;
   const remedy = areTemporary
-    ? `Temporary replicas never return, even under the same name: unless they are only cut off, ${restart}`
+    ? `${outlook ?? "A temporary replica returns only if it restarts with its temporary directory"}. Failing that, and unless they are only cut off, ${restart}`
     : `Start what is missing with its data; if that is lost, ${adviseForce("one survivor")}`;
   return `the cluster has no quorum, and needs ${who}. ${remedy}`;
 }

@@ -135,12 +135,20 @@ function endMembership({
   if (directory.isIsolated) return null;
   if (directory.verdict === "outdated") return step("set-aside", "outdated");
   if (settings.autoRecover) return archive === "archive-has-successor" ? step("set-aside", archive) : null;
+  // Nobody can be told to empty a temporary directory, so a restart stands for that.
+  if (
+    !isRunning &&
+    settings.isTemporary &&
+    (directory.verdict === "copy" || directory.verdict === "replaced")
+  )
+    return step("set-aside", directory.verdict);
   return peers === "older-cluster" && settings.isTemporary ? step("set-aside", peers) : null;
 }
 
 function withData(evidence: Evidence): Step {
   const { isRunning, directory, peers, archive } = evidence;
   if (!isRunning && directory.isRecovering && archive === "archive-unknown") return step("ask", archive);
+  if (directory.verdict === "survivor") return step("continue", "survivor");
   if (mayClaim(evidence)) {
     if (archive === "archive-expired") return step("continue", archive);
     if (archive === "archive-ahead") return step("set-aside", archive);

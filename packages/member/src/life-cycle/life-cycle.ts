@@ -54,6 +54,15 @@ export type Tokens = {
   readonly raise: (revision: number) => Promise<void>;
 };
 
+/** What a replica knows about the loss of its cluster's temporary members. @internal */
+export type Prospects = {
+  /** After how long, and on what evidence, they may be given up; undefined if never. */
+  readonly terms: { readonly graceMs: number; readonly loss: "never" | "address" | "name" } | undefined;
+  /** Whether a successor could begin without this member, and so without knowing what its clients hold. */
+  readonly hasLapsed: boolean;
+  readonly origin: { readonly kind: "empty" | "survivor"; readonly atMs: number } | undefined;
+};
+
 /** Longer than the pause between the polls of a node that waits, or that has found a conflict. */
 const peersValidMs = 15_000;
 
@@ -75,6 +84,10 @@ export class LifeCycle {
   doubt: Evidence["doubt"] = null;
   /** Null for a member without a store. */
   tokens: Tokens | null = null;
+  /** Null unless this is a replica that allows a recovery from a lost majority. */
+  prospects: (() => Prospects) | null = null;
+  /** Until when, on the monotonic clock, a new member may serve on the evidence with which it has entered. */
+  firstTenureUntilMs = Number.NEGATIVE_INFINITY;
   private readonly clock: Pick<MemberClock, "now">;
   private peerReport = { finding: "peers-unknown" as PeerFinding, text: "", atMs: 0 };
   private archiveReport: (ArchiveReport & { readonly atMs: number }) | null = null;

@@ -21,8 +21,16 @@ export type Placement = {
   readonly formerName?: string;
   /** The number of voters that the member is configured for; 0 for any. Absent for members of earlier releases. */
   readonly expect?: number;
-  /** Set if the member's data ends with its process. */
+  /** Set if the member's data may end with its process. */
   readonly isTemporary?: boolean;
+  /** A hash of a replica's names to join, and whether they have ever stood for its address. @internal */
+  readonly names?: string;
+  /** @internal */
+  readonly isListed?: boolean;
+  /** Set if the replica allows a recovery from a lost majority: the grace period. @internal */
+  readonly recoverAfterMs?: number;
+  /** Whether it takes its names for a list of all replicas, and so stops serving when they omit it. @internal */
+  readonly isBound?: boolean;
   /** Set from when the member announces that it stops, until it is back. */
   readonly departure?: Departure;
 };
@@ -40,6 +48,8 @@ export type AutopilotState = {
   readonly isPinned?: boolean;
   /** Whether there may be replicas that act as clients, and can become members. */
   readonly hasClients?: boolean;
+  /** The latest cluster incarnation that a survivor has begun by itself, and when, in milliseconds since 1970. @internal */
+  readonly continued?: { readonly incarnation: number; readonly atMs: number };
 };
 
 /** A member's data. */
@@ -263,6 +273,10 @@ export class Roster {
       known.placement?.leaderPriority === placement?.leaderPriority &&
       known.placement?.expect === placement?.expect &&
       known.placement?.isTemporary === placement?.isTemporary &&
+      known.placement?.names === placement?.names &&
+      known.placement?.recoverAfterMs === placement?.recoverAfterMs &&
+      known.placement?.isListed === placement?.isListed &&
+      known.placement?.isBound === placement?.isBound &&
       known.placement?.formerName === undefined
     );
   }

@@ -65,7 +65,7 @@ export class ClientRole {
       if (wasServed || signal.aborted) continue;
       this.onStatus(
         withoutMember(
-          "this replica holds no data, and no member responds. Unless they are only cut off, stop all replicas and then start them",
+          "this replica holds no data, and no member responds. If that lasts for minutes, and they are not only cut off, stop all replicas and then start them",
         ),
       );
       this.wake(null);
@@ -77,13 +77,17 @@ export class ClientRole {
   private async follow(socket: Socket, address: string): Promise<boolean> {
     let status = null as ClusterStatus | null;
     let wasAccepted = false;
+    let wasAvailable = false;
     const onNote = (note: Note): void => {
       wasAccepted ||= note.isDismissed !== true;
       this.members = note.members ?? this.members;
       if (note.isInvited === true && this.acceptsInvitations) this.wake(address);
       if (note.status === undefined) return;
       status = note.status;
-      this.onStatus({ ...status, role: "client" });
+      // This client has nothing from a member that has never served it.
+      wasAvailable ||= status.state !== "unavailable";
+      const holds = { ...status.holds, hasLapsed: wasAvailable && status.holds?.hasLapsed === true };
+      this.onStatus({ ...status, role: "client", holds });
       if (status.holds?.hasYielded === true) upstream.end();
     };
     const upstream: Upstream = new Upstream(socket, this.router, onNote);

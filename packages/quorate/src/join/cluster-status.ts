@@ -4,7 +4,7 @@
 
 import type { HoldNotice } from "@quorate/client/embedded";
 import type { LifeCycleReason } from "@quorate/foundation/log-events";
-import type { Member, PeerStatus } from "@quorate/member";
+import type { Member, PeerStatus, Prospects } from "@quorate/member";
 
 /** One member of a {@link ClusterStatus}. Replicas that act as clients are not listed. */
 export type ReplicaStatus = {
@@ -32,8 +32,13 @@ export type ClusterStatus = {
   readonly failureTolerance: number;
   /** By name. */
   readonly members: readonly ReplicaStatus[];
+  /**
+   * How and when, in milliseconds since 1970, the store of temporary replicas has begun: `empty`, or from the data of a `survivor`, which
+   * may lack the last writes before that. Absent with an archive, if `recoverAfterMs` is infinite, and while the replica reaches no member.
+   */
+  readonly origin?: { readonly kind: "empty" | "survivor"; readonly atMs: number };
   /** For the clients of all processes that the member serves. Applications do not see it. @internal */
-  readonly holds?: HoldNotice;
+  readonly holds?: HoldNotice & Partial<Prospects>;
 };
 
 /** The status of a process that reaches no member. */

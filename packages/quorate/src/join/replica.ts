@@ -6,7 +6,7 @@
 
 import { type Ending, supervise, untilCurrent } from "@quorate/daemon/embedded";
 import { type Clock, pause } from "@quorate/foundation";
-import type { Member, PeerStatus, ReplicaRole, SourcedEvent } from "@quorate/member";
+import type { Member, PeerStatus, Prospects, ReplicaRole, SourcedEvent } from "@quorate/member";
 import type { Server, ServerOptions } from "@quorate/server";
 import { departuresVersion } from "@quorate/transport";
 import type { CallRouter } from "./call-router.ts";
@@ -58,6 +58,11 @@ export class Replica {
   private checkpointLeases = (): Promise<void> => Promise.resolve();
   private readTokenFloor = (): number => 0;
   private tokenFloor = 0;
+  /** As last reported by a member. */
+  private terms: Prospects["terms"];
+  /** Set while no member serves this replica. */
+  private cancelLapse: (() => void) | null = null;
+  private status = withoutMember("this replica is starting");
   private checkpointing = Promise.resolve();
 
   constructor(deps: ReplicaDeps) {
@@ -73,6 +78,7 @@ export class Replica {
       serve: (server, ending) => this.serve(server, ending),
       ...{ rejoins: true, signal: this.stopping.signal },
     });
+    this.cancelLapse?.();
     // The application may outlive its member, and start another.
     if (result.kind === "failed") await result.server.stop().catch(() => undefined);
     if ("error" in result) throw result.error;
@@ -102,6 +108,7 @@ export class Replica {
       serve: (tunnel) => (this.isCurrent ? this.links.accept(tunnel, "client") : void tunnel.destroy()),
       actAsClient: (members, openTunnel) => client.act(members, openTunnel),
       knownMembers: () => client.members,
+      knownTerms: () => this.terms,
     };
     const onEvent = (sourced: SourcedEvent): void => {
       const { kind } = sourced.event;
@@ -141,8 +148,10 @@ export class Replica {
     const { member } = storeMember;
     const { signal } = this.stopping;
     const calls = new LocalCalls(server, (response) => {
-      // The notice must arrive before any response that could grant a lower token.
-      if (this.readTokenFloor() > this.tokenFloor) this.refresh();
+      // The notice must arrive before any response that could grant a lower token, or a slot that has run.
+      const isOutdated =
+        !this.isCurrent || (this.status.holds?.hasLapsed === true && member.logAccess.fenceReason() === null);
+      if (isOutdated || this.readTokenFloor() > this.tokenFloor) this.refresh();
       router.respond(response);
     });
     const over = new AbortController();
@@ -173,7 +182,10 @@ export class Replica {
     } else if (member.life?.peers === "older-cluster") {
       const status = withoutMember(member.life.explain("older-cluster"));
       this.publish({ ...status, reason: "older-cluster", holds: { hasYielded: true } }, []);
-    } else this.publish(withoutMember("this replica's member is restarting"), []);
+    } else {
+      const holds = { hasYielded: member.life?.contents.verdict === "outdated" };
+      this.publish({ ...withoutMember("this replica's member is restarting"), holds }, []);
+    }
     this.member = null;
     this.isCurrent = false;
     this.cancelRefresh();
@@ -231,17 +243,38 @@ export class Replica {
       (one, other) => order.indexOf(stateOf(one)) - order.indexOf(stateOf(other)),
     );
     this.tokenFloor = this.readTokenFloor();
+    const prospects = member.life?.prospects?.();
+    const origin = prospects?.origin;
     this.publish(
-      { ...statusOf(member), holds: { tokenFloor: this.tokenFloor } },
+      {
+        ...statusOf(member),
+        ...(origin && { origin }),
+        holds: { tokenFloor: this.tokenFloor, ...prospects },
+      },
       byState.flatMap(({ addresses }) => addresses.slice(0, 1)),
     );
     if (links.has("client") && member.hasRoom()) links.invite();
+  }
+
+  /** A successor may not know what a replica without data holds, so that ends well within the grace period. */
+  private watchHolds({ state, role, members, holds }: ClusterStatus): void {
+    if (members.length > 0 && holds !== undefined) this.terms = holds.terms;
+    if (state !== "unavailable" || role !== "client" || this.terms === undefined) {
+      this.cancelLapse?.();
+      this.cancelLapse = null;
+      return;
+    }
+    const lapse = (): void =>
+      this.publish({ ...this.status, holds: { ...this.status.holds, hasLapsed: true } }, []);
+    this.cancelLapse ??= this.deps.clock.setTimer(lapse, (3 * this.terms.graceMs) / 7);
   }
 
   private publish(status: ClusterStatus, members: readonly string[]): void {
     const text = JSON.stringify([status, members]);
     if (text === this.published) return;
     this.published = text;
+    this.status = status;
+    this.watchHolds(status);
     this.links.publish(members.length === 0 ? { status } : { status, members });
     this.deps.onStatus(status);
   }

@@ -21,7 +21,7 @@ import { joinRecord, type RecordFile, repairRecord, replaceSmallFile } from "./r
 export type DataPlace = { readonly dataDir: string; readonly walDir?: string | null | undefined };
 
 /** What a member has learned about its data. Each is a mark of that name beside the log. The first takes precedence. */
-const verdicts = ["removed", "outdated", "copy", "replaced"] as const;
+const verdicts = ["removed", "outdated", "copy", "replaced", "survivor"] as const;
 /** @internal */
 export type Verdict = (typeof verdicts)[number];
 

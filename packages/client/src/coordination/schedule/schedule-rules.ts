@@ -29,6 +29,8 @@ export type ReplicaView = {
   readonly sinceMs: number;
   /** The highest {@link doneUntil} that this replica has seen, which outlives a deletion or a restore of the record. */
   readonly doneMs: number;
+  /** The store may lack the claims of slots up to this time. */
+  readonly lostUntilMs?: number;
   /** Whether the record has had this replica's expression. Until then the replica writes it. */
   readonly isRegistered: boolean;
   readonly mayClaim: boolean;
@@ -76,6 +78,9 @@ export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, vie
     ended.push(run);
     state = endRun(state, run, outcome, rules);
   }
+  const { lostUntilMs = 0 } = view;
+  if (rules.delivery === "at-most-once" && state.cursor < lostUntilMs && state.isPaused !== true)
+    state = skip(state, rules, lostUntilMs, view, "a replica that is gone may have run it");
   let claimed: ActiveRun | null = null;
   if (view.mayClaim) ({ state, claimed } = claim(state, rules, view));
   if (stored !== null && state === before && (isOwn || view.isRegistered))

@@ -215,6 +215,7 @@ export class ScheduleRunner {
       nowMs,
       sinceMs: this.sinceMs,
       doneMs: this.doneMs,
+      lostUntilMs: this.deps.coordinator.lostUntilMs,
       isRegistered: this.isRegistered,
       mayClaim: isFree && this.stopping === null,
       lease: candidacy?.lease.id.toString(16) ?? "",
@@ -297,6 +298,9 @@ export class ScheduleRunner {
     if (candidacy === null) return;
     for (const run of candidacy.takeGranted(active)) {
       if (runs.has(runId(run))) continue;
+      // The claim was sent before this replica knew of the loss. It is recorded as lost.
+      if (deps.settings.rules.delivery === "at-most-once" && run.slot < deps.coordinator.lostUntilMs)
+        continue;
       const key = deps.prefix + scheduleKeys.claim(run);
       const fencingToken = this.claimOf(run)?.createRevision ?? 0;
       const startedAt = deps.coordinator.wallMs();

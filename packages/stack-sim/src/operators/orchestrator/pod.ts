@@ -87,7 +87,17 @@ export class Pod {
     const caller = router.connect((response) => host.clock.defer(() => channel.receive(response)));
     const channel = new ThreadChannel((request) => host.clock.defer(() => caller.receive(request)));
     const { dial: __, ...seams } = application.clientSeams({});
-    const options = { ...seams, coordination: { replica: name }, onEvent: () => undefined };
+    const clientClock = {
+      now: () => clock.now(),
+      setTimer: clock.setTimer.bind(clock),
+      wallNow: host.wallNow,
+    };
+    const options = {
+      ...seams,
+      clock: clientClock,
+      coordination: { replica: name },
+      onEvent: () => undefined,
+    };
     this.client = createEmbeddedClient(channel, options, () => "");
     this.replica = new Replica({
       ...{

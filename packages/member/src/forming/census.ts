@@ -1,0 +1,148 @@
+/**
+ * Establishes that the missing members of a cluster are gone for good. It has no I/O. See "A lost majority" in the README.
+ */
+
+import type { NodeId } from "@quorate/raft";
+import type { Placement } from "../replica/roster.ts";
+import type { Poll } from "./discovery.ts";
+import { addressesPolledMax, type Heard, type Loss, type Status, type Terms } from "./messages.ts";
+
+/** A member of the cluster. A node without data knows only its addresses. */
+export type Counted = { readonly id?: NodeId; readonly addresses: readonly string[]; readonly loss: Loss };
+
+/** One poll. Its responses are only those of this deployment's nodes. */
+export type CensusView = Pick<Poll, "atMs" | "listing" | "responses"> & {
+  readonly nowMs: number;
+  readonly graceMs: number;
+  readonly self: { readonly id: NodeId; readonly addresses: readonly string[] };
+  /** Without this node. */
+  readonly members: readonly Counted[];
+};
+
+/** Stands for any member that has a leader. */
+const leader = 0;
+/** The least time that may pass between two polls without an obstacle, and what each address adds to it. */
+const gapMsMin = 3500;
+const gapPerAddressMs = 100;
+const never = Number.NEGATIVE_INFINITY;
+
+export class Census {
+  /** What the last poll has found in the way; null if the grace period is running or over. */
+  obstacle: string | null = null;
+  /** When this node has last heard each member, and when any node has. */
+  private readonly heardAtMs = new Map<NodeId, number>();
+  private readonly reportedAtMs = new Map<NodeId, number>();
+  private readonly responders = new Map<string, { readonly status: Status; readonly atMs: number }>();
+  /** The first and the last of an unbroken series of polls without an obstacle. */
+  private clear = { sinceMs: never, untilMs: never };
+
+  /** Notes a sign of life of a member: a response, a poll or a link. */
+  hear(id: NodeId, hasLeader: boolean, nowMs: number): void {
+    remember(this.heardAtMs, id, nowMs);
+    if (!hasLeader) return;
+    remember(this.heardAtMs, leader, nowMs);
+    this.responders.clear();
+  }
+
+  /** For the other nodes, which may not reach the same members. */
+  report(nowMs: number): Heard {
+    return [...this.heardAtMs].map(([id, atMs]) => ({ id, ageMs: Math.max(0, Math.floor(nowMs - atMs)) }));
+  }
+
+  /** Returns whether every member that has not responded is gone, and no cluster has served for the grace period. */
+  observe(view: CensusView): boolean {
+    const { atMs, nowMs, graceMs, listing, responses } = view;
+    const gapMs = Math.max(gapMsMin, graceMs / 7) + gapPerAddressMs * responses.size;
+    const present = new Set([view.self.id]);
+    for (const [address, status] of responses) {
+      if (!("stage" in status)) continue;
+      present.add(status.node.id);
+      if (status.stage === "member") this.hear(status.node.id, status.hasLeader === true, nowMs);
+      remember(this.responders, address, { status, atMs });
+      for (const { id, ageMs } of status.heard ?? [])
+        if (ageMs < graceMs && nowMs - ageMs > (this.reportedAtMs.get(id) ?? never))
+          remember(this.reportedAtMs, id, nowMs - ageMs);
+    }
+    const isRecent = listing.addresses.length > 0 && nowMs - Math.min(atMs, listing.atMs) <= gapMs;
+    const missing = view.members.filter((one) => !present.has(one.id ?? leader) && !this.isDisplaced(one));
+    const silent = listing.addresses.filter((address) => {
+      const response = responses.get(address);
+      if (view.self.addresses.includes(address) || (response && "stage" in response)) return false;
+      return response?.sign !== "absent" || missing.some(({ addresses }) => addresses.includes(address));
+    });
+    // One lost response is no reason to begin again, but the name may list a hidden cluster only now and then.
+    if (silent.some((address) => atMs - (this.responders.get(address)?.atMs ?? never) > gapMs))
+      this.clear.untilMs = never;
+    if (!isRecent) this.obstacle = "the names of the replicas cannot be resolved";
+    else if (silent.length > 0)
+      this.obstacle = `${silent[0]} is listed among the replicas and does not respond; start or delete that replica`;
+    else this.obstacle = this.findObstacle(view, missing);
+    if (this.obstacle !== null) return false;
+    if (atMs - this.clear.untilMs > gapMs) this.clear.sinceMs = nowMs;
+    this.clear.untilMs = nowMs;
+    const signs = [...this.heardAtMs, ...this.reportedAtMs].flatMap(([id, ms]) =>
+      present.has(id) ? [] : ms,
+    );
+    return atMs - Math.max(this.clear.sinceMs, ...signs) >= graceMs;
+  }
+
+  /** Whether another process has had the address of a temporary member. */
+  private isDisplaced({ id, addresses, loss }: Counted): boolean {
+    const isTaken = (address: string): boolean => {
+      const status = this.responders.get(address)?.status;
+      if (status?.node.addresses.includes(address) !== true) return false;
+      return id === undefined ? status.stage === "newcomer" : status.node.id !== id;
+    };
+    // The leader takes an address from its former owner when the next one joins.
+    return loss !== "never" && (addresses.length === 0 || addresses.some(isTaken));
+  }
+
+  private findObstacle({ listing, responses, self }: CensusView, missing: readonly Counted[]): string | null {
+    for (const { addresses, loss } of missing) {
+      const [address = "no address"] = addresses;
+      const response = responses.get(address);
+      if (loss === "never") return `the member at ${address} has a dataDir, and must return`;
+      if (response && "cause" in response && response.cause === "isolated")
+        return `the member at ${address} is isolated`;
+      if (addresses.some((one) => self.addresses.includes(one))) continue;
+      if (loss === "address")
+        return `no replica has started at ${address}, and peers is no name for all replicas`;
+      if (!listing.isComplete)
+        return "the name server may have returned only some replicas; if it returns 8, scale to 7 for a minute";
+    }
+    for (const [address, status] of responses) {
+      if (!("stage" in status)) continue;
+      if (status.heard === undefined && (status.stage === "member" || status.isClient === true))
+        return `the replica at ${address} runs an earlier release, or does not allow this`;
+      if (status.stage === "member" && status.hasLeader === true)
+        return `the member at ${address} has a leader`;
+    }
+    const known = listing.addresses.filter((one) => self.addresses.includes(one) || this.responders.has(one));
+    return 2 * known.length > listing.addresses.length
+      ? null
+      : `only ${known.length} of the ${listing.addresses.length} listed replicas have responded`;
+  }
+}
+
+/** `names` is the hash of the observer's names to join. */
+export function lossOf(placement: Placement | undefined, names: string | undefined): Loss {
+  if (placement?.isTemporary !== true || placement.recoverAfterMs === undefined) return "never";
+  return placement.isBound === true && placement.names === names ? "name" : "address";
+}
+
+/** The longest grace period and the strictest kind of loss among members. Undefined unless all allow a recovery, and one is temporary. */
+export function termsOf(
+  members: readonly (Counted & { readonly placement?: Placement })[],
+): Terms | undefined {
+  const graceMs = Math.max(...members.map(({ placement }) => placement?.recoverAfterMs ?? Number.NaN));
+  if (!Number.isFinite(graceMs) || members.every(({ loss }) => loss === "never")) return undefined;
+  const loss = (["never", "address"] as const).find((kind) => members.some((one) => one.loss === kind));
+  return { graceMs, loss: loss ?? "name" };
+}
+
+/** Keeps the latest entries. */
+function remember<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): void {
+  map.delete(key);
+  map.set(key, value);
+  if (map.size > addressesPolledMax) map.delete(map.keys().next().value as Key);
+}

@@ -1,0 +1,132 @@
+/**
+ * For how long a member may serve although others could give it up. It has no I/O. See "A lost majority" in the README.
+ */
+
+import type { Listing } from "./discovery.ts";
+
+/**
+ * What a poll has found at an address.
+ * - `ours`: a node that has noted that this cluster has a leader.
+ * - `other`: any other node, except a `rival`: a member of a cluster that may serve in this one's place.
+ * - `absent`: the host reports that nothing listens.
+ */
+export type Contact = "ours" | "other" | "rival" | "absent";
+
+/** What a member knows at one moment. Addresses are `host:port`, and times are on the monotonic clock. */
+export type TenureView = {
+  /** When the poll began; without one, the present. */
+  readonly atMs: number;
+  readonly hasLeader: boolean;
+  /** Whether the name could make others give up all the voters that this member has links to. */
+  readonly isBound: boolean;
+  readonly listing: Listing;
+  readonly self: readonly string[];
+  /** The other members, those with a working link, and the former ones that have left in order. */
+  readonly members: readonly string[];
+  readonly linked: readonly string[];
+  readonly left: ReadonlySet<string>;
+  /** The members of the clusters that this one has succeeded. */
+  readonly givenUp: ReadonlySet<string>;
+  /** Silent addresses are missing. Null without a poll. */
+  readonly contacts: ReadonlyMap<string, Contact> | null;
+};
+
+const never = Number.NEGATIVE_INFINITY;
+
+export class Tenure {
+  private readonly graceMs: number;
+  /** A seventh of the grace period. The name gives a tenure of two steps, and contact one of four. */
+  private readonly stepMs: number;
+  private listedUntilMs = never;
+  private contactUntilMs = never;
+  /** The addresses at which a replica may run, each with the time for which the name has omitted it. */
+  private readonly omittedForMs = new Map<string, number>();
+  /** The first and the last of an unbroken series of responses that list this side, while it has a leader. */
+  private listed = { sinceMs: never, untilMs: never };
+  private listingAtMs = never;
+  /** Whether the name omits this side now, and whether it has since the last renewal. */
+  private isOmitted = false;
+  private wasOmitted = false;
+
+  constructor(graceMs: number) {
+    this.graceMs = graceMs;
+    this.stepMs = graceMs / 7;
+  }
+
+  /** The member serves only before this time. */
+  get untilMs(): number {
+    return Math.max(this.listedUntilMs, this.contactUntilMs);
+  }
+
+  /** Whether a successor may have begun, so that neither the name nor a link renews the tenure. */
+  hasLapsed(nowMs: number): boolean {
+    return nowMs >= this.untilMs + this.stepMs;
+  }
+
+  /** Shares the tenure of another member of the cluster, or begins that of a founder. */
+  adopt(untilMs: number): void {
+    if (!this.isOmitted) this.listedUntilMs = Math.max(this.listedUntilMs, untilMs);
+  }
+
+  /** Renews the tenure if it can. Returns the addresses of the replicas that are out of contact. */
+  observe(view: TenureView): readonly string[] {
+    const { atMs, hasLeader, listing, contacts, members } = view;
+    const { stepMs } = this;
+    const hasLapsed = this.hasLapsed(atMs);
+    const isOurs = (address: string): boolean =>
+      view.self.includes(address) ||
+      contacts?.get(address) === "ours" ||
+      (!hasLapsed && view.linked.includes(address));
+    const isSilent = (address: string): boolean => {
+      const contact = contacts?.get(address);
+      return (
+        !isOurs(address) && (contact === undefined || (contact === "absent" && members.includes(address)))
+      );
+    };
+    const isNamed = listing.addresses.some(isOurs);
+    // A member that was given up resumes once the name has listed it for the grace period.
+    const isListed = isNamed && !listing.addresses.some((one) => view.givenUp.has(one) && isSilent(one));
+    const lost = this.findAwaited(view, isNamed).filter(isSilent);
+    if (!hasLeader || (hasLapsed && [...(contacts?.values() ?? [])].includes("rival"))) {
+      this.listed = { sinceMs: never, untilMs: never };
+      return lost;
+    }
+    if (view.isBound && hasLapsed && contacts === null) return lost;
+    if (isListed) this.isOmitted = false;
+    else if (contacts !== null && listing.isComplete) {
+      this.isOmitted = true;
+      this.wasOmitted = true;
+      this.listedUntilMs = never;
+    }
+    if (isListed && listing.atMs - this.listed.untilMs > 2 * stepMs) this.listed.sinceMs = atMs;
+    if (isListed) this.listed.untilMs = listing.atMs;
+    if (!view.isBound || lost.length === 0) {
+      this.contactUntilMs = Math.max(this.contactUntilMs, atMs + 4 * stepMs);
+      this.wasOmitted = false;
+    }
+    const hasWaited = !this.wasOmitted && listing.atMs - this.listed.sinceMs >= this.graceMs;
+    if (isListed && (!hasLapsed || hasWaited)) {
+      this.adopt(listing.atMs + 2 * stepMs);
+      this.wasOmitted = false;
+    }
+    // The wait after a lapse begins with the lapse.
+    if (!hasLapsed) this.listed.sinceMs = this.untilMs;
+    return lost;
+  }
+
+  /** A replica is awaited until the name has omitted it for the grace period, while it listed this side. */
+  private findAwaited({ listing, members, left }: TenureView, isNamed: boolean): readonly string[] {
+    const { omittedForMs, graceMs } = this;
+    const passedMs = isNamed ? Math.min(Math.max(0, listing.atMs - this.listingAtMs), this.stepMs) : 0;
+    if (isNamed) this.listingAtMs = Math.max(this.listingAtMs, listing.atMs);
+    for (const [address, ms] of omittedForMs) {
+      if (ms >= graceMs && !members.includes(address)) omittedForMs.delete(address);
+      else omittedForMs.set(address, Math.min(graceMs, ms + passedMs));
+    }
+    for (const address of members) if (!omittedForMs.has(address)) omittedForMs.set(address, 0);
+    for (const address of listing.addresses) omittedForMs.set(address, 0);
+    return [...omittedForMs].flatMap(([address, ms]) =>
+      ms < graceMs && !left.has(address) ? [address] : [],
+    );
+  }
+}

@@ -1,0 +1,203 @@
+/** Temporary replicas lose most of their voters, in virtual time. Two holders of the singleton, or a falling token, fail every test. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Deployment } from "../src/operators/orchestrator/deployment.ts";
+import type { Pod } from "../src/operators/orchestrator/pod.ts";
+import { simulate } from "./simulated-deployment.ts";
+
+const graceMs = 14_000;
+const recoveryMs = graceMs + 10_000;
+
+function scenario(
+  title: string,
+  run: (deployment: Deployment, founders: readonly [Pod, Pod, Pod]) => Promise<void>,
+  settings: Partial<Deployment> = {},
+): void {
+  test(title, { timeout: 120_000 }, () =>
+    simulate(async (deployment) => {
+      Object.assign(deployment, { recoverAfterMs: graceMs, ...settings });
+      await deployment.start(3);
+      const founders = deployment.serving as [Pod, Pod, Pod];
+      await founders[0].client.put("kept", "");
+      await deployment.untilHeld();
+      deployment.beginOutage();
+      await run(deployment, founders);
+    }),
+  );
+}
+
+const isUnavailable = ({ status }: Pod): boolean => status?.state === "unavailable";
+
+async function assertWork(
+  deployment: Deployment,
+  pods: readonly Pod[],
+  origin: string,
+  limitMs = recoveryMs,
+) {
+  const describe = (): string | null => {
+    const pod = pods.find((one) => !one.isReady || isUnavailable(one) || one.status?.origin?.kind !== origin);
+    return pod === undefined ? null : `${pod.name} reports ${JSON.stringify(pod.status)}`;
+  };
+  await deployment.until("XO3", describe, limitMs);
+  await deployment.untilReady(pods);
+  for (const { client } of pods) await client.put("probe", "");
+  await deployment.untilHeld();
+}
+
+scenario("replicas that all restart with their directories lose nothing", async (deployment, pods) => {
+  await assertWork(
+    deployment,
+    pods.map((pod) => deployment.restart(pod, true)),
+    "empty",
+    3000,
+  );
+  await deployment.verify();
+});
+
+scenario(
+  "the survivor continues when the others restart without data, and keeps its lock",
+  async (deployment, [a, b, c]) => {
+    const lock = await c.client.lock("long", { ttlSeconds: 600 });
+    const next = [deployment.restart(a, false), deployment.restart(b, false)] as const;
+    await assertWork(deployment, [c, ...next], "survivor");
+    assert.ok(await next[0].client.get("kept"));
+    assert.equal(lock.signal.aborted, false);
+    await assert.rejects(next[0].client.lock("long", { waitMs: 0 }));
+    await deployment.settle();
+  },
+);
+
+for (const isTemporary of [true, false])
+  scenario(
+    `the best standby ${isTemporary ? "without" : "with"} a disk continues when all voters are deleted`,
+    async (deployment, old) => {
+      deployment.isTemporary = isTemporary;
+      await deployment.start(2);
+      const [behind, ahead] = deployment.serving.slice(3) as [Pod, Pod];
+      const heal = deployment.partition([behind]);
+      await ahead.client.put("late", "");
+      for (const pod of old) deployment.kill(pod);
+      await deployment.round.sleep(3000);
+      heal();
+      await assertWork(deployment, [behind, ahead], "survivor");
+      assert.ok(await behind.client.get("late"));
+    },
+    { areDeletedSilent: true },
+  );
+
+scenario(
+  "replicas that have seen the last survivor start empty when it is gone",
+  async (deployment, [a, b, c]) => {
+    const next = [deployment.restart(a, false), deployment.restart(b, false)];
+    await deployment.round.sleep(3000);
+    const last = deployment.restart(c, false);
+    await assertWork(deployment, [...next, last], "empty");
+    assert.equal(await last.client.get("kept"), null);
+  },
+);
+
+scenario(
+  "a client gives up its lock before it starts empty",
+  async (deployment, members) => {
+    await deployment.start(1);
+    const client = deployment.serving[3] as Pod;
+    assert.equal(client.status?.role, "client");
+    const lock = await client.client.lock("long", { ttlSeconds: 600 });
+    for (const pod of members) deployment.kill(pod);
+    await deployment.round.sleep(graceMs - 1000);
+    assert.deepEqual([lock.signal.aborted, isUnavailable(client)], [true, true]);
+    await assertWork(deployment, [client], "empty");
+    assert.ok((await client.client.lock("long")).fencingToken > lock.fencingToken);
+  },
+  { expect: 1 },
+);
+
+for (const hasNameServer of [true, false])
+  scenario(
+    `a majority that is evicted ${hasNameServer ? "with" : "without"} its name server stops first, and no slot repeats`,
+    async (deployment, [a, b, c]) => {
+      const slots: number[] = [];
+      for (const { client } of [a, b, c])
+        client.schedule("tick", "* * * * * *", ({ slot }) => void slots.push(slot.getTime()), {
+          missed: "all",
+          onError() {},
+        });
+      await deployment.round.sleep(1500);
+      const heal = deployment.partition([a, b]);
+      await deployment.round.sleep(2000);
+      const lock = await a.client.lock("long", { ttlSeconds: 600 });
+      const relist = deployment.unlist([a, b]);
+      if (!hasNameServer) deployment.dns.respond = (pod, records) => (pod === c ? records : "failure");
+      await deployment.round.sleep(graceMs - 1000);
+      assert.deepEqual([lock.signal.aborted, ...[a, b, c].map(isUnavailable)], [true, true, true, true]);
+      await assert.rejects(a.client.put("refused", ""));
+      const count = slots.length;
+      await assertWork(deployment, [c], "survivor");
+      await deployment.until("XO3", () => (slots.length > count + 1 ? null : "no slot runs"));
+      assert.equal(new Set(slots).size, slots.length);
+      deployment.dns.respond = (_, records) => records;
+      heal();
+      relist();
+      await assertWork(deployment, [a, b, c], "survivor");
+    },
+  );
+
+scenario("voters that return with their directories follow the successor", async (deployment, [a, b, c]) => {
+  for (const pod of [a, b]) deployment.crash(pod);
+  const relist = deployment.unlist([a, b]);
+  await assertWork(deployment, [c], "survivor");
+  await c.client.put("later", "");
+  relist();
+  const next = [deployment.restart(a, true), deployment.restart(b, true)] as const;
+  await assertWork(deployment, next, "survivor", 5000);
+  assert.ok(await next[0].client.get("later"));
+});
+
+scenario("silence alone stops no majority, and begins no successor", async (deployment, [a, b, c]) => {
+  deployment.partition([c]);
+  await deployment.round.sleep(recoveryMs);
+  assert.deepEqual([a, b, c].map(isUnavailable), [false, false, true]);
+  assert.match(c.status?.message ?? "", /is listed among the replicas and does not respond/);
+});
+
+scenario(
+  "an outage of the name server alone stops nothing",
+  async (deployment) => {
+    await deployment.start(1);
+    deployment.beginOutage()();
+    await deployment.round.sleep(5000);
+    deployment.dns.respond = () => "timeout";
+    await deployment.round.sleep(recoveryMs);
+    assert.deepEqual(deployment.serving.filter(isUnavailable), []);
+  },
+  { expect: 1 },
+);
+
+scenario(
+  "a majority that has lost a member and the name server resumes after the name server",
+  async (deployment, [a, b, c]) => {
+    deployment.partition([c]);
+    deployment.dns.respond = () => "failure";
+    await deployment.round.sleep(graceMs);
+    assert.match(a.status?.message ?? "", /grants nothing until/);
+    deployment.dns.respond = (_, records) => records;
+    await assertWork(deployment, [a, b], "empty");
+  },
+);
+
+for (const [what, settings] of [
+  ["have disks", { isTemporary: false }],
+  ["do not allow it", { recoverAfterMs: Number.POSITIVE_INFINITY }],
+] as const)
+  scenario(
+    `voters that ${what} are never given up`,
+    async (deployment, old) => {
+      Object.assign(deployment, { isTemporary: true, recoverAfterMs: graceMs });
+      await deployment.start(1);
+      for (const pod of old) deployment.kill(pod);
+      await deployment.round.sleep(recoveryMs);
+      assert.deepEqual(deployment.serving.map(isUnavailable), [true]);
+    },
+    settings,
+  );
