@@ -11,6 +11,7 @@ import { startNodeServer } from "./assembly/node-server.ts";
 import { declaredNames } from "./assembly/setting-names.ts";
 import { defaultServerSettings } from "./settings/settings.ts";
 
+export { peerAccess, peerAddress } from "./assembly/member-settings.ts";
 export { saveCodeCache } from "./code-cache.ts";
 export { failureReasonOf } from "./failure-reason.ts";
 export { EventLog } from "./log/event-log.ts";

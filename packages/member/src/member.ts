@@ -566,7 +566,7 @@ export class Member<Result> {
   }
 
   /** The handover with which {@link stop} begins, for an owner that has more to do in between. Null for a static member. @internal */
-  get handover(): Pick<Handover, "begin" | "complete"> | null {
+  get handover(): Pick<Handover, "begin" | "exit" | "complete"> | null {
     return this.deps.server.management.handover;
   }
 

@@ -64,7 +64,7 @@ export {
   type Sockets,
   subjectOf,
 } from "@quorate/transport";
-export { findRunningMember } from "./forming/node-forming.ts";
+export { findRunningMember, openDiscovery } from "./forming/node-forming.ts";
 /* oxlint-enable typescript/no-deprecated */
 export { waitForOwnHost } from "./forming/own-host.ts";
 export type { StartHooks } from "./start.ts";

@@ -17,12 +17,18 @@ const stepMs = 2500;
 const newcomerMs = 3500;
 /** The last member does not wait for a standby that has been silent for this long. */
 const goneMs = 10_000;
+/** At an exit: the limit of the handover, the wait for a new member, and the time within which replicas count as exiting together. */
+const exitTiming = { limitMs: 4000, newcomerMs: 1500, togetherMs: 200 };
 
 export class Handover {
   private readonly deps: ManagementDeps;
   private readonly self: Candidate;
   private departure: Departure | null = null;
   private beganAtMs = 0;
+  /** Null unless the process is exiting. */
+  private exitAtMs: number | null = null;
+  /** Whether this is a temporary member that a restart in the same place may resume. */
+  private mayResume = false;
   private isAsking = false;
   /** The leader, if it has responded without recording the departure, as earlier releases do. */
   private oldLeader: NodeId = none;
@@ -49,6 +55,16 @@ export class Handover {
     this.announce();
   }
 
+  /** Like {@link begin}, for a process that exits and may be restarted. It also shortens a handover that has begun. */
+  exit(): void {
+    this.exitAtMs ??= this.deps.engine.clock.now();
+    if (this.departure !== null) return;
+    this.mayResume = this.self.placement.isTemporary === true;
+    this.departure = "restart";
+    this.beganAtMs = this.exitAtMs;
+    this.announce();
+  }
+
   /** Resolves to null when the cluster can do without this member, or else to why it cannot yet. Never rejects. */
   complete(): Promise<string | null> {
     this.begin();
@@ -63,6 +79,7 @@ export class Handover {
     const request = { kind: "remove", id } as const;
     const mayLeave = (): boolean =>
       engine.isRunning &&
+      !this.mayResume &&
       !conditions.isRemoved &&
       node.config.learners.includes(id) &&
       replica.roster.autopilot?.isPaused === false &&
@@ -135,10 +152,12 @@ export class Handover {
     const { clock, conditions, replica } = engine;
     if (replica.roster.autopilot?.hasClients === true) this.newcomerAtMs = clock.now();
     const leftMs = this.beganAtMs + timeoutsMs[this.departure ?? "restart"] - clock.now();
-    const isOver = (): true | null =>
-      conditions.isRemoved || conditions.isIsolated || !this.mayProgress() || null;
+    const isOver = (): true | null => {
+      if (this.mayResume) this.reviseDeparture();
+      return conditions.isRemoved || conditions.isIsolated || !this.mayProgress() || null;
+    };
     await waitFor(engine, isOver, Math.max(leftMs, stepMs));
-    if (!engine.isRunning || conditions.isRemoved || !this.isVoter) return null;
+    if (!engine.isRunning || conditions.isRemoved || !this.isVoter || this.exitAtMs !== null) return null;
     this.isLast = this.departure === "permanent" && !this.others.some((other) => this.needsCluster(other));
     if (this.departure === "permanent" ? this.isLast : !(this.hasMajority() && this.mayPassVote()))
       return null;
@@ -147,12 +166,32 @@ export class Handover {
     return message;
   }
 
+  /**
+   * The directory may be lost, so the voters shrink in favor of a member that stays. If all exit, they keep their votes, and any majority
+   * of them can resume. A member without a vote announces a restart, which keeps it listed.
+   */
+  private reviseDeparture(): void {
+    const hasWaited = this.deps.engine.clock.now() - this.beganAtMs >= exitTiming.togetherMs;
+    const mustPassVote = this.isVoter && hasWaited && this.others.some((other) => this.stays(other));
+    this.departure = mustPassVote ? "permanent" : "restart";
+    this.announce();
+  }
+
+  /** Whether a member runs, or is new and starting, and has not announced a stop. */
+  private stays({ id, placement }: MemberInfo): boolean {
+    const isNew = (this.deps.engine.transport.stats(id)?.lastHeardAtMs ?? null) === null && !this.wasGone(id);
+    return placement?.departure === undefined && (this.isRunning(id) || isNew);
+  }
+
   /** Whether there is anything to wait for. */
   private mayProgress(): boolean {
     const { node, replica, conditions, clock } = this.deps.engine;
     const { autopilot } = replica.roster;
     const own = replica.roster.get(this.self.id);
-    const mustPassVote = this.departure === "permanent" && this.isVoter;
+    const { exitAtMs } = this;
+    if (exitAtMs !== null && (clock.now() - exitAtMs >= exitTiming.limitMs || !this.hasMajority()))
+      return false;
+    const mustPassVote = (this.departure === "permanent" || this.mayResume) && this.isVoter;
     const isUnmanaged = own !== undefined && own.placement === undefined;
     if (autopilot === null || isUnmanaged || (!mustPassVote && !this.hasMajority())) return false;
     if (!this.isRecorded && (this.oldLeader === none || this.oldLeader !== node.lead)) return true;
@@ -160,6 +199,11 @@ export class Handover {
     if (node.config.votersOutgoing.length > 0) return true;
     if (!mustPassVote)
       return this.mayPassVote() || (node.role === Role.leader && conditions.bestSuccessor() !== none);
+    if (exitAtMs !== null)
+      return (
+        this.others.some((other) => this.stays(other)) ||
+        clock.now() - this.newcomerAtMs < exitTiming.newcomerMs
+      );
     // The last member also serves the others until they have stopped.
     const isAwaited = (other: MemberInfo): boolean => this.needsCluster(other) || this.isRunning(other.id);
     return this.others.some(isAwaited) || clock.now() - this.newcomerAtMs < newcomerMs;

@@ -68,6 +68,7 @@ export type Management = {
   /** This member's departure; see `Handover`. Null for a static member. */
   readonly handover: {
     begin(isPermanent?: boolean): void;
+    exit(): void;
     complete(): Promise<string | null>;
     leave(): Promise<void>;
   } | null;

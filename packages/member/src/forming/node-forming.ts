@@ -84,7 +84,7 @@ export async function ownAddresses(
   return { listen, advertised };
 }
 
-/** The caller closes the result. Credentials are read at its first request. */
+/** The caller closes the result. Credentials are read at its first request. @internal */
 export function openDiscovery(
   host: Host,
   { listen = listenDefault, advertise = [], tls, secret }: PeerAccess,

@@ -34,6 +34,8 @@ export type Note = {
   readonly isInvited?: boolean;
   /** The member stops. The caller should finish its calls, and close the link. */
   readonly isDismissed?: boolean;
+  /** From a client that will not become a member. */
+  readonly declinesInvitations?: boolean;
   /** From a guest, for the member's metrics. A caller's other notes are empty. */
   readonly sample?: ScheduleSample;
 };

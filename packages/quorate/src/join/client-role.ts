@@ -19,7 +19,7 @@ const retryMs = 200;
 export class ClientRole {
   /** Peer addresses, in the order in which they are tried. */
   members: readonly string[] = [];
-  /** Cleared when the replica is about to stop. */
+  /** Cleared when the replica is about to stop, or is only a client. */
   acceptsInvitations = true;
   private readonly router: CallRouter;
   private readonly clock: Clock;
@@ -93,6 +93,7 @@ export class ClientRole {
     const upstream: Upstream = new Upstream(socket, this.router, onNote);
     const over = new AbortController();
     this.upstream = upstream;
+    if (!this.acceptsInvitations) upstream.link.note({ declinesInvitations: true });
     void upstream.ended.then(() => over.abort());
     // Pings are counted instead of time, because this process may be the one that was paused.
     for (let badPings = 0; !over.signal.aborted; upstream.link.note({})) {

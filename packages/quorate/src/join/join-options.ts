@@ -3,8 +3,8 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { hostname } from "node:os";
-import { resolve } from "node:path";
+import { hostname, tmpdir } from "node:os";
+import { basename, resolve } from "node:path";
 import type { ClientOptions } from "@quorate/client";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
 import { describeUnknownOptions, type OptionNames } from "@quorate/foundation/options";
@@ -12,6 +12,7 @@ import type { ServerLog } from "@quorate/server";
 import { type LevelLog, toServerLog } from "./application-log.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
 import { JoinError } from "./join-error.ts";
+import type { Place } from "./messages.ts";
 
 type GivenClientOptions = Pick<
   ClientOptions,
@@ -29,7 +30,8 @@ export type JoinOptions = GivenClientOptions & {
   readonly expect?: number | undefined;
   /**
    * This replica's directory, with which it stays a member across restarts. Processes that name the same one share its member. Without
-   * it the replica is temporary: it leaves at the close, and its data is removed.
+   * it the replica is temporary: it leaves at the close, and its data is removed. After a crash, a restart with the same
+   * options, host name and temporary folder resumes it.
    */
   readonly dataDir?: string | undefined;
   /**
@@ -37,6 +39,17 @@ export type JoinOptions = GivenClientOptions & {
    * temporary replicas. See docs/archive.md. Default: none.
    */
   readonly archive?: StartServerSettings["archive"];
+  /**
+   * For scripts, migrations and consoles: this process sends its calls through a replica, and never holds data or a vote. It opens no
+   * port and no directory, and ignores the options for those. Requires `peers`. Default false.
+   */
+  readonly clientOnly?: boolean | undefined;
+  /**
+   * How long a majority of temporary voters must be gone before the best survivor continues without them, or the replicas start empty.
+   * At least 14000; `Infinity` turns that off, and so does an `archive`. See docs/guide-deploying-replicas.md for what it assumes of
+   * `peers`. Default 35000.
+   */
+  readonly recoverAfterMs?: number | undefined;
   /** A random text of at least 16 characters that authenticates and encrypts the links between replicas. Required beyond loopback. */
   readonly secret?: string | undefined;
   /** The port for the other replicas. Default 2380, or a free one without `peers`. */
@@ -78,6 +91,8 @@ const optionNames: OptionNames<JoinOptions> = {
     expect: true,
     dataDir: true,
     archive: true,
+    clientOnly: true,
+    recoverAfterMs: true,
     secret: true,
     port: true,
     host: true,
@@ -99,8 +114,6 @@ const optionNames: OptionNames<JoinOptions> = {
 
 /** The history that a member keeps by default. */
 export const keptRevisions = 10_000;
-/** The start of the names of temporary data directories. */
-export const temporaryPrefix = "quorate-temporary-";
 const secretLengthMin = 16;
 
 /** The member's settings. `dataDir` is missing if it should be temporary. Throws JoinError `bad-configuration`. */
@@ -109,6 +122,7 @@ export function serverSettingsOf(options: JoinOptions): StartServerSettings & { 
   checkTypes(options);
   checkObjects(options);
   const { expect, dataDir, secret, port, zone, clientPort, clientHost = "127.0.0.1", server = {} } = options;
+  const { recoverAfterMs } = options;
   const peers = readPeers(options);
   const hasTls = (server.peerTls ?? null) !== null;
   const isProtected = secret !== undefined || hasTls;
@@ -133,10 +147,27 @@ export function serverSettingsOf(options: JoinOptions): StartServerSettings & { 
     autoCompaction: { mode: "revision", retention: keptRevisions, onQuota: true },
     promptLeaseExpiry: true,
     ...server,
+    ...(recoverAfterMs !== undefined && { autopilot: { recoverAfterMs, ...server.autopilot } }),
     name: server.name ?? options.name ?? ownName,
     corsOrigins: server.corsOrigins ?? [],
     hostWhitelist: server.hostWhitelist ?? acceptedHosts(clientHost, server),
   };
+}
+
+/** Null for a temporary replica that has no fixed place in a deployment, and so nothing to resume. */
+export function placeOf(options: JoinOptions, settings: StartServerSettings): Place | null {
+  const { join, listenPeerUrls = [], archive, walDir = null } = settings;
+  if (join === undefined || walDir !== null || /:0+\/?$/.test(String(listenPeerUrls))) return null;
+  const key = JSON.stringify([
+    [[join].flat().toSorted(), settings.peerSecret, settings.peerTls?.caFile],
+    [
+      settings.clusterToken,
+      settings.joinClusterId?.toString(),
+      typeof archive === "string" ? archive : archive?.url,
+    ],
+    [hostname(), listenPeerUrls, settings.advertisePeerUrls, options.server?.name ?? options.name],
+  ]);
+  return { folder: resolve(tmpdir()), key, program: basename(process.argv[1] ?? "") };
 }
 
 /**
@@ -162,8 +193,10 @@ function isLoopback(place: string): boolean {
   return /^(?:127\.|localhost\b|\[?::1\b)/.test(place);
 }
 
-function readPeers({ peers, expect, secret }: JoinOptions): readonly string[] | null {
+function readPeers({ peers, expect, secret, clientOnly }: JoinOptions): readonly string[] | null {
   if (peers === undefined) {
+    if (clientOnly === true)
+      reject("clientOnly is set, but peers is missing; give the replicas' DNS name or addresses");
     // An unset environment variable must not turn every replica into a cluster of its own.
     if (expect !== undefined && expect > 1)
       reject(`expect is ${expect}, but peers is missing; give the replicas' DNS name or addresses`);
@@ -207,7 +240,10 @@ function checkTypes(options: JoinOptions): void {
     if (value !== undefined && (typeof value !== "string" || value === ""))
       reject(`${name} must be a string that is not empty`);
   }
+  if (options.clientOnly !== undefined && typeof options.clientOnly !== "boolean")
+    reject("clientOnly must be true or false");
   const ranges = {
+    recoverAfterMs: [14_000, 2 ** 31 - 1],
     expect: [1, 9],
     port: [0, 65_535],
     clientPort: [0, 65_535],
@@ -215,9 +251,11 @@ function checkTypes(options: JoinOptions): void {
   } as const;
   for (const [name, [least, most]] of Object.entries(ranges)) {
     const value = options[name as keyof typeof ranges];
+    const mayBeInfinite = name === "recoverAfterMs";
+    if (mayBeInfinite && value === Number.POSITIVE_INFINITY) continue;
     if (value === undefined || (Number.isInteger(value) && value >= least && value <= most)) continue;
     reject(
-      `${name} must be an integer from ${least} to ${most}, not ${typeof value === "string" ? `the string ${JSON.stringify(value)}` : value}`,
+      `${name} must be an integer from ${least} to ${most}${mayBeInfinite ? " or Infinity" : ""}, not ${typeof value === "string" ? `the string ${JSON.stringify(value)}` : value}`,
     );
   }
   if (options.secret !== undefined && options.secret.trim().length < secretLengthMin)

@@ -3,9 +3,6 @@
  */
 
 import nodeCluster from "node:cluster";
-import { mkdtempSync, renameSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { basename, dirname, join as joinPath } from "node:path";
 import type { Client, Schedule, ScheduleRun } from "@quorate/client";
 import { nodeVersionProblem } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
@@ -13,8 +10,10 @@ import { setFakeTimer, systemClock } from "@quorate/foundation/system-clock";
 import { toServerLog } from "./application-log.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
 import { JoinError } from "./join-error.ts";
-import { type JoinOptions, keptRevisions, serverSettingsOf, temporaryPrefix } from "./join-options.ts";
+import { type JoinOptions, keptRevisions, placeOf, serverSettingsOf } from "./join-options.ts";
 import { MemberHandle } from "./member-handle.ts";
+import { atExit } from "./process-exit.ts";
+import { keepUnsaved, makeRandomDirectory, removeTree, uselessDataCodes } from "./temporary-directory.ts";
 import { findThreadFile } from "./thread-file.ts";
 
 export type { ClusterStatus, ReplicaStatus } from "./cluster-status.ts";
@@ -36,29 +35,46 @@ export type JoinedCluster = Client & {
   readonly urls: readonly string[];
 };
 
-/** The directories to remove when the process exits. */
-const temporaryDirectories = new Set<string>();
-
 /** Implements `join` of the package's root entry, which documents it. */
-export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> {
+export async function joinCluster(options: JoinOptions, isRetry = false): Promise<JoinedCluster> {
   const problem = nodeVersionProblem();
   if (problem !== null) throw new JoinError("bad-configuration", problem);
   const settings = serverSettingsOf(options);
   if (options.signal?.aborted) throw abortedError(options.signal);
   const threadFile = findThreadFile();
-  const isTemporary = settings.dataDir === undefined;
+  const isClientOnly = options.clientOnly === true;
+  const isTemporary = isClientOnly || settings.dataDir === undefined;
   if (isTemporary && settings.join === undefined) warnInClusterWorker();
-  const dataDir = settings.dataDir ?? makeTemporaryDirectory();
+  const place = isTemporary && !isClientOnly ? placeOf(options, settings) : null;
+  const randomDir = isTemporary && !isClientOnly && place === null ? makeRandomDirectory() : null;
   const member = new MemberHandle(
     threadFile,
-    { settings: { ...settings, dataDir }, isTemporary },
+    {
+      settings: { ...settings, dataDir: settings.dataDir ?? randomDir ?? "" },
+      isTemporary,
+      isClientOnly,
+      place,
+    },
     (options.log && toServerLog(options.log)) ?? undefined,
   );
+  const handsOver = !isClientOnly && (settings.join ?? settings.archive) !== undefined;
+  const cancelExit = atExit({
+    begin: () => (handsOver ? member.exit() : undefined),
+    finish(timeoutMs) {
+      if (handsOver) member.blockUntilEnded(timeoutMs);
+      if (randomDir !== null) removeTree(randomDir);
+    },
+  });
+  const cleanUp = (): void => {
+    cancelExit();
+    if (randomDir !== null) removeTree(randomDir);
+  };
   const stopMember = async (): Promise<void> => {
     await member.stop();
-    if (member.uploadFailure !== null && temporaryDirectories.has(dataDir))
-      member.handoverFailure = keepUnsaved(dataDir, member.uploadFailure);
-    removeIfTemporary(dataDir);
+    const { unsaved } = member;
+    member.unsaved = null;
+    if (unsaved !== null) member.handoverFailure = keepUnsaved(unsaved.dataDir, unsaved.message);
+    cleanUp();
   };
   let client: Client;
   let urls: readonly string[];
@@ -67,8 +83,11 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
     [client, urls] = await Promise.all([createClient(member, options), untilReady(member, options)]);
     await client.ready();
   } catch (error) {
-    await member.stop();
-    removeIfTemporary(dataDir);
+    await member.giveUp();
+    cleanUp();
+    // The next owner of the directory deletes such data.
+    if (place !== null && !isRetry && error instanceof JoinError && uselessDataCodes.includes(error.code))
+      return joinCluster(options, true);
     throw error;
   }
   const destroy = client.destroy.bind(client);
@@ -127,31 +146,6 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
       void stopMember();
     },
   });
-}
-
-function makeTemporaryDirectory(): string {
-  const path = mkdtempSync(joinPath(tmpdir(), temporaryPrefix));
-  if (temporaryDirectories.add(path).size === 1) process.on("exit", removeAllTemporary);
-  return path;
-}
-
-/** Renames a temporary directory, so that no replica cleans it up. Returns the remedy, which is also a process warning. */
-function keepUnsaved(path: string, reason: string): string {
-  const kept = joinPath(dirname(path), basename(path).replace(temporaryPrefix, "quorate-unsaved-"));
-  renameSync(path, kept);
-  const text = `${reason}. Its data are kept in ${kept}. To archive them, run one replica with that dataDir before any other starts; otherwise delete the directory`;
-  process.emitWarning(text, { code: "QUORATE_UNSAVED_DATA" });
-  return text;
-}
-
-function removeIfTemporary(path: string): void {
-  if (!temporaryDirectories.delete(path)) return;
-  if (temporaryDirectories.size === 0) process.off("exit", removeAllTemporary);
-  rmSync(path, { recursive: true, force: true, maxRetries: 3 });
-}
-
-function removeAllTemporary(): void {
-  for (const path of temporaryDirectories) removeIfTemporary(path);
 }
 
 function warnInClusterWorker(): void {

@@ -17,7 +17,7 @@ const stopTimeoutMs = 35_000;
 /** The remedies in terms of `join`'s options. */
 const remedies: Partial<Record<JoinErrorCode, string>> = {
   "address-in-use":
-    "Each replica on a machine needs its own port and clientPort, unless the processes share one dataDir",
+    "Each replica on a machine needs its own port and clientPort, unless the processes share one dataDir or have the same options. A script can use clientOnly",
   "data-locked":
     "Processes share a member only if they run this release with the same name and port; a separate replica needs its own dataDir",
 };
@@ -37,18 +37,23 @@ export class MemberHandle {
   onHolds: (notice: ClusterStatus["holds"]) => void = () => undefined;
   /** Set at the stop: why the member has kept its vote. */
   handoverFailure: string | null = null;
-  /** Set at the stop: why its data directory may have the only copy of writes that belong in the archive. */
-  uploadFailure: string | null = null;
+  /** Set at the stop: a temporary directory that may have the only copy of writes that belong in the archive, and why. */
+  unsaved: { readonly dataDir: string; readonly message: string } | null = null;
+  private readonly ended = new Int32Array(new SharedArrayBuffer(4));
   private readonly worker: Worker;
   private readonly outbox: Outbox<ToThread>;
   private readonly exited: Promise<unknown>;
   private stopping: Promise<void> | null = null;
 
-  constructor(threadFile: string | URL, workerData: ThreadData, log: ServerLog = standardErrorLog()) {
+  constructor(
+    threadFile: string | URL,
+    data: Omit<ThreadData, "ended">,
+    log: ServerLog = standardErrorLog(),
+  ) {
     // The thread must not inherit the process's flags (inspector, loaders, test runners).
     const worker = new Worker(threadFile, {
       name: "quorate",
-      workerData,
+      workerData: { ...data, ended: this.ended },
       execArgv: [],
       env: { ...process.env, NODE_OPTIONS: withoutPreloads(process.env["NODE_OPTIONS"] ?? "") },
     });
@@ -68,6 +73,7 @@ export class MemberHandle {
         else if (message.kind === "log") this.write(log, message);
         else if (message.kind === "health") this.noteStatus(message.status);
         else if (message.kind === "kept-vote") this.handoverFailure = message.message;
+        else if (message.kind === "unsaved") this.unsaved = message;
         else this.channel.receive(message);
       }
     });
@@ -77,6 +83,7 @@ export class MemberHandle {
       ),
     );
     worker.on("exit", (code) => {
+      Atomics.store(this.ended, 0, 1);
       if (this.stopping === null)
         failed.resolve(new JoinError("crashed", `the member's thread has exited with code ${code}`));
     });
@@ -85,6 +92,22 @@ export class MemberHandle {
   /** Begins to hand over. The member serves calls until {@link stop}. */
   depart(isPermanent: boolean): void {
     this.outbox.send({ kind: "depart", isPermanent });
+  }
+
+  /** Begins a short handover, after which the thread ends. It needs no further task of this thread. */
+  exit(): void {
+    this.outbox.send({ kind: "exit" });
+    this.outbox.flush();
+  }
+
+  blockUntilEnded(timeoutMs: number): void {
+    Atomics.wait(this.ended, 0, 0, timeoutMs);
+  }
+
+  /** Like {@link stop}, after a failed start. Data that the member has resumed are kept. */
+  giveUp(): Promise<void> {
+    this.outbox.send({ kind: "give-up" });
+    return this.stop();
   }
 
   /** Adds to the member's metrics. */
@@ -116,7 +139,6 @@ export class MemberHandle {
   }
 
   private write(log: ServerLog, { level, message, fields }: Extract<FromThread, { kind: "log" }>): void {
-    if (fields["event"] === "archive-failed" && fields["lastCopy"] === true) this.uploadFailure = message;
     // Every retry with a wrong secret fails a handshake, and that line does not name the cause.
     const isVague = fields["event"] === "handshake-failed" && this.lastWarning !== "";
     // An outage says more than the warnings that it causes.

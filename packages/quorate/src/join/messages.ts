@@ -4,16 +4,29 @@
 
 import type { MessagePort, Worker } from "node:worker_threads";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
-import type { FailureReason } from "@quorate/foundation/log-events";
 import { systemClock } from "@quorate/foundation/system-clock";
 import type { LogLevel, Server } from "@quorate/server";
 import type { ClusterStatus } from "./cluster-status.ts";
+import type { JoinErrorCode } from "./join-error.ts";
+
+/** Where a temporary replica finds its directory again. */
+export type Place = {
+  readonly folder: string;
+  /** Everything that two processes must have in common to be the same replica. It includes the secret. */
+  readonly key: string;
+  /** The file name of the application's entry. */
+  readonly program: string;
+};
 
 /** What the thread is started with. */
 export type ThreadData = {
+  /** `dataDir` is empty for a client, and if it follows from `place`. */
   readonly settings: StartServerSettings & { readonly dataDir: string; readonly name: string };
-  /** Whether `dataDir` is a temporary directory. */
   readonly isTemporary: boolean;
+  readonly isClientOnly: boolean;
+  readonly place: Place | null;
+  /** Shared memory, which the thread sets to 1 when it ends. */
+  readonly ended: Int32Array;
 };
 
 /** The application's part of a call. `consumed` returns flow-control credit for responses. `peer` is the origin of a relayed call. */
@@ -43,12 +56,14 @@ export type CallResponse = { readonly id: number } & (
 /** What the application's schedules add to the member's metrics. */
 export type ScheduleSample = Parameters<Server["schedules"]["note"]>[0];
 
-/** `depart` begins the handover, and `stop` follows when the application has made its last call. */
+/** `depart` begins the handover, and `stop` follows when the application has made its last call. `exit` stands for both. `give-up` precedes the stop of a failed start. */
 export type ToThread =
   | CallRequest
   | { readonly kind: "depart"; readonly isPermanent: boolean }
   | { readonly kind: "schedule"; readonly sample: ScheduleSample }
-  | { readonly kind: "stop" };
+  | { readonly kind: "stop" }
+  | { readonly kind: "exit" }
+  | { readonly kind: "give-up" };
 
 export type FromThread =
   | CallResponse
@@ -60,8 +75,9 @@ export type FromThread =
     }
   | { readonly kind: "ready"; readonly urls: readonly string[] }
   | { readonly kind: "health"; readonly status: ClusterStatus }
+  | { readonly kind: "unsaved"; readonly dataDir: string; readonly message: string }
   | { readonly kind: "kept-vote"; readonly message: string }
-  | { readonly kind: "failed"; readonly reason: FailureReason; readonly message: string };
+  | { readonly kind: "failed"; readonly reason: JoinErrorCode; readonly message: string };
 
 /** Bytes before a gRPC message: a compression flag and the length. */
 export const prefixBytes = 5;

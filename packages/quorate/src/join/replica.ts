@@ -36,11 +36,16 @@ const refreshEveryMs = 1000;
 const noticeMs = 2000;
 /** How long a stop waits for the remaining times of the leases to be recorded. */
 const checkpointWaitMs = 1000;
+/** How long an exit waits for that, and for the calls of other processes. */
+const exitWaitMs = 200;
 /** Far less than any raise. While an entry is applied, the revision may be slightly ahead of the index. */
 const skipMin = 1000;
 
 export class Replica {
   readonly links: ServedLinks;
+  /** False once the member has stopped as a standby. */
+  mayHaveVote = true;
+  private isExiting = false;
   private readonly deps: ReplicaDeps;
   private readonly stopping = new AbortController();
   /** The member while it serves this process. */
@@ -92,6 +97,13 @@ export class Replica {
     this.isLeaving ??= isPermanent && !this.links.has("guest");
     if (this.client !== null) this.client.acceptsInvitations = false;
     this.member?.handover?.begin(this.isLeaving);
+  }
+
+  /** Like {@link stop}, for a process that exits and may be restarted: the handover is short, and the member stays listed. */
+  exit(): void {
+    this.isExiting = true;
+    this.member?.handover?.exit();
+    this.stop();
   }
 
   stop(): void {
@@ -158,6 +170,7 @@ export class Replica {
     this.member = member;
     this.readTokenFloor = () => 0;
     this.checkpointLeases = () => storeMember.checkpointLeases();
+    if (this.isExiting) member.handover?.exit();
     if (this.isLeaving !== null) member.handover?.begin(this.isLeaving);
     this.links.onSample = (sample) => server.schedules.note(sample);
     router.route(calls);
@@ -175,10 +188,12 @@ export class Replica {
     over.abort();
     if (signal.aborted) {
       this.handoverFailure = (await member.handover?.complete()) ?? null;
-      await this.links.dismiss();
+      const { voters, votersOutgoing } = member.status().config;
+      this.mayHaveVote = [...voters, ...votersOutgoing].includes(member.id);
+      await this.links.dismiss(this.isExiting ? exitWaitMs : undefined);
       const recorded = new AbortController();
       void this.checkpointing.then(() => recorded.abort());
-      await pause(clock, checkpointWaitMs, recorded.signal);
+      await pause(clock, this.isExiting ? exitWaitMs : checkpointWaitMs, recorded.signal);
     } else if (member.life?.peers === "older-cluster") {
       const status = withoutMember(member.life.explain("older-cluster"));
       this.publish({ ...status, reason: "older-cluster", holds: { hasYielded: true } }, []);

@@ -2,13 +2,16 @@
  * The program of `join`'s thread. It is a guest of the data directory's owner until it can be the owner. Only then does it load the server.
  */
 
+import { lstatSync } from "node:fs";
 import { parentPort, workerData } from "node:worker_threads";
 import { errorMessage, pause } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
 import type { CallLink, Note } from "./call-link.ts";
 import { CallRouter } from "./call-router.ts";
 import { withoutMember } from "./cluster-status.ts";
+import { JoinError } from "./join-error.ts";
 import { type FromThread, Outbox, type ThreadData, type ToThread } from "./messages.ts";
+import { isPrivate, ResumableDirectory } from "./resumable-directory.ts";
 import type { OwnerContext } from "./run-owner.ts";
 import { SharedDirectory } from "./shared-directory.ts";
 import { Upstream } from "./upstream.ts";
@@ -21,18 +24,21 @@ const silentPingsMax = 3;
 
 if (parentPort === null) throw new Error("this file runs only as the thread of join()");
 const data = workerData as ThreadData;
-const { dataDir, name } = data.settings;
+const { name } = data.settings;
 const outbox = new Outbox<FromThread>(parentPort);
 const router = new CallRouter(systemClock);
 const application = router.connect((response) => outbox.send(response));
-const directory = new SharedDirectory(dataDir);
+const resumable = data.place && new ResumableDirectory(data.place);
+let directory = new SharedDirectory(data.settings.dataDir);
+const exiting = new AbortController();
 const stopping = new AbortController();
 const departure = Promise.withResolvers<boolean>();
 const context: OwnerContext = {
   ...data,
   outbox,
   router,
-  directory,
+  resumable,
+  exit: exiting.signal,
   departure: departure.promise,
   signal: stopping.signal,
   samples: { send: () => undefined },
@@ -43,21 +49,41 @@ parentPort.on("message", (requests: readonly ToThread[]) => {
   for (const request of requests) {
     // The replica must see a departure before the stop that follows it.
     if (request.kind === "stop") queueMicrotask(() => stopping.abort());
-    else if (request.kind === "depart") departure.resolve(request.isPermanent);
+    else if (request.kind === "exit") exit();
+    else if (request.kind === "give-up") {
+      if (resumable?.isResumed === true) exit();
+    } else if (request.kind === "depart") departure.resolve(request.isPermanent);
     else if (request.kind === "schedule") context.samples.send(request.sample);
     else application.receive(request);
   }
 });
 
+process.on("exit", () => {
+  Atomics.store(data.ended, 0, 1);
+  Atomics.notify(data.ended, 0);
+});
+
+function exit(): void {
+  application.close();
+  queueMicrotask(() => {
+    exiting.abort();
+    stopping.abort();
+  });
+}
+
 /** Runs until the application stops the member, and then ends the thread. */
 export async function runMember(): Promise<void> {
   try {
-    if (!directory.exists) await (await loadOwner()).prepare(context);
-    if (await untilOwner()) await (await loadOwner()).runOwner(context);
+    if (data.isClientOnly)
+      await (await import("./run-client.ts")).runClient(data, router, outbox, stopping.signal);
+    else {
+      if (resumable === null && !directory.exists) await (await loadOwner()).prepare(context);
+      if (await untilOwner()) await (await loadOwner()).runOwner(context, directory);
+    }
   } catch (error) {
     outbox.send({
       kind: "failed",
-      reason: (await loadOwner()).reasonOf(error),
+      reason: error instanceof JoinError ? error.code : (await loadOwner()).reasonOf(error),
       message: errorMessage(error),
     });
   }
@@ -71,7 +97,7 @@ export async function runMember(): Promise<void> {
 async function untilOwner(): Promise<boolean> {
   const { signal } = stopping;
   for (let servedAtMs = systemClock.now(); !signal.aborted; await pause(systemClock, retryMs, signal)) {
-    if (await directory.tryToOwn()) return true;
+    if (await tryToOwn()) return true;
     if (await visit()) servedAtMs = systemClock.now();
     else if (systemClock.now() - servedAtMs > unreachableMsMax)
       throw inUse("a process that cannot be reached through the socket in its folder share");
@@ -79,14 +105,39 @@ async function untilOwner(): Promise<boolean> {
   return false;
 }
 
+async function tryToOwn(): Promise<boolean> {
+  if (resumable === null) return directory.tryToOwn();
+  await directory.release();
+  directory = new SharedDirectory(resumable.choose());
+  const inode = (): number | undefined => lstatSync(directory.dataDir, { throwIfNoEntry: false })?.ino;
+  const chosen = inode();
+  // Its owner may remove the directory meanwhile.
+  const isSame = (): boolean => isPrivate(directory.dataDir) && inode() === chosen;
+  try {
+    return (await directory.tryToOwn()) && isSame();
+  } catch (error) {
+    if (isSame()) throw error;
+    return false;
+  }
+}
+
 /** Uses the owner's member until one of the two processes stops. Resolves to whether the owner has responded. */
 async function visit(): Promise<boolean> {
   const socket = await directory.connect();
   if (socket === null) return false;
+  if (resumable?.mayVisit() === false) {
+    socket.destroy();
+    return true;
+  }
   let owner = null as string | null;
   let status = withoutMember("this replica is starting");
   const upstream: Upstream = new Upstream(socket, router, (note: Note) => {
-    owner = note.name ?? owner;
+    if (resumable !== null && owner === null && note.urls === undefined) {
+      const message = `waiting for ${note.name}, which another process runs with the same options; a separate replica needs its own port`;
+      outbox.send({ kind: "log", level: "info", message, fields: { event: "join-waiting" } });
+    }
+    // A resumable directory belongs to one name, except for its random suffix.
+    owner = resumable === null ? (note.name ?? owner) : name;
     if (owner !== name) return upstream.end();
     status = note.status ?? status;
     outbox.send({ kind: "health", status });
@@ -117,7 +168,7 @@ function watchOwner(link: CallLink): () => void {
     link.hasHeard = false;
     link.note({});
     if (silentPings !== silentPingsMax) return;
-    const message = `the process that owns ${dataDir} does not respond; resume it, or end it so that this one takes over`;
+    const message = `the process that owns ${directory.dataDir} does not respond; resume it, or end it so that this one takes over`;
     outbox.send({ kind: "log", level: "warn", message, fields: { event: "members-needed" } });
     outbox.send({ kind: "health", status: withoutMember(message) });
   }, pingEveryMs);
@@ -125,5 +176,5 @@ function watchOwner(link: CallLink): () => void {
 }
 
 function inUse(user: string): Error {
-  return Object.assign(new Error(`${dataDir} is in use by ${user}`), { code: "locked" });
+  return Object.assign(new Error(`${directory.dataDir} is in use by ${user}`), { code: "locked" });
 }

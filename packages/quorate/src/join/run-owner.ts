@@ -18,15 +18,19 @@ import { makeNodeHost, readMemberIdentityOn } from "@quorate/member/node";
 import { defaultMemoryBudgetBytes, loggerFor, type ServerLog } from "@quorate/server";
 import { DataPaths } from "@quorate/storage";
 import type { CallRouter } from "./call-router.ts";
+import { removeAbandoned, removeSetAside } from "./clean-up.ts";
 import type { ReplicaStatus } from "./cluster-status.ts";
 import type { FromThread, Outbox, ScheduleSample, ThreadData } from "./messages.ts";
 import { Replica, type ReplicaDeps } from "./replica.ts";
+import type { ResumableDirectory } from "./resumable-directory.ts";
 import type { SharedDirectory } from "./shared-directory.ts";
 
 export type OwnerContext = ThreadData & {
   readonly outbox: Outbox<FromThread>;
   readonly router: CallRouter;
-  readonly directory: SharedDirectory;
+  readonly resumable: ResumableDirectory | null;
+  /** Aborted just before `signal` if the process exits. */
+  readonly exit: AbortSignal;
   /** Resolves when the application begins to close, to whether the member leaves for good. */
   readonly departure: Promise<boolean>;
   /** Aborted when the application needs the member no more. */
@@ -38,9 +42,30 @@ export type OwnerContext = ThreadData & {
 /** Marks the data of a member that was started without peers. It is part of the stored format. */
 const standaloneToken = "quorate-standalone";
 const remindEveryMs = 1000;
+const cleanUpEveryMs = 600_000;
+
+/** What decides whether a temporary directory is still needed when its replica has ended. */
+type Run = {
+  wasReady: boolean;
+  hasVote: boolean;
+  hadGuests: boolean;
+  areAllTemporary: boolean;
+  /** Whether it has closed during an outage, or could not hand over. */
+  isStranded: boolean;
+  /** Why it may have the only copy of writes that belong in the archive. */
+  uploadFailure: string | null;
+};
 
 const events = new EventLog([]);
 const recent = new RecentLines();
+const run: Run = {
+  wasReady: false,
+  hasVote: true,
+  hadGuests: false,
+  areAllTemporary: true,
+  isStranded: false,
+  uploadFailure: null,
+};
 
 /** Creates the directories. @throws Error that names the directory and the remedy */
 export function prepare({ settings }: OwnerContext): Promise<void> {
@@ -52,14 +77,55 @@ export function reasonOf(error: unknown): FailureReason {
 }
 
 /** Runs the replica until the application stops it. Throws the error of a failed start or a failed member. */
-export async function runOwner(context: OwnerContext): Promise<void> {
-  const { settings, isTemporary, outbox, router, directory, signal } = context;
+export async function runOwner(context: OwnerContext, directory: SharedDirectory): Promise<void> {
+  const { settings, isTemporary, resumable, outbox } = context;
+  const { dataDir } = directory;
+  const warn = (message: string): void =>
+    outbox.send({ kind: "log", level: "warn", message, fields: { event: "configuration-warning" } });
+  const name = (await resumable?.adopt(settings.name, warn)) ?? settings.name;
+  let failure: FailureReason | null = null;
+  try {
+    await runReplica({ ...context, settings: { ...settings, dataDir, name } }, directory);
+  } catch (error) {
+    failure = reasonOf(error);
+    throw error;
+  } finally {
+    resumable?.noteEnd(failure);
+    if (isTemporary && run.uploadFailure !== null && !run.hadGuests)
+      outbox.send({ kind: "unsaved", dataDir, message: run.uploadFailure });
+    else if (
+      resumable !== null &&
+      !(isNeeded(context, resumable, failure !== null) && (await resumable.hasData()))
+    )
+      // A neighbor removes what is left.
+      await directory.remove().catch(() => undefined);
+  }
+}
+
+/** Whether a later process should find the data. */
+function isNeeded(
+  { settings, exit }: OwnerContext,
+  resumable: ResumableDirectory,
+  hasFailed: boolean,
+): boolean {
+  if (exit.aborted || run.uploadFailure !== null) return true;
+  if (!run.wasReady) return resumable.isResumed;
+  if (hasFailed || (run.hasVote && (run.hadGuests || resumable.isBorrowed))) return true;
+  // Where no survivor continues by itself, its data would keep the next replicas from starting.
+  const recovers =
+    settings.archive === undefined && settings.autopilot?.recoverAfterMs !== Number.POSITIVE_INFINITY;
+  return run.isStranded && run.areAllTemporary && recovers;
+}
+
+async function runReplica(context: OwnerContext, directory: SharedDirectory): Promise<void> {
+  const { settings, isTemporary, resumable, outbox, router, signal } = context;
+  const { dataDir } = settings;
   useJoinTerms();
   const log = openLog(context);
   const write = loggerFor(log);
   await prepare(context);
   await checkDataDirectory(context);
-  let isReady = false;
+  let isAvailable = false;
   let outage = "";
   const replica = new Replica({
     ...{ name: settings.name, isTemporary, clock: systemClock, router },
@@ -68,7 +134,9 @@ export async function runOwner(context: OwnerContext): Promise<void> {
     stableMs: settings.autopilot?.stableMs ?? autopilotTimingDefault.stableMs,
     start: (options) => startServer(context, log, options),
     onReady(urls) {
-      isReady = true;
+      run.wasReady = true;
+      resumable?.noteReady();
+      if (resumable?.isResumed === true) void removeSetAside(dataDir, "all");
       outbox.send({ kind: "ready", urls });
       // After the message has left, so that the application does not wait for this.
       setImmediate(saveCodeCache);
@@ -76,22 +144,42 @@ export async function runOwner(context: OwnerContext): Promise<void> {
     onStatus(status) {
       const message = status.state === "unavailable" && status.members.some(isDown) ? status.message : "";
       if (message !== "" && message !== outage)
-        write(isReady ? "members-needed" : "join-waiting", message, { error: message });
+        write(run.wasReady ? "members-needed" : "join-waiting", message, {
+          error: message,
+          ...(resumable && { dataDir }),
+        });
       outage = message;
+      if (status.members.length > 0) run.areAllTemporary = status.members.every((one) => one.isTemporary);
+      isAvailable = status.state !== "unavailable";
       outbox.send({ kind: "health", status });
     },
   });
-  if (isTemporary) void directory.removeAbandoned();
-  else {
+  if (isTemporary) {
+    void removeAbandoned(dataDir);
+    setInterval(() => {
+      void removeAbandoned(dataDir);
+      if (isAvailable) void removeSetAside(dataDir, "old");
+    }, cleanUpEveryMs);
+  }
+  if (!isTemporary || resumable !== null) {
     const error = await directory.listen((socket) => replica.links.accept(socket, "guest"));
     if (error !== null)
       write("configuration-note", `other processes cannot share this member: ${error.message}`);
   }
   context.samples.send = (sample) => replica.links.onSample(sample);
-  void context.departure.then((isPermanent) => replica.depart(isPermanent));
-  signal.addEventListener("abort", () => replica.stop());
+  void context.departure.then((isPermanent) => {
+    run.isStranded = !isAvailable;
+    replica.depart(isPermanent);
+  });
+  context.exit.addEventListener("abort", () => replica.exit());
+  signal.addEventListener("abort", () => {
+    run.hadGuests = replica.links.has("guest");
+    replica.stop();
+  });
   if (signal.aborted) return;
   const message = await replica.run();
+  run.hasVote = replica.mayHaveVote;
+  run.isStranded ||= message !== null;
   if (message !== null) outbox.send({ kind: "kept-vote", message });
 }
 
@@ -100,7 +188,7 @@ function isDown({ state }: ReplicaStatus): boolean {
 }
 
 async function startServer(
-  { settings }: OwnerContext,
+  { settings, resumable }: OwnerContext,
   log: ServerLog,
   options: Parameters<ReplicaDeps["start"]>[0],
 ): ReturnType<ReplicaDeps["start"]> {
@@ -122,6 +210,7 @@ async function startServer(
       },
       onMember(member) {
         events.name(() => member.members(), "another member");
+        resumable?.noteOpened();
         options.onMember(member);
       },
       onStoreEvent: (event) => events.take({ source: "store", event }),
@@ -136,6 +225,7 @@ function openLog({ settings, outbox }: OwnerContext): ServerLog {
   const log: ServerLog = {
     write(level, message, fields = {}) {
       if (level === "debug") return;
+      if (fields["event"] === "archive-failed" && fields["lastCopy"] === true) run.uploadFailure = message;
       const head = {
         level,
         time: new Date().toISOString(),

@@ -19,6 +19,7 @@ export class ServedLinks {
   /** The links whose callers have spoken, in the order in which they are invited. */
   private readonly links = new Map<CallLink, LinkKind>();
   private readonly all = new Set<CallLink>();
+  private readonly declining = new WeakSet<CallLink>();
   private state: Note = {};
   private isDismissing = false;
   private count = 0;
@@ -39,6 +40,7 @@ export class ServedLinks {
       if (message.kind === "note") {
         link.note(this.links.has(link) ? {} : this.greeting());
         this.links.set(link, kind);
+        if (message.note.declinesInvitations === true) this.declining.add(link);
         if (kind === "guest" && message.note.sample !== undefined) this.onSample(message.note.sample);
       } else if (message.kind !== "status") caller.receive(message);
     });
@@ -59,7 +61,7 @@ export class ServedLinks {
 
   /** Invites the clients in turn to become a member. */
   invite(): void {
-    const [link] = [...this.links].find(([, kind]) => kind === "client") ?? [];
+    const [link] = [...this.links].find(([one, kind]) => kind === "client" && !this.declining.has(one)) ?? [];
     if (link === undefined) return;
     link.note({ isInvited: true });
     this.links.delete(link);
@@ -67,12 +69,12 @@ export class ServedLinks {
   }
 
   /** Resolves when the callers have finished their calls and left. */
-  async dismiss(): Promise<void> {
+  async dismiss(timeoutMs = 1.5 * retirementMs): Promise<void> {
     this.isDismissing = true;
     this.publish({ isDismissed: true });
     const left = new AbortController();
     void Promise.all([...this.all].map(({ closed }) => closed)).then(() => left.abort());
-    await pause(this.clock, 1.5 * retirementMs, left.signal);
+    await pause(this.clock, timeoutMs, left.signal);
     for (const link of this.all) link.close();
   }
 

@@ -4,26 +4,26 @@
  * closes. The kernel releases the lock however the owner ends.
  */
 
-import { createHash } from "node:crypto";
+import { createHash, randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { DataPaths, DiskError, type DiskLock, NodeDisk } from "@quorate/storage";
-import { temporaryPrefix } from "./join-options.ts";
+import { resumablePrefix } from "./resumable-directory.ts";
 
 /** A socket's path is limited to about this length on every system. */
 const socketPathBytesMax = 100;
-/** The file that shows that a temporary directory has had an owner. */
-const markName = "owned";
 
 export class SharedDirectory {
+  readonly dataDir: string;
   private readonly folder: string;
   private lock: DiskLock | null = null;
   private socketPath: string | null = null;
+  private descriptor: number | null = null;
   private closeSocket = (): void => undefined;
 
   constructor(dataDir: string) {
+    this.dataDir = dataDir;
     this.folder = new DataPaths({ dataDir }).shareDir;
   }
 
@@ -70,27 +70,22 @@ export class SharedDirectory {
 
   /** The socket's file is removed first, while it cannot be a successor's. */
   async release(): Promise<void> {
+    const { lock, descriptor } = this;
     this.closeSocket();
-    await this.lock?.release();
+    [this.lock, this.descriptor, this.socketPath] = [null, null, null];
+    if (descriptor !== null) fs.closeSync(descriptor);
+    await lock?.release();
   }
 
-  /** Marks this directory as a temporary one in use, and removes those whose owners were killed. Never rejects. */
-  async removeAbandoned(): Promise<void> {
-    await fs.promises.writeFile(join(this.folder, markName), "").catch(() => undefined);
-    for (const name of await fs.promises.readdir(tmpdir()).catch(() => [])) {
-      if (!name.startsWith(temporaryPrefix)) continue;
-      const path = join(tmpdir(), name);
-      const other = new SharedDirectory(path);
-      try {
-        const stats = fs.lstatSync(path);
-        const isOurs = stats.isDirectory() && stats.uid === (process.getuid?.() ?? stats.uid);
-        if (!isOurs || !fs.existsSync(join(other.folder, markName)) || !(await other.tryToOwn())) continue;
-        await other.release();
-        await fs.promises.rm(path, { recursive: true, force: true });
-      } catch {
-        // Its owner, or another successor, has just removed it.
-      }
-    }
+  /** Releases and deletes a temporary directory. It is renamed under the lock, so that no successor finds a part of it. */
+  async remove(): Promise<void> {
+    const doomed = join(dirname(this.dataDir), `${resumablePrefix}removed-${randomBytes(6).toString("hex")}`);
+    this.closeSocket();
+    // Windows cannot rename a directory that has open files.
+    if (process.platform === "win32") await this.release();
+    fs.renameSync(this.dataDir, doomed);
+    await this.release();
+    await fs.promises.rm(doomed, { recursive: true, force: true, maxRetries: 3 });
   }
 
   private path(): string {
@@ -103,8 +98,10 @@ export class SharedDirectory {
     if (process.platform === "win32")
       return `\\\\.\\pipe\\quorate-${createHash("sha256").update(fs.realpathSync.native(this.folder)).digest("hex")}`;
     if (Buffer.byteLength(path) <= socketPathBytesMax) return path;
-    // The descriptor is closed with the thread.
-    if (process.platform === "linux") return `/proc/self/fd/${fs.openSync(this.folder, "r")}/socket`;
+    if (process.platform === "linux") {
+      this.descriptor = fs.openSync(this.folder, "r");
+      return `/proc/self/fd/${this.descriptor}/socket`;
+    }
     throw new Error(`${path} is longer than the ${socketPathBytesMax} bytes that a socket allows`);
   }
 }

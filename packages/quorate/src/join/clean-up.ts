@@ -1,0 +1,63 @@
+/**
+ * Removes what temporary replicas leave behind: directories without an owner, and data that were set aside.
+ */
+
+import * as fs from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { DataPaths } from "@quorate/storage";
+import { isPrivate, namesIn, resumablePrefix, vacantName } from "./resumable-directory.ts";
+import { SharedDirectory } from "./shared-directory.ts";
+import { randomPrefix } from "./temporary-directory.ts";
+
+/** Far longer than a supervisor waits between two restarts. */
+const keptMs = 3_600_000;
+
+/**
+ * Removes the abandoned directories beside the own one. The time of a resumable one counts from when it was first found without an
+ * owner, because all owners may be about to return after a long outage of the host. Never rejects.
+ */
+export async function removeAbandoned(own: string): Promise<void> {
+  if (basename(own).startsWith(randomPrefix))
+    await fs.promises.writeFile(ownedMark(own), "").catch(() => undefined);
+  for (const name of await fs.promises.readdir(dirname(own)).catch(() => [])) {
+    const path = join(dirname(own), name);
+    const vacantMark = join(path, vacantName);
+    const isRandom = name.startsWith(randomPrefix);
+    if (path === own || !(isRandom || name.startsWith(resumablePrefix)) || !isPrivate(path)) continue;
+    const other = new SharedDirectory(path);
+    try {
+      const isDue = (): boolean =>
+        isRandom ? fs.existsSync(ownedMark(path)) : ageMs(vacantMark, "mtimeMs") > keptMs;
+      if ((!isDue() && (isRandom || fs.existsSync(vacantMark))) || !(await other.tryToOwn())) continue;
+      if (isDue()) await other.remove();
+      else fs.writeFileSync(vacantMark, "");
+    } catch {
+      // Its owner, or another neighbor, has just removed it.
+    } finally {
+      await other.release().catch(() => undefined);
+    }
+  }
+}
+
+/** Call only while the member serves. Never rejects. */
+export async function removeSetAside(dataDir: string, which: "all" | "old"): Promise<void> {
+  const paths = [dataDir, new DataPaths({ dataDir }).logDir].flatMap((folder) =>
+    namesIn(folder).flatMap((name) => (/^(?:removed|damaged)-/.test(name) ? join(folder, name) : [])),
+  );
+  for (const path of paths)
+    if (which === "all" || ageMs(path, "ctimeMs") > keptMs)
+      await fs.promises.rm(path, { recursive: true, force: true }).catch(() => undefined);
+}
+
+/** The file that shows that a random directory has had an owner. */
+function ownedMark(dataDir: string): string {
+  return join(new DataPaths({ dataDir }).shareDir, "owned");
+}
+
+function ageMs(path: string, since: "mtimeMs" | "ctimeMs"): number {
+  try {
+    return Date.now() - fs.statSync(path)[since];
+  } catch {
+    return 0;
+  }
+}

@@ -1,0 +1,203 @@
+/**
+ * A temporary replica's directory that outlives its process, so that a restart in the same place continues as the same member.
+ *
+ * Its name is `quorate-replica-KEY-N`. KEY is a slow hash of the deployment and the place. N passes over what other users have created,
+ * and over the directories of running replicas that differ only in their network namespace.
+ */
+
+import { pbkdf2Sync } from "node:crypto";
+import * as fs from "node:fs";
+import { join } from "node:path";
+import { DataDirectory, DataPaths, NodeDisk } from "@quorate/storage";
+import type { JoinErrorCode } from "./join-error.ts";
+import type { Place } from "./messages.ts";
+import { removeTree, unusableFolder, uselessDataCodes } from "./temporary-directory.ts";
+
+export const resumablePrefix = "quorate-replica-";
+/** A neighbor creates this file when it finds no owner, and the next owner removes it. */
+export const vacantName = "vacant";
+
+/** The file `replica.json`. Only the owner writes it. */
+type OwnerRecord = {
+  readonly name: string;
+  /** The program that has created the data. */
+  readonly program: string;
+  /** The network namespace of the latest owner. */
+  readonly network: string;
+  /** The weighted number of failures that the data may have caused, since the replica was last ready. */
+  readonly failures: number;
+};
+
+const recordName = "replica.json";
+/** A kill during the start counts as one, because it rarely has to do with the data. */
+const failuresMax = 12;
+const reportedFailure = 4;
+const hashRounds = 10_000;
+
+export class ResumableDirectory {
+  /** The result of the latest {@link choose}. */
+  path = "";
+  /** Whether the directory had a member's data when this process became its owner. */
+  isResumed = false;
+  /** Whether those data are another process's, which may want them back. */
+  isBorrowed = false;
+  private readonly place: Place;
+  private readonly prefix: string;
+  private readonly network = networkNamespace();
+  private readonly foreign = new Set<string>();
+  private record: OwnerRecord | null = null;
+  private failures = 0;
+  private isOpened = false;
+
+  constructor(place: Place) {
+    this.place = place;
+    this.prefix = `${resumablePrefix}${pbkdf2Sync(place.key, resumablePrefix, hashRounds, 16, "sha256").toString("hex", 0, 8)}-`;
+  }
+
+  /** Finds or creates the directory to own or to visit. @throws JoinError */
+  choose(): string {
+    const { folder } = this.place;
+    const isUsable = (path: string): boolean => !this.foreign.has(path) && isPrivate(path);
+    const existing = namesIn(folder)
+      .filter((name) => name.startsWith(this.prefix))
+      .map((name) => join(folder, name))
+      .filter(isUsable);
+    let chosen = existing.find((path) => readRecord(path)?.network === this.network) ?? existing[0];
+    for (let number = 0; chosen === undefined; number++) {
+      const path = join(folder, this.prefix + number);
+      try {
+        fs.mkdirSync(path, { mode: 0o700 });
+        chosen = path;
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw unusableFolder(folder, error);
+        if (isUsable(path)) chosen = path;
+      }
+    }
+    this.path = chosen;
+    return chosen;
+  }
+
+  /** Call while another process owns the directory. If that is a separate replica, the directory is not chosen again. */
+  mayVisit(): boolean {
+    const isSamePlace = (readRecord(this.path)?.network ?? this.network) === this.network;
+    if (isSamePlace) this.isBorrowed = true;
+    else this.foreign.add(this.path);
+    return isSamePlace;
+  }
+
+  /** Call as the new owner. Deletes data that cannot be resumed, and returns the member's name. */
+  async adopt(newName: string, warn: (message: string) => void): Promise<string> {
+    const { path, network, place } = this;
+    const found = readRecord(path);
+    const contents = await this.read();
+    const isExcluded = contents?.verdict === "copy" || contents?.verdict === "replaced";
+    const isUseless = contents === null || isExcluded || (found?.failures ?? 0) >= failuresMax;
+    // A join record alone could bind this replica to founders that are gone.
+    this.isResumed = !isUseless && contents.hasLog;
+    if (isUseless) warn(`the data in ${path} cannot be resumed, so this replica starts without them`);
+    const { shareDir } = new DataPaths({ dataDir: path });
+    for (const name of this.isResumed ? [vacantName] : namesIn(path))
+      if (join(path, name) !== shareDir && name !== recordName) removeTree(join(path, name));
+    const { name = newName, program = place.program, failures = 0 } = (this.isResumed && found) || {};
+    this.isBorrowed ||= program !== place.program;
+    this.record = { name, program, network, failures };
+    this.failures = failures;
+    // Damage can kill the process while it opens the data, so the start counts as failed until then.
+    this.save(failures + 1);
+    return name;
+  }
+
+  noteOpened(): void {
+    this.isOpened = true;
+    this.save(this.failures);
+  }
+
+  noteReady(): void {
+    this.failures = 0;
+    this.save(0);
+  }
+
+  /** `failure` is null after a stop. Wrong options and a busy port say nothing about the data. */
+  noteEnd(failure: JoinErrorCode | null): void {
+    const isSuspect =
+      failure === "disk-full" || failure === "io-error" || (failure === "other" && this.isOpened);
+    this.save(
+      failure !== null && uselessDataCodes.includes(failure)
+        ? failuresMax
+        : this.failures + (isSuspect ? reportedFailure : 0),
+    );
+  }
+
+  async hasData(): Promise<boolean> {
+    return (await this.read())?.hasLog !== false;
+  }
+
+  /** Null if the directory is damaged. @throws DiskError */
+  private read(): Promise<Awaited<ReturnType<DataDirectory["read"]>> | null> {
+    return new DataDirectory(new NodeDisk(), { dataDir: this.path }).read().catch((error: unknown) => {
+      if ((error as NodeJS.ErrnoException).code === "corrupt") return null;
+      throw error;
+    });
+  }
+
+  /** Writes in place and at a fixed length, which also works on a full disk. */
+  private save(failures: number): void {
+    const text = JSON.stringify({ ...this.record, failures }).padEnd(1024);
+    try {
+      const file = fs.openSync(
+        join(this.path, recordName),
+        fs.constants.O_WRONLY | fs.constants.O_CREAT,
+        0o600,
+      );
+      try {
+        fs.ftruncateSync(file, fs.writeSync(file, text));
+      } finally {
+        fs.closeSync(file);
+      }
+    } catch {
+      // The member reports a failing disk. Without the record, it resumes under a new name.
+    }
+  }
+}
+
+/**
+ * Whether this is a directory of this user that no other can enter, and not a link to one. Kubernetes' `fsGroup` may open it to the
+ * group between two starts, so the mode is corrected.
+ */
+export function isPrivate(path: string): boolean {
+  try {
+    const stats = fs.lstatSync(path);
+    if (!stats.isDirectory() || process.geteuid === undefined) return stats.isDirectory();
+    if (stats.uid !== process.geteuid() || (stats.mode & 0o002) !== 0) return false;
+    if ((stats.mode & 0o077) !== 0) fs.chmodSync(path, 0o700);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Empty if the folder cannot be listed. */
+export function namesIn(folder: string): readonly string[] {
+  try {
+    return fs.readdirSync(folder);
+  } catch {
+    return [];
+  }
+}
+
+function readRecord(path: string): OwnerRecord | null {
+  try {
+    const record = JSON.parse(fs.readFileSync(join(path, recordName), "utf8")) as OwnerRecord;
+    return typeof record.name === "string" && Number.isInteger(record.failures) ? record : null;
+  } catch {
+    return null;
+  }
+}
+
+function networkNamespace(): string {
+  try {
+    return fs.readlinkSync("/proc/self/ns/net");
+  } catch {
+    return "";
+  }
+}

@@ -1,0 +1,72 @@
+/**
+ * The program of `join`'s thread with `clientOnly`. It has no directory and no port, and never asks for admission. It polls only while
+ * no member accepts its tunnel, because a last member waits for nodes that have polled it.
+ */
+
+import { completeSettings, peerAccess, peerAddress } from "@quorate/daemon/embedded";
+import { pause } from "@quorate/foundation";
+import { systemClock } from "@quorate/foundation/system-clock";
+import { clusterIdOf } from "@quorate/member";
+import { makeNodeHost, openDiscovery } from "@quorate/member/node";
+import { parseListenAddress, resolveName } from "@quorate/transport";
+import type { CallRouter } from "./call-router.ts";
+import { ClientRole } from "./client-role.ts";
+import type { FromThread, Outbox, ThreadData } from "./messages.ts";
+
+const pollEveryMs = 500;
+
+/** Runs until the signal is aborted. */
+export async function runClient(
+  data: ThreadData,
+  router: CallRouter,
+  outbox: Outbox<FromThread>,
+  signal: AbortSignal,
+): Promise<void> {
+  const settings = completeSettings(data.settings);
+  const { join: names = [], advertisePeerUrls, joinClusterId, clusterToken } = settings;
+  const host = makeNodeHost();
+  const listen = peerAddress(advertisePeerUrls[0] ?? "");
+  const discovery = openDiscovery(host, { ...peerAccess(settings), listen }, names, {
+    clusterId: joinClusterId ?? clusterIdOf(clusterToken),
+    memberId: 1 + host.random.below(2 ** 48),
+  });
+  const unserved = `this process has clientOnly, and no replica at ${names.join(", ")} serves it`;
+  let isReady = false;
+  const role = new ClientRole(router, systemClock, (status) => {
+    outbox.send({
+      kind: "health",
+      status: status.members.length > 0 ? status : { ...status, message: unserved },
+    });
+    if (isReady || status.state === "unavailable") return;
+    isReady = true;
+    outbox.send({ kind: "ready", urls: [] });
+  });
+  role.acceptsInvitations = false;
+  const search = async (): Promise<void> => {
+    const { port } = parseListenAddress(listen);
+    const listed = (await Promise.all(names.map((name) => resolveName(name, port).catch(() => [])))).flat();
+    // Clients begin at different members.
+    let addresses: readonly string[] = [...listed.splice(host.random.below(listed.length || 1)), ...listed];
+    for (let reported = ""; !signal.aborted; ) {
+      await role.act(addresses, discovery.openTunnel);
+      await pause(systemClock, pollEveryMs, signal);
+      addresses = role.members;
+      if (signal.aborted || router.hasDestination) continue;
+      const { statuses, failures } = await discovery.poll({ needsOneMember: true, isForeign: () => false });
+      const members = [...statuses].flatMap(([address, { stage }]) => (stage === "member" ? address : []));
+      if (members.length > 0) addresses = members;
+      const message = [
+        unserved,
+        ...failures.slice(0, 8).map(({ address, text }) => `${address}: ${text}`),
+      ].join("; ");
+      if (message !== reported)
+        outbox.send({ kind: "log", level: "info", message, fields: { event: "join-waiting" } });
+      reported = message;
+    }
+  };
+  // A look-up cannot be canceled.
+  if (!signal.aborted)
+    await Promise.race([search(), new Promise((resolve) => signal.addEventListener("abort", resolve))]);
+  role.end();
+  discovery.close();
+}

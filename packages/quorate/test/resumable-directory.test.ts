@@ -1,0 +1,119 @@
+/**
+ * Which directory a temporary replica gets, what it resumes, and what its neighbors remove.
+ */
+
+import assert from "node:assert/strict";
+import * as fs from "node:fs";
+import { basename, join } from "node:path";
+import { test } from "node:test";
+import { scratch } from "@quorate/testkit";
+import { removeAbandoned, removeSetAside } from "../src/join/clean-up.ts";
+import { type JoinOptions, placeOf, serverSettingsOf } from "../src/join/join-options.ts";
+import { ResumableDirectory } from "../src/join/resumable-directory.ts";
+import { SharedDirectory } from "../src/join/shared-directory.ts";
+
+const common = { peers: "a.test,b.test", expect: 3, secret: "a secret of some length" };
+const placeFor = (options: JoinOptions) => placeOf(options, serverSettingsOf(options));
+
+function choose(folder: string, options: JoinOptions = {}, program = "app.js"): ResumableDirectory {
+  const place = placeFor({ ...common, ...options }) ?? assert.fail();
+  const directory = new ResumableDirectory({ ...place, folder, program });
+  directory.choose();
+  return directory;
+}
+
+/** Adopts the directory, and leaves a log in it. */
+async function start(...args: Parameters<typeof choose>): Promise<ResumableDirectory> {
+  const directory = choose(...args);
+  await directory.adopt("first", () => undefined);
+  fs.mkdirSync(join(directory.path, "log"), { recursive: true });
+  fs.writeFileSync(join(directory.path, "log/identity"), "");
+  return directory;
+}
+
+test("a temporary directory belongs to one deployment and one place", (context) => {
+  const folder = scratch(context);
+  const { path } = choose(folder);
+  assert.equal(fs.statSync(path).mode & 0o777, 0o700);
+  assert.equal(choose(folder, { peers: ["b.test", "a.test"], expect: 5 }).path, path);
+  const others: JoinOptions[] = [
+    ...[{ secret: "another secret of some length" }, { peers: "a.test" }, { archive: "archive" }],
+    ...[{ port: 2381 }, { host: "127.0.0.2" }, { name: "other" }, { server: { clusterToken: "other" } }],
+  ];
+  for (const options of others) assert.notEqual(choose(folder, options).path, path);
+  assert.deepEqual([placeFor({}), placeFor({ ...common, port: 0 })], [null, null]);
+});
+
+test("a temporary directory passes over a link, a file, an open directory and another user's", (context) => {
+  const folder = scratch(context);
+  const obstacles = [
+    (path: string) => fs.symlinkSync(scratch(context), path),
+    (path: string) => fs.writeFileSync(path, ""),
+    (path: string) => fs.chmodSync(fs.mkdirSync(path, { recursive: true }) ?? "", 0o777),
+  ];
+  if (process.geteuid?.() === 0)
+    obstacles.push((path) => fs.chownSync(fs.mkdirSync(path, { recursive: true }) ?? "", 65_534, 65_534));
+  const taken = obstacles.map((create) => {
+    const { path } = choose(folder);
+    fs.rmdirSync(path);
+    create(path);
+    return path;
+  });
+  const { path } = choose(folder);
+  assert.equal(new Set([...taken, path]).size, taken.length + 1);
+  fs.unlinkSync(taken[0] ?? "");
+  assert.equal(choose(folder).path, path);
+});
+
+test("a running replica in another network namespace keeps its directory to itself", async (context) => {
+  const folder = scratch(context);
+  const { path } = await start(folder);
+  assert.equal(choose(folder).mayVisit(), true);
+  const record = join(path, "replica.json");
+  fs.writeFileSync(record, fs.readFileSync(record, "utf8").replace('"network":"', "$&other"));
+  const second = choose(folder);
+  assert.deepEqual([second.path, second.mayVisit(), second.choose() === path], [path, false, false]);
+});
+
+test("resumed data survive wrong options, and are dropped after repeated failures", async (context) => {
+  const folder = scratch(context);
+  const resumptions = async (end: (directory: ResumableDirectory) => void): Promise<number> => {
+    (await start(folder)).noteReady();
+    for (let count = 0; count < 13; count++) {
+      const directory = await start(folder);
+      if (!directory.isResumed) return count;
+      end(directory);
+    }
+    return Number.POSITIVE_INFINITY;
+  };
+  assert.equal(await resumptions((one) => one.noteEnd("other")), Number.POSITIVE_INFINITY);
+  assert.equal(await resumptions((one) => one.noteOpened()), Number.POSITIVE_INFINITY);
+  assert.equal(await resumptions(() => undefined), 12);
+  assert.equal(await resumptions((one) => one.noteEnd("disk-full")), 3);
+  assert.equal(await resumptions((one) => one.noteEnd("newer-format")), 1);
+  assert.equal(await resumptions(({ path }) => fs.writeFileSync(join(path, "log/replaced"), "")), 1);
+  assert.equal((await start(folder, {}, "migrate.js")).isBorrowed, true);
+  assert.equal((await start(folder)).isBorrowed, false);
+});
+
+test("a neighbor removes a directory an hour after it has found it without an owner", async (context) => {
+  const folder = scratch(context);
+  const [own = "", running = "", returned = "", abandoned = ""] = [1, 2, 3, 4].map(
+    (port) => choose(folder, { port }).path,
+  );
+  const owner = new SharedDirectory(running);
+  assert.equal(await owner.tryToOwn(), true);
+  await removeAbandoned(own);
+  await removeAbandoned(own);
+  for (const path of [returned, abandoned]) fs.utimesSync(join(path, "vacant"), 0, 0);
+  await start(folder, { port: 3 });
+  await removeAbandoned(own);
+  await owner.release();
+  assert.deepEqual(fs.readdirSync(folder), [own, running, returned].map((path) => basename(path)).toSorted());
+
+  fs.writeFileSync(join(returned, "log/removed-1f.identity"), "");
+  await removeSetAside(returned, "old");
+  assert.equal(fs.readdirSync(join(returned, "log")).length, 2);
+  await removeSetAside(returned, "all");
+  assert.deepEqual(fs.readdirSync(join(returned, "log")), ["identity"]);
+});

@@ -1,0 +1,175 @@
+/**
+ * Temporary replicas whose processes end without `close()`, and the scripts that run beside them.
+ */
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readdirSync, writeFileSync } from "node:fs";
+import { join as joinPath } from "node:path";
+import { type TestContext, test } from "node:test";
+import type { Worker } from "node:worker_threads";
+import { type JoinedCluster, type JoinOptions, join } from "@quorate/quorate";
+import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
+
+const log = { write: () => undefined };
+const drill = { skip: process.env["QUORATE_LONG_TESTS"] === undefined && "a drill" };
+
+/** Gives the test a temporary folder of its own. */
+async function makeDeployment(context: TestContext, expect: number) {
+  const clusters: JoinedCluster[] = [];
+  context.after(() => Promise.allSettled(clusters.map((one) => one.close())));
+  const [folder, ports, { TMPDIR }] = [scratch(context), await freePorts(expect), process.env];
+  context.after(() =>
+    TMPDIR === undefined ? delete process.env["TMPDIR"] : (process.env["TMPDIR"] = TMPDIR),
+  );
+  process.env["TMPDIR"] = folder;
+  const optionsOf = (at: number): JoinOptions => ({
+    ...{ peers: ports.map((port) => `127.0.0.1:${port}`), expect, secret: "a secret of some length" },
+    ...{ host: "127.0.0.1", port: ports[at] },
+    // No election on a busy machine: a write that meets one has an unknown outcome.
+    server: { electionMinMs: 1000, electionMaxMs: 2000 },
+  });
+  return {
+    folder,
+    directories: () => readdirSync(folder).filter((name) => name.startsWith("quorate-replica-")),
+    start: async (at: number, options: JoinOptions = {}): Promise<JoinedCluster> => {
+      const cluster = await join({ ...optionsOf(at), log, ...options });
+      clusters.push(cluster);
+      return cluster;
+    },
+    /** Runs replicas in one process, which writes a key, and runs `ending` when it gets a line. */
+    spawn: (numbers: readonly number[], ending: string, options: JoinOptions = {}): Subprocess => {
+      const program = `const { join } = await import(${JSON.stringify(import.meta.resolve("@quorate/quorate"))});
+        const all = ${JSON.stringify(numbers.map((at) => ({ ...optionsOf(at), ...options })))};
+        const [cluster] = await Promise.all(all.map(join));
+        await cluster.put("kept", "yes");
+        process.on("exit", () => console.log("own listener"));
+        process.stdin.once("data", () => { ${ending} });
+        console.log("ready");`;
+      return new Subprocess([process.execPath, "--input-type=module", "--eval", program], { test: context });
+    },
+  };
+}
+
+async function end(app: Subprocess): Promise<number | null> {
+  await app.line("ready");
+  app.write("");
+  const { code } = await app.ended;
+  assert.ok(app.stdout.includes("own listener"), app.output);
+  return code;
+}
+
+/** Starts a replica, writes a key, and kills its thread. Resolves to the names of the members. */
+async function crash(start: (at: number, options: JoinOptions) => Promise<JoinedCluster>): Promise<string[]> {
+  const failure = Promise.withResolvers<Error>();
+  const thread = once(process, "worker") as Promise<[Worker]>;
+  const cluster = await start(0, { onError: failure.resolve });
+  await cluster.put("kept", "yes");
+  const names = cluster.status().members.map(({ name }) => name);
+  await (await thread)[0].terminate();
+  await failure.promise;
+  return names;
+}
+
+test("when two of three replicas throw, the third continues, and they stay listed", async (context) => {
+  const { start, spawn, directories } = await makeDeployment(context, 3);
+  const app = spawn([0, 1], 'throw new Error("a bug")');
+  const third = await start(2, { recoverAfterMs: Number.POSITIVE_INFINITY });
+  assert.equal(await end(app), 1);
+  assert.match(app.output, /Error: a bug/);
+  assert.equal((await third.get("kept"))?.text(), "yes");
+  assert.deepEqual(
+    (await third.cluster.members())
+      .map(({ isLearner }) => Number(isLearner))
+      .toSorted((one, other) => one - other),
+    [0, 1, 1],
+  );
+  assert.equal(directories().length, 3);
+});
+
+test("when all replicas exit, they resume with their data", drill, async (context) => {
+  const { start, spawn } = await makeDeployment(context, 3);
+  assert.equal(await end(spawn([0, 1, 2], "process.exit(7)")), 7);
+  await assert.rejects(start(1, { startTimeoutMs: 500 }), { code: "timeout" });
+  const [first] = await Promise.all([start(0), start(1), start(2)]);
+  assert.equal((await first.get("kept"))?.text(), "yes");
+});
+
+test("an exit uploads the last writes to the archive", drill, async (context) => {
+  const archive = { url: scratch(context), autoRecover: true };
+  const { start, spawn } = await makeDeployment(context, 1);
+  await end(spawn([0], 'cluster.put("last", "yes").then(() => process.exit())', { archive }));
+  const next = await start(0, { archive, name: "without the directory" });
+  assert.equal((await next.get("last"))?.text(), "yes");
+});
+
+test("a killed replica resumes after a failed start, serves scripts, and is removed by close()", async (context) => {
+  const { start, directories } = await makeDeployment(context, 1);
+  const names = await crash(start);
+  await assert.rejects(start(0, { server: { heartbeatMs: 1 } }), /heartbeatMs/);
+  const app = await start(0);
+  for (const clientOnly of [false, true]) {
+    await using script = await start(0, { clientOnly });
+    assert.equal((await script.get("kept"))?.text(), "yes");
+    assert.equal(script.status().role, clientOnly ? "client" : "leader");
+  }
+  assert.deepEqual(
+    (await app.cluster.members()).map(({ name }) => name),
+    names,
+  );
+  assert.equal(directories().length, 1);
+  await app.close();
+  assert.deepEqual(directories(), []);
+});
+
+test("a script that outlives the only replica leaves the data for the next", drill, async (context) => {
+  const { start } = await makeDeployment(context, 1);
+  const [app, script] = [await start(0), await start(0)];
+  await app.put("kept", "yes");
+  await app.close();
+  assert.equal((await script.get("kept"))?.text(), "yes");
+  await script.close();
+  assert.equal((await (await start(0)).get("kept"))?.text(), "yes");
+});
+
+test("a replica whose directory is damaged beyond repair starts empty", drill, async (context) => {
+  const { start, folder, directories } = await makeDeployment(context, 1);
+  await crash(start);
+  for (const file of readdirSync(joinPath(folder, ...directories()), {
+    recursive: true,
+    withFileTypes: true,
+  }))
+    if (file.isFile()) writeFileSync(joinPath(file.parentPath, file.name), "damage".repeat(5000));
+  assert.equal(await (await start(0)).get("kept"), null);
+});
+
+test("a client waits for the replicas, says so, and follows them", drill, async (context) => {
+  const { start, directories } = await makeDeployment(context, 1);
+  const lines: string[] = [];
+  const starting = start(0, {
+    clientOnly: true,
+    log: { write: (_: string, line: string) => void lines.push(line) },
+  });
+  await until(() => lines.some((line) => /no replica at .* serves it; 127/.test(line)));
+  assert.deepEqual(directories(), []);
+  const [app, client] = await Promise.all([start(0), starting]);
+  await app.close();
+  await until(() => client.status().state === "unavailable");
+  await (await start(0)).put("next", "yes");
+  assert.equal((await client.get("next"))?.text(), "yes");
+});
+
+test("join() names the remedy for an unusable temporary folder, and for wrong options", async (context) => {
+  const { start } = await makeDeployment(context, 1);
+  process.env["TMPDIR"] = joinPath(import.meta.filename, "tmp");
+  const unusable = {
+    name: "JoinError",
+    code: "bad-configuration",
+    message: /ENOTDIR.* set TMPDIR or dataDir/,
+  };
+  await assert.rejects(join(), unusable);
+  await assert.rejects(start(0), unusable);
+  await assert.rejects(join({ clientOnly: true }), /clientOnly is set, but peers is missing/);
+  await assert.rejects(start(0, { clientOnly: "false" as never }), /true or false/);
+  await assert.rejects(start(0, { recoverAfterMs: 35 }), /recoverAfterMs must be .* or Infinity, not 35/);
+});
