@@ -122,7 +122,8 @@ export function serverSettingsOf(options: JoinOptions): StartServerSettings & { 
   checkTypes(options);
   checkObjects(options);
   const { expect, dataDir, secret, port, zone, clientPort, clientHost = "127.0.0.1", server = {} } = options;
-  const { recoverAfterMs } = options;
+  const { recoverAfterMs, startTimeoutMs } = options;
+  const times = { ...(recoverAfterMs && { recoverAfterMs }), ...(startTimeoutMs && { startTimeoutMs }) };
   const peers = readPeers(options);
   const hasTls = (server.peerTls ?? null) !== null;
   const isProtected = secret !== undefined || hasTls;
@@ -147,7 +148,7 @@ export function serverSettingsOf(options: JoinOptions): StartServerSettings & { 
     autoCompaction: { mode: "revision", retention: keptRevisions, onQuota: true },
     promptLeaseExpiry: true,
     ...server,
-    ...(recoverAfterMs !== undefined && { autopilot: { recoverAfterMs, ...server.autopilot } }),
+    ...(peers !== null && { autopilot: { ...times, ...server.autopilot } }),
     name: server.name ?? options.name ?? ownName,
     corsOrigins: server.corsOrigins ?? [],
     hostWhitelist: server.hostWhitelist ?? acceptedHosts(clientHost, server),
