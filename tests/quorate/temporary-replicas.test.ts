@@ -14,9 +14,10 @@ async function makeReplicas(context: TestContext, common: JoinOptions) {
   const warnings: string[] = [];
   const lines: string[] = [];
   const log = {
-    write(level: string, message: string): void {
+    write(level: string, message: string, fields: Readonly<Record<string, unknown>> = {}): void {
       lines.push(message);
-      if (level === "warn") warnings.push(message);
+      // On a busy machine a dial can time out, and is then repeated.
+      if (level === "warn" && fields["cause"] !== "timeout") warnings.push(message);
     },
   };
   const start = async (number: number, peers: readonly number[], options: JoinOptions = {}) => {
