@@ -154,6 +154,23 @@ scenario("voters that return with their directories follow the successor", async
   assert.ok(await next[0].client.get("later"));
 });
 
+scenario(
+  "a successor that returns after its predecessor has resumed gives way",
+  async (deployment, [a, b, c]) => {
+    for (const pod of [a, b]) deployment.crash(pod);
+    const relist = deployment.unlist([a, b]);
+    await assertWork(deployment, [c], "survivor");
+    deployment.crash(c);
+    relist();
+    const next = [deployment.restart(a, true), deployment.restart(b, true)] as const;
+    await assertWork(deployment, next, "empty");
+    await next[0].client.put("later", "");
+    const last = deployment.restart(c, true);
+    await assertWork(deployment, [last], "empty");
+    assert.ok(await last.client.get("later"));
+  },
+);
+
 scenario("silence alone stops no majority, and begins no successor", async (deployment, [a, b, c]) => {
   deployment.partition([c]);
   await deployment.round.sleep(recoveryMs);
