@@ -2,7 +2,7 @@
  * Runs one server after another, for as long as their members end in order to restart. `quorate serve`, `join()` and the simulator use it.
  */
 
-import type { MemberOutcome } from "@quorate/member";
+import { MemberError, type MemberOutcome } from "@quorate/member";
 import type { Server, ServerOptions } from "@quorate/server";
 
 /** Why a server ends. */
@@ -29,9 +29,15 @@ export type SupervisorDeps = {
 export async function supervise(deps: SupervisorDeps): Promise<Supervised> {
   while (deps.signal?.aborted !== true) {
     const result = await runOnce(deps);
-    if (result !== null && !(result.kind === "removed" && deps.rejoins === true)) return result;
+    if (result !== null && !(deps.rejoins === true && isRemoval(result))) return result;
   }
   return { kind: "stopped" };
+}
+
+/** A node that is removed before it has any data has no member yet, so its start fails. */
+function isRemoval(result: Supervised): boolean {
+  if (result.kind !== "start-failed") return result.kind === "removed";
+  return result.error instanceof MemberError && result.error.code === "removed";
 }
 
 /** Null if the member has asked for a restart. */

@@ -325,7 +325,7 @@ scenario("the revisions that a recovery skips end no hold", async (platform) => 
   client.singleton("kept", (hold) => void holds.push(hold), { ttlSeconds: 600 });
   await platform.round.sleep(6000);
   for (const { application } of group.splice(1)) application.kill();
-  await platform.round.sleep(10_000);
+  // These replicas are added by a leader that cannot commit, so its successor lists them as removed.
   await platform.deploy("new", 2, { hasArchive: true, group });
   assert.ok((await client.put("later", "")).revision > (holds[0]?.fencingToken ?? 0) + 1_000_000);
   assert.deepEqual(
