@@ -25,7 +25,7 @@ export {
   lockName,
   type OpenMode,
 } from "./disk/disk.ts";
-export { holdLock } from "./disk/lock-holder.ts";
+export { confirmLocks, holdLock } from "./disk/lock-holder.ts";
 export { MemoryDisk } from "./disk/memory-disk.ts";
 export type { CrashOptions, DiskOperation, InjectedFault, MemoryDiskOptions } from "./disk/memory-faults.ts";
 export type { Kept, UnsyncedChange } from "./disk/memory-inode.ts";

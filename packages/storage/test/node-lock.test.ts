@@ -19,7 +19,7 @@ const namespaces = { skip: spawnSync("unshare", [...container, "true"]).status !
 /** A program that prints whether it got the lock, and never releases it. */
 function contender(directory: string, onLocked = 'console.log("acquired")'): string {
   return `import("${new URL("../src/disk/node-disk.ts", import.meta.url).href}")
-    .then(({ NodeDisk }) => new NodeDisk().lock(${JSON.stringify(directory)}))
+    .then(({ NodeDisk }) => (globalThis.disk = new NodeDisk()).lock(${JSON.stringify(directory)}))
     .then(() => { ${onLocked} }, ({ code }) => console.log(code))`;
 }
 
@@ -108,4 +108,26 @@ test("a holder that was stalled while another container took its directory exits
   const lock = await disk.lock(directory).finally(() => holder.stdin.end());
   context.after(() => lock.release());
   assert.deepEqual(await once(holder, "exit"), [70, null]);
+});
+
+test("a stalled holder writes nothing after another container has used its directory", {
+  ...namespaces,
+  timeout: 30_000,
+}, async (context) => {
+  const directory = scratch(context);
+  const stall = `disk.open("data", "create").then((file) => {
+    fs.readFileSync("lock"); fs.writeSync(1, "read"); fs.readFileSync(0); file.write(Buffer.from("stale"), 0);
+  })`;
+  const holder = spawn("unshare", [...container, process.execPath, "-e", contender(directory, stall)], {
+    cwd: directory,
+  });
+  await once(holder.stdout, "data");
+  await disk
+    .lock(directory)
+    .then((lock) => lock.release())
+    .finally(() => holder.stdin.end());
+  assert.deepEqual(
+    [await once(holder, "exit"), readFileSync(join(directory, "data"), "utf8")],
+    [[70, null], ""],
+  );
 });

@@ -5,7 +5,7 @@
  * because it only has to outlive the process.
  */
 
-import { addressSpaceFor, DiskError, type DiskFile, type HostDisk } from "@quorate/storage";
+import { addressSpaceFor, confirmLocks, DiskError, type DiskFile, type HostDisk } from "@quorate/storage";
 import { StoreError } from "@quorate/store";
 import {
   checkLmdbPages,
@@ -30,6 +30,7 @@ export async function openLmdb(
       isDraft,
       disk: forDefragmentation(disk),
       addressSpace: addressSpaceFor,
+      beforeCommit: confirmLocks,
       ...more,
     });
     await makePrivate(disk, path);

@@ -7,7 +7,7 @@
  * 1. The name gives the holder's descriptor. If `/proc` shows it, the holder is alive, even if it is paused.
  * 2. If `/proc` would show it and does not, or the name is for another directory, the file is left over from a crash or a copy.
  * 3. Otherwise the contender keeps the kernel lock for a second. A holder that cannot take it again responds by touching its file.
- *    One that was stalled for all that time exits when it resumes.
+ *    One that was stalled for all that time exits when it resumes, before it writes again.
  *
  * A socket would need no waiting, but `fs.cp` fails on a directory that contains one.
  */
@@ -41,6 +41,13 @@ type Self = {
 let self: Self | null = null;
 /** The last thread that did not respond. A start that takes several of its locks waits only once. */
 let deadThread = "";
+/** For each lock of this thread, a function that renews it if that is overdue. */
+const confirmations = new Set<() => void>();
+
+/** Call before a write. After a stall, other work can run before the timer that would notice a lost directory. @internal */
+export function confirmLocks(): void {
+  for (const confirm of confirmations) confirm();
+}
 
 /**
  * Takes ownership of the kernel lock on a directory, and returns a lock that survives reading the directory.
@@ -92,13 +99,26 @@ class Holder {
   keep(): DiskLock {
     const clock = createSystemClock({ keepsAlive: false });
     const lockInode = this.lockInode();
+    let renewedAtMs = clock.now();
+    const isOverdue = (): boolean => clock.now() - renewedAtMs > responseWaitMs / 2;
+    const confirm = (): void => {
+      if (isOverdue()) renew();
+    };
     const renew = (): void => {
       const isRenewed = this.kernel.renew?.();
-      if (isRenewed === false) this.exitIfDisplaced(lockInode);
+      // During a stall, a contender may have come and gone.
+      if (isRenewed === false || (isRenewed === true && isOverdue())) this.exitIfDisplaced(lockInode);
       if (isRenewed !== true) this.touch();
-      this.cancelRenewal = clock.setTimer(renew, renewEveryMs);
+      renewedAtMs = clock.now();
+      cancelTimer();
+      cancelTimer = clock.setTimer(renew, renewEveryMs);
     };
-    this.cancelRenewal = clock.setTimer(renew, renewEveryMs);
+    let cancelTimer = clock.setTimer(renew, renewEveryMs);
+    confirmations.add(confirm);
+    this.cancelRenewal = () => {
+      confirmations.delete(confirm);
+      cancelTimer();
+    };
     let released: Promise<void> | null = null;
     return { release: () => (released ??= this.release()) };
   }

@@ -18,7 +18,7 @@ import {
   type OpenMode,
 } from "./disk.ts";
 import { lockFile } from "./kernel-lock.ts";
-import { holdLock } from "./lock-holder.ts";
+import { confirmLocks, holdLock } from "./lock-holder.ts";
 
 /**
  * Bytes of zeros per write while preallocating. Linux caches a write in pages of up to its size, and each later write to such a
@@ -91,6 +91,7 @@ export function renameFile(from: string, to: string): Promise<void> {
 
 async function retryWhileShared(attempt: () => Promise<void>): Promise<void> {
   for (const delayMs of sharingRetryDelaysMs) {
+    confirmLocks();
     try {
       return await attempt();
     } catch (error) {
@@ -283,6 +284,7 @@ class NodeFile implements DiskFile {
         if (error !== null) return reject(diskError(this.path, error));
         written += count;
         if (written === bytes.length) return resolve();
+        confirmLocks();
         fs.write(handle, bytes, written, bytes.length - written, position + written, next);
       };
       next(null, 0);
@@ -329,6 +331,7 @@ type Done<T> = (error: NodeJS.ErrnoException | null, value?: T) => void;
 
 /** Runs one call of `node:fs` with a callback; cheaper than `fs.promises`, and every error comes out as a DiskError. */
 function settle<T>(path: string, start: (done: Done<T>) => void): Promise<T> {
+  confirmLocks();
   return new Promise<T>((resolve, reject) => {
     start((error, value) => {
       if (error === null || error === undefined) resolve(value as T);

@@ -62,6 +62,8 @@ export type LmdbBackendOptions = {
   readonly isDraft?: boolean;
   /** Required for {@link LmdbBackend.defragment}. */
   readonly disk?: LmdbDisk;
+  /** Called before each commit. @internal */
+  readonly beforeCommit?: () => void;
   /** Called when the file has been closed. @internal */
   readonly afterClose?: () => Promise<void>;
 };
@@ -79,6 +81,7 @@ export class LmdbBackend implements Backend {
   private readonly isDraft: boolean;
   private readonly disk: LmdbDisk | null;
   private readonly afterClose: (() => Promise<void>) | null;
+  private readonly beforeCommit: (() => void) | null;
   private file: LmdbFile;
   private committing = false;
   private isDefragmenting = false;
@@ -96,6 +99,7 @@ export class LmdbBackend implements Backend {
     const map = chooseMap(this.path, options.mapBytes ?? defaultMapBytes, this.addressSpace(this.path));
     this.isDraft = options.isDraft ?? false;
     this.disk = options.disk ?? null;
+    this.beforeCommit = options.beforeCommit ?? null;
     this.afterClose = options.afterClose ?? null;
     this.file = this.open(this.path, map);
     this.file.seedFreeListNow();
@@ -129,6 +133,7 @@ export class LmdbBackend implements Backend {
 
   commit(changes: Changes, done: (error: Error | null) => void): void {
     invariant(!this.committing, "a commit is already in progress");
+    this.beforeCommit?.();
     this.committing = true;
     const end = (error: Error | null): void => {
       this.committing = false;
@@ -148,6 +153,7 @@ export class LmdbBackend implements Backend {
   commitNow(changes: Changes): void {
     invariant(!this.isDefragmenting, "the file is being defragmented");
     if (this.failure !== null) throw this.failure;
+    this.beforeCommit?.();
     this.file.commitNow(changes);
   }
 
