@@ -234,8 +234,9 @@ test("runbook: a backup is restored as a new cluster", async (context) => {
   await site.works(save);
   await site.end("SIGKILL", "n1", "n2", "n3");
   const machines = names.slice(0, 3);
+  const seconds = Math.floor(Date.now() / 1000);
   for (const name of machines) {
-    const own = restore
+    const own = `NOW=${seconds}000000; ${restore}`
       .replace("--name n1", `--name ${name}`)
       .replace("peer-urls http://n1", `peer-urls http://${name}`);
     await site.works(own.replace("quorate/restored", `quorate/restored-${name}`));
@@ -249,5 +250,8 @@ test("runbook: a backup is restored as a new cluster", async (context) => {
     ),
   );
   assert.match(await site.works("quorate get greeting"), /hello/);
-  assert.match(await site.works("quorate get greeting -w fields"), /"Revision" : 100000000\d/);
+  assert.match(
+    await site.works("quorate get greeting -w fields"),
+    new RegExp(`"Revision" : ${seconds}00000\\d`),
+  );
 });

@@ -153,3 +153,22 @@ scenario("last copy: a replica without a quorum names the forced start that arch
   await last.stop();
   assert.deepEqual((await site.replay()).keys, ["a=v", "unsaved=v"]);
 });
+
+scenario("tokens: rise through recoveries that bump by the time, also from older data", async (site) => {
+  const [first, older] = [site.add("a"), site.add("b")];
+  let issued = 0;
+  for (const machine of [first, first, older]) {
+    machine.archive = null;
+    await machine.start();
+    await machine.stop();
+    await site.sleep(1000);
+    const nowUs = Math.floor(site.host.wallNow()) * 1000;
+    machine.flags.set("force-new-cluster", "true").set("force-new-cluster-bump-revision", `${nowUs}`);
+    await machine.start();
+    const { revision } = await machine.client.put("key", "v");
+    assert.ok(revision > issued);
+    issued = revision;
+    await machine.stop();
+    for (const flag of ["force-new-cluster", "force-new-cluster-bump-revision"]) machine.flags.delete(flag);
+  }
+});

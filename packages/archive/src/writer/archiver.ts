@@ -25,7 +25,7 @@ const stopMs = 10_000;
 /** The longest pause between its attempts. */
 const stopRetryMsMax = 1000;
 const forceRemedy =
-  "It has no quorum alone, so if the other replicas are gone, its next start needs server: { forceNewCluster: true, forceNewClusterBumpRevision: 1e9 } and a new archive prefix, which all replicas then use";
+  "It has no quorum alone, so if the other replicas are gone, its next start needs server: { forceNewCluster: true, forceNewClusterBumpRevision: Date.now() * 1000 } and a new archive prefix, which all replicas then use";
 
 type Parts = { readonly uploader: Uploader; readonly writer: HeadWriter };
 

@@ -166,7 +166,7 @@ async function forceNewCluster(host: StoreHost, settings: ServerSettings, log: L
   log(
     "new-cluster-forced",
     bumpRevision === 0
-      ? `the new cluster continues at revision ${made.revision}: later revisions that clients saw are issued again, so fencing tokens can repeat. To prevent that, start once without ${settingName("--force-new-cluster")}, then with it and ${settingName("--force-new-cluster-bump-revision")} 1000000000, before adding members`
-      : `the revision was bumped by ${bumpRevision} to ${made.revision} and the history was compacted: watchers must read again`,
+      ? `the new cluster continues at revision ${made.revision}: later revisions that clients saw are issued again, so fencing tokens can repeat. To prevent that, start once without ${settingName("--force-new-cluster")}, then with it and ${settingName("--force-new-cluster-bump-revision $(date +%s)000000")}, before adding members`
+      : `the revision was bumped ${bumpRevision > 1e15 ? "" : `by ${bumpRevision} `}to ${made.revision} and the history was compacted: watchers must read again`,
   );
 }

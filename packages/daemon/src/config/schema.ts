@@ -820,11 +820,11 @@ export const schema = [
       name: "force-new-cluster-bump-revision",
       kind: "whole",
       default: "0",
-      max: 1e15,
+      max: 4e15,
       support: "quorate",
       unit: "revisions",
       option: "forceNewClusterBumpRevision",
-      help: "revisions that --force-new-cluster skips, such as 1000000000, so that no revision is issued twice; compacts the history",
+      help: "revisions that --force-new-cluster skips, such as the time in microseconds, so that no revision is issued twice; compacts the history",
     },
   ]),
   ...section("Authentication", [

@@ -55,5 +55,5 @@ export function describeShortage(
 
 /** Without the bump, the new cluster would repeat fencing tokens. */
 export function adviseForce(member: string): string {
-  return `stop the other members, set ${settingName("--force-new-cluster-bump-revision")} to 1000000000, and restart ${member} once with ${settingName("--force-new-cluster")}`;
+  return `stop the other members, set ${settingName("--force-new-cluster-bump-revision $(date +%s)000000")}, and restart ${member} once with ${settingName("--force-new-cluster")}`;
 }

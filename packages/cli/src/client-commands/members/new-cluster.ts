@@ -73,7 +73,7 @@ Is the majority of the old cluster permanently lost? Type yes to create the new 
 export function revisionNote({ bumpRevision = 0 }: Pick<NewClusterSettings, "bumpRevision">): string {
   return bumpRevision === 0
     ? "revisions: not bumped. Revisions and fencing tokens that only the lost members had are issued again"
-    : `revisions: bumped by ${bumpRevision} and compacted, so fencing tokens keep rising and watchers must read again`;
+    : `revisions: bumped by ${bumpRevision} and compacted, so fencing tokens keep rising and watchers must read again${bumpRevision > 1e15 ? "" : ". If another recovery is later than these data, that needs --bump-revision $(date +%s)000000"}`;
 }
 
 /** Prints the result of the rescue. */

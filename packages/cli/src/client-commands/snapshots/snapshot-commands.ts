@@ -98,8 +98,9 @@ function addRestore(group: Command, io: CommandIo): void {
 and then start the members to form a new cluster. The directory must be empty or missing, and is created atomically. The
 file may be gzipped or a pipe. Use - for standard input.
 
-Clients of the old cluster may have seen later revisions than the snapshot has. --bump-revision 1000000000
---mark-compacted skips that many revisions, so that none is issued twice, and makes watchers start again.`,
+Clients of the old cluster may have seen later revisions than the snapshot has. --bump-revision N
+--mark-compacted skips that many revisions, so that none is issued twice, and makes watchers start again. For N, use the
+time in microseconds, and the same number for every member.`,
     examples: [
       "quorate snapshot restore backup.db --data-dir /var/lib/quorate",
       "quorate snapshot restore backup.db --name a --initial-cluster a=http://10.0.0.1:2380,b=http://10.0.0.2:2380 --initial-advertise-peer-urls http://10.0.0.1:2380",
