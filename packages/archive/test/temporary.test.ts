@@ -43,7 +43,7 @@ for (const autoRecover of [true, false])
     },
   );
 
-for (const way of ["without a directory", "beside the restored directory", "in the restored directory"])
+for (const way of ["without a directory", "after a restore into a directory", "in the restored directory"])
   scenario(`going back: a replica continues from an earlier moment ${way}`, async (site) => {
     site.archive = recovering;
     const [first, second, operator] = [site.addTemporary("a"), site.addTemporary("b"), site.add("o")];
@@ -54,8 +54,8 @@ for (const way of ["without a directory", "beside the restored directory", "in t
     const to = await archiveKey(first, "good");
     const bad = await archiveKey(first, "bad");
     await first.stop();
-    if (way === "without a directory") await operator.handOver({ to });
-    else await (way === "in the restored directory" ? second : operator).restore({ to });
+    if (way === "after a restore into a directory") await operator.restore({ to });
+    await (way === "in the restored directory" ? second.restore({ to }) : operator.handOver({ to }));
     assert.deepEqual(await operator.names("/tmp"), []);
     await second.start();
     assert.ok((await archiveKey(second, "next")) > bad);
@@ -63,7 +63,7 @@ for (const way of ["without a directory", "beside the restored directory", "in t
     assert.equal(second.running.registry.directory.instances("default", "db").length, 1);
     await assert.rejects(second.client.maintenance.waitForArchive(bad), /may be lost/);
     assert.deepEqual((await site.replay({ revision: bad })).keys, ["bad=v", "good=v"]);
-    if (way !== "beside the restored directory") return;
+    if (way !== "after a restore into a directory") return;
     void operator.start();
     await site.until(() => site.logged(/o: this member's data are outdated/) > 0);
     assert.equal(await operator.accepts("rival"), false);
@@ -82,18 +82,20 @@ async function restoreBesideReplica(site: Site) {
   return { restored, empty };
 }
 
-scenario("restored directory: it waits for the bucket, and joins a replica that was first", async (site) => {
-  const { restored, empty } = await restoreBesideReplica(site);
-  await empty.start();
-  await empty.client.put("b", "v");
-  restored.link = unreachable;
-  const starting = restored.start();
-  await site.sleep(2000);
-  assert.equal(await restored.accepts("rival"), false);
-  restored.link = site.direct;
-  await starting;
-  assert.deepEqual(restored.keys, ["a=v", "b=v"]);
-});
+for (const hasArchive of [true, false])
+  scenario(
+    `restored directory: a replica that is first waits for it, with the archive: ${hasArchive}`,
+    async (site) => {
+      const { restored, empty } = await restoreBesideReplica(site);
+      const starting = empty.start();
+      await site.sleep(3 * automatic.outageLimitMs);
+      assert.equal(empty.hasData, false);
+      if (!hasArchive) restored.archive = null;
+      await Promise.all([restored.start(), starting]);
+      await restored.client.put("b", "v");
+      await site.until(() => empty.keys.join() === "a=v,b=v");
+    },
+  );
 
 scenario("restored directory: once it serves, no replica takes the archive over", async (site) => {
   const { restored } = await restoreBesideReplica(site);
@@ -103,16 +105,6 @@ scenario("restored directory: once it serves, no replica takes the archive over"
   void stranger.start();
   await site.sleep(3 * automatic.outageLimitMs);
   assert.deepEqual([stranger.hasData, await restored.accepts("key")], [false, true]);
-});
-
-scenario("restored directory: without the archive, it starts only if no replica serves", async (site) => {
-  const { restored, empty } = await restoreBesideReplica(site);
-  await empty.start();
-  restored.archive = null;
-  await assert.rejects(restored.start(), /may have continued from the same restore/);
-  await empty.stop();
-  await restored.start();
-  assert.deepEqual(restored.keys, ["a=v"]);
 });
 
 scenario(

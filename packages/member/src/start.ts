@@ -153,8 +153,7 @@ export class Start<Settings extends NodeSettings, Started> {
       if (this.identity === null && verdict !== null)
         this.identity = await readOwnIdentity(host.disk, await this.settings(), state);
       // A static member's ID follows from its name, so an earlier member may have had it too.
-      const mayBeSetAside =
-        !life.settings.isStatic || note?.action === "replace" || note?.action === "settle";
+      const mayBeSetAside = !life.settings.isStatic || note?.action === "replace";
       if (this.identity !== null && mayBeSetAside && (await directory.isSetAside(this.identity.memberId)))
         return "unfinished-set-aside";
       if (hasLog || isRestored) return "member";
@@ -242,12 +241,6 @@ export class Start<Settings extends NodeSettings, Started> {
 
   private async open(): Promise<Started> {
     const { host, plan, life, repairs } = this;
-    const hasNoHead = life.recovery === null || life.archive?.finding === "archive-empty";
-    if (this.note?.action === "settle" && hasNoHead && life.peers === "cluster-found")
-      throw definiteError(
-        "refused",
-        `${plan.directory.paths.dataDir} was restored from an archive, and the running replicas may have continued from the same restore; start this member with that archive, or stop them first`,
-      );
     if (this.note !== null) await plan.directory.writeNote(null);
     if (this.hasDraft) await host.disk.removeTree(plan.directory.paths.draftDir);
     this.note = null;

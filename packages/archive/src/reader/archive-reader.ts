@@ -3,7 +3,7 @@
  */
 
 import { pause } from "@quorate/foundation";
-import { DataDirectory, DataPaths, joinPath } from "@quorate/storage";
+import { DataPaths, joinPath } from "@quorate/storage";
 import { findPredecessors, makeDirectory, type StoreHost } from "@quorate/store-member/node";
 import { hasCode } from "../archive-error.ts";
 import type { Bucket } from "../buckets/bucket.ts";
@@ -127,7 +127,7 @@ export class ArchiveReader {
 
   /**
    * Creates a data directory atomically, and makes its cluster the archive's owner. `isScratch`: the directory is removed afterwards.
-   * Then, and for temporary replicas with automatic recovery, the restored state is handed over through the archive.
+   * Only then is the restored state handed over through the archive, so that it never continues in two places.
    * @throws ArchiveError; MemberError `refused` if the directory is not empty; DiskError, StorageError, StoreError
    */
   async restore(
@@ -136,22 +136,22 @@ export class ArchiveReader {
       WaitOptions & { readonly isScratch?: boolean },
   ): Promise<Restored> {
     const { host, catalog } = this;
-    const { head, headDamage } = catalog;
+    const { head } = catalog;
     const { isScratch = false } = options;
-    const handsOver =
-      isScratch || (headDamage === null && head.leaseMs > 0 && followsClock(head.tip.revision));
     const startMs = host.clock.now();
     const restored = await makeDirectory(host.disk, options.dataDir, (dataDir) =>
       restoreCluster(host, catalog, {
-        ...{ ...options, dataDir, logDir: new DataPaths({ dataDir }).logDir, place: "", handsOver },
-        leaseMs: handsOver ? head.leaseMs || defaultOutageLimitMs : 0,
+        ...{
+          ...options,
+          dataDir,
+          logDir: new DataPaths({ dataDir }).logDir,
+          place: "",
+          handsOver: isScratch,
+        },
+        leaseMs: isScratch ? head.leaseMs || defaultOutageLimitMs : 0,
         // Only the command for a changed secret lets a waiting node of another deployment in.
         deployment: isScratch && options.target === null ? "" : (head.deployment ?? ""),
         untilStopped: () => this.untilStopped(startMs, options),
-        // The note is in place before the data are.
-        async onClaimed(cluster) {
-          if (handsOver) await new DataDirectory(host.disk, options).writeNote({ action: "settle", cluster });
-        },
       }),
     );
     if (isScratch) await host.disk.removeTree(options.dataDir);

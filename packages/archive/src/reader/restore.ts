@@ -24,8 +24,6 @@ export type RestoreOptions = ReplayOptions &
     readonly addresses: readonly string[];
     /** Whether to upload the new cluster's state and release the head, so that any node with automatic recovery can continue. */
     readonly handsOver?: boolean;
-    /** Called after the claim, with the new cluster's name in the head. */
-    readonly onClaimed?: (cluster: string) => Promise<void>;
     /** Called after the download. Resolves when the former owner is known to have stopped. */
     readonly untilStopped?: () => Promise<void>;
   };
@@ -35,7 +33,7 @@ export type Restored = Moment & {
   readonly newRevision: number;
   readonly clusterId: bigint;
   readonly memberId: number;
-  /** Whether the next node with automatic recovery continues from this moment, even without the new data directory. */
+  /** Whether the next node with automatic recovery continues from this moment. */
   readonly isHandedOver?: boolean;
 };
 
@@ -105,7 +103,6 @@ export async function restoreCluster(
     ...uploaded,
   };
   if (!(await objects.retrying(() => ownership.claim(head, successor), signal))) throw stillWritten(catalog);
-  await options.onClaimed?.(cluster);
   return {
     ...moment,
     ...identity,

@@ -1,6 +1,6 @@
 /**
  * The archive's part in the start of a member: it reports the head to the life cycle, and takes the archive over when that decides so.
- * A member with data starts without asking the bucket, unless it has stopped for a recovery, or its restore was handed over.
+ * A member with data starts without asking the bucket, unless it has stopped for a recovery.
  */
 
 import { formatDuration, pause, toError } from "@quorate/foundation";
@@ -10,7 +10,6 @@ import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
 import type { Head } from "../format/head.ts";
 import { expiryMs, Ownership } from "../ownership.ts";
-import { settleHandover } from "./handed-over.ts";
 import { otherDeployment, ownerOf, reportValidMs } from "./head-report.ts";
 import { Succession } from "./succession.ts";
 import { continueFromOwnData, restoreFromArchive } from "./take-over.ts";
@@ -63,12 +62,6 @@ export class ArchiveRecovery implements Recovery {
   async confirm(life: LifeCycle, note: RecoveryNote, signal: AbortSignal): Promise<void> {
     // The report must outlast a poll of the peers. The step that follows uses the write ID, and the start then withdraws the report.
     const validMs = Number.POSITIVE_INFINITY;
-    if (note.action === "settle") {
-      const finding = await settleHandover(this.context, note.cluster, signal);
-      if (finding === "archive-has-successor") await life.noteVerdict("outdated");
-      life.noteArchive({ finding, validMs });
-      return;
-    }
     const { objects } = this.context;
     const head = await objects
       .retrying(() => new Ownership(objects).read(), signal)
@@ -137,7 +130,7 @@ export class ArchiveRecovery implements Recovery {
     if (!this.isAutomatic || head.leaseMs === 0)
       return {
         finding: "archive-needs-restore",
-        text: `${name} holds the data of a cluster, so no empty one is bootstrapped. Start its members, ${head.leaseMs > 0 ? "turn on automatic recovery, " : ""}restore it with quorate archive restore, or choose another archive`,
+        text: `${name} holds the data of a cluster, so no empty one is bootstrapped. Start its members, ${head.leaseMs > 0 ? "turn on automatic recovery, " : ""}restore it with quorate archive restore${this.isAutomatic ? " (without --data-dir if no member has a disk)" : ""}, or choose another archive`,
       };
     const foreign = otherDeployment(this.context, head);
     if (foreign !== null) return { finding: "archive-of-other-deployment", text: foreign };

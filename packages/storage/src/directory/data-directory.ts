@@ -31,8 +31,6 @@ export type RecoveryNote =
   | { readonly action: "continue"; readonly writeId: string; readonly revision: number }
   /** The archive has more: set the data aside. Without a `writeId`, a successor is running. */
   | { readonly action: "replace"; readonly writeId: string; readonly memberId: number }
-  /** These restored data of `cluster` are also in the archive: use them only if no other node has continued from there. */
-  | { readonly action: "settle"; readonly cluster: string }
   /** The state and the log are those of an unfinished restore: delete them. */
   | { readonly action: "discard" };
 

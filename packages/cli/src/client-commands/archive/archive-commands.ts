@@ -243,11 +243,13 @@ Is that cluster lost, or stopped for good? Type yes to restore: `,
         io.stderr.write("\nStart the replicas with automatic recovery: they continue from this moment.\n");
       if (dataDir === "") return;
       io.stderr.write(`
-${isHandedOver ? "To use the directory instead, first start" : "Start"} its member with the usual flags, including --archive, and with
+Start its member with the usual flags, including --archive, and with
   ${identity.map(shellWord).join(" ")}
 If it uses --wal-dir, first move ${dataDir}/log there.
 Then start the others with empty directories. With --join they join by
 themselves; otherwise add each one: quorate member add NAME --peer-urls URL
+If no member has a disk, delete the directory, and repeat this command without
+--data-dir, --name and --initial-advertise-peer-urls.
 `);
     },
     json: () => ({
