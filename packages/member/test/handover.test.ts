@@ -72,3 +72,22 @@ test("a leader whose followers have all exited stops without waiting for them", 
   for (const host of cluster.followers()) host.kill();
   await cluster.run(lead.stop(), electionMinMs / 2);
 });
+
+test("a successor takes over as soon as it has applied the last membership change", async () => {
+  const { cluster, lead, first } = await fiveMembers();
+  const removed = cluster.followers().find((host) => host !== first) ?? assert.fail();
+  // The successor stores the change at once, and its commit index late.
+  lead.stallDisk();
+  const others = cluster.followers().filter((host) => host !== first);
+  for (const host of others) host.stallDisk();
+  const removal = lead.running.removeMember(removed.id);
+  await cluster.advance(50);
+  first.stallDisk();
+  for (const host of [lead, ...others]) host.unstallDisk();
+  await cluster.run(removal);
+  const transfer = lead.running.stepDown({ to: first.id, force: true });
+  await cluster.advance(50);
+  first.unstallDisk();
+  await assertWritableWithin(cluster, lead, 200);
+  await cluster.run(transfer);
+});

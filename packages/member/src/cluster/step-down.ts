@@ -67,6 +67,9 @@ class LivenessPoll {
 /** The shortest time that a peer is given to respond to a probe. */
 const probeMsMin = 1000;
 
+/** When a successor that has not taken over is first told again. */
+const firstReminderMs = 40;
+
 type Presence = (peer: NodeId) => boolean;
 
 /**
@@ -218,6 +221,8 @@ async function handOver(engine: Engine, successor: NodeId, isAny: boolean): Prom
   engine.wake();
   const { electionTicks, electionSpreadTicks } = engine.timing;
   const timeoutMs = 2 * (electionTicks + electionSpreadTicks) * tickMs + 500;
+  const beganAtMs = engine.clock.now();
+  let remindAfterMs = firstReminderMs;
   const poll = (): NodeId | null => {
     if (node.lead !== none && node.lead !== engine.id) return node.lead;
     if (node.role !== Role.leader) return null;
@@ -228,8 +233,12 @@ async function handOver(engine: Engine, successor: NodeId, isAny: boolean): Prom
       to = other;
       if (ask().ok) engine.wake();
     }
-    // A successor declines if it has not applied the last membership change. The core then gives up, but a retry may
-    // succeed.
+    // A successor declines if it has not applied the last membership change. The core would reject writes for an election timeout,
+    // and then give up.
+    if (engine.clock.now() - beganAtMs >= remindAfterMs) {
+      remindAfterMs *= 1.5;
+      engine.remindSuccessor();
+    }
     if (node.status().transferee === none && ask().ok) engine.wake();
     return null;
   };

@@ -312,6 +312,13 @@ export class Engine implements LoopContext {
     return this.node.status();
   }
 
+  /** Repeats the instruction to campaign, if the core has sent it for the transfer in progress. Raft tolerates the duplicate. */
+  remindSuccessor(): void {
+    const { transferee: to, progress, lastIndex, term } = this.node.status();
+    if (this.isRunning && progress.get(to)?.match === lastIndex)
+      this.send([makeMessage(MessageType.MsgTimeoutNow, { to, from: this.id, term })]);
+  }
+
   // --- arrivals
 
   /** Takes a message of a peer. */
