@@ -186,6 +186,20 @@ scenario("with disks on the younger side, nobody is healthy until one cluster st
 });
 
 scenario(
+  "the cluster that an operator keeps continues above the tokens of the stopped one",
+  async (platform) => {
+    const old = await platform.deploy("old", 3);
+    const young = await platform.deploy("young", 3, { isTemporary: false });
+    platform.answer = () => platform.pods;
+    await platform.until(() => areWarned(platform.pods));
+    const { fencingToken } = await old[0].client.lock("lock");
+    for (const { application } of old) application.kill();
+    await platform.until(() => areHealthy(young), 10_000);
+    assert.ok((await young[0].client.lock("lock")).fencingToken > fencingToken);
+  },
+);
+
+scenario(
   "founders with a slow clock do not displace the original, even after it is corrected",
   async (platform) => {
     const old = await platform.deploy("old", 3);
@@ -325,7 +339,7 @@ scenario("the revisions that a recovery skips end no hold", async (platform) => 
   client.singleton("kept", (hold) => void holds.push(hold), { ttlSeconds: 600 });
   await platform.round.sleep(6000);
   for (const { application } of group.splice(1)) application.kill();
-  // These replicas are added by a leader that cannot commit, so its successor lists them as removed.
+  // The recovery removes a replica that has just asked to join, so that one must start again.
   await platform.deploy("new", 2, { hasArchive: true, group });
   assert.ok((await client.put("later", "")).revision > (holds[0]?.fencingToken ?? 0) + 1_000_000);
   assert.deepEqual(

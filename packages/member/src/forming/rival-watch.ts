@@ -35,6 +35,8 @@ export class RivalWatch {
   /** Members of other clusters that have polled this one, or were found earlier. The names may omit them. */
   private readonly callers = new Set<string>();
   private isRaising = false;
+  /** The highest revision that a rival has reported; null once this cluster is above it. */
+  private rivalRevision: number | null = null;
   /** When a raise first had to consider each peer. The silence of one that was never heard counts from then. */
   private readonly consideredAtMs = new Map<number, number>();
 
@@ -87,8 +89,10 @@ export class RivalWatch {
     this.isAlert = others.length > 0 || poll.failures.some(({ sign }) => sign !== "absent");
     if (rival === undefined || incarnation === null) {
       life.notePeers(members.length > 0 ? "cluster-found" : "no-cluster");
-      return false;
+      return this.succeedRival();
     }
+    for (const { standing } of rivals)
+      if (standing !== undefined) this.rivalRevision = Math.max(this.rivalRevision ?? 0, standing.revision);
     const own = this.standing(readState());
     const ours = [
       ...poll.statuses.keys(),
@@ -107,7 +111,7 @@ export class RivalWatch {
     if (own === undefined || older.length === 0) {
       const remedy = yieldsTo(rival.standing, own)
         ? "That one is younger, and gives way once all replicas run this release"
-        : `Stop the members of one, and start them without their data. This one is at revision ${own?.revision ?? "unknown"} and that one at ${rival.standing?.revision ?? "unknown"}: to keep the lower one, force it with a revision bump above the difference, or fencing tokens fall`;
+        : `Stop the members of one, and start them without their data. ${rival.standing === undefined ? `That one runs an earlier release: if its revision is higher than ${own?.revision ?? "this one's"}, keep it, or fencing tokens fall` : "Keep the other running meanwhile, so that it raises its fencing tokens"}`;
       life.notePeers(
         "second-cluster",
         `the member at ${rival.address} belongs to another cluster of this deployment. Both grant locks, and they have different data. ${remedy}`,
@@ -157,6 +161,15 @@ export class RivalWatch {
     return (
       2 * addresses.filter((address) => this.deps.discovery.wasListed(address)).length > addresses.length
     );
+  }
+
+  /** Continues above a rival that has gone, as when an operator has stopped it. While both run, they would outbid each other for ever. */
+  private succeedRival(): boolean {
+    if (this.rivalRevision === null) return false;
+    const revision = this.rivalRevision + tokenMargin;
+    if ((this.deps.life.tokens?.latest() ?? 0) > revision) this.rivalRevision = null;
+    else this.raiseAbove(revision);
+    return this.isRaising;
   }
 
   /** An earlier release fails at the raise. For a peer that is down, that is a lesser harm than two clusters that grant locks. */
