@@ -178,3 +178,48 @@ for (const [title, view, expected] of departures) {
     assert.deepEqual(decision, expected && { ...expected, reason: decision?.reason });
   });
 }
+
+test("with visitors, the decisions end, and the listed voters are a majority", () => {
+  const replica = fc.record({
+    ...{
+      isVoter: fc.boolean(),
+      isListed: fc.boolean(),
+      isTemporary: fc.constantFrom(true, true, true, false),
+    },
+    ...{ zone: fc.constantFrom("", "", "x", "y"), leaderPriority: fc.constantFrom(0, 0, 1) },
+    condition: fc.constantFrom("stable", "stable", "stable", "stable", "new", "silent", "dead", "flapping"),
+  });
+  const replicas = fc.array(replica, { minLength: 1, maxLength: 7 });
+  const listings = fc.constantFrom("replicas", "hosts");
+  const property = fc.property(
+    replicas,
+    fc.integer({ min: 1, max: 5 }),
+    listings,
+    (drawn, wantedVoters, listing) => {
+      const all = drawn.map(({ isVoter, condition, ...placement }, id) => ({
+        ...{ id, label: `m${id}`, isVoter: isVoter || id === 0, failingMs: null, departedMs: null },
+        ...conditions[id === 0 ? "stable" : condition],
+        placement: { ...placement, names: "app" },
+      }));
+      const view = {
+        leader: 0,
+        wantedVoters,
+        listing,
+        hasClients: false,
+        timing: autopilotTimingDefault,
+        members: all,
+      };
+      for (let steps = 0, decision = decide(view); decision !== null; decision = decide(view)) {
+        const { promote, demote = [], remove, transferTo = view.leader, reason } = decision;
+        assert.ok(++steps < 50 && !demote.includes(view.leader), reason);
+        for (const one of all) one.isVoter = one.id === promote || (one.isVoter && !demote.includes(one.id));
+        Object.assign(view, { leader: transferTo, members: view.members.filter(({ id }) => id !== remove) });
+      }
+      const isPlain = drawn.every(({ condition, isTemporary }) => condition === "stable" && isTemporary);
+      if (listing === "hosts" || !isPlain || !drawn.some(({ isListed }) => isListed)) return;
+      const voters = votersOf(view);
+      assert.ok(2 * voters.filter(({ placement }) => placement?.isListed).length > voters.length);
+    },
+  );
+  fc.assert(property, { seed: 1, numRuns: process.env["QUORATE_LONG_TESTS"] === undefined ? 3000 : 60_000 });
+});

@@ -43,6 +43,8 @@ export type AutopilotDeps = {
   readonly timing: AutopilotTiming;
   /** The number of voters for a cluster that has none recorded yet; 0 for as many as it has. */
   readonly voters: number;
+  /** This member's names to join. */
+  readonly names: readonly string[];
   /** Whether this member is stopping. */
   readonly isStopping: () => boolean;
 };
@@ -151,6 +153,12 @@ export class Autopilot {
     if (state === null) return this.enable();
     const returned = replica.roster.list().find(({ id }) => this.mayBeBack(id));
     if (returned !== undefined) return this.endDeparture(returned);
+    const listedBy = this.findNamesOfReplicas(state);
+    if (listedBy !== undefined)
+      return this.update(
+        { ...state, listedBy },
+        "the names to join list the replicas, so other processes are visitors",
+      );
     if (state.isPaused) return null;
     const decision = decide(view);
     if (decision !== null) return this.carryOut(decision);
@@ -169,6 +177,21 @@ export class Autopilot {
     return state.hasClients === true && clock.now() - this.lastFullAtMs >= clientsGoneMs
       ? this.update({ ...state, hasClients: false }, "no replica acts as a client any more")
       : null;
+  }
+
+  /** The hash of this member's names, if they turn out to stand for enough replicas, and not just for one host each. */
+  private findNamesOfReplicas({ voters, listedBy }: AutopilotState): string | undefined {
+    const { id, replica } = this.deps.engine;
+    const names = replica.roster.get(id)?.placement?.names;
+    if (names === listedBy) return undefined;
+    // A seed that has moved may be in the member list twice.
+    const { length } = this.listedBy(names).filter((one) => !this.silentSinceMs.has(one.id));
+    return length >= voters && length > this.deps.names.length ? names : undefined;
+  }
+
+  private listedBy(names: string | undefined): readonly MemberInfo[] {
+    const { roster } = this.deps.engine.replica;
+    return roster.list().filter(({ placement }) => placement?.isListed === true && placement.names === names);
   }
 
   /** Earlier releases show an operator's choice only in the history. */
@@ -266,8 +289,10 @@ export class Autopilot {
         departedMs: durationOf(this.departedSinceMs, id, isDeparted),
       };
     });
-    const { voters: wantedVoters = 0, hasClients = false } = roster.autopilot ?? {};
-    return { leader: self, wantedVoters, hasClients, members, timing };
+    const { voters: wantedVoters = 0, hasClients = false, listedBy } = roster.autopilot ?? {};
+    const hosts = this.deps.names.length >= wantedVoters ? "hosts" : undefined;
+    const listing = this.listedBy(listedBy).length > 0 ? "replicas" : hosts;
+    return { leader: self, wantedVoters, hasClients, listing, members, timing };
   }
 
   private noteStopping(id: NodeId): void {
@@ -366,7 +391,9 @@ export class Autopilot {
       const isFull = isNew && view.members.length >= membersMax;
       const evicted = isFull && !state.isPaused ? evictee(view) : undefined;
       if (
-        (isNew && asClient === "enough" && !wantsTemporaryMember(view)) ||
+        (isNew &&
+          asClient === "enough" &&
+          !wantsTemporaryMember(view, candidate.placement.isListed === true)) ||
         (isFull && evicted === undefined)
       )
         return this.turnAway(state, asClient);
@@ -377,7 +404,9 @@ export class Autopilot {
           ? `${name} joins as a standby, at ${addresses.join(", ")}`
           : hasMoved
             ? `${name} has moved to ${addresses.join(", ")}`
-            : `${name} has zone ${JSON.stringify(zone)} and leader priority ${leaderPriority}${expect ? `, and expects ${expect} voters` : ""}`;
+            : candidate.placement.isListed === true && known.placement?.isListed !== true
+              ? `the names to join list ${name}`
+              : `${name} has zone ${JSON.stringify(zone)} and leader priority ${leaderPriority}${expect ? `, and expects ${expect} voters` : ""}`;
       const changes = [
         ...(known === undefined ? [{ type: ConfChangeType.addLearnerNode, nodeId: id }] : []),
         ...(evicted === undefined ? [] : [{ type: ConfChangeType.removeNode, nodeId: evicted.id }]),

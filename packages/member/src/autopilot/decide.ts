@@ -28,6 +28,11 @@ export type ClusterView = {
   readonly wantedVoters: number;
   /** Whether there may be replicas that act as clients, and can become members. */
   readonly hasClients: boolean;
+  /**
+   * What the names to join stand for: the running `replicas`, or enough `hosts` for all voters, which may still be only seeds. Absent if
+   * they are too few for the voters.
+   */
+  readonly listing?: "replicas" | "hosts" | undefined;
   readonly members: readonly Observed[];
   readonly timing: AutopilotTiming;
 };
@@ -47,17 +52,20 @@ const temporaryTiming = { deadVoterMs: 3000, deadStandbyMs: 60_000 };
 const successorWaitMs = 2000;
 /** How long a silent temporary member keeps its place from a client. A new member is silent until it has started. */
 const placeKeptMs = 10_000;
+/** How long a new replica may take to appear in DNS. CoreDNS caches a response for 30 s. */
+const listingLagMs = 45_000;
 
 /**
- * The most urgent action; null if there is nothing to do. No action demotes the leader, and only a permanent departure makes the voters
- * fewer than wanted.
+ * The most urgent action; null if there is nothing to do. No action demotes the leader, and only a permanent departure or a visitor makes
+ * the voters fewer than wanted.
  */
 export function decide(view: ClusterView): Decision | null {
   const rules = new Rules(view);
   return (
     rules.replaceFormerSelf() ??
-    rules.completeDeparture() ??
+    rules.withoutVisitors(rules.completeDeparture()) ??
     rules.fillUp() ??
+    rules.reclaimFromVisitors() ??
     rules.shed() ??
     rules.replaceDeadVoter() ??
     rules.removeDeadStandby() ??
@@ -65,13 +73,34 @@ export function decide(view: ClusterView): Decision | null {
   );
 }
 
-/** Whether another temporary replica should hold data: there are as many standbys as voters, and at least two. */
-export function wantsTemporaryMember({ members, wantedVoters }: ClusterView): boolean {
+/**
+ * Whether another temporary replica should hold data: there are as many standbys as voters, and at least two. Visitors do not keep out a
+ * listed replica that is needed as a voter.
+ */
+export function wantsTemporaryMember(view: ClusterView, isListed = view.listing === "replicas"): boolean {
+  const { members, wantedVoters } = view;
   const staying = members.filter(
-    (one) =>
-      isTemporary(one) && one.departedMs === null && !isReplaced(one) && (one.silentMs ?? 0) < placeKeptMs,
+    (one) => one.departedMs === null && !isReplaced(one) && (one.silentMs ?? 0) < placeKeptMs,
   );
-  return staying.length < wantedVoters + Math.max(2, wantedVoters);
+  if (staying.filter(isTemporary).length < wantedVoters + Math.max(2, wantedVoters)) return true;
+  const visitors = visitorsOf(view);
+  return isListed && staying.filter((one) => !visitors.includes(one)).length < wantedVoters;
+}
+
+/**
+ * The replicas that their names have never listed, such as scripts and consoles. There are none unless a listed replica stays, because
+ * somebody must keep the data. Among seeds, a zone or a priority shows that a replica is meant to vote.
+ */
+function visitorsOf({ members, listing }: ClusterView): readonly Observed[] {
+  const stays = ({ placement, silentMs, departedMs }: Observed): boolean =>
+    placement?.isListed === true && silentMs === null && departedMs === null;
+  if (listing === undefined || !members.some(stays)) return [];
+  return members.filter(
+    (one) =>
+      one.placement?.names !== undefined &&
+      one.placement.isListed !== true &&
+      (listing === "replicas" || (zoneOf(one) === "" && priorityOf(one) === 0)),
+  );
 }
 
 /** The standby that makes way for a new member when the member list is full: the one that has been gone the longest. */
@@ -102,10 +131,12 @@ class Rules {
   /** The voters that may lose theirs. */
   private readonly movable: readonly Observed[];
   private readonly standbys: readonly Observed[];
+  private readonly visitors: readonly Observed[];
 
   constructor(view: ClusterView) {
     const { members, leader } = view;
     this.view = view;
+    this.visitors = visitorsOf(view);
     this.voters = members.filter(({ isVoter }) => isVoter);
     this.movable = this.voters.filter(({ id, placement }) => placement !== null && id !== leader);
     this.standbys = members.filter(({ isVoter, placement }) => !isVoter && placement !== null);
@@ -135,6 +166,7 @@ class Rules {
       .toSorted(
         (one, other) =>
           Number(one.failingMs !== null) - Number(other.failingMs !== null) ||
+          this.visitorsLast(one, other) ||
           priorityOf(other) - priorityOf(one) ||
           (one.healthyMs ?? 0) - (other.healthyMs ?? 0),
       );
@@ -167,7 +199,6 @@ class Rules {
     const excess = Math.max(0, 2 * failed.length - rest.length + 1);
     const dropped = failed.filter((voter) => this.movable.includes(voter)).slice(0, excess);
     if (dropped.length < excess) return null;
-    const names = (some: readonly Observed[]): string => some.map(({ label }) => label).join(", ");
     const besides = excess === 0 ? "" : `, without ${names(dropped)}, which would block the rest`;
     return {
       demote: [...leaving, ...dropped].map(({ id }) => id),
@@ -179,10 +210,112 @@ class Rules {
   fillUp(): Decision | null {
     const { voters, view } = this;
     const harmless = voters.length % 2 === 0 ? this.ready.filter(isTemporary) : [];
-    const best = this.bestOf(this.stable, voters) ?? this.bestOf(harmless, voters);
+    const mayVote = (one: Observed): boolean =>
+      !this.isVisitor(one) ||
+      !this.dependOnVisitors([...voters, one]) ||
+      (view.listing === "hosts" &&
+        (this.stable.length > 1 || this.riskyVisitors([...voters, one]).length === 0));
+    const best =
+      this.bestOf(this.stable.filter(mayVote), voters) ?? this.bestOf(harmless.filter(mayVote), voters);
     if (voters.length >= view.wantedVoters || best === undefined) return null;
     const reason = `the cluster has ${voters.length} of ${view.wantedVoters} voters, so ${best.label} becomes one`;
     return { promote: best.id, reason };
+  }
+
+  /** A visitor takes a vote if nobody else can, because it may be a replica that is not listed yet. This takes the vote back. */
+  reclaimFromVisitors(): Decision | null {
+    const { voters, view } = this;
+    const holders = voters.filter((one) => this.isVisitor(one));
+    const [first] = holders;
+    if (first === undefined) return null;
+    const mayTakeOver = (one: Observed): boolean =>
+      !this.isVisitor(one) && one.healthyMs !== null && one.failingMs === null;
+    const takers = (this.dependOnVisitors(voters) ? this.ready : this.stable).filter(mayTakeOver);
+    const movable = holders.filter(({ id }) => id !== view.leader);
+    const holder = movable.find(({ healthyMs }) => healthyMs === null) ?? movable[0] ?? first;
+    // A failed voter needs the standby more.
+    const areOthersHealthy = voters.every((one) => one === holder || one.healthyMs !== null);
+    const swap = areOthersHealthy ? this.swap(holder, takers, describeVisitors([holder])) : null;
+    if (swap !== null && holder.id !== view.leader) return swap;
+    if (swap !== null && voters.length === 1) return { promote: swap.promote, reason: swap.reason };
+    const dead = movable.find((one) => isTemporary(one) && this.isSilentFor(one, "deadVoterMs"));
+    if (dead !== undefined && this.ready.length === 0)
+      return this.withoutVisitors({
+        demote: [dead.id],
+        reason: `${describeSilence(dead)}, so it becomes a standby`,
+      });
+    const leader = holders.find(({ id }) => id === view.leader);
+    if (leader === undefined) return this.demoteVisitors(voters);
+    const successor = voters.find(mayTakeOver);
+    const mustYield =
+      swap !== null ||
+      voters.length > view.wantedVoters ||
+      this.isCertainVisitor(leader) ||
+      this.riskyVisitors(voters).length > 0;
+    if (!mustYield || successor === undefined || voters.some(({ healthyMs }) => healthyMs === null))
+      return null;
+    return {
+      transferTo: successor.id,
+      reason: `${describeVisitors([leader])}, so ${successor.label} becomes the leader`,
+    };
+  }
+
+  /** Amends a demotion so that the quorum does not depend on visitors even for a moment. */
+  withoutVisitors(decision: Decision | null): Decision | null {
+    if (decision?.demote === undefined) return decision;
+    const { promote, demote } = decision;
+    const next = this.view.members.filter(
+      ({ id, isVoter }) => id === promote || (isVoter && !demote.includes(id)),
+    );
+    const amendment = this.demoteVisitors(next);
+    if (amendment === null || (promote !== undefined && !amendment.demote.includes(promote))) return decision;
+    const leaving = this.voters.filter(({ id }) => demote.includes(id));
+    return {
+      demote: [...demote, ...amendment.demote.filter((id) => id !== promote)],
+      reason: `${names(leaving)} cannot vote any more, and ${amendment.reason}`,
+    };
+  }
+
+  /** Null unless the other voters work without the visitors that endanger them. */
+  private demoteVisitors(voters: readonly Observed[]): Required<Pick<Decision, "demote" | "reason">> | null {
+    const risky = this.riskyVisitors(voters);
+    const rest = voters.filter((one) => !risky.includes(one));
+    const healthy = rest.filter(({ healthyMs }) => healthyMs !== null);
+    if (
+      risky.length === 0 ||
+      !healthy.some(({ id }) => id === this.view.leader) ||
+      healthy.length < majoritySize(rest.length)
+    )
+      return null;
+    return {
+      demote: risky.map(({ id }) => id),
+      reason: `${describeVisitors(risky)}, so the voters shrink to ${rest.length}`,
+    };
+  }
+
+  /** The temporary visitors among these voters that must lose their votes. One of two voters adds no tolerance, whatever it is. */
+  private riskyVisitors(voters: readonly Observed[]): readonly Observed[] {
+    const { listing, wantedVoters } = this.view;
+    const visitors = voters.filter((one) => this.isVisitor(one) && isTemporary(one));
+    const isPair = voters.length === 2 && (listing === "replicas" || wantedVoters > 2);
+    const areRisky = isPair || visitors.every((one) => this.isCertainVisitor(one));
+    return areRisky && this.dependOnVisitors(voters) ? visitors : [];
+  }
+
+  private dependOnVisitors(voters: readonly Observed[]): boolean {
+    return voters.filter((one) => !this.isVisitor(one)).length < majoritySize(voters.length);
+  }
+
+  private isVisitor(member: Observed): boolean {
+    return this.visitors.includes(member);
+  }
+
+  private isCertainVisitor({ healthyMs }: Observed): boolean {
+    return this.view.listing === "replicas" && (healthyMs ?? 0) >= listingLagMs;
+  }
+
+  private visitorsLast(one: Observed, other: Observed): number {
+    return Number(this.isVisitor(one)) - Number(this.isVisitor(other));
   }
 
   /** A lower wanted number causes a surplus, and so does the handover of the only voter. */
@@ -209,9 +342,10 @@ class Rules {
     const failing = this.movable.find(({ failingMs }) => (failingMs ?? -1) >= deadVoterMs);
     if (failing === undefined) return null;
     const seconds = Math.round((failing.failingMs ?? 0) / 1000);
+    const rest = this.voters.filter((voter) => voter !== failing);
     return this.swap(
       failing,
-      this.stable,
+      this.stable.filter((one) => !this.riskyVisitors([...rest, one]).includes(one)),
       `${failing.label} has been stalled or restarting for ${seconds} s`,
     );
   }
@@ -231,7 +365,11 @@ class Rules {
   rebalance(): Decision | null {
     const { voters, view } = this;
     if (!voters.every((voter) => this.isStable(voter))) return null;
-    const top = voters.reduce((one, other) => (priorityOf(other) > priorityOf(one) ? other : one));
+    const stable = this.stable.filter((one) => !this.isVisitor(one));
+    const [top] = voters.toSorted(
+      (one, other) => this.visitorsLast(one, other) || priorityOf(other) - priorityOf(one),
+    );
+    if (top === undefined) return null;
     const leader = voters.find(({ id }) => id === view.leader);
     if (leader !== undefined && priorityOf(top) > priorityOf(leader))
       return {
@@ -241,8 +379,8 @@ class Rules {
     for (const voter of this.weakest()) {
       const rest = voters.filter((other) => other !== voter);
       const crowd = countInZone(voter, rest);
-      const spreading = this.stable.filter((one) => zoneOf(one) !== "" && countInZone(one, rest) < crowd);
-      const preferred = this.stable.filter(
+      const spreading = stable.filter((one) => zoneOf(one) !== "" && countInZone(one, rest) < crowd);
+      const preferred = stable.filter(
         (one) => priorityOf(one) > priorityOf(top) && countInZone(one, rest) <= crowd,
       );
       const swap =
@@ -257,7 +395,8 @@ class Rules {
   }
 
   private swapAtOnce(voter: Observed, cause: string): ReturnType<Rules["swap"]> {
-    return this.swap(voter, this.stable, cause) ?? this.swap(voter, this.ready, cause);
+    const stable = this.stable.filter((one) => !this.isVisitor(one));
+    return this.swap(voter, stable, cause) ?? this.swap(voter, this.ready, cause);
   }
 
   /** Promotion and demotion are one joint change, so the quorum never grows in between. */
@@ -278,22 +417,25 @@ class Rules {
     };
   }
 
-  /** The candidate from the zone with the fewest of `voters`, then with the highest priority, then the longest healthy. */
+  /** The candidate from the zone with the fewest of `voters`, then with the highest priority, then the longest healthy. Visitors come last. */
   private bestOf(candidates: readonly Observed[], voters: readonly Observed[]): Observed | undefined {
     return candidates.toSorted(
       (one, other) =>
+        this.visitorsLast(one, other) ||
         countInZone(one, voters) - countInZone(other, voters) ||
         priorityOf(other) - priorityOf(one) ||
         (other.healthyMs ?? 0) - (one.healthyMs ?? 0),
     )[0];
   }
 
-  /** The movable voters, from the most crowded zone and the lowest priority on. */
+  /** The movable voters, from visitors, the most crowded zone and the lowest priority on. */
   private weakest(): readonly Observed[] {
     const { voters } = this;
     return this.movable.toSorted(
       (one, other) =>
-        countInZone(other, voters) - countInZone(one, voters) || priorityOf(one) - priorityOf(other),
+        this.visitorsLast(other, one) ||
+        countInZone(other, voters) - countInZone(one, voters) ||
+        priorityOf(one) - priorityOf(other),
     );
   }
 
@@ -330,6 +472,14 @@ function isReplaced({ placement }: Observed): boolean {
   return placement?.formerName !== undefined;
 }
 
+function names(members: readonly Observed[]): string {
+  return members.map(({ label }) => label).join(", ");
+}
+
 function describeSilence({ label, silentMs }: Observed): string {
   return `${label} has not responded for ${Math.round((silentMs ?? 0) / 1000)} s`;
+}
+
+function describeVisitors(visitors: readonly Observed[]): string {
+  return `the names to join do not list ${names(visitors)}`;
 }

@@ -61,7 +61,13 @@ export class SelfManagement implements Management {
     this.handover = new Handover(deps, self);
     const isStopping = (): boolean => this.isStopping;
     this.parts = {
-      autopilot: new Autopilot({ ...deps, timing, isStopping, voters: expect === "all" ? 0 : expect }),
+      autopilot: new Autopilot({
+        ...deps,
+        timing,
+        names: forming.names,
+        isStopping,
+        voters: expect === "all" ? 0 : expect,
+      }),
       presence: new Presence({
         engine: deps.engine,
         self,

@@ -333,6 +333,8 @@ export class Newcomer {
       if (this.vote?.accepted) await this.save({ ...this.vote, accepted: null });
       address = await replica.actAsClient([...new Set([address, ...members])], discovery.openTunnel);
       discovery.mention(replica.knownMembers());
+      // The free place may be only for a listed replica.
+      discovery.refreshedScope();
       this.seen.noteMembers(replica.knownMembers(), replica.knownTerms?.());
     }
     return "no member serves this replica";
@@ -366,7 +368,7 @@ export class Newcomer {
         this.quorumForMs !== null && ((isFirst && own.promised.round === 0) || nowMs >= this.leadAtMs),
       propose: (ids) => {
         if (objection !== null) return null;
-        const founders = this.foundersAmong(ids, peers).slice(0, this.expect);
+        const founders = this.chooseFounders(this.foundersAmong(ids, peers), poll);
         // A founder of an earlier release, which records no `expect`, would start at another revision.
         const isDated =
           founders.some(({ placement }) => placement.isTemporary) &&
@@ -392,6 +394,14 @@ export class Newcomer {
     this.seen.noteFounders(chosen.founders);
     const names = chosen.founders.map(({ name }) => name).join(", ");
     return `the chosen founders (${names}) have not started the cluster yet. If they never do because their data is lost, ${self.placement.isTemporary ? "restart all replicas" : "empty this node's data directory too"}`;
+  }
+
+  /** A replica that the names do not list may be a script, which soon exits. */
+  private chooseFounders(candidates: readonly Candidate[], { named }: Poll): readonly Candidate[] {
+    const rank = ({ id, placement }: Candidate): number =>
+      Number(placement.names !== undefined && !named.includes(id));
+    const chosen = candidates.toSorted((one, other) => rank(one) - rank(other)).slice(0, this.expect);
+    return candidates.filter((one) => chosen.includes(one));
   }
 
   /** The nodes that can be founders, by rising ID. No two have the same name or address. */

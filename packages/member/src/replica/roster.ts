@@ -48,6 +48,8 @@ export type AutopilotState = {
   readonly isPinned?: boolean;
   /** Whether there may be replicas that act as clients, and can become members. */
   readonly hasClients?: boolean;
+  /** The hash of names to join that have listed enough replicas for all votes, and so are not mere seeds. @internal */
+  readonly listedBy?: string;
   /** The latest cluster incarnation that a survivor has begun by itself, and when, in milliseconds since 1970. @internal */
   readonly continued?: { readonly incarnation: number; readonly atMs: number };
 };

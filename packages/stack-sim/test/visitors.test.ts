@@ -1,0 +1,132 @@
+/** Processes that load the application in pods that the name does not list, in virtual time. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Deployment } from "../src/operators/orchestrator/deployment.ts";
+import type { Pod } from "../src/operators/orchestrator/pod.ts";
+import { simulate } from "./simulated-deployment.ts";
+
+const long = { skip: process.env["QUORATE_LONG_TESTS"] === undefined && "expensive: npm run test:drills" };
+
+async function visit(deployment: Deployment, count: number): Promise<readonly Pod[]> {
+  const pods = Array.from({ length: count }, () => deployment.launch());
+  deployment.unlist(pods);
+  await deployment.until("XO3", () => (pods.every(({ isReady }) => isReady) ? null : "a visitor waits"));
+  return pods;
+}
+
+/** The write must succeed long before a recovery could. */
+async function assertHarmless(deployment: Deployment, visitors: readonly Pod[]): Promise<void> {
+  for (const pod of visitors) deployment.kill(pod);
+  await deployment.round.sleep(3000);
+  await deployment.pods[0]?.client.put("after", "", { timeoutMs: 2000 });
+  await deployment.settle();
+  await deployment.verify();
+}
+
+for (const isTemporary of [true, false])
+  test(
+    `killed visitors ${isTemporary ? "without" : "with"} disks leave a single replica working`,
+    isTemporary ? {} : long,
+    () =>
+      simulate(async (deployment) => {
+        await deployment.start(3);
+        await deployment.stop(deployment.pods.slice(1));
+        deployment.isTemporary = isTemporary;
+        const visitors = await visit(deployment, 2);
+        await deployment.round.sleep(13_000);
+        await assertHarmless(deployment, visitors);
+      }),
+  );
+
+for (const [staying, count, ageMs] of [
+  [1, 1, 0],
+  [2, 1, 0],
+  [2, 3, 0],
+  [1, 3, 46_000],
+] as const)
+  test(
+    `killing ${count} visitors right after scaling down to ${staying} costs no quorum`,
+    count === 1 ? {} : long,
+    () =>
+      simulate(async (deployment) => {
+        await deployment.start(3);
+        const visitors = await visit(deployment, count);
+        await deployment.round.sleep(ageMs);
+        await deployment.stop(deployment.pods.slice(staying, 3));
+        await assertHarmless(deployment, visitors);
+      }),
+  );
+
+for (const expect of [1, 3])
+  test(`visitors that start with ${expect} founders cost no quorum`, expect === 1 ? {} : long, () =>
+    simulate(async (deployment) => {
+      deployment.expect = expect;
+      const [visitors] = await Promise.all([visit(deployment, 3), deployment.start(expect)]);
+      await assertHarmless(deployment, visitors);
+    }),
+  );
+
+test("replicas that are listed late become voters, although visitors have all places", long, () =>
+  simulate(async (deployment) => {
+    await deployment.start(3);
+    await deployment.stop(deployment.pods.slice(1));
+    await visit(deployment, 6);
+    deployment.dnsLagMs = 3000;
+    await deployment.start(2);
+    const isVoter = ({ status }: Pod): boolean => status?.role === "voter";
+    await deployment.until("XO3", () =>
+      deployment.pods.slice(-2).every(isVoter) ? null : "they have no votes",
+    );
+  }),
+);
+
+test("a visitor keeps the data between two replicas, and passes the only vote on", () =>
+  simulate(async (deployment) => {
+    deployment.expect = 1;
+    await deployment.start(1);
+    const visitors = await visit(deployment, 2);
+    await deployment.start(1);
+    assert.equal(deployment.pods[3]?.status?.role, "client");
+    await deployment.stop(deployment.pods.slice(0, 1));
+    await deployment.round.sleep(5000);
+    await assertHarmless(deployment, visitors);
+  }));
+
+test("replicas around a single seed get their votes, and hand them over", () =>
+  simulate(async (deployment) => {
+    deployment.dns.respond = (_, records) => records.slice(0, 1);
+    await deployment.start(3);
+    await deployment.stop(deployment.pods.slice(1));
+    await deployment.start(1);
+    await deployment.settle();
+    await deployment.start(2);
+    await deployment.stop(deployment.pods.slice(1, 2));
+    await deployment.settle();
+  }));
+
+test("a deploy keeps three voters while the name lags", () =>
+  simulate(async (deployment) => {
+    await deployment.start(3);
+    const old = [...deployment.pods];
+    deployment.dns.respond = () => old.map(({ address }) => address);
+    for (const pod of old) {
+      await deployment.start(1);
+      await deployment.stop([pod]);
+      await deployment.round.sleep(1000);
+      await deployment.settle();
+    }
+  }));
+
+test("a killed job that was listed beside a single replica costs a recovery, and no data", long, () =>
+  simulate(async (deployment) => {
+    await deployment.start(3);
+    await deployment.stop(deployment.pods.slice(1));
+    await deployment.start(1);
+    await deployment.settle();
+    deployment.beginOutage();
+    deployment.kill(deployment.pods[1] ?? assert.fail());
+    await deployment.settle();
+    await deployment.verify();
+  }),
+);
