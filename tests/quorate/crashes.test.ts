@@ -12,7 +12,9 @@ import { type JoinedCluster, type JoinOptions, join } from "@quorate/quorate";
 import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
 
 const log = { write: () => undefined };
-const drill = { skip: process.env["QUORATE_LONG_TESTS"] === undefined && "a drill" };
+const drill = {
+  skip: process.env["QUORATE_LONG_TESTS"] === undefined && "starts many members: npm run test:drills",
+};
 
 /** Gives the test a temporary folder of its own. */
 async function makeDeployment(context: TestContext, expect: number) {
@@ -143,21 +145,27 @@ test("a replica whose directory is damaged beyond repair starts empty", drill, a
   assert.equal(await (await start(0)).get("kept"), null);
 });
 
-test("a client waits for the replicas, says so, and follows them", drill, async (context) => {
-  const { start, directories } = await makeDeployment(context, 1);
-  const lines: string[] = [];
-  const starting = start(0, {
-    clientOnly: true,
-    log: { write: (_: string, line: string) => void lines.push(line) },
-  });
-  await until(() => lines.some((line) => /no replica at .* serves it; 127/.test(line)));
-  assert.deepEqual(directories(), []);
-  const [app, client] = await Promise.all([start(0), starting]);
-  await app.close();
-  await until(() => client.status().state === "unavailable");
-  await (await start(0)).put("next", "yes");
-  assert.equal((await client.get("next"))?.text(), "yes");
-});
+test(
+  "a client waits for the replicas, loses its holds without them, and follows them",
+  drill,
+  async (context) => {
+    const { start, directories } = await makeDeployment(context, 1);
+    const lines: string[] = [];
+    const starting = start(0, {
+      clientOnly: true,
+      log: { write: (_: string, line: string) => void lines.push(line) },
+    });
+    await until(() => lines.some((line) => /no replica at .* serves it; 127/.test(line)));
+    assert.deepEqual(directories(), []);
+    const [app, client] = await Promise.all([start(0, { recoverAfterMs: 14_000 }), starting]);
+    const lock = await client.lock("lock", { ttlSeconds: 3600 });
+    await app.close();
+    await until(() => !lock.isHeld());
+    assert.equal(client.status().state, "unavailable");
+    await (await start(0)).put("next", "yes");
+    assert.equal((await client.get("next"))?.text(), "yes");
+  },
+);
 
 test("join() names the remedy for an unusable temporary folder, and for wrong options", async (context) => {
   const { start } = await makeDeployment(context, 1);

@@ -91,7 +91,7 @@ test("resumed data survive wrong options, and are dropped after repeated failure
   assert.equal(await resumptions(() => undefined), 12);
   assert.equal(await resumptions((one) => one.noteEnd("disk-full")), 3);
   assert.equal(await resumptions((one) => one.noteEnd("newer-format")), 1);
-  assert.equal(await resumptions(({ path }) => fs.writeFileSync(join(path, "log/replaced"), "")), 1);
+  assert.equal(await resumptions(({ path }) => fs.writeFileSync(join(path, "archive-recovery"), "")), 1);
   assert.equal((await start(folder, {}, "migrate.js")).isBorrowed, true);
   assert.equal((await start(folder)).isBorrowed, false);
 });

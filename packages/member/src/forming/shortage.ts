@@ -45,7 +45,7 @@ export function describeShortage(
     return `the cluster has no quorum, and needs ${who}. Without them it recovers by itself, after twice the archive's outage limit`;
   const restart =
     withDisk === ""
-      ? "stop all replicas and then start them, with an empty store"
+      ? "stop all replicas and then start them, with an empty store: delete their quorate-replica-* directories first"
       : `${adviseForce(withDisk)}, which continues from its data`;
   const remedy = areTemporary
     ? `${outlook ?? "A temporary replica returns only if it restarts with its temporary directory"}. Failing that, and unless they are only cut off, ${restart}`

@@ -6,12 +6,13 @@
 
 import { type Ending, supervise, untilCurrent } from "@quorate/daemon/embedded";
 import { type Clock, pause } from "@quorate/foundation";
-import type { Member, PeerStatus, Prospects, ReplicaRole, SourcedEvent } from "@quorate/member";
+import type { Member, PeerStatus, ReplicaRole, SourcedEvent } from "@quorate/member";
 import type { Server, ServerOptions } from "@quorate/server";
 import { departuresVersion } from "@quorate/transport";
 import type { CallRouter } from "./call-router.ts";
 import { ClientRole } from "./client-role.ts";
 import { type ClusterStatus, stateOf, statusOf, withoutMember } from "./cluster-status.ts";
+import { HoldLapse } from "./hold-lapse.ts";
 import { LocalCalls } from "./local-calls.ts";
 import { ServedLinks } from "./served-links.ts";
 
@@ -63,15 +64,13 @@ export class Replica {
   private checkpointLeases = (): Promise<void> => Promise.resolve();
   private readTokenFloor = (): number => 0;
   private tokenFloor = 0;
-  /** As last reported by a member. */
-  private terms: Prospects["terms"];
-  /** Set while no member serves this replica. */
-  private cancelLapse: (() => void) | null = null;
+  private readonly lapse: HoldLapse;
   private status = withoutMember("this replica is starting");
   private checkpointing = Promise.resolve();
 
   constructor(deps: ReplicaDeps) {
     this.deps = deps;
+    this.lapse = new HoldLapse(deps.clock, (status) => this.publish(status, []));
     this.links = new ServedLinks(deps.router, deps.clock);
     this.links.publish({ name: deps.name });
   }
@@ -83,7 +82,7 @@ export class Replica {
       serve: (server, ending) => this.serve(server, ending),
       ...{ rejoins: true, signal: this.stopping.signal },
     });
-    this.cancelLapse?.();
+    this.lapse.cancel();
     // The application may outlive its member, and start another.
     if (result.kind === "failed") await result.server.stop().catch(() => undefined);
     if ("error" in result) throw result.error;
@@ -120,7 +119,7 @@ export class Replica {
       serve: (tunnel) => (this.isCurrent ? this.links.accept(tunnel, "client") : void tunnel.destroy()),
       actAsClient: (members, openTunnel) => client.act(members, openTunnel),
       knownMembers: () => client.members,
-      knownTerms: () => this.terms,
+      knownTerms: () => this.lapse.terms,
     };
     const onEvent = (sourced: SourcedEvent): void => {
       const { kind } = sourced.event;
@@ -271,25 +270,12 @@ export class Replica {
     if (links.has("client") && member.hasRoom()) links.invite();
   }
 
-  /** A successor may not know what a replica without data holds, so that ends well within the grace period. */
-  private watchHolds({ state, role, members, holds }: ClusterStatus): void {
-    if (members.length > 0 && holds !== undefined) this.terms = holds.terms;
-    if (state !== "unavailable" || role !== "client" || this.terms === undefined) {
-      this.cancelLapse?.();
-      this.cancelLapse = null;
-      return;
-    }
-    const lapse = (): void =>
-      this.publish({ ...this.status, holds: { ...this.status.holds, hasLapsed: true } }, []);
-    this.cancelLapse ??= this.deps.clock.setTimer(lapse, (3 * this.terms.graceMs) / 7);
-  }
-
   private publish(status: ClusterStatus, members: readonly string[]): void {
     const text = JSON.stringify([status, members]);
     if (text === this.published) return;
     this.published = text;
     this.status = status;
-    this.watchHolds(status);
+    this.lapse.note(status);
     this.links.publish(members.length === 0 ? { status } : { status, members });
     this.deps.onStatus(status);
   }

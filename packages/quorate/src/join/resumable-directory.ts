@@ -90,8 +90,7 @@ export class ResumableDirectory {
     const { path, network, place } = this;
     const found = readRecord(path);
     const contents = await this.read();
-    const isExcluded = contents?.verdict === "copy" || contents?.verdict === "replaced";
-    const isUseless = contents === null || isExcluded || (found?.failures ?? 0) >= failuresMax;
+    const isUseless = contents === null || (found?.failures ?? 0) >= failuresMax;
     // A join record alone could bind this replica to founders that are gone.
     this.isResumed = !isUseless && contents.hasLog;
     if (isUseless) warn(`the data in ${path} cannot be resumed, so this replica starts without them`);

@@ -11,6 +11,8 @@ import { makeNodeHost, openDiscovery } from "@quorate/member/node";
 import { parseListenAddress, resolveName } from "@quorate/transport";
 import type { CallRouter } from "./call-router.ts";
 import { ClientRole } from "./client-role.ts";
+import type { ClusterStatus } from "./cluster-status.ts";
+import { HoldLapse } from "./hold-lapse.ts";
 import type { FromThread, Outbox, ThreadData } from "./messages.ts";
 
 const pollEveryMs = 500;
@@ -32,11 +34,15 @@ export async function runClient(
   });
   const unserved = `this process has clientOnly, and no replica at ${names.join(", ")} serves it`;
   let isReady = false;
-  const role = new ClientRole(router, systemClock, (status) => {
+  const publish = (status: ClusterStatus): void =>
     outbox.send({
       kind: "health",
       status: status.members.length > 0 ? status : { ...status, message: unserved },
     });
+  const lapse = new HoldLapse(systemClock, publish);
+  const role = new ClientRole(router, systemClock, (status) => {
+    lapse.note(status);
+    publish(status);
     if (isReady || status.state === "unavailable") return;
     isReady = true;
     outbox.send({ kind: "ready", urls: [] });

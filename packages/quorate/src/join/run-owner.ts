@@ -49,7 +49,8 @@ type Run = {
   wasReady: boolean;
   hasVote: boolean;
   hadGuests: boolean;
-  areAllTemporary: boolean;
+  /** Whether all members are temporary, and a survivor would continue without the others. */
+  recovers: boolean;
   /** Whether it has closed during an outage, or could not hand over. */
   isStranded: boolean;
   /** Why it may have the only copy of writes that belong in the archive. */
@@ -62,7 +63,7 @@ const run: Run = {
   wasReady: false,
   hasVote: true,
   hadGuests: false,
-  areAllTemporary: true,
+  recovers: false,
   isStranded: false,
   uploadFailure: null,
 };
@@ -103,18 +104,12 @@ export async function runOwner(context: OwnerContext, directory: SharedDirectory
 }
 
 /** Whether a later process should find the data. */
-function isNeeded(
-  { settings, exit }: OwnerContext,
-  resumable: ResumableDirectory,
-  hasFailed: boolean,
-): boolean {
+function isNeeded({ exit }: OwnerContext, resumable: ResumableDirectory, hasFailed: boolean): boolean {
   if (exit.aborted || run.uploadFailure !== null) return true;
   if (!run.wasReady) return resumable.isResumed;
   if (hasFailed || (run.hasVote && (run.hadGuests || resumable.isBorrowed))) return true;
   // Where no survivor continues by itself, its data would keep the next replicas from starting.
-  const recovers =
-    settings.archive === undefined && settings.autopilot?.recoverAfterMs !== Number.POSITIVE_INFINITY;
-  return run.isStranded && run.areAllTemporary && recovers;
+  return run.isStranded && run.recovers;
 }
 
 async function runReplica(context: OwnerContext, directory: SharedDirectory): Promise<void> {
@@ -149,7 +144,8 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
           ...(resumable && { dataDir }),
         });
       outage = message;
-      if (status.members.length > 0) run.areAllTemporary = status.members.every((one) => one.isTemporary);
+      if (status.members.length > 0)
+        run.recovers = status.holds?.terms !== undefined && status.members.every((one) => one.isTemporary);
       isAvailable = status.state !== "unavailable";
       outbox.send({ kind: "health", status });
     },

@@ -1,0 +1,36 @@
+/**
+ * A successor may not know what a process without data holds. So when no member serves it, its holds end well within the grace period.
+ */
+
+import type { Clock } from "@quorate/foundation";
+import type { Prospects } from "@quorate/member";
+import type { ClusterStatus } from "./cluster-status.ts";
+
+export class HoldLapse {
+  /** As last reported by a member. */
+  terms: Prospects["terms"];
+  private readonly clock: Clock;
+  private readonly publish: (status: ClusterStatus) => void;
+  private lapse = (): void => undefined;
+  /** Set while no member serves this process. */
+  private cancelTimer: (() => void) | null = null;
+
+  constructor(clock: Clock, publish: (status: ClusterStatus) => void) {
+    this.clock = clock;
+    this.publish = publish;
+  }
+
+  /** Call with every status. */
+  note(status: ClusterStatus): void {
+    const { state, role, members, holds } = status;
+    if (members.length > 0 && holds !== undefined) this.terms = holds.terms;
+    this.lapse = () => this.publish({ ...status, holds: { ...holds, hasLapsed: true } });
+    if (state !== "unavailable" || role !== "client" || this.terms === undefined) this.cancel();
+    else this.cancelTimer ??= this.clock.setTimer(() => this.lapse(), (3 * this.terms.graceMs) / 7);
+  }
+
+  cancel(): void {
+    this.cancelTimer?.();
+    this.cancelTimer = null;
+  }
+}
