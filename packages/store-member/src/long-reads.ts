@@ -25,6 +25,7 @@ import {
 } from "@quorate/member";
 import type { DigestJob, Result, SnapshotReader } from "@quorate/store";
 import type { StoreCallOptions } from "./auth-calls.ts";
+import { BulkPause } from "./bulk-pause.ts";
 import { beginCall, type PendingCall } from "./call-deadline.ts";
 
 /** How many reads of each kind may run at once, and how many more may wait. */
@@ -58,6 +59,7 @@ type Pool = { running: number; readonly waiting: Set<PendingCall<void>> };
 
 /** Runs the long reads of one member. */
 export class LongReads {
+  readonly pause: BulkPause;
   private readonly clock: MemberClock;
   private readonly pools = new Map<LongReadKind, Pool>();
   /** The one slot of each client that has a long read, and the calls that hold those. */
@@ -69,6 +71,7 @@ export class LongReads {
 
   constructor(clock: MemberClock) {
     this.clock = clock;
+    this.pause = new BulkPause(clock);
   }
 
   /** Fails the reads that wait or run, and releases their views. */
@@ -123,6 +126,9 @@ export class LongReads {
   async nextStep(options: StoreCallOptions): Promise<void> {
     const { account } = options;
     await (account?.nextStep(this.running.has(account)) ?? nextIteration(this.clock));
+    const paused = account?.isEssential === false ? this.pause.wait() : null;
+    // It queues again, because the paused reads would otherwise all step in one iteration.
+    if (paused !== null) await paused.then(() => account?.nextStep(this.running.has(account)));
     this.check(options);
   }
 
@@ -213,7 +219,7 @@ export class LongReads {
         if (chunk.length > 0) yield chunk;
         cancelTimer();
         // A consumer that is always ready must not keep the loop to itself.
-        await nextIteration(this.clock);
+        await (this.pause.wait() ?? nextIteration(this.clock));
         if (signal?.aborted === true) return false;
         // A snapshot that simply ended would look complete.
         if (this.isStopped)

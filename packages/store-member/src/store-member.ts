@@ -135,7 +135,7 @@ export class StoreMember {
       member.limits.proposalBytesMax,
       (command, options, meter) => this.proposeNow(command, options, meter),
     );
-    this.pump = new WatchPump(store, clock);
+    this.pump = new WatchPump(store, clock, this.longReads.pause);
     this.lessor = new Lessor({
       member,
       store,

@@ -9,6 +9,7 @@
 import { OverloadError } from "@quorate/foundation";
 import type { MemberClock } from "@quorate/member";
 import { type Store, StoreError, type WatchBatch, type Watcher, type WatchRequest } from "@quorate/store";
+import type { BulkPause } from "./bulk-pause.ts";
 
 /** An open watch. Its owner polls when notified that events are available. */
 export type OpenWatch = {
@@ -33,12 +34,16 @@ export class WatchPump {
   sentEvents = 0;
   private readonly store: Store;
   private readonly clock: MemberClock;
+  private readonly pause: BulkPause;
   private readonly owners = new Map<Watcher, () => void>();
   private readonly ofClients = new Set<Watcher>();
   private isScheduled = false;
+  /** Whether a pause has ended since the last catch-up step. */
+  private isStepDue = false;
   private isStopped = false;
 
-  constructor(store: Store, clock: MemberClock) {
+  constructor(store: Store, clock: MemberClock, pause: BulkPause) {
+    this.pause = pause;
     this.store = store;
     this.clock = clock;
     this.noteReady();
@@ -101,8 +106,18 @@ export class WatchPump {
     this.isScheduled = false;
     if (this.isStopped) return;
     const { watches } = this.store;
-    watches.catchUp();
-    for (const watcher of watches.takeReady(notifiedMax)) this.owners.get(watcher)?.();
-    if (watches.isBusy) this.noteReady();
+    const paused = this.isStepDue ? null : this.pause.wait();
+    this.isStepDue = false;
+    if (paused === null) watches.catchUp();
+    const ready = watches.takeReady(notifiedMax);
+    for (const watcher of ready) this.owners.get(watcher)?.();
+    if (!watches.isBusy) return;
+    if (paused === null || ready.length > 0) this.noteReady();
+    void paused?.then(this.resume);
+  };
+
+  private readonly resume = (): void => {
+    this.isStepDue = true;
+    this.noteReady();
   };
 }

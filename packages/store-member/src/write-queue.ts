@@ -17,6 +17,7 @@ import {
 import type { MemberClock } from "@quorate/member";
 import { type Command, type Outcome, type ResponseMeter, returnsRows, type Store } from "@quorate/store";
 import type { StoreCallOptions } from "./auth-calls.ts";
+import type { BulkPause } from "./bulk-pause.ts";
 import { type LongReads, slotWaitMs } from "./long-reads.ts";
 
 /** Proposes a command. `meter` counts the rows of its response. */
@@ -36,6 +37,9 @@ const windowUnitsMax = 2048;
 const smallWriteUnits = 16;
 const smallWriteRecentMs = 1000;
 const largeWritesUnitsMax = 256;
+
+/** A connection may have this many small writes in flight that pass the queue, if none of its writes waits there. */
+const lightWritesMax = 4;
 
 /** Whether a command frees leases, space or the cluster, so that other writes must not delay it. */
 export function isEssentialCommand({ kind }: Command): boolean {
@@ -62,8 +66,8 @@ export class WriteQueue {
     this.longReads = longReads;
     // Twice the window may be in flight. The last write may exceed it, and must still find room among the proposals.
     const units = Math.min(windowUnitsMax, proposalBytesMax / 4 / workUnitBytes);
-    this.normal = new WriteWindow(clock, units, true);
-    this.essential = new WriteWindow(clock, windowUnitsMax, false);
+    this.normal = new WriteWindow(clock, units, true, longReads.pause);
+    this.essential = new WriteWindow(clock, windowUnitsMax, false, null);
   }
 
   /** Proposes a client's command in its turn. @throws OverloadError; whatever `propose` throws */
@@ -148,6 +152,7 @@ class WriteWindow {
   private readonly clock: MemberClock;
   private readonly unitsMax: number;
   private readonly dropsEnded: boolean;
+  private readonly pause: BulkPause | null;
   private readonly queue = new FairQueue<() => void>();
   private units = 0;
   /** The work in flight that has passed the queue. */
@@ -156,7 +161,8 @@ class WriteWindow {
   private smallWriteAtMs = Number.NEGATIVE_INFINITY;
 
   /** `dropsEnded`: whether a waiting write is dropped when its call ends. */
-  constructor(clock: MemberClock, unitsMax: number, dropsEnded: boolean) {
+  constructor(clock: MemberClock, unitsMax: number, dropsEnded: boolean, pause: BulkPause | null) {
+    this.pause = pause;
     this.clock = clock;
     this.unitsMax = unitsMax;
     this.dropsEnded = dropsEnded;
@@ -177,8 +183,10 @@ class WriteWindow {
     const units = Math.max(1, Math.round(Math.min(cost, 16 * this.unitsMax)));
     const { client } = account;
     if (this.isOpen) return this.track(client, units, propose(), this.clock.now());
-    // The only write of its connection would be next anyway. In the queue, it would wait for one more round trip.
-    if (units <= smallWriteUnits && client.openWrites === 0 && this.passingUnits < this.unitsMax)
+    // A light client's write would be next anyway. In the queue, it would wait for one more round trip.
+    const isLight =
+      client.openWrites === 0 || (client.openWrites < lightWritesMax && !this.queue.has(client));
+    if (units <= smallWriteUnits && isLight && this.passingUnits < this.unitsMax)
       return this.track(client, units, propose(), this.clock.now(), true);
     // A decoded transaction takes about as much memory as its message. The value of a put is a view of it.
     const decodedBytes = units > smallWriteUnits && !isPut ? account.requestBytes : 0;
@@ -222,11 +230,13 @@ class WriteWindow {
     const units = delaysOthers ? Math.ceil(this.unitsMax / largeWritesUnitsMax) * cost : cost;
     if (isPassing) this.passingUnits += units;
     else this.units += units;
+    if (isPassing) this.pause?.setWanted(true);
     client.work += cost;
     client.openWrites++;
     const release = (): void => {
       if (isPassing) this.passingUnits -= units;
       else this.units -= units;
+      if (isPassing) this.pause?.setWanted(this.passingUnits > 0);
       client.openWrites--;
       while (this.units < this.unitsMax && this.queue.size > 0) this.queue.shift()?.();
     };
