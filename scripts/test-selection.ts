@@ -21,8 +21,8 @@ export const drillVariables = {
 
 /** Folders with long batches start first, so that no long batch runs alone at the end. */
 const slowFolders = [
-  ...["packaging", "serve", "sim", "library", "cli", "web", "recovery", "member", "deployment", "client"],
-  ...["store-member", "stack-sim", "server", "store"],
+  ...["packaging", "serve", "sim", "quorate", "cli", "web", "recovery", "member", "deployment", "client"],
+  ...["store-member", "stack-sim", "server", "store", "compatibility", "archive"],
 ];
 /** Top-level hooks and changes to the environment would affect the other files of a process. */
 const ownProcessPattern = /^(?:before|beforeEach|afterEach)\(|^\s*process\.env\b.* = /m;

@@ -57,7 +57,7 @@ let tarball = "";
 let packed: string[] = [];
 
 before(async () => {
-  // A release names the file that it is about to publish.
+  // A release and .ci/run name the file that they have packed.
   tarball = process.env["QUORATE_TARBALL"] ?? join(place, `quorate-${manifest.version}.tgz`);
   if (!existsSync(tarball)) await exec("npm", ["pack", "--pack-destination", place], { cwd: root, env });
   const { stdout } = await exec("tar", ["-tzf", tarball]);

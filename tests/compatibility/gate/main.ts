@@ -105,7 +105,12 @@ async function main(): Promise<number> {
   if (!/^[1-9]\d?$/.test(jobs)) throw new Error(`--jobs ${jobs} is not a number from 1 to 99`);
   for (const release of lastReleases) checkOut(release, join(place, release));
   install(resolve(values.package ?? pack()));
-  const selected = (await Promise.all(lastReleases.map(prepare))).flat();
+  // The examples and the last release have the longest files. They start first, so that none runs alone at the end.
+  const selected = (await Promise.all(lastReleases.toReversed().map(prepare)))
+    .flat()
+    .toSorted(
+      (one, other) => Number(examplePattern.test(other.file)) - Number(examplePattern.test(one.file)),
+    );
   const named = positionals.flatMap((part) => {
     const matches = selected.filter((file) => nameOf(file).includes(part));
     if (matches.length === 0)
