@@ -26,6 +26,7 @@ const reasonsByCode = new Map<unknown, FailureReason>([
   ["version", "newer-format"],
   ["format", "newer-format"],
   ["encryption-key", "encryption-key"],
+  ["lost-majority", "lost-majority"],
   ["other-incarnation", "other-incarnation"],
   ["removed", "removed"],
   ["archive-recovery", "archive-recovery"],

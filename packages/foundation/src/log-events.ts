@@ -30,6 +30,7 @@ export const failureReasons = {
   archive: "The archive cannot be used by a member without data",
   "archive-recovery":
     "The member must be restarted to continue from the archive, or to join a cluster that does",
+  "lost-majority": "The replica restarts its member to recover from the loss of most temporary voters",
   "other-incarnation": "The other members bootstrapped the cluster again without this member's data",
   removed: "The member was removed from the cluster",
   other: "See the `error` field",

@@ -268,6 +268,7 @@ const problemsByReason: Readonly<Record<FailureReason, string>> = {
   certificate: "",
   archive: "archive-unusable",
   "archive-recovery": "archive-recovery",
+  "lost-majority": lifeCycleKey("survivor"),
   "other-incarnation": "other-cluster-data",
   removed: "removed",
   other: "",
@@ -277,7 +278,7 @@ function failure(field: Field<"reason" | "error">): Meaning {
   const detail = field("error");
   const stated = field("reason");
   // The member restarts inside its process.
-  if (stated === "archive-recovery") return problem(problemsByReason[stated]);
+  if (stated === "archive-recovery" || stated === "lost-majority") return problem(problemsByReason[stated]);
   const isKnown = stated !== "other" && Object.hasOwn(problemsByReason, stated);
   const reason = isKnown ? (stated as FailureReason) : legacyReasonOf(detail);
   return as("failed", { detail }, reason === "other" ? problemIn(detail, true) : problemsByReason[reason]);

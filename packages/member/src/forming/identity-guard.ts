@@ -334,7 +334,7 @@ export class IdentityGuard {
     const verdict = this.majority?.observe(poll, hadLeader, (one) => this.rivals.isRival(one, poll.scope));
     if (verdict && this.claim !== "copy" && (verdict === "outdated" || !this.isReplaced)) {
       await this.exclude(verdict);
-      throw new RestartRequest("other-incarnation", life.explain(verdict));
+      throw new RestartRequest("lost-majority", life.explain(verdict));
     }
     await this.judgeRemoval(readState(), poll, testimony, rejection);
     if (await this.rivals.observe(readState, poll)) this.hasNews = true;

@@ -121,7 +121,9 @@ export class Tenure {
     if (isNamed) this.listingAtMs = Math.max(this.listingAtMs, listing.atMs);
     for (const [address, ms] of omittedForMs) {
       if (ms >= graceMs && !members.includes(address)) omittedForMs.delete(address);
-      else omittedForMs.set(address, Math.min(graceMs, ms + passedMs));
+      // A truncated response may omit the same member every time.
+      else if (listing.isComplete || !members.includes(address))
+        omittedForMs.set(address, Math.min(graceMs, ms + passedMs));
     }
     for (const address of members) if (!omittedForMs.has(address)) omittedForMs.set(address, 0);
     for (const address of listing.addresses) omittedForMs.set(address, 0);
