@@ -11,6 +11,8 @@ import type { Candidate, Departure, MemberInfo } from "../replica/roster.ts";
 
 /** How long a handover may take from its beginning. */
 const timeoutsMs: Readonly<Record<Departure, number>> = { restart: 5000, permanent: 10_000 };
+/** The limit while the configuration keeps changing. Voters that stop together need three changes each, one after the other. */
+const busyTimeoutMs = 12_000;
 /** How long it may take at least once the member is otherwise ready to stop; also the time for one request, and for the removal. */
 const stepMs = 2500;
 /** How long the last member waits for a node that has polled it, or may be a client, to ask for admission. */
@@ -151,12 +153,18 @@ export class Handover {
     const { engine } = this.deps;
     const { clock, conditions, replica } = engine;
     if (replica.roster.autopilot?.hasClients === true) this.newcomerAtMs = clock.now();
-    const leftMs = this.beganAtMs + timeoutsMs[this.departure ?? "restart"] - clock.now();
+    let endMs = Math.max(this.beganAtMs + timeoutsMs[this.departure ?? "restart"], clock.now() + stepMs);
+    let version = replica.roster.history().at(-1);
     const isOver = (): true | null => {
       if (this.mayResume) this.reviseDeparture();
-      return conditions.isRemoved || conditions.isIsolated || !this.mayProgress() || null;
+      const latest = replica.roster.history().at(-1);
+      if (latest !== version) endMs = Math.max(endMs, clock.now() + timeoutsMs.restart);
+      version = latest;
+      return (
+        clock.now() >= endMs || conditions.isRemoved || conditions.isIsolated || !this.mayProgress() || null
+      );
     };
-    await waitFor(engine, isOver, Math.max(leftMs, stepMs));
+    await waitFor(engine, isOver, Math.max(this.beganAtMs + busyTimeoutMs - clock.now(), stepMs));
     if (!engine.isRunning || conditions.isRemoved || !this.isVoter || this.exitAtMs !== null) return null;
     this.isLast = this.departure === "permanent" && !this.others.some((other) => this.needsCluster(other));
     if (this.departure === "permanent" ? this.isLast : !(this.hasMajority() && this.mayPassVote()))

@@ -1,0 +1,22 @@
+/** A handover that takes longer than its usual limit, in virtual time. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { MachineDisk } from "@quorate/sim";
+import { simulate } from "./simulated-deployment.ts";
+
+test("five voters that close together pass all votes on, although every disk is slow", () =>
+  simulate(async (deployment) => {
+    const { pods, round } = deployment;
+    Object.assign(deployment, { expect: 5, isTemporary: false });
+    await deployment.start(5);
+    await deployment.start(5);
+    deployment.beginOutage();
+    for (const { application } of pods)
+      (Reflect.get(application, "disk") as MachineDisk).setLatency(140_000, 142_000);
+    const beganMs = round.nowMs;
+    const failures = await Promise.all(pods.slice(0, 5).map((pod) => pod.close()));
+    const tookMs = round.nowMs - beganMs;
+    assert.deepEqual(failures, [null, null, null, null, null]);
+    assert.ok(tookMs > 7000, `the disks are too fast for this test: ${tookMs} ms`);
+  }));
