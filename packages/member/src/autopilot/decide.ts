@@ -46,7 +46,7 @@ export type Decision = {
   readonly reason: string;
 };
 
-/** A temporary member does not return after a crash, so these take the place of longer configured times. */
+/** A temporary member may not return after a crash, so these take the place of longer configured times. */
 const temporaryTiming = { deadVoterMs: 3000, deadStandbyMs: 60_000 };
 /** How long the voters wait for a member that is catching up, or for a client, before they shrink. */
 const successorWaitMs = 2000;
