@@ -146,7 +146,7 @@ export class Start<Settings extends NodeSettings, Started> {
   private async next(): Promise<Decision> {
     const { host, life, given } = this;
     const { directory, state } = this.plan;
-    const { hasLog, isRestored, hasDraft, isIsolated, verdict, note } = await directory.read();
+    const { hasLog, isRestored, hasDraft, isIsolated, verdict, note, waits } = await directory.read();
     const readData = async (): Promise<Evidence["directory"]["data"]> => {
       if (note?.action === "discard") return "unfinished-download";
       this.identity = await readIntactIdentity(host.disk, directory.paths.logDir);
@@ -161,6 +161,7 @@ export class Start<Settings extends NodeSettings, Started> {
     };
     const data = await readData();
     this.note = note;
+    life.waits = waits;
     this.hasDraft = hasDraft;
     if (given.autoRepair !== false)
       this.repairs = {
@@ -205,6 +206,7 @@ export class Start<Settings extends NodeSettings, Started> {
 
   private async continueAsSurvivor(): Promise<void> {
     const { plan, given, life } = this;
+    await life.noteWaits(null);
     const goneMs = readForming(given, life.recovery !== null)?.placement.recoverAfterMs;
     if (goneMs === undefined || plan.continueAlone === undefined)
       return plan.directory.clearVerdicts(["survivor"]);

@@ -171,6 +171,45 @@ scenario(
   },
 );
 
+for (const lost of [1, 2])
+  scenario(
+    `with ${lost} of 3 voters deleted, a probe that restarts the waiting replicas only delays them`,
+    async (deployment, pods) => {
+      for (const pod of pods.slice(0, lost)) deployment.kill(pod);
+      let left = pods.slice(lost);
+      for (let restarts = 0; restarts === 0 || !left.every(({ isReady }) => isReady); restarts++) {
+        assert.ok(restarts < 5);
+        left = left.map((pod) => deployment.restart(pod, true));
+        await deployment.round.sleep(graceMs / 2);
+      }
+      assert.ok(await left[0]?.client.get("kept"));
+    },
+  );
+
+scenario(
+  "without a recovery, one resumed directory does not block a new cluster",
+  async (deployment, pods) => {
+    const next = pods.map((pod, at) => deployment.restart(pod, at === 0));
+    await deployment.untilReady(next, 20_000);
+    assert.equal(await next[0]?.client.get("kept"), null);
+  },
+  { recoverAfterMs: Number.POSITIVE_INFINITY },
+);
+
+scenario(
+  "a majority that has lost a member keeps serving while one look-up hangs",
+  async (deployment, [a, b, c]) => {
+    deployment.partition([c]);
+    await deployment.round.sleep(graceMs);
+    const unlucky = new Set([a, b]);
+    deployment.dns.respond = (pod, records) => (unlucky.delete(pod) ? "timeout" : records);
+    for (let seconds = 0; seconds < 12; seconds++) {
+      await deployment.round.sleep(1000);
+      assert.deepEqual([a, b].map(isUnavailable), [false, false]);
+    }
+  },
+);
+
 scenario("silence alone stops no majority, and begins no successor", async (deployment, [a, b, c]) => {
   deployment.partition([c]);
   await deployment.round.sleep(recoveryMs);

@@ -9,6 +9,7 @@ export {
   type DataPlace,
   type RecoveryNote,
   type Verdict,
+  type Waits,
 } from "./directory/data-directory.ts";
 export { type IsolationMark, isolationMark } from "./directory/mark.ts";
 export { joinRecord, type RecordFile } from "./directory/record-file.ts";

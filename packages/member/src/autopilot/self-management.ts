@@ -7,6 +7,7 @@ import { none } from "@quorate/raft";
 import type { AutopilotRequest, Management, ManagementDeps } from "../cluster/peer-server.ts";
 import type { Discovery } from "../forming/discovery.ts";
 import type { IdentityGuard } from "../forming/identity-guard.ts";
+import { Leftover } from "../forming/leftover.ts";
 import { MajorityWatch } from "../forming/majority-watch.ts";
 import { type Admitted, decodeQuestion, encodeMessage } from "../forming/messages.ts";
 import { describeMembership, Presence } from "../forming/presence.ts";
@@ -58,6 +59,8 @@ export class SelfManagement implements Management {
     const { recoverAfterMs: graceMs } = self.placement;
     if (graceMs !== undefined && life !== undefined)
       guard.majority = new MajorityWatch({ ...deps, life, discovery, self, graceMs });
+    if (life?.settings.isTemporary === true && !life.settings.autoRecover)
+      guard.leftover = new Leftover(forming);
     this.handover = new Handover(deps, self);
     const isStopping = (): boolean => this.isStopping;
     this.parts = {

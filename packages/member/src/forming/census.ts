@@ -4,7 +4,7 @@
 
 import type { NodeId } from "@quorate/raft";
 import type { Placement } from "../replica/roster.ts";
-import type { Poll } from "./discovery.ts";
+import type { Failure, Poll } from "./discovery.ts";
 import { addressesPolledMax, type Heard, type Loss, type Status, type Terms } from "./messages.ts";
 
 /** A member of the cluster. A node without data knows only its addresses. */
@@ -33,8 +33,15 @@ export class Census {
   private readonly heardAtMs = new Map<NodeId, number>();
   private readonly reportedAtMs = new Map<NodeId, number>();
   private readonly responders = new Map<string, { readonly status: Status; readonly atMs: number }>();
-  /** The first and the last of an unbroken series of polls without an obstacle. */
-  private clear = { sinceMs: never, untilMs: never };
+  /** For how long there has been no obstacle. Its one key is the addresses of the members that the name omits. */
+  readonly waited: Map<string, number>;
+  /** The last poll that has found no obstacle, or only replicas that are restarting. */
+  private last: { readonly untilMs: number; readonly wasClear: boolean } | null = null;
+
+  /** `waited` is that of an earlier process. */
+  constructor(waited: Iterable<readonly [string, number]> = []) {
+    this.waited = new Map(waited);
+  }
 
   /** Notes a sign of life of a member: a response, a poll or a link. */
   hear(id: NodeId, hasLeader: boolean, nowMs: number): void {
@@ -42,6 +49,7 @@ export class Census {
     if (!hasLeader) return;
     remember(this.heardAtMs, leader, nowMs);
     this.responders.clear();
+    this.waited.clear();
   }
 
   /** For the other nodes, which may not reach the same members. */
@@ -70,20 +78,36 @@ export class Census {
       if (view.self.addresses.includes(address) || (response && "stage" in response)) return false;
       return response?.sign !== "absent" || missing.some(({ addresses }) => addresses.includes(address));
     });
+    const { waited } = this;
+    const isAbsent = (address: string): boolean =>
+      (responses.get(address) as Failure | undefined)?.sign === "absent";
     // One lost response is no reason to begin again, but the name may list a hidden cluster only now and then.
-    if (silent.some((address) => atMs - (this.responders.get(address)?.atMs ?? never) > gapMs))
-      this.clear.untilMs = never;
+    const isHidden = (address: string): boolean =>
+      [...waited.keys()].some((key) => key.split(",").includes(address)) ||
+      (!isAbsent(address) && atMs - (this.responders.get(address)?.atMs ?? never) > gapMs);
+    this.last ??= { untilMs: nowMs, wasClear: false };
+    if (silent.some(isHidden) || atMs - this.last.untilMs > gapMs) waited.clear();
     if (!isRecent) this.obstacle = "the names of the replicas cannot be resolved";
     else if (silent.length > 0)
       this.obstacle = `${silent[0]} is listed among the replicas and does not respond; start or delete that replica`;
     else this.obstacle = this.findObstacle(view, missing);
-    if (this.obstacle !== null) return false;
-    if (atMs - this.clear.untilMs > gapMs) this.clear.sinceMs = nowMs;
-    this.clear.untilMs = nowMs;
+    if (this.obstacle !== null) {
+      // Replicas that a probe or a start timeout restarts in turn would never give an unbroken period.
+      if (isRecent && listing.addresses.some(isAbsent) && silent.every(isAbsent))
+        this.last = { untilMs: nowMs, wasClear: false };
+      return false;
+    }
+    const key = missing.flatMap(({ addresses }) => addresses).join();
+    const beforeMs = waited.get(key);
+    const waitedMs =
+      beforeMs === undefined ? 0 : beforeMs + (this.last.wasClear ? nowMs - this.last.untilMs : 0);
+    waited.clear();
+    waited.set(key, Math.min(waitedMs, graceMs));
+    this.last = { untilMs: nowMs, wasClear: true };
     const signs = [...this.heardAtMs, ...this.reportedAtMs].flatMap(([id, ms]) =>
       present.has(id) ? [] : ms,
     );
-    return atMs - Math.max(this.clear.sinceMs, ...signs) >= graceMs;
+    return atMs - Math.max(nowMs - waitedMs, ...signs) >= graceMs;
   }
 
   /** Whether another process has had the address of a temporary member. */

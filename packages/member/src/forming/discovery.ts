@@ -93,6 +93,8 @@ const turnsInParallel = 4;
 /** Longer than the leader needs for a membership change, and shorter than the time after which a member drops the inquiry. */
 const joinTimeoutMs = 3000;
 const resolveEveryMs = 1000;
+/** A complete result that has taken less than this is of more use than a later, partial one. */
+const slowListingMs = 4000;
 /** How long a poll waits for the name server before it uses the previous addresses. */
 const resolvePatienceMs = 200;
 /** How long an address that no name stands for is polled after it was last mentioned. */
@@ -125,9 +127,14 @@ export class Discovery {
   private mayBeTruncated = false;
   /** The most addresses that one name has stood for. */
   private recordsMax = 0;
+  /** The name that has last stood for this node, unless it is being looked up on its own. */
+  private ownName: string | null = null;
+  /** SRV records give host names. These are the addresses that the nodes there advertise. */
+  private readonly aliases = new Map<string, string>();
   private scope: Scope;
   private unresolved: readonly Failure[] = [];
   private resolvedAtMs = Number.NEGATIVE_INFINITY;
+  private resolvingSinceMs = 0;
   private resolving: Promise<void> | null = null;
 
   constructor(deps: DiscoveryDeps) {
@@ -205,7 +212,12 @@ export class Discovery {
       (one) => !responders.has(one),
     );
     const responses = new Map(await this.askAll(targets, options));
-    for (const [address, result] of responses) {
+    for (const [address, result] of [...responses]) {
+      const [advertised] =
+        "stage" in result && named.includes(address) && !isFixed(address) ? result.node.addresses : [];
+      if (advertised !== undefined) this.aliases.set(address, advertised);
+      const alias = this.aliases.get(address);
+      if (alias !== undefined && !responses.has(alias)) responses.set(alias, result);
       if ("cause" in result) {
         if (result.cause !== null || named.includes(address)) failures.push(result);
         continue;
@@ -326,11 +338,38 @@ export class Discovery {
   private async resolve(): Promise<void> {
     const { clock } = this.deps;
     if (clock.now() - this.resolvedAtMs < resolveEveryMs) return;
+    if (
+      this.resolving !== null &&
+      clock.now() - Math.max(this.resolvingSinceMs, this.listing.atMs) > resolveEveryMs
+    )
+      void this.resolveOwnName();
+    if (this.resolving === null) this.resolvingSinceMs = clock.now();
     this.resolving ??= this.resolveNames().finally(() => (this.resolving = null));
     if (!Number.isFinite(this.resolvedAtMs)) return this.resolving;
     const late = Promise.withResolvers<void>();
     await Promise.race([this.resolving, late.promise]).finally(
       clock.setTimer(late.resolve, resolvePatienceMs),
+    );
+  }
+
+  /** A lost query, or the name of a replica that is gone, must not keep this node from learning that it is listed. */
+  private async resolveOwnName(): Promise<void> {
+    const { ownName } = this;
+    const { resolve, port, clock } = this.deps;
+    if (ownName === null) return;
+    const atMs = clock.now();
+    this.ownName = null;
+    const found = await resolve(ownName, port).catch(() => []);
+    this.ownName = ownName;
+    const { self } = this.deps;
+    if (!found.some((address) => self.addresses.includes(address)) || atMs < this.listing.atMs) return;
+    this.listing = { atMs, addresses: this.toListed([...found, ...this.scope.addresses]), isComplete: false };
+  }
+
+  private toListed(addresses: readonly string[]): readonly string[] {
+    const advertised = new Set(addresses.map((address) => this.aliases.get(address) ?? address));
+    return withoutUnusedFamily([...advertised], (address) =>
+      this.deps.self.addresses.some((own) => isV6(own) === isV6(address)),
     );
   }
 
@@ -354,12 +393,13 @@ export class Discovery {
       const records = Math.max(v6, found.length - v6);
       this.recordsMax = Math.max(this.recordsMax, records);
       this.mayBeTruncated ||= records === truncatedRecords && this.recordsMax === records;
-      if (found.some((address) => self.addresses.includes(address)))
-        this.marks = {
-          ...this.marks,
-          isListed: true,
-          ...(!isFixed(names[at] as string) && { isBound: true }),
-        };
+      if (!found.some((address) => self.addresses.includes(this.aliases.get(address) ?? address))) continue;
+      this.ownName = names[at] as string;
+      this.marks = {
+        ...this.marks,
+        isListed: true,
+        ...(!isFixed(names[at] as string) && { isBound: true }),
+      };
     }
     // Of too many addresses, all nodes use the same ones, so that any two quorums of founders still share a node.
     const used =
@@ -368,14 +408,14 @@ export class Discovery {
         : [...addresses];
     this.scope = { ...this.scope, addresses: used };
     this.unresolved = failures;
-    const listed = withoutUnusedFamily(used, (address) =>
-      self.addresses.some((own) => isV6(own) === isV6(address)),
-    );
+    for (const address of this.aliases.keys()) if (!this.wasListed(address)) this.aliases.delete(address);
+    const listed = this.toListed(used);
     // A machine that is cut off may still resolve its own name.
     const areResolved = failures.every(({ sign }) => sign === "absent" && listed.length > 1);
     const isComplete =
       listed.length > 0 && areResolved && !this.mayBeTruncated && used.length === addresses.size;
-    this.listing = { atMs, addresses: listed, isComplete };
+    if (atMs >= this.listing.atMs || (isComplete && clock.now() - atMs < slowListingMs))
+      this.listing = { atMs, addresses: listed, isComplete };
     this.resolvedAtMs = clock.now();
     for (const address of used) this.listedAtMs.set(address, this.resolvedAtMs);
     for (const [address, atMs] of this.listedAtMs)

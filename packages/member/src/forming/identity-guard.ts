@@ -23,6 +23,7 @@ import {
 } from "./affiliation.ts";
 import { type Discovery, type Failure, membersAmong, type Poll } from "./discovery.ts";
 import { isRemovalProven, moveDelayMs } from "./identity-rules.ts";
+import type { Leftover } from "./leftover.ts";
 import type { MajorityWatch } from "./majority-watch.ts";
 import {
   addressesPolledMax,
@@ -87,6 +88,8 @@ export class IdentityGuard {
   members: readonly FoundMember[] = [];
   /** Null unless this is a replica that allows a recovery from a lost majority. */
   majority: MajorityWatch | null = null;
+  /** Null unless this is a temporary replica without automatic recovery from an archive. */
+  leftover: Leftover | null = null;
   private readonly deps: IdentityGuardDeps;
   private readState: (() => OwnState) | null = null;
   private claim: Claim;
@@ -154,7 +157,9 @@ export class IdentityGuard {
         ? searchEveryMsMax
         : routineSearchMs;
     if (this.majority?.check(hasLeader) === true) this.isSearchUrgent = true;
-    const isWatching = this.majority?.wantsPoll === true && (hasLeader || isUrgent);
+    const isWatching =
+      (this.majority?.wantsPoll === true || this.isLeftover || this.deps.life.waits !== null) &&
+      (hasLeader || isUrgent);
     const waitMs = this.hasNews ? 0 : isWatching ? Math.min(pauseMs, watchEveryMs) : pauseMs;
     const isDue = this.isSearchUrgent || nowMs - this.searchedAtMs >= Math.max(searchAfterMs, waitMs);
     if (this.isSearching || !isDue || (this.deps.isStatic && this.rejection === null && !this.isReplaced))
@@ -219,6 +224,7 @@ export class IdentityGuard {
     return {
       ...status,
       ...this.majority?.answer(question),
+      ...(this.isLeftover && { isLeftover: true }),
       ...(status.shortage && { shortage: { ...status.shortage, outlook: this.majority?.describeOutlook() } }),
       ...{ claim, hasLeader: hasLeader && !this.isSuspended, process: discovery.process },
       ...(incarnation !== null && { incarnation }),
@@ -273,6 +279,12 @@ export class IdentityGuard {
   /** Whether the member stays away from its peers. */
   get isSuspended(): boolean {
     return this.deps.life.isExcluded;
+  }
+
+  private get isLeftover(): boolean {
+    return (
+      this.leftover !== null && !this.deps.isNew && !this.hasHadLeader && this.majority?.isNamed !== true
+    );
   }
 
   private get isReplaced(): boolean {
@@ -331,11 +343,15 @@ export class IdentityGuard {
       if (one.hasLeader === true && incarnation !== null) life.noteLeader(incarnation);
     this.judgeClaim(readState(), poll, former);
     if (this.claim === "copy") await this.exclude("copy");
-    const verdict = this.majority?.observe(poll, hadLeader, (one) => this.rivals.isRival(one, poll.scope));
+    const { majority } = this;
+    const verdict =
+      majority?.observe(poll, hadLeader, (one) => this.rivals.isRival(one, poll.scope)) ??
+      (this.isLeftover && this.leftover?.isInTheWay(poll, majority?.isCounting ?? false) ? "outdated" : null);
     if (verdict && this.claim !== "copy" && (verdict === "outdated" || !this.isReplaced)) {
       await this.exclude(verdict);
       throw new RestartRequest("lost-majority", life.explain(verdict));
     }
+    await life.noteWaits(majority?.waits ?? null);
     await this.judgeRemoval(readState(), poll, testimony, rejection);
     if (await this.rivals.observe(readState, poll)) this.hasNews = true;
     if (this.readState === null) return;

@@ -3,7 +3,7 @@
  * whether to continue or to follow a successor. See "A lost majority" in the README.
  */
 
-import type { Verdict } from "@quorate/storage";
+import type { Verdict, Waits } from "@quorate/storage";
 import { foundingTimeOf } from "../cluster/bootstrap.ts";
 import type { LifeCycle, Prospects } from "../life-cycle/life-cycle.ts";
 import type { Engine } from "../loop/engine.ts";
@@ -39,7 +39,7 @@ export class MajorityWatch {
   wantsPoll = false;
   private readonly deps: MajorityWatchDeps;
   private readonly tenure: Tenure;
-  private readonly census = new Census();
+  private readonly census: Census;
   private readonly stepMs: number;
   private readonly startedAtMs: number;
   private cachedRoll: Roll | null = null;
@@ -56,7 +56,8 @@ export class MajorityWatch {
     const nowMs = deps.engine.clock.now();
     this.deps = deps;
     this.stepMs = deps.graceMs / 7;
-    this.tenure = new Tenure(deps.graceMs);
+    this.tenure = new Tenure(deps.graceMs, deps.life.waits?.tenure);
+    this.census = new Census(deps.life.waits?.census);
     this.tenure.adopt(deps.life.firstTenureUntilMs);
     [this.startedAtMs, this.checkedAtMs, this.leaderAtMs, this.leaderlessAtMs] = [nowMs, nowMs, nowMs, nowMs];
     this.renew();
@@ -67,6 +68,22 @@ export class MajorityWatch {
   /** For how long this member may still serve. */
   get tenureMs(): number {
     return Math.max(0, Math.floor(this.tenure.untilMs - this.deps.engine.clock.now()));
+  }
+
+  /** What a restart must not set back; null if this member waits for nothing. */
+  get waits(): Waits | null {
+    const [census, tenure] = [[...this.census.waited], [...this.tenure.waited]];
+    return [...census, ...tenure].some(([, ms]) => ms > 0) ? { census, tenure } : null;
+  }
+
+  /** Whether the name can show that members are gone. */
+  get isNamed(): boolean {
+    return this.roll.terms !== undefined && this.isBound;
+  }
+
+  /** Whether nothing is in the way of a recovery. */
+  get isCounting(): boolean {
+    return this.roll.terms !== undefined && this.census.obstacle === null;
   }
 
   /** Call ten times per second. Returns whether the member should poll at once. */
@@ -153,13 +170,14 @@ export class MajorityWatch {
         contacts.set(address, "ours");
     for (const one of rivals)
       if (serves(one) || (isLater(one) && one.hasLeader === true)) contacts.set(one.address, "rival");
+    const { wasOmitted } = tenure;
     const hadLapsed = tenure.hasLapsed(nowMs);
     if (hadLeader) this.renew({ atMs: poll.atMs, listing: poll.listing, contacts });
     // A successor may have served meanwhile, and have ended or stopped since.
     if (
       hadLapsed &&
       nowMs < tenure.untilMs &&
-      nowMs - this.leaderlessAtMs >= graceMs &&
+      ([...tenure.waited.values()].some((ms) => ms >= graceMs - this.stepMs) || wasOmitted) &&
       roll.terms !== undefined
     )
       if (

@@ -125,6 +125,8 @@ export type MemberStatusResponse = {
   readonly rank?: readonly number[];
   /** Whether its cluster has begun in that way. */
   readonly isSuccessor?: boolean;
+  /** Whether it has had no leader since it resumed its directory, and may give that up; see `Leftover`. */
+  readonly isLeftover?: boolean;
   /** The member with the requester's ID, or else with its address. Only a leader knows the last index that it has `acknowledged`. */
   readonly requester?: Pick<Candidate, "name" | "addresses"> & { readonly acknowledged: number };
 };
@@ -196,6 +198,7 @@ export function decodeStatus(bytes: Uint8Array): Status {
       ...(fields.terms !== undefined && { terms: termsIn(fields.terms) }),
       ...(fields.tenureMs !== undefined && { tenureMs: wholeOf(fields.tenureMs) }),
       ...(fields.rank !== undefined && { rank: listOf(fields.rank, wholeOf) }),
+      ...(fields.isLeftover === true && { isLeftover: true }),
       ...(fields.isSuccessor === true && { isSuccessor: true }),
       ...((fields.shortage ?? null) !== null && { shortage: shortageOf(fields.shortage) }),
     };

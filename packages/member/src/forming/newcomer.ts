@@ -215,10 +215,11 @@ export class Newcomer {
       life.notePeers("ambiguous-cluster", members);
       return [];
     }
-    this.seen.noteMembers(
-      members.flatMap(({ node, contacts }) => [...node.addresses.slice(0, 1), ...contacts]),
-      members.toSorted((one, other) => (other.commit ?? 0) - (one.commit ?? 0))[0]?.terms,
-    );
+    if (members.some(({ isLeftover }) => isLeftover !== true))
+      this.seen.noteMembers(
+        members.flatMap(({ node, contacts }) => [...node.addresses.slice(0, 1), ...contacts]),
+        members.toSorted((one, other) => (other.commit ?? 0) - (one.commit ?? 0))[0]?.terms,
+      );
     for (const { node, hasLeader = false } of members)
       this.seen.census.hear(node.id, hasLeader, this.deps.clock.now());
     life.firstTenureUntilMs = Math.max(

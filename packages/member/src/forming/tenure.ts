@@ -34,6 +34,8 @@ export type TenureView = {
 const never = Number.NEGATIVE_INFINITY;
 
 export class Tenure {
+  /** After a lapse: for how long each replica has been out of contact, while this side was listed and had a leader. */
+  readonly waited: Map<string, number>;
   private readonly graceMs: number;
   /** A seventh of the grace period. The name gives a tenure of two steps, and contact one of four. */
   private readonly stepMs: number;
@@ -41,14 +43,17 @@ export class Tenure {
   private contactUntilMs = never;
   /** The addresses at which a replica may run, each with the time for which the name has omitted it. */
   private readonly omittedForMs = new Map<string, number>();
-  /** The first and the last of an unbroken series of responses that list this side, while it has a leader. */
-  private listed = { sinceMs: never, untilMs: never };
+  /** The last response that has listed this side while it had a leader, and the last that has renewed the tenure. */
+  private listedAtMs = never;
+  private renewedAtMs = never;
   private listingAtMs = never;
   /** Whether the name omits this side now, and whether it has since the last renewal. */
   private isOmitted = false;
-  private wasOmitted = false;
+  wasOmitted = false;
 
-  constructor(graceMs: number) {
+  /** `waited` is that of an earlier process. */
+  constructor(graceMs: number, waited: Iterable<readonly [string, number]> = []) {
+    this.waited = new Map(waited);
     this.graceMs = graceMs;
     this.stepMs = graceMs / 7;
   }
@@ -58,7 +63,7 @@ export class Tenure {
     return Math.max(this.listedUntilMs, this.contactUntilMs);
   }
 
-  /** Whether a successor may have begun, so that neither the name nor a link renews the tenure. */
+  /** Whether a successor may have begun, so that only a poll renews the tenure. */
   hasLapsed(nowMs: number): boolean {
     return nowMs >= this.untilMs + this.stepMs;
   }
@@ -87,8 +92,12 @@ export class Tenure {
     // A member that was given up resumes once the name has listed it for the grace period.
     const isListed = isNamed && !listing.addresses.some((one) => view.givenUp.has(one) && isSilent(one));
     const lost = this.findAwaited(view, isNamed).filter(isSilent);
-    if (!hasLeader || (hasLapsed && [...(contacts?.values() ?? [])].includes("rival"))) {
-      this.listed = { sinceMs: never, untilMs: never };
+    const { waited } = this;
+    const hasRival = hasLapsed && [...(contacts?.values() ?? [])].includes("rival");
+    for (const address of waited.keys())
+      if (!hasLapsed || hasRival || !isSilent(address)) waited.delete(address);
+    if (!hasLeader || hasRival) {
+      this.listedAtMs = never;
       return lost;
     }
     if (view.isBound && hasLapsed && contacts === null) return lost;
@@ -97,20 +106,27 @@ export class Tenure {
       this.isOmitted = true;
       this.wasOmitted = true;
       this.listedUntilMs = never;
+      waited.clear();
     }
-    if (isListed && listing.atMs - this.listed.untilMs > 2 * stepMs) this.listed.sinceMs = atMs;
-    if (isListed) this.listed.untilMs = listing.atMs;
+    if (isListed && hasLapsed && !this.wasOmitted) {
+      const passedMs = this.listedAtMs === never ? 0 : Math.max(0, listing.atMs - this.listedAtMs);
+      if (passedMs > 2 * stepMs) waited.clear();
+      for (const address of lost)
+        waited.set(address, Math.min(this.graceMs, (waited.get(address) ?? -passedMs) + passedMs));
+    }
+    if (isListed) this.listedAtMs = Math.max(this.listedAtMs, listing.atMs);
     if (!view.isBound || lost.length === 0) {
       this.contactUntilMs = Math.max(this.contactUntilMs, atMs + 4 * stepMs);
       this.wasOmitted = false;
     }
-    const hasWaited = !this.wasOmitted && listing.atMs - this.listed.sinceMs >= this.graceMs;
-    if (isListed && (!hasLapsed || hasWaited)) {
+    // A slow name server may leave a gap that ends the tenure, and is still too short for a successor.
+    const isUnbroken = atMs - this.renewedAtMs < 6 * stepMs;
+    const hasWaited = lost.every((address) => (waited.get(address) ?? 0) >= this.graceMs);
+    if (isListed && (!hasLapsed || (!this.wasOmitted && (isUnbroken || hasWaited)))) {
       this.adopt(listing.atMs + 2 * stepMs);
+      this.renewedAtMs = Math.max(this.renewedAtMs, listing.atMs);
       this.wasOmitted = false;
     }
-    // The wait after a lapse begins with the lapse.
-    if (!hasLapsed) this.listed.sinceMs = this.untilMs;
     return lost;
   }
 

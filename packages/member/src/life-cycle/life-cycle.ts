@@ -4,7 +4,7 @@
  */
 
 import { lifeCycleReasons } from "@quorate/foundation/log-events";
-import type { DataDirectory, RecoveryNote, Verdict } from "@quorate/storage";
+import type { DataDirectory, RecoveryNote, Verdict, Waits } from "@quorate/storage";
 import type { MemberClock } from "../clock.ts";
 import {
   type ArchiveFinding,
@@ -88,6 +88,8 @@ export class LifeCycle {
   prospects: (() => Prospects) | null = null;
   /** Until when, on the monotonic clock, a new member may serve on the evidence with which it has entered. */
   firstTenureUntilMs = Number.NEGATIVE_INFINITY;
+  /** As on disk. */
+  waits: Waits | null = null;
   private readonly clock: Pick<MemberClock, "now">;
   private peerReport = { finding: "peers-unknown" as PeerFinding, text: "", atMs: 0 };
   private archiveReport: (ArchiveReport & { readonly atMs: number }) | null = null;
@@ -124,6 +126,13 @@ export class LifeCycle {
     if (former === verdict || (verdict === "replaced" && former !== null)) return;
     this.contents = { ...this.contents, verdict };
     await this.directory.setVerdict(verdict, lifeCycleReasons[verdict]);
+  }
+
+  /** @throws DiskError */
+  async noteWaits(waits: Waits | null): Promise<void> {
+    if (JSON.stringify(waits) === JSON.stringify(this.waits)) return;
+    this.waits = waits;
+    await this.directory.writeWaits(waits);
   }
 
   /** The member's own cluster has a leader after all. @throws DiskError */

@@ -34,6 +34,9 @@ export type RecoveryNote =
   /** The state and the log are those of an unfinished restore: delete them. */
   | { readonly action: "discard" };
 
+/** The file `waits` beside the log, in JSON: for how many milliseconds a replica has waited for lost members, by their addresses. @internal */
+export type Waits = Readonly<Record<"census" | "tenure", readonly (readonly [string, number])[]>>;
+
 /** @internal */
 export type DirectoryContents = {
   /** Whether a member has created its log, even if that is damaged now. */
@@ -45,15 +48,18 @@ export type DirectoryContents = {
   readonly isIsolated: boolean;
   readonly verdict: Verdict | null;
   readonly note: RecoveryNote | null;
+  readonly waits: Waits | null;
 };
 
 const names = {
   ...{ state: "state", registry: "registry", draft: "draft", restored: "restored.json" },
-  ...{ note: "archive-recovery", forced: "new-cluster-was-forced" },
+  ...{ note: "archive-recovery", waits: "waits", forced: "new-cluster-was-forced" },
 };
 const logNames = /^(?:log-spare$|(?:log|snapshot)-\d{16}|(?:removed|damaged)-[0-9a-f]+\.)/;
 const noteFormat = 1;
 const noteBytesMax = 4096;
+const waitsFormat = 1;
+const waitsBytesMax = 64 * 1024;
 
 /** The paths of a data directory, for code that has no disk. @internal */
 export class DataPaths {
@@ -118,6 +124,7 @@ export class DataDirectory {
       isIsolated: log.includes(isolatedName),
       verdict: verdicts.find((verdict) => log.includes(verdict)) ?? null,
       note: top.includes(names.note) ? await this.readNote() : null,
+      waits: log.includes(names.waits) ? await this.readWaits() : null,
     };
   }
 
@@ -158,6 +165,13 @@ export class DataDirectory {
     if (note === null) return mark(this.disk, this.paths.dataDir, names.note).clear();
     const text = `${JSON.stringify({ format: noteFormat, ...note })}\n`;
     return replaceSmallFile(this.disk, this.paths.dataDir, names.note, new TextEncoder().encode(text));
+  }
+
+  /** Null removes the file. */
+  writeWaits(waits: Waits | null): Promise<void> {
+    if (waits === null) return mark(this.disk, this.paths.logDir, names.waits).clear();
+    const text = JSON.stringify({ format: waitsFormat, ...waits });
+    return replaceSmallFile(this.disk, this.paths.logDir, names.waits, new TextEncoder().encode(text));
   }
 
   /** Whether {@link setAside} has begun for this member. It must then be repeated, because the rest of the data is useless. */
@@ -216,6 +230,22 @@ export class DataDirectory {
 
   private async list(directory: string): Promise<readonly string[]> {
     return (await unless("not-found", this.disk.list(directory))) ?? [];
+  }
+
+  /** If the file cannot be read, the waits begin again, which is safe. */
+  private async readWaits(): Promise<Waits | null> {
+    try {
+      const bytes = await readSmallFile(this.disk, joinPath(this.paths.logDir, names.waits), waitsBytesMax);
+      const { format, census, tenure } = JSON.parse(new TextDecoder().decode(bytes)) as Waits & {
+        format: number;
+      };
+      const isValid = [...census, ...tenure].every(
+        ([key, ms]) => typeof key === "string" && Number.isFinite(ms),
+      );
+      return format === waitsFormat && isValid ? { census, tenure } : null;
+    } catch {
+      return null;
+    }
   }
 
   private async readNote(): Promise<RecoveryNote> {

@@ -1,0 +1,74 @@
+/** What a node concludes from the responses of the name server, and what it keeps of its waits across a restart. */
+
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { DataDirectory, NodeDisk } from "@quorate/storage";
+import { Discovery } from "../src/forming/discovery.ts";
+import { encodeMessage } from "../src/forming/messages.ts";
+
+const addressOf = (number: number): string => `10.0.0.${number}:2380`;
+const first = (count: number): string[] => Array.from({ length: count }, (_, at) => addressOf(at + 1));
+
+/** Node 1 polls once for each response. Every address has a member, whose number ends its host. */
+async function afterResponses(
+  name: string,
+  ...responses: readonly (readonly string[])[]
+): Promise<Discovery> {
+  let round = 0;
+  const discovery = new Discovery({
+    ...{ names: [name], port: 2380, process: 1, self: { id: 1, addresses: [addressOf(1)] } },
+    ...{ openTunnel: async () => null, close() {}, resolve: async () => responses[round] ?? [] },
+    clock: { now: () => 2000 * round, setTimer: () => () => undefined, defer: queueMicrotask },
+    async inquire(address) {
+      const id = Number(/(\d+):/.exec(address)?.[1]);
+      const node = { id, addresses: [addressOf(id)] };
+      return {
+        ok: true,
+        bytes: encodeMessage({
+          stage: "member",
+          node,
+          process: id,
+          founding: null,
+          isRemoved: false,
+          contacts: [],
+        }),
+      };
+    },
+  });
+  for (; round < responses.length; round++) await discovery.poll();
+  return discovery;
+}
+
+test("a name for replicas binds a node, and an IP address or one seed does not", async () => {
+  assert.deepEqual((await afterResponses("app", first(3))).marks, { isListed: true, isBound: true });
+  assert.deepEqual((await afterResponses("app", first(3).slice(1))).marks, { isBound: true });
+  assert.deepEqual((await afterResponses("10.0.0.1", first(1))).marks, { isListed: true });
+  assert.deepEqual((await afterResponses("seed", [addressOf(2)])).marks, {});
+});
+
+test("the hosts of SRV records stand for the addresses that their nodes advertise", async () => {
+  const hosts = ["app-1:2380", "app-2:2380"];
+  const { marks, listing } = await afterResponses("_peers._tcp.app", hosts, hosts);
+  assert.deepEqual([marks, listing.addresses], [{ isListed: true, isBound: true }, first(2)]);
+});
+
+test("eight records are complete only if the name server has returned more", async () => {
+  assert.equal((await afterResponses("app", first(7), first(8))).listing.isComplete, false);
+  assert.equal((await afterResponses("app", first(9), first(8))).listing.isComplete, true);
+});
+
+test("waits of format 1 are read, and any others begin again", async (context) => {
+  const dataDir = mkdtempSync(join(tmpdir(), "quorate-waits-"));
+  context.after(() => rmSync(dataDir, { recursive: true }));
+  const read = async (text: string) => {
+    writeFileSync(join(dataDir, "waits"), text);
+    return (await new DataDirectory(new NodeDisk(), { dataDir, walDir: dataDir }).read()).waits;
+  };
+  const stored = '{"format":1,"census":[["10.0.0.2:2380",1500]],"tenure":[]}';
+  assert.deepEqual(await read(stored), { census: [[addressOf(2), 1500]], tenure: [] });
+  for (const text of ["", stored.slice(0, -5), stored.replace(":1,", ":2,"), stored.replace("1500", "null")])
+    assert.equal(await read(text), null);
+});
