@@ -210,6 +210,21 @@ scenario(
   },
 );
 
+scenario(
+  "by default, one replica of three continues after a kill, but not on its own view of the name",
+  async (deployment, [a, b, c]) => {
+    const heal = deployment.partition([c]);
+    deployment.dns.respond = (pod, records) => (pod === c ? [c.address] : records);
+    await deployment.round.sleep(45_000);
+    assert.match(c.status?.message ?? "", /start more replicas/);
+    heal();
+    await deployment.settle();
+    for (const pod of [a, b]) deployment.kill(pod);
+    await assertWork(deployment, [c], "survivor", 45_000);
+  },
+  { recoverAfterMs: undefined },
+);
+
 scenario("silence alone stops no majority, and begins no successor", async (deployment, [a, b, c]) => {
   deployment.partition([c]);
   await deployment.round.sleep(recoveryMs);

@@ -57,8 +57,9 @@ export class SelfManagement implements Management {
     conditions.mayLeadAlone = () => guard.mayLeadAlone(node.lastIndex);
     const { self, discovery, timing, expect } = forming;
     const { recoverAfterMs: graceMs } = self.placement;
+    const hasEnded = timing.recoverAfterMs === undefined ? (id: number) => guard.ended.has(id) : undefined;
     if (graceMs !== undefined && life !== undefined)
-      guard.majority = new MajorityWatch({ ...deps, life, discovery, self, graceMs });
+      guard.majority = new MajorityWatch({ ...deps, life, discovery, self, graceMs, hasEnded });
     if (life?.settings.isTemporary === true && !life.settings.autoRecover)
       guard.leftover = new Leftover(forming);
     this.handover = new Handover(deps, self);
@@ -110,7 +111,8 @@ export class SelfManagement implements Management {
     if (receivedMessages !== this.heard.messages || node.lead === none)
       this.heard = { messages: receivedMessages, atMs: nowMs };
     this.isLeaderSilent =
-      nowMs - this.heard.atMs > 2 * conditions.electionMs.high && node.config.learners.includes(id);
+      nowMs - this.heard.atMs > 2 * conditions.electionMs.high &&
+      ![...node.config.voters, ...node.config.votersOutgoing].includes(id);
     if (this.isLeaderSilent) node.forgetLeader();
   }
 

@@ -90,6 +90,8 @@ export class IdentityGuard {
   majority: MajorityWatch | null = null;
   /** Null unless this is a temporary replica without automatic recovery from an archive. */
   leftover: Leftover | null = null;
+  /** The members whose last link was closed or reset from their side, as at the end of a process. A partition leaves links silent. */
+  readonly ended = new Set<NodeId>();
   private readonly deps: IdentityGuardDeps;
   private readState: (() => OwnState) | null = null;
   private claim: Claim;
@@ -239,6 +241,13 @@ export class IdentityGuard {
   /** Takes the transport's events that concern identity. Returns false for the others, which the caller passes on. */
   take(event: TransportEvent): boolean {
     const { isStatic, isNew, life, discovery } = this.deps;
+    if (event.kind === "connected") {
+      for (const peer of this.ended)
+        if (peer === event.peer || this.deps.transport.stats(peer) === null) this.ended.delete(peer);
+    } else if (event.kind === "disconnected") {
+      if (event.cause === "closed" || event.cause === "error") this.ended.add(event.peer);
+      else if (event.cause === "silent") this.ended.delete(event.peer);
+    }
     if (event.kind === "dial-failed") return event.cause === "refused" && this.isRefusalTaken;
     if (event.kind !== "peer-refused" && event.kind !== "refused-by-peer") return false;
     const { cause, text, remedy } = event;

@@ -3,6 +3,7 @@
  * whether to continue or to follow a successor. See "A lost majority" in the README.
  */
 
+import type { NodeId } from "@quorate/raft";
 import type { Verdict, Waits } from "@quorate/storage";
 import { foundingTimeOf } from "../cluster/bootstrap.ts";
 import type { LifeCycle, Prospects } from "../life-cycle/life-cycle.ts";
@@ -22,6 +23,8 @@ type MajorityWatchDeps = {
   readonly discovery: Discovery;
   readonly self: Candidate;
   readonly graceMs: number;
+  /** Unless the application has vouched for the name: whether the last link to a member was ended by its host. */
+  readonly hasEnded?: ((id: NodeId) => boolean) | undefined;
   readonly wallNow: () => number;
 };
 
@@ -47,6 +50,7 @@ export class MajorityWatch {
   private leaderAtMs: number;
   private leaderlessAtMs: number;
   private isBound = false;
+  private areTooFew = false;
   private lost: readonly string[] = [];
   private checkedAtMs: number;
   /** After a pause of this process, links seem to work while it reads what has piled up. */
@@ -202,7 +206,11 @@ export class MajorityWatch {
   /** What becomes of a cluster without a quorum; undefined if it needs an operator. */
   describeOutlook(): string | undefined {
     const { terms } = this.roll;
-    const { obstacle } = this.census;
+    const obstacle =
+      this.census.obstacle ??
+      (this.areTooFew
+        ? "only with as many replicas as expect, or with the option recoverAfterMs; start more replicas"
+        : null);
     return (
       terms &&
       `When they have been gone for ${terms.graceMs / 1000} s, the best survivor continues by itself${obstacle === null ? "" : `, but ${obstacle}`}`
@@ -222,8 +230,20 @@ export class MajorityWatch {
     const isDue = this.census.observe({ atMs, nowMs, listing, responses, self, members: others, ...terms });
     const survivors = membersAmong(responses);
     const { rank } = this;
+    // Each side of a partition may resolve the name to itself. The name alone is trusted only by as many nodes as could found a cluster.
+    const { hasEnded = () => true } = this.deps;
+    const present = new Set([
+      self.id,
+      ...[...responses.values()].flatMap((one) => ("stage" in one ? one.node.id : [])),
+    ]);
+    const mayRun = ({ id, addresses }: MemberInfo): boolean =>
+      !present.has(id) && !hasEnded(id) && addresses.some((one) => !listing.addresses.includes(one));
+    this.areTooFew =
+      present.size < (engine.replica.roster.autopilot?.voters ?? 0) &&
+      others.some((one) => engine.node.config.voters.includes(one.id) && mayRun(one));
     return (
       isDue &&
+      !this.areTooFew &&
       (findShortage(engine) !== null || survivors.some(({ shortage }) => shortage)) &&
       survivors.every((one) => compareRanks(rank, one.rank ?? []) >= 0)
     );
@@ -250,12 +270,14 @@ export class MajorityWatch {
     this.isBound =
       voters.some(({ loss }) => loss === "name") &&
       voters.every((one) => one.loss === "name" || (one.id !== self.id && !linked.includes(one)));
-    this.lost = this.tenure.observe({
-      ...(poll ?? { atMs: nowMs, listing: discovery.listing, contacts: null }),
-      ...{ left, givenUp, isBound: this.isBound },
-      ...{ self: self.addresses, members: addressesOf(others), linked: addressesOf(linked) },
-      hasLeader: hasLeader && voters.length > 0,
-    });
+    this.lost = this.tenure
+      .observe({
+        ...(poll ?? { atMs: nowMs, listing: discovery.listing, contacts: null }),
+        ...{ left, givenUp, isBound: this.isBound },
+        ...{ self: self.addresses, members: addressesOf(others), linked: addressesOf(linked) },
+        hasLeader: hasLeader && voters.length > 0,
+      })
+      .filter((address) => !addressesOf(linked).includes(address));
   }
 
   private describeFence(): string | null {
