@@ -225,6 +225,16 @@ scenario(
   { recoverAfterMs: undefined },
 );
 
+scenario("tokens continue at the clock after a full stop, and only then", async (deployment, [a, b, c]) => {
+  const clockUs = c.application.host.wallNow() * 1000;
+  const some = [deployment.restart(a, true), deployment.restart(b, true)];
+  await deployment.untilReady(some);
+  assert.ok((await c.client.put("probe", "")).revision < clockUs);
+  const all = [...some, c].map((pod) => deployment.restart(pod, true));
+  await deployment.untilReady(all, 3000);
+  assert.ok(((await all[0]?.client.put("probe", ""))?.revision ?? 0) > clockUs);
+});
+
 scenario("silence alone stops no majority, and begins no successor", async (deployment, [a, b, c]) => {
   deployment.partition([c]);
   await deployment.round.sleep(recoveryMs);

@@ -60,8 +60,11 @@ export class SelfManagement implements Management {
     const hasEnded = timing.recoverAfterMs === undefined ? (id: number) => guard.ended.has(id) : undefined;
     if (graceMs !== undefined && life !== undefined)
       guard.majority = new MajorityWatch({ ...deps, life, discovery, self, graceMs, hasEnded });
-    if (life?.settings.isTemporary === true && !life.settings.autoRecover)
-      guard.leftover = new Leftover(forming);
+    if (life?.settings.isTemporary === true && !life.settings.autoRecover) {
+      const leftover = new Leftover(forming, guard.isNew, deps.wallNow);
+      guard.leftover = leftover;
+      life.beforeServing = () => leftover.beforeServing(deps.engine, life.tokens);
+    }
     this.handover = new Handover(deps, self);
     const isStopping = (): boolean => this.isStopping;
     this.parts = {

@@ -145,9 +145,11 @@ export class IdentityGuard {
     const nowMs = this.deps.clock.now();
     // A sole voter elects itself even without links.
     const hasLeader = state.hasLeader && !this.isSuspended;
+    this.deps.discovery.hasLeader = hasLeader;
     if (hasLeader) {
       this.deps.life.noteLeader(state.incarnation ?? 0);
       this.leaderAtMs = nowMs;
+      this.isSearchUrgent ||= !this.hasHadLeader && this.leftover?.hadFullStop === null;
       this.hasHadLeader = true;
       this.claim = "held";
     }
@@ -159,6 +161,7 @@ export class IdentityGuard {
         ? searchEveryMsMax
         : routineSearchMs;
     if (this.majority?.check(hasLeader) === true) this.isSearchUrgent = true;
+    this.hasNews ||= hasLeader && this.leftover?.hadFullStop === null;
     const isWatching =
       (this.majority?.wantsPoll === true || this.isLeftover || this.deps.life.waits !== null) &&
       (hasLeader || isUrgent);
@@ -226,6 +229,7 @@ export class IdentityGuard {
     return {
       ...status,
       ...this.majority?.answer(question),
+      ...(this.leftover?.isStarting === true && { isStarting: true }),
       ...(this.isLeftover && { isLeftover: true }),
       ...(status.shortage && { shortage: { ...status.shortage, outlook: this.majority?.describeOutlook() } }),
       ...{ claim, hasLeader: hasLeader && !this.isSuspended, process: discovery.process },
@@ -290,6 +294,11 @@ export class IdentityGuard {
     return this.deps.life.isExcluded;
   }
 
+  /** Whether the node had no data at its start. */
+  get isNew(): boolean {
+    return this.deps.isNew;
+  }
+
   private get isLeftover(): boolean {
     return (
       this.leftover !== null && !this.deps.isNew && !this.hasHadLeader && this.majority?.isNamed !== true
@@ -329,7 +338,11 @@ export class IdentityGuard {
       discovery.poll({
         incarnation,
         isForeign: (scope, status) => this.isForeign(readState(), scope, status),
-        onStatus: (status) => this.majority?.noteStatus(status, polledAtMs),
+        onStatus: (status) => {
+          this.majority?.noteStatus(status, polledAtMs);
+          if (status.stage === "member" && status.incarnation === incarnation && status.isStarting !== true)
+            this.leftover?.noteFullStop(false);
+        },
       }),
       discovery.probe(witnesses, incarnation),
       discovery.probe(recorded, incarnation),
@@ -353,6 +366,13 @@ export class IdentityGuard {
     this.judgeClaim(readState(), poll, former);
     if (this.claim === "copy") await this.exclude("copy");
     const { majority } = this;
+    // A peer that has a link and has not responded may have run all the time.
+    const responders = membersAmong(poll.responses).map(({ node }) => node.id);
+    if (
+      transport.peers().every((peer) => responders.includes(peer) || !transport.stats(peer)?.connected) &&
+      hadLeader
+    )
+      this.leftover?.noteFullStop(true);
     const verdict =
       majority?.observe(poll, hadLeader, (one) => this.rivals.isRival(one, poll.scope)) ??
       (this.isLeftover && this.leftover?.isInTheWay(poll, majority?.isCounting ?? false) ? "outdated" : null);

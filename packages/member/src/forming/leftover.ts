@@ -1,20 +1,52 @@
 /**
- * Decides when a temporary replica gives up the directory that it has resumed. Where no name can show that the other members are gone,
- * that directory would keep new replicas from founding a cluster for ever.
+ * The two harms that a resumed temporary directory could do. Where no name can show that the other members are gone, it would keep new
+ * replicas from founding a cluster for ever. And another cluster may have issued higher tokens since it was last used.
  */
 
+import { foundingTimeOf } from "../cluster/bootstrap.ts";
+import { waitFor } from "../cluster/waiting.ts";
+import type { Tokens } from "../life-cycle/life-cycle.ts";
+import type { Engine } from "../loop/engine.ts";
 import type { Poll } from "./discovery.ts";
 import type { Forming } from "./settings.ts";
 
 /** How long the missing members may take to restart. */
 const patienceMs = 30_000;
+/** How long a start waits to learn whether any member has kept running. */
+const pollWaitMs = 5000;
 
 export class Leftover {
+  isStarting = true;
+  /** Whether no member has kept running; null while that is unknown. */
+  hadFullStop: boolean | null;
   private readonly forming: Forming;
+  private readonly wallNow: () => number;
+  private readonly startedAtUs: number;
   private blocksSinceMs: number | null = null;
 
-  constructor(forming: Forming) {
+  constructor(forming: Forming, isNew: boolean, wallNow: () => number) {
     this.forming = forming;
+    this.wallNow = wallNow;
+    this.startedAtUs = wallNow() * 1000;
+    this.hadFullStop = isNew ? false : null;
+  }
+
+  noteFullStop(hadFullStop: boolean): void {
+    this.hadFullStop ??= hadFullStop;
+  }
+
+  /** After a full stop, has the cluster continue at the clock, as a new one would. Never rejects. */
+  async beforeServing(engine: Engine, tokens: Tokens | null): Promise<void> {
+    const { roster } = engine.replica;
+    await waitFor(engine, () => this.hadFullStop, pollWaitMs);
+    this.noteFullStop(false);
+    // Earlier releases, which record no names, fail at a raise.
+    const canRaise =
+      foundingTimeOf(roster.incarnation) !== null &&
+      roster.list().every(({ placement }) => placement?.names !== undefined);
+    if (this.hadFullStop === true && canRaise && tokens !== null && tokens.latest() < this.startedAtUs)
+      await tokens.raise(Math.floor(this.wallNow()) * 1000);
+    this.isStarting = false;
   }
 
   /** Takes a poll. Returns whether nothing but resumed directories has kept enough founders waiting for a while. */

@@ -98,7 +98,6 @@ export class MajorityWatch {
     const hasChanged = hasLeader !== this.hasLeader || this.cachedRoll !== this.roll;
     const isFenced = this.isBound && nowMs >= tenure.untilMs;
     this.hasLeader = hasLeader;
-    discovery.hasLeader = hasLeader;
     if (!hasChanged && !isFenced && nowMs - this.checkedAtMs < stepMs / 5) return false;
     this.renew();
     const { listing } = discovery;

@@ -127,6 +127,8 @@ export type MemberStatusResponse = {
   readonly isSuccessor?: boolean;
   /** Whether it has had no leader since it resumed its directory, and may give that up; see `Leftover`. */
   readonly isLeftover?: boolean;
+  /** Whether it is a temporary replica that has not served its application yet. */
+  readonly isStarting?: boolean;
   /** The member with the requester's ID, or else with its address. Only a leader knows the last index that it has `acknowledged`. */
   readonly requester?: Pick<Candidate, "name" | "addresses"> & { readonly acknowledged: number };
 };
@@ -199,6 +201,7 @@ export function decodeStatus(bytes: Uint8Array): Status {
       ...(fields.tenureMs !== undefined && { tenureMs: wholeOf(fields.tenureMs) }),
       ...(fields.rank !== undefined && { rank: listOf(fields.rank, wholeOf) }),
       ...(fields.isLeftover === true && { isLeftover: true }),
+      ...(fields.isStarting === true && { isStarting: true }),
       ...(fields.isSuccessor === true && { isSuccessor: true }),
       ...((fields.shortage ?? null) !== null && { shortage: shortageOf(fields.shortage) }),
     };

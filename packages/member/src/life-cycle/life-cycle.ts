@@ -88,6 +88,8 @@ export class LifeCycle {
   prospects: (() => Prospects) | null = null;
   /** Until when, on the monotonic clock, a new member may serve on the evidence with which it has entered. */
   firstTenureUntilMs = Number.NEGATIVE_INFINITY;
+  /** A replica awaits this when its member has caught up. Never rejects. */
+  beforeServing = (): Promise<void> => Promise.resolve();
   /** As on disk. */
   waits: Waits | null = null;
   private readonly clock: Pick<MemberClock, "now">;

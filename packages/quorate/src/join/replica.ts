@@ -175,7 +175,10 @@ export class Replica {
     router.route(calls);
     this.client?.end();
     this.refresh();
-    if ((await Promise.race([ending, untilCurrent(storeMember, over.signal, clock)])) === undefined) {
+    const current = untilCurrent(storeMember, over.signal, clock).then(() =>
+      over.signal.aborted ? undefined : member.life?.beforeServing(),
+    );
+    if ((await Promise.race([ending, current])) === undefined) {
       this.isCurrent = true;
       // An earlier skip may be that of a recovery, which holds survive.
       this.readTokenFloor = followTokenFloor(storeMember.store);
