@@ -48,31 +48,32 @@ function votersOf(cluster: JoinedCluster): string {
     .join();
 }
 
-suite("replicas that come and go", { concurrency: 3, timeout: 180_000 }, () => {
-  test("the voters follow temporary replicas down to one and up again", async (context) => {
-    const { start, warnings } = await makeReplicas(context, { expect: 3 });
-    const [first, ...others] = await Promise.all([
-      start(0, [0, 1, 2]),
-      start(1, [0, 1, 2]),
-      start(2, [0, 1, 2]),
-    ]);
-    await others[0].put("kept", "yes");
-    await Promise.all(others.map((one) => one.close()));
-    await first.put("alone", "yes");
-    assert.deepEqual(
-      (await first.cluster.members()).map(({ name }) => name),
-      ["app-0"],
-    );
-    const [third] = await Promise.all([start(3, [0, 3, 4]), start(4, [0, 3, 4])]);
-    await until(() => votersOf(third) === "app-0,app-3,app-4" && third.status().state === "healthy");
-    assert.equal(third.status().failureTolerance, 1);
-    assert.equal((await third.get("kept"))?.text(), "yes");
-    assert.deepEqual(
-      warnings.filter((line) => /respond|removed|connect|vote/.test(line)),
-      [],
-    );
-  });
+// Beside the members of other tests, these could stall, and would warn of that.
+test("the voters follow temporary replicas down to one and up again", async (context) => {
+  const { start, warnings } = await makeReplicas(context, { expect: 3 });
+  const [first, ...others] = await Promise.all([
+    start(0, [0, 1, 2]),
+    start(1, [0, 1, 2]),
+    start(2, [0, 1, 2]),
+  ]);
+  await others[0].put("kept", "yes");
+  await Promise.all(others.map((one) => one.close()));
+  await first.put("alone", "yes");
+  assert.deepEqual(
+    (await first.cluster.members()).map(({ name }) => name),
+    ["app-0"],
+  );
+  const [third] = await Promise.all([start(3, [0, 3, 4]), start(4, [0, 3, 4])]);
+  await until(() => votersOf(third) === "app-0,app-3,app-4" && third.status().state === "healthy");
+  assert.equal(third.status().failureTolerance, 1);
+  assert.equal((await third.get("kept"))?.text(), "yes");
+  assert.deepEqual(
+    warnings.filter((line) => /respond|removed|connect|vote/.test(line)),
+    [],
+  );
+});
 
+suite("replicas that come and go", { concurrency: 3, timeout: 180_000 }, () => {
   test("fencing tokens rise after all temporary replicas have stopped, and the keys are gone", async (context) => {
     const { start } = await makeReplicas(context, { expect: 1 });
     const first = await start(0, [0]);
