@@ -105,6 +105,24 @@ test("an exit uploads the last writes to the archive", drill, async (context) =>
   assert.equal((await next.get("last"))?.text(), "yes");
 });
 
+test(
+  "an exit keeps the directory of a replica without peers if the last upload fails",
+  drill,
+  async (context) => {
+    const archive = joinPath(scratch(context), "archive");
+    const { spawn, folder } = await makeDeployment(context, 1);
+    const ending = `const [fs, path] = [process.getBuiltinModule("fs"), ${JSON.stringify(archive)}];
+    fs.mkdirSync(path, { recursive: true });
+    fs.renameSync(path, path + "-moved");
+    fs.writeFileSync(path, "");
+    cluster.put("last", "yes").then(() => process.exit(7));`;
+    const app = spawn([0], ending, { archive, peers: undefined });
+    assert.equal(await end(app), 7);
+    assert.match(app.output, /may not be archived. Its data are kept in/);
+    assert.ok(readdirSync(folder).some((name) => name.startsWith("quorate-unsaved-")));
+  },
+);
+
 test("a killed replica resumes after a failed start, serves scripts, and is removed by close()", async (context) => {
   const { start, directories } = await makeDeployment(context, 1);
   const names = await crash(start);

@@ -3,6 +3,7 @@
  */
 
 import nodeCluster from "node:cluster";
+import { writeSync } from "node:fs";
 import type { Client, Schedule, ScheduleRun } from "@quorate/client";
 import { nodeVersionProblem } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
@@ -61,8 +62,12 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
   const cancelExit = atExit({
     begin: () => (handsOver ? member.exit() : undefined),
     finish(timeoutMs) {
-      if (handsOver) member.blockUntilEnded(timeoutMs);
-      if (randomDir !== null) removeTree(randomDir);
+      const hasFinished = !handsOver || member.blockUntilEnded(timeoutMs);
+      if (randomDir === null) return;
+      if (hasFinished || settings.archive === undefined) return removeTree(randomDir);
+      // A process warning would not be printed any more.
+      const text = keepUnsaved(randomDir, "this replica exits, and its last writes may not be archived");
+      writeSync(2, `quorate: ${text}\n`);
     },
   });
   const cleanUp = (): void => {

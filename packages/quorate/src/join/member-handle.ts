@@ -39,7 +39,7 @@ export class MemberHandle {
   handoverFailure: string | null = null;
   /** Set at the stop: a temporary directory that may have the only copy of writes that belong in the archive, and why. */
   unsaved: { readonly dataDir: string; readonly message: string } | null = null;
-  private readonly ended = new Int32Array(new SharedArrayBuffer(4));
+  private readonly ended = new Int32Array(new SharedArrayBuffer(8));
   private readonly worker: Worker;
   private readonly outbox: Outbox<ToThread>;
   private readonly exited: Promise<unknown>;
@@ -100,8 +100,9 @@ export class MemberHandle {
     this.outbox.flush();
   }
 
-  blockUntilEnded(timeoutMs: number): void {
-    Atomics.wait(this.ended, 0, 0, timeoutMs);
+  /** Returns false if the time has run out, or the last upload has failed. */
+  blockUntilEnded(timeoutMs: number): boolean {
+    return Atomics.wait(this.ended, 0, 0, timeoutMs) !== "timed-out" && Atomics.load(this.ended, 1) === 0;
   }
 
   /** Like {@link stop}, after a failed start. Data that the member has resumed are kept. */

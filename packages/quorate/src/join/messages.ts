@@ -25,7 +25,7 @@ export type ThreadData = {
   readonly isTemporary: boolean;
   readonly isClientOnly: boolean;
   readonly place: Place | null;
-  /** Shared memory, which the thread sets to 1 when it ends. */
+  /** Shared memory, in which the thread sets element 0 when it ends, and element 1 if its last upload has failed. */
   readonly ended: Int32Array;
 };
 

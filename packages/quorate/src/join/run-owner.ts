@@ -92,6 +92,7 @@ export async function runOwner(context: OwnerContext, directory: SharedDirectory
     throw error;
   } finally {
     resumable?.noteEnd(failure);
+    if (run.uploadFailure !== null) Atomics.store(context.ended, 1, 1);
     if (isTemporary && run.uploadFailure !== null && !run.hadGuests)
       outbox.send({ kind: "unsaved", dataDir, message: run.uploadFailure });
     else if (
