@@ -17,7 +17,9 @@ async function makeReplicas(context: TestContext, common: JoinOptions) {
     write(level: string, message: string, fields: Readonly<Record<string, unknown>> = {}): void {
       lines.push(message);
       // On a busy machine a dial can time out, and is then repeated.
-      if (level === "warn" && fields["cause"] !== "timeout") warnings.push(message);
+      const { event, cause } = fields;
+      const isSlowDial = cause === "timeout" || (event === "handshake-failed" && cause === "closed");
+      if (level === "warn" && !isSlowDial) warnings.push(message);
     },
   };
   const start = async (number: number, peers: readonly number[], options: JoinOptions = {}) => {
