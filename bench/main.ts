@@ -18,6 +18,7 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
       "join(), singleton failover and locks",
       "[--only start|failover|cost] [--rounds N] [--ttl-seconds N]",
     ],
+    crashes: ["the time until crashed replicas work again, beside Redis", "[--rounds N] [--only REGEXP]"],
     deploy: ["the pause of writes in deploys of temporary replicas", "[--rounds N]"],
     doctor: ["the doctor's accuracy on simulated faults", "[--healthy N] [--only SCENARIO] [--markdown]"],
     "doctor-drill": ["the doctor's accuracy on incidents in real clusters", null],
