@@ -235,6 +235,25 @@ scenario("tokens continue at the clock after a full stop, and only then", async 
   assert.ok(((await all[0]?.client.put("probe", ""))?.revision ?? 0) > clockUs);
 });
 
+scenario(
+  "a listed pod that is no replica does not turn an outage of the name server into one of the cluster",
+  async (deployment, pods) => {
+    const job = deployment.launch();
+    deployment.partition([job]);
+    await deployment.round.sleep(5000);
+    deployment.dns.respond = () => "failure";
+    await deployment.round.sleep(graceMs);
+    assert.deepEqual(pods.map(isUnavailable), [false, false, false]);
+  },
+);
+
+scenario("a majority resumes although the name lists only ready replicas", async (deployment, [a, b, c]) => {
+  deployment.dns.respond = () => deployment.serving.map(({ address }) => address);
+  deployment.kill(c);
+  await assertWork(deployment, [deployment.restart(a, true), deployment.restart(b, true)], "empty");
+  await deployment.verify();
+});
+
 scenario("silence alone stops no majority, and begins no successor", async (deployment, [a, b, c]) => {
   deployment.partition([c]);
   await deployment.round.sleep(recoveryMs);

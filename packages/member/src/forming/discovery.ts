@@ -54,6 +54,8 @@ export type Listing = {
   readonly addresses: readonly string[];
   /** Whether it shows that the names stand for no other address. */
   readonly isComplete: boolean;
+  /** Whether the name server has reported that the names have no address at all. */
+  readonly isEmpty?: boolean;
 };
 
 /** The result of polling every address once. */
@@ -415,7 +417,12 @@ export class Discovery {
     const isComplete =
       listed.length > 0 && areResolved && !this.mayBeTruncated && used.length === addresses.size;
     if (atMs >= this.listing.atMs || (isComplete && clock.now() - atMs < slowListingMs))
-      this.listing = { atMs, addresses: listed, isComplete };
+      this.listing = {
+        atMs,
+        addresses: listed,
+        isComplete,
+        isEmpty: used.length === 0 && failures.every(({ sign }) => sign === "absent"),
+      };
     this.resolvedAtMs = clock.now();
     for (const address of used) this.listedAtMs.set(address, this.resolvedAtMs);
     for (const [address, atMs] of this.listedAtMs)

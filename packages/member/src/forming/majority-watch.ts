@@ -35,6 +35,8 @@ type Roll = {
   readonly terms: Terms | undefined;
   readonly left: ReadonlySet<string>;
   readonly givenUp: Set<string>;
+  /** The addresses of all members on record, past and present. */
+  readonly known: ReadonlySet<string>;
 };
 
 export class MajorityWatch {
@@ -50,6 +52,7 @@ export class MajorityWatch {
   private leaderAtMs: number;
   private leaderlessAtMs: number;
   private isBound = false;
+  private hasServed = false;
   private areTooFew = false;
   private lost: readonly string[] = [];
   private checkedAtMs: number;
@@ -251,7 +254,7 @@ export class MajorityWatch {
   private renew(poll?: Pick<TenureView, "atMs" | "listing" | "contacts">): void {
     const { engine, discovery, self } = this.deps;
     const { clock, transport, conditions, node } = engine;
-    const { members, left, givenUp } = this.roll;
+    const { members, left, givenUp, known } = this.roll;
     const { hasLeader } = this;
     const nowMs = clock.now();
     if (nowMs - this.checkedAtMs > this.stepMs) this.trustsLinksAtMs = nowMs + this.stepMs;
@@ -269,10 +272,19 @@ export class MajorityWatch {
     this.isBound =
       voters.some(({ loss }) => loss === "name") &&
       voters.every((one) => one.loss === "name" || (one.id !== self.id && !linked.includes(one)));
+    const { atMs = nowMs, contacts = null, listing: found = discovery.listing } = poll ?? {};
+    // A name that lists only ready replicas is empty until these serve, and an empty name permits no successor.
+    const isGated = found.isEmpty === true && !this.hasServed;
+    const listing = isGated ? { ...found, addresses: self.addresses } : found;
+    // Without clients, a listed pod that never was a member is no replica. After a lapse, it may be a successor's.
+    const areAllMembers =
+      engine.replica.roster.autopilot?.hasClients !== true && !this.tenure.hasLapsed(atMs);
+    const isExcused = (address: string): boolean =>
+      left.has(address) || (areAllMembers && !known.has(address));
+    this.hasServed ||= nowMs < this.tenure.untilMs;
     this.lost = this.tenure
       .observe({
-        ...(poll ?? { atMs: nowMs, listing: discovery.listing, contacts: null }),
-        ...{ left, givenUp, isBound: this.isBound },
+        ...{ atMs, listing, contacts, isExcused, givenUp, isBound: this.isBound },
         ...{ self: self.addresses, members: addressesOf(others), linked: addressesOf(linked) },
         hasLeader: hasLeader && voters.length > 0,
       })
@@ -347,6 +359,7 @@ export class MajorityWatch {
     this.cachedRoll = {
       ...{ version, members, left: leaversOf(roster) },
       terms: roster.autopilot?.isPaused === true ? undefined : termsOf(members),
+      known: new Set(history.flatMap((one) => addressesOf(one.members))),
       givenUp: givenUpIn(this.continuedAtMs === null ? [] : history),
     };
     return this.cachedRoll;

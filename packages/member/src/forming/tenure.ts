@@ -21,10 +21,11 @@ export type TenureView = {
   readonly isBound: boolean;
   readonly listing: Listing;
   readonly self: readonly string[];
-  /** The other members, those with a working link, and the former ones that have left in order. */
+  /** The other members, and those with a working link. */
   readonly members: readonly string[];
   readonly linked: readonly string[];
-  readonly left: ReadonlySet<string>;
+  /** Whether no replica is expected at an address, for example because its member has left in order. */
+  readonly isExcused: (address: string) => boolean;
   /** The members of the clusters that this one has succeeded. */
   readonly givenUp: ReadonlySet<string>;
   /** Silent addresses are missing. Null without a poll. */
@@ -131,7 +132,7 @@ export class Tenure {
   }
 
   /** A replica is awaited until the name has omitted it for the grace period, while it listed this side. */
-  private findAwaited({ listing, members, left }: TenureView, isNamed: boolean): readonly string[] {
+  private findAwaited({ listing, members, isExcused }: TenureView, isNamed: boolean): readonly string[] {
     const { omittedForMs, graceMs } = this;
     const passedMs = isNamed ? Math.min(Math.max(0, listing.atMs - this.listingAtMs), this.stepMs) : 0;
     if (isNamed) this.listingAtMs = Math.max(this.listingAtMs, listing.atMs);
@@ -144,7 +145,7 @@ export class Tenure {
     for (const address of members) if (!omittedForMs.has(address)) omittedForMs.set(address, 0);
     for (const address of listing.addresses) omittedForMs.set(address, 0);
     return [...omittedForMs].flatMap(([address, ms]) =>
-      ms < graceMs && !left.has(address) ? [address] : [],
+      ms < graceMs && !isExcused(address) ? [address] : [],
     );
   }
 }
