@@ -53,3 +53,16 @@ test("pods that all crash and keep their directories lose nothing", () =>
     );
     await deployment.verify();
   }));
+
+test("a pod that is removed before it learns of its admission joins with a new ID", () =>
+  simulate(async (deployment) => {
+    deployment.recoverAfterMs = 14_000;
+    await deployment.start(3);
+    await deployment.settle();
+    deployment.beginOutage();
+    const leader = deployment.pods.find(({ member }) => member?.isLeader) ?? assert.fail();
+    // The admission stays in the leader's log without a majority, and its successor removes every other member.
+    for (const pod of deployment.serving) if (pod !== leader) deployment.kill(pod);
+    deployment.launch();
+    await deployment.untilWorking();
+  }));

@@ -90,7 +90,8 @@ export class ClusterRun {
       await this.within(recoveryMsMax, "X1", () => "a member does not serve", this.untilServing(own));
       own.note("the cluster is healed");
       state.healed.resolve();
-      await this.within(checksMsMax, "X2", () => `a workload does not finish: ${stuck()}`, work);
+      const workMsMax = Math.max(checksMsMax, ...workloads.map((one) => one.checksMsMax ?? 0));
+      await this.within(workMsMax, "X2", () => `a workload does not finish: ${stuck()}`, work);
       await this.within(
         recoveryMsMax,
         "X1",

@@ -62,6 +62,8 @@ export type Workload = {
   readonly percent: number;
   /** Whether it runs only in the simulator. */
   readonly needsInfrastructure?: boolean;
+  /** How long it may run once the cluster is healed, if the usual limit is too short. */
+  readonly checksMsMax?: number;
   /** The titles of its invariants, by ID. */
   readonly invariants: Readonly<Record<string, string>>;
   /** Sets flags and writes files before any server starts. It is called for every workload of the plan. */

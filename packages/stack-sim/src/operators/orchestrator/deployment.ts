@@ -1,5 +1,5 @@
 /**
- * The pods of one application, with their DNS name. Each pod writes and campaigns for a singleton, and the results are checked.
+ * The pods of one application, and what a platform does to them.
  */
 
 import { pause } from "@quorate/foundation";
@@ -7,15 +7,19 @@ import { type Application, infrastructureOf } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
 import { NameServer } from "./name-server.ts";
 import { Pod } from "./pod.ts";
+import { Work } from "./work.ts";
 
 /** Longer than the autopilot's default times, except that of a dead standby. */
 const settleMsMax = 45_000;
+/** How long a platform runs healthy pods until the application must work. */
+const recoveryMsMax = 60_000;
 
 export class Deployment {
   /** The processes that exist, the oldest first. */
   readonly pods: Pod[] = [];
   readonly round: Round;
   readonly dns: NameServer;
+  readonly work: Work;
   expect: number;
   /** These two apply to the pods that start from now on. */
   recoverAfterMs: number | undefined;
@@ -26,22 +30,21 @@ export class Deployment {
   dnsLagMs = 0;
   /** Whether the pods recover from an archive. Set it before the first one starts. */
   hasArchive = false;
-  /** The longest time that a write has taken without a fault. */
-  longestWriteMs = 0;
+  /** A member that has exited stays listed for a minute, because it may restart. */
+  private readonly exited = new Set<string>();
   private count = 0;
-  private writes = 0;
   private readonly unlisted = new Set<string>();
-  private readonly working = new WeakSet<Pod>();
-  private acknowledged: string[] = [];
-  /** The end of the latest fault, or of its effects. Writes that began earlier may fail. */
-  private faultUntilMs = 0;
-  private holder: { readonly isHeld: () => boolean; readonly name: string; readonly token: number } | null =
-    null;
 
   constructor(round: Round, expect: number) {
     this.round = round;
     this.expect = expect;
     this.dns = new NameServer(round.testbed.clock);
+    // Runs with a schedule are longer, and mostly wait.
+    this.work = new Work(round, () => (this.pods.length + 1) * (this.work.hasSchedule ? 300 : 100));
+  }
+
+  get longestWriteMs(): number {
+    return this.work.longestWriteMs;
   }
 
   /** The pods that are ready and stay. */
@@ -63,9 +66,27 @@ export class Deployment {
   async untilReady(pods: readonly Pod[], limitMs = settleMsMax): Promise<void> {
     await Promise.all(
       pods.map(async (pod) => {
-        await this.until("XO3", () => (pod.isReady ? null : `${pod.name} is not ready`), limitMs);
-        if (!this.working.has(pod)) this.work(pod);
+        await this.until(
+          "XO3",
+          () => (pod.isReady ? null : `${pod.name} is not ready: ${pod.lastLine}`),
+          limitMs,
+        );
+        this.work.begin(pod);
       }),
+    );
+  }
+
+  /** Waits until these pods write, and the singleton and the schedule run. */
+  untilWorking(pods = this.pods): Promise<void> {
+    const { round, work } = this;
+    const sinceMs = round.nowMs;
+    return this.until(
+      "XD1",
+      () => {
+        for (const pod of pods) if (pod.isReady) work.begin(pod);
+        return work.findMissing(pods, sinceMs);
+      },
+      recoveryMsMax,
     );
   }
 
@@ -82,6 +103,15 @@ export class Deployment {
     this.noteFault(5000);
     pod.isClosing = true;
     pod.application.kill();
+  }
+
+  /** Like {@link crash}, after the process's `exit` event. */
+  async exit(pod: Pod): Promise<void> {
+    this.round.note(`${pod.name} exits`);
+    this.noteFault(5000);
+    this.exited.add(pod.name);
+    await pod.exit();
+    this.crash(pod);
   }
 
   /** Starts another process at a pod's address. A temporary replica's name lasts as long as its directory. */
@@ -121,15 +151,15 @@ export class Deployment {
 
   /** Lets writes and handovers fail, until shortly after the returned function is called. */
   beginOutage(): () => void {
-    this.faultUntilMs = Number.POSITIVE_INFINITY;
+    this.work.faultUntilMs = Number.POSITIVE_INFINITY;
     return () => {
-      this.faultUntilMs = this.round.nowMs + 5000;
+      this.work.faultUntilMs = this.round.nowMs + 5000;
     };
   }
 
-  /** Lets the writes so far be lost. */
-  forgetWrites(): void {
-    this.acknowledged = [];
+  /** Lets the writes so far be lost, except up to this revision. */
+  forgetWrites(keptRevision = 0): void {
+    this.work.acknowledged = this.work.acknowledged.filter(({ revision }) => revision <= keptRevision);
   }
 
   /** Closes pods at the same time. Those that still run after `graceMs` are killed. */
@@ -142,7 +172,7 @@ export class Deployment {
       const outcome = await Promise.race([pod.close(), pause(round.testbed.clock, graceMs, ended.signal)]);
       ended.abort();
       if (outcome === undefined && graceMs < 30_000) return this.kill(pod);
-      if (outcome !== null && this.serving.length > 0 && beganMs > this.faultUntilMs)
+      if (outcome !== null && this.serving.length > 0 && beganMs > this.work.faultUntilMs)
         round.fail("XO2", outcome ?? `${pod.name} does not stop`);
       this.remove(pod);
     };
@@ -153,6 +183,15 @@ export class Deployment {
     this.round.note(`killing ${pod.name}`);
     this.noteFault(5000);
     this.remove(pod);
+  }
+
+  /** Like {@link kill}, but no write may fail because of it. */
+  remove(pod: Pod): void {
+    pod.isClosing = true;
+    pod.application.kill();
+    if (this.areDeletedSilent) infrastructureOf(this.round.testbed).disconnect(pod.application);
+    this.pods.splice(this.pods.indexOf(pod), 1);
+    this.publish();
   }
 
   /** Pauses a pod, or cuts it off, for a moment. */
@@ -171,7 +210,7 @@ export class Deployment {
   /** Stops all pods, which loses the data unless they have an archive. */
   async stopAll(): Promise<void> {
     await this.stop([...this.pods]);
-    if (!this.hasArchive) this.acknowledged = [];
+    if (!this.hasArchive) this.forgetWrites();
   }
 
   /** Waits until every vote is with a running pod, and there are as many as possible. */
@@ -182,7 +221,7 @@ export class Deployment {
         const voters = status?.members.filter(({ role }) => role === "voter") ?? [];
         if (status?.state !== "healthy") return `${name} reports: ${status?.message}`;
         if (voters.length !== wanted) return `${name} lists ${voters.length} of ${wanted} voters`;
-        const left = status.members.find(({ state }) => state.startsWith("stop"));
+        const left = status.members.find((one) => one.state.startsWith("stop") && !this.exited.has(one.name));
         if (left !== undefined) return `${name} still lists ${left.name}`;
       }
       return null;
@@ -193,7 +232,7 @@ export class Deployment {
   async verify(): Promise<void> {
     const { round } = this;
     const { client, name } = round.random.pick(this.serving);
-    const expected = this.acknowledged.splice(0);
+    const expected = this.work.acknowledged.splice(0).map(({ key }) => key);
     const stored = new Set((await round.insist(() => client.getAll("k/"))).map((one) => one.keyText()));
     const lost = expected.find((key) => !stored.has(key));
     if (lost !== undefined) round.fail("XO1", `${name} lacks ${lost}, which was acknowledged`);
@@ -202,7 +241,7 @@ export class Deployment {
 
   /** Waits until a pod runs the singleton. */
   untilHeld(): Promise<void> {
-    return this.until("XO4", () => (this.holder?.isHeld() ? null : "no pod runs the singleton"));
+    return this.until("XO4", () => (this.work.holder?.isHeld() ? null : "no pod runs the singleton"));
   }
 
   async until(invariant: string, findObstacle: () => string | null, limitMs = settleMsMax): Promise<void> {
@@ -224,56 +263,11 @@ export class Deployment {
   }
 
   private noteFault(forMs: number): void {
-    this.faultUntilMs = Math.max(this.faultUntilMs, this.round.nowMs + forMs);
-  }
-
-  private remove(pod: Pod): void {
-    pod.isClosing = true;
-    pod.application.kill();
-    if (this.areDeletedSilent) infrastructureOf(this.round.testbed).disconnect(pod.application);
-    this.pods.splice(this.pods.indexOf(pod), 1);
-    this.publish();
+    this.work.faultUntilMs = Math.max(this.work.faultUntilMs, this.round.nowMs + forMs);
   }
 
   private publish(): void {
     this.dns.publish(this.pods.map(({ address }) => address).filter((one) => !this.unlisted.has(one)));
-  }
-
-  private work(pod: Pod): void {
-    const { round } = this;
-    const { name, application } = pod;
-    this.working.add(pod);
-    const singleton = pod.client.singleton("only", ({ fencingToken: token, signal }) => {
-      const { holder } = this;
-      if (pod.isClosing) round.fail("XO4", `${name} gets the singleton while it closes`);
-      if (holder !== null && (holder.isHeld() || holder.token >= token))
-        round.fail(
-          "XO4",
-          `${name} starts with token ${token}, beside or after ${holder.name} with ${holder.token}`,
-        );
-      this.holder = {
-        name,
-        token,
-        isHeld: () => application.isAlive() && !signal.aborted && singleton.isActive,
-      };
-    });
-    void this.write(pod);
-  }
-
-  private async write(pod: Pod): Promise<void> {
-    const { round } = this;
-    while (!pod.isClosing) {
-      const [key, beganMs] = [`k/${pod.name}/${++this.writes}`, round.nowMs];
-      const outcome = await round.attempt(pod.client.put(key, ""));
-      if (pod.isClosing) return;
-      if (outcome.kind === "ok") this.acknowledged.push(key);
-      if (beganMs > this.faultUntilMs) {
-        this.longestWriteMs = Math.max(this.longestWriteMs, round.nowMs - beganMs);
-        if (outcome.kind !== "ok")
-          round.fail("XO1", `a write of ${pod.name} failed: ${outcome.error.message}`);
-      }
-      await round.sleep(round.random.below(100 * this.pods.length + 100));
-    }
   }
 }
 

@@ -1,10 +1,11 @@
 /**
- * An orchestrator that deploys and scales an application of temporary replicas, with the autopilot's default times. Its pods form a
+ * An orchestrator that deploys and scales an application of temporary replicas, and restarts them after incidents. Its pods form a
  * cluster of their own, so it starts when the faults of the plan are over, and causes its own.
  */
 
 import type { Workload } from "../../run/round.ts";
 import { Deployment } from "./deployment.ts";
+import { incidents } from "./incidents.ts";
 
 /** Each step begins with ready pods only. All but `recreate` leave a ready pod running at every moment. */
 export const steps: Readonly<Record<string, (deployment: Deployment) => Promise<void>>> = {
@@ -98,26 +99,65 @@ export const steps: Readonly<Record<string, (deployment: Deployment) => Promise<
   },
 };
 
+type NamedStep = readonly [string, (deployment: Deployment) => Promise<void>];
+
+/** Starts the pods with the default times, and returns what follows the first step. */
+async function prepareSteps(deployment: Deployment): Promise<readonly NamedStep[]> {
+  const { random } = deployment.round;
+  deployment.dnsLagMs = random.pick([0, 0, 300, 3000]);
+  deployment.hasArchive = random.chance(250_000);
+  await deployment.start(deployment.expect);
+  return [
+    random.pick(Object.entries(steps).filter(([name]) => !deployment.hasArchive || name === "recreate")),
+  ];
+}
+
+/** The same for an incident. Most runs recover early, because waiting costs CPU time. */
+async function prepareIncident(deployment: Deployment): Promise<readonly NamedStep[]> {
+  const {
+    work,
+    round: { random },
+  } = deployment;
+  const graceMs = random.chance(80_000) ? 35_000 : 14_000;
+  deployment.recoverAfterMs = graceMs;
+  deployment.dnsLagMs = random.pick([0, 300, graceMs / 4]);
+  deployment.areDeletedSilent = random.chance(500_000);
+  work.hasSchedule = true;
+  work.ttlSeconds = random.pick([2, 2, 2, 10]);
+  deployment.round.note(
+    `expect ${deployment.expect}, grace ${graceMs} ms, DNS lag ${deployment.dnsLagMs} ms, TTL ${work.ttlSeconds} s`,
+  );
+  await deployment.start(deployment.expect + random.pick([0, 0, 0, 1, 1, 4]));
+  await deployment.untilWorking();
+  if (!random.chance(200_000)) return [];
+  const [name, incident] = random.pick(Object.entries(incidents));
+  const scaleUp = (): Promise<void> =>
+    deployment.start(Math.max(0, deployment.expect - deployment.pods.length));
+  return [[name, () => scaleUp().then(() => incident(deployment))]];
+}
+
 export const orchestratorOperator: Workload = {
   name: "orchestrator",
   percent: 0,
   needsInfrastructure: true,
+  checksMsMax: 360_000,
   invariants: {
-    XO1: "orderly steps that leave a ready replica running fail no write, and lose none; with an archive, none is lost when all stop",
+    XO1: "orderly steps that leave a ready replica running fail no write, and lose none; with an archive, none is lost when all stop; an incident loses none of which a copy survives",
     XO2: "a closing replica completes its handover",
     XO3: "the members and the voters follow the replicas",
     XO4: "one replica runs the singleton, and its fencing token rises, also after all have stopped",
+    XD1: "once the platform has run enough healthy replicas for a minute, the application works",
+    XD2: "no two clusters serve at once: a write gets a higher revision than all that were acknowledged before it",
+    XD3: "no slot of an at-most-once schedule runs twice",
+    XD4: "a DNS outage alone stops nothing",
   },
   async run(round) {
     const { random } = round;
     await round.healed;
     const deployment = new Deployment(round, random.pick([1, 1, 3, 3, 3, 3, 3, 5]));
-    deployment.dnsLagMs = random.pick([0, 0, 300, 3000]);
-    deployment.hasArchive = random.chance(250_000);
-    await deployment.start(deployment.expect);
-    const all = Object.entries(steps);
-    const last = deployment.hasArchive ? all.filter(([name]) => name === "recreate") : all;
-    for (const [name, step] of [round.nextOf("step", all), random.pick(last)]) {
+    const first = round.nextOf("step", Object.entries({ ...steps, ...incidents }));
+    const further = await (first[0] in incidents ? prepareIncident : prepareSteps)(deployment);
+    for (const [name, step] of [first, ...further]) {
       round.note(`step: ${name}`);
       await step(deployment);
       await deployment.verify();

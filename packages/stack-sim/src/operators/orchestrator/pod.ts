@@ -6,6 +6,7 @@ import type { Client } from "@quorate/client";
 import { applyHoldNotice, createEmbeddedClient } from "@quorate/client/embedded";
 import { startSimulatedServer } from "@quorate/daemon/assembly";
 import { completeSettings } from "@quorate/daemon/embedded";
+import { pause } from "@quorate/foundation";
 import { autopilotTimingDefault, type Member } from "@quorate/member";
 import {
   CallRouter,
@@ -23,6 +24,9 @@ const serviceName = "app";
 /** Short enough that a recovery ends within the time that a pod has to become ready. */
 const podArchive = { url: "s3://memory/pods", autoRecover: true, outageLimitMs: 15_000 };
 
+/** How long `join()` holds up an exit. */
+const exitTimeoutMs = 5000;
+
 type PodOptions = {
   /** Default: a new process at a new address. */
   readonly application?: Application | undefined;
@@ -39,6 +43,10 @@ export class Pod {
   readonly isTemporary: boolean;
   isReady = false;
   isClosing = false;
+  /** Its latest warning or decision. */
+  lastLine = "";
+  /** The revision of its copy of the data; 0 if it has none. */
+  revision = (): number => 0;
   status: ClusterStatus | null = null;
   /** Null while it starts or acts as a client. */
   member: Member<unknown> | null = null;
@@ -69,18 +77,20 @@ export class Pod {
       secret: "-".repeat(16),
       archive: hasArchive ? podArchive : undefined,
       ...(recoverAfterMs !== undefined && {
-        server: { autopilot: { ...autopilotTimingDefault, recoverAfterMs } },
+        server: { autopilot: { recoverAfterMs } },
       }),
     });
     const bucket = infrastructureOf(round.testbed).bucketFor(host, podArchive.url);
     const settings = completeSettings({ ...given, dataDir: application.directory });
     const log = {
-      write(level: string, text: string): void {
+      write: (level: string, text: string): void => {
         if (
-          application.isAlive() &&
-          (level === "warn" || /^(?:autopilot|waiting|the leader|restor)/.test(text))
+          !application.isAlive() ||
+          (level !== "warn" && !/^(?:autopilot|waiting|the leader|restor)/.test(text))
         )
-          round.note(`${name}: ${text}`);
+          return;
+        this.lastLine = text;
+        round.note(`${name}: ${text}`);
       },
     };
     const router = new CallRouter(clock);
@@ -122,6 +132,7 @@ export class Pod {
           bucket,
         );
         this.member = server.storeMember.member;
+        this.revision = () => (this.status?.role === "client" ? 0 : server.storeMember.store.revision);
         return server;
       },
       onReady: () => (this.isReady = true),
@@ -134,6 +145,17 @@ export class Pod {
     this.running.catch((error: unknown) => {
       if (application.isAlive()) round.fail("X4", `${name} failed: ${(error as Error).stack}`);
     });
+  }
+
+  /** Like the `exit` event, during which the application runs no more, and releases nothing. */
+  async exit(): Promise<void> {
+    this.isClosing = true;
+    this.client.destroy();
+    this.replica.exit();
+    await Promise.race([
+      this.running,
+      pause(this.application.clock, exitTimeoutMs, new AbortController().signal),
+    ]);
   }
 
   /** Like `close()`. Resolves to null, or to why the handover has failed. */
