@@ -1,0 +1,65 @@
+/** The rules for a lost majority, explored exhaustively within bounds. docs/simulation.md describes the model. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type Bounds, explore } from "./exploration/search.ts";
+
+const more = process.env["QUORATE_LONG_TESTS"] === undefined ? 0 : 1;
+/** The README's assumptions about the name. */
+const assumed = { staleMs: 25_000, except: /relist/ };
+const evicted = ["partition A-B", "list B"];
+const evictedLate = ["partition A-B", "list B, late at A"];
+
+const safe: Readonly<Record<string, Bounds>> = {
+  "a voter and a standby": { ...assumed, layout: "Ab", events: 2 },
+  "a partition": { ...assumed, layout: "Ab", given: ["partition A-B"], events: 2 },
+  "a majority that learns late of its eviction": { ...assumed, layout: "AAB", given: evictedLate, events: 2 },
+  "an evicted voter that is listed again": {
+    layout: "Ab",
+    given: evicted,
+    events: 2,
+    staleMs: 0,
+    except: /DNS.*B|list A$/,
+  },
+  "standbys that outnumber the voter": { ...assumed, layout: "Abb", given: ["partition A-B"], events: 1 },
+  "two survivors": {
+    ...assumed,
+    layout: "ABc",
+    given: ["partition A-B", "partition A-C", "list BC"],
+    events: 1,
+    staleMs: 0,
+  },
+  "a standby that reaches both sides": {
+    ...assumed,
+    layout: "Acb",
+    given: ["partition A-B", "list BC"],
+    events: 1,
+    staleMs: 0,
+  },
+};
+
+for (const [title, bounds] of Object.entries(safe))
+  test(`no two clusters grant at once: ${title}`, (context) => {
+    const { states, recovered, splits } = explore({ ...bounds, events: bounds.events + more });
+    context.diagnostic(`${states} states, ${recovered} with a successor that grants`);
+    assert.deepEqual(splits, []);
+    assert.ok(recovered > 0);
+  });
+
+test("responses that are 30 s old are safe only if the evicted side gets the next one", () => {
+  const bounds = { ...assumed, layout: "Ab", given: evictedLate, staleMs: 30_000 };
+  assert.deepEqual(explore({ ...bounds, events: 0 }).splits, []);
+  assert.match(explore({ ...bounds, events: 1 }).splits.join(), /DNS failing at A/);
+  assert.equal(explore({ ...bounds, events: 0, staleMs: 35_000 }).splits.length, 1);
+});
+
+test("two clusters grant if the name changes sides, and the successor cannot resolve it", () => {
+  const { splits } = explore({
+    layout: "Ab",
+    given: evicted,
+    events: 2,
+    staleMs: 0,
+    except: /^(?!DNS failing|relist)/,
+  });
+  assert.match(splits.join(), /relist A/);
+});
