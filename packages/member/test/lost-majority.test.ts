@@ -36,6 +36,13 @@ const safe: Readonly<Record<string, Bounds>> = {
     events: 1,
     staleMs: 0,
   },
+  "a voter that returns, and reaches a node without data": {
+    ...assumed,
+    layout: "Acb",
+    given: ["partition A-B", "list BC", "wipe C", "crash A"],
+    events: 1,
+    staleMs: 0,
+  },
 };
 
 for (const [title, bounds] of Object.entries(safe))

@@ -66,3 +66,19 @@ test("a pod that is removed before it learns of its admission joins with a new I
     deployment.launch();
     await deployment.untilWorking();
   }));
+
+test("a standby that has heard the lost leader, and has no data yet, does not hold up the survivor", () =>
+  simulate(async (deployment) => {
+    Object.assign(deployment, { expect: 1, recoverAfterMs: 14_000, areDeletedSilent: true });
+    await deployment.start(2);
+    deployment.beginOutage();
+    const leader = deployment.pods.find(({ member }) => member?.isLeader) ?? assert.fail();
+    deployment.launch();
+    const sendsSnapshot = (): boolean =>
+      [...(leader.member?.["engine"].status().progress.values() ?? [])].some(
+        ({ pendingSnapshot }) => pendingSnapshot > 0,
+      );
+    while (!sendsSnapshot()) await deployment.round.sleep(0.1);
+    deployment.kill(leader);
+    await deployment.untilWorking();
+  }));

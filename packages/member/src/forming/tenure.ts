@@ -109,7 +109,11 @@ export class Tenure {
       this.listedUntilMs = never;
       waited.clear();
     }
-    if (isListed && hasLapsed && !this.wasOmitted) {
+    // A successor stops only for a listed member that it has given up. A node without data may be its client.
+    const mayResume =
+      !this.wasOmitted &&
+      listing.addresses.some((one) => isOurs(one) && (view.self.includes(one) || view.linked.includes(one)));
+    if (isListed && hasLapsed && mayResume) {
       const passedMs = this.listedAtMs === never ? 0 : Math.max(0, listing.atMs - this.listedAtMs);
       if (passedMs > 2 * stepMs) waited.clear();
       for (const address of lost)
@@ -123,7 +127,7 @@ export class Tenure {
     // A slow name server may leave a gap that ends the tenure, and is still too short for a successor.
     const isUnbroken = atMs - this.renewedAtMs < 6 * stepMs;
     const hasWaited = lost.every((address) => (waited.get(address) ?? 0) >= this.graceMs);
-    if (isListed && (!hasLapsed || (!this.wasOmitted && (isUnbroken || hasWaited)))) {
+    if (isListed && (!hasLapsed || (mayResume && (isUnbroken || hasWaited)))) {
       this.adopt(listing.atMs + 2 * stepMs);
       this.renewedAtMs = Math.max(this.renewedAtMs, listing.atMs);
       this.wasOmitted = false;

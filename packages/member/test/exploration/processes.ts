@@ -30,7 +30,14 @@ export type Sight = {
 };
 
 type Deps = ConstructorParameters<typeof MajorityWatch>[0];
-type Member = { readonly watch: MajorityWatch; readonly cluster: Cluster; readonly id: number; sight: Sight };
+type Member = {
+  readonly watch: MajorityWatch;
+  readonly cluster: Cluster;
+  readonly id: number;
+  sight: Sight;
+  /** As on disk. */
+  waits: MajorityWatch["waits"];
+};
 /** A process without data only responds to polls. */
 type Newcomer = { readonly census: Census; readonly id: number };
 
@@ -42,7 +49,8 @@ const newIds = 100;
 /** Beyond these ages, the times in these fields make no difference to a grant. Any other time matters for the grace period. */
 const horizonTicks: Readonly<Record<string, number>> = {
   ...{ startedAtMs: 0, leaderAtMs: 0, leaderlessAtMs: 0, trustsLinksAtMs: 0 },
-  ...{ listedUntilMs: 1, contactUntilMs: 1, listingAtMs: 1, checkedAtMs: 2, atMs: 2, untilMs: 3 },
+  ...{ listedUntilMs: 1, contactUntilMs: 1, listingAtMs: 1, checkedAtMs: 2, atMs: 2, untilMs: 2 },
+  ...{ listedAtMs: 3, renewedAtMs: 6 },
 };
 
 /** Operations take the number of a process's state, and return the next one. */
@@ -53,14 +61,17 @@ export class Processes {
   private sight = blind;
   private mentioned: number[] = [];
 
-  start(id: number, cluster: Cluster | null): number {
+  /** `previous` is the state of the process whose directory this one has. */
+  start(id: number, cluster: Cluster | null, previous?: number): number {
     const { table } = this;
     if (cluster === null) return table.add({ id, census: new Census() });
     const key = `${id} ${table.numberOf(cluster)}`;
     const deps = this.deps.get(key) ?? this.makeDeps(id, cluster);
     this.deps.set(key, deps);
+    const waits = previous === undefined ? null : this.asMember(previous, "waits", (one) => one.waits)[1];
+    deps.life.waits = waits;
     this.sight = blind;
-    return table.add({ id, cluster, watch: new MajorityWatch(deps), sight: table.constant(blind) });
+    return table.add({ id, cluster, waits, watch: new MajorityWatch(deps), sight: table.constant(blind) });
   }
 
   age(state: number): number {
@@ -80,7 +91,7 @@ export class Processes {
       this.sight = member.sight;
       const { hasLeader, listed, linked } = member.sight;
       this.mentioned = [...listed, ...linked];
-      if (!watch.check(hasLeader) && !watch.wantsPoll) return null;
+      if (!watch.check(hasLeader) && !watch.wantsPoll && member.waits === null) return null;
       const question = table.constant({
         ask: "status",
         id,
@@ -123,7 +134,8 @@ export class Processes {
   /** Takes the responses to the poll that {@link check} has asked for. The result is the member's verdict. */
   observe(state: number, targets: readonly number[], results: readonly (Status | "absent" | "silent")[]) {
     const input = `observe ${targets.join("")} ${results.map((one) => this.table.numberOf(one)).join()}`;
-    return this.asMember(state, input, ({ watch, sight }) => {
+    return this.asMember(state, input, (member) => {
+      const { watch, sight } = member;
       const responses = new Map<string, Status | Failure>();
       for (const [at, result] of results.entries()) {
         const address = String(targets[at]);
@@ -136,7 +148,9 @@ export class Processes {
         );
       }
       const poll: Partial<Poll> = { atMs: nowMs, listing: this.listing(), responses };
-      return watch.observe(poll as Poll, sight.hasLeader, ({ hasLeader }) => hasLeader === true);
+      const verdict = watch.observe(poll as Poll, sight.hasLeader, ({ hasLeader }) => hasLeader === true);
+      member.waits = watch.waits && this.table.constant(watch.waits);
+      return verdict;
     });
   }
 

@@ -58,7 +58,7 @@ export class StateTable<State> {
 
   /** An atom is its number. An object is a mark plus its size, its prototype, and its keys and values. */
   private encode(value: unknown, field: string, passedMs: number, codes: number[]): number[] {
-    if (typeof value === "number" && (value > nowMs / 2 || value === Number.NEGATIVE_INFINITY))
+    if (typeof value === "number" && value > nowMs / 2)
       codes.push(this.numberOf(Math.max(value - passedMs, nowMs - this.horizonMs(field))));
     else if (typeof value !== "object" || value === null || Object.isFrozen(value))
       codes.push(this.numberOf(value));

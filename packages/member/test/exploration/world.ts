@@ -78,7 +78,7 @@ export class World {
   /** Gives the members of a machine new processes. */
   reset(letter: string, keepsData: boolean): void {
     for (const node of this.nodes)
-      if (node.letter === letter) this.start(node, keepsData ? node.cluster : null);
+      if (node.letter === letter) this.start(node, keepsData ? node.cluster : null, node.state);
   }
 
   /** A process that wakes up first runs on what it saw before. */
@@ -151,9 +151,9 @@ export class World {
     this.isSplit ||= this.nodes.some(({ cluster }) => cluster?.predecessor) && this.granting().length > 1;
   }
 
-  private start(node: Node, cluster: Cluster | null): void {
+  private start(node: Node, cluster: Cluster | null, previous?: number): void {
     node.cluster = cluster;
-    node.state = this.processes.start(node.id, cluster);
+    node.state = this.processes.start(node.id, cluster, previous);
   }
 
   private members(): readonly Node[] {
