@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Census } from "../src/forming/census.ts";
+import type { Status } from "../src/forming/messages.ts";
 import { type Bounds, explore } from "./exploration/search.ts";
 
 const more = process.env["QUORATE_LONG_TESTS"] === undefined ? 0 : 1;
@@ -69,4 +71,24 @@ test("two clusters grant if the name changes sides, and the successor cannot res
     except: /^(?!DNS failing|relist)/,
   });
   assert.match(splits.join(), /relist A/);
+});
+
+test("a census that is restarted does not count the time in which another node has heard a leader", () => {
+  const observe = (census: Census, nowMs: number, heard: Status["heard"]): boolean =>
+    census.observe({
+      ...{ atMs: nowMs, nowMs, graceMs: 35_000, self: { id: 2, addresses: ["b"] } },
+      members: [{ id: 1, addresses: ["a"], loss: "name" }],
+      listing: { atMs: nowMs, addresses: ["b", "c"], isComplete: true },
+      responses: new Map([
+        ["c", { stage: "newcomer", node: { id: 3, addresses: ["c"] }, heard } as unknown as Status],
+      ]),
+    });
+  const times = Array.from({ length: 40 }, (_, second) => 1000 * second);
+  const first = new Census();
+  for (const nowMs of times) assert.equal(observe(first, nowMs, [{ id: 0, ageMs: 0 }]), false);
+  const second = new Census(first.waited);
+  assert.equal(
+    times.find((nowMs) => observe(second, nowMs, [])),
+    35_000,
+  );
 });

@@ -101,12 +101,13 @@ export class Census {
     const beforeMs = waited.get(key);
     const waitedMs =
       beforeMs === undefined ? 0 : beforeMs + (this.last.wasClear ? nowMs - this.last.untilMs : 0);
-    waited.clear();
-    waited.set(key, Math.min(waitedMs, graceMs));
     this.last = { untilMs: nowMs, wasClear: true };
     const signs = [...this.heardAtMs, ...this.reportedAtMs].flatMap(([id, ms]) =>
       present.has(id) ? [] : ms,
     );
+    waited.clear();
+    // A restart forgets the signs of life, so the time before them must not be kept.
+    waited.set(key, Math.min(waitedMs, graceMs, nowMs - Math.max(...signs)));
     return atMs - Math.max(nowMs - waitedMs, ...signs) >= graceMs;
   }
 
