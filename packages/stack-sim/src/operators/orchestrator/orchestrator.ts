@@ -119,7 +119,7 @@ async function prepareIncident(deployment: Deployment): Promise<readonly NamedSt
     round: { random },
   } = deployment;
   const graceMs = random.chance(80_000) ? 35_000 : 14_000;
-  deployment.recoverAfterMs = graceMs;
+  if (graceMs < 35_000) deployment.recoverAfterMs = graceMs;
   deployment.dnsLagMs = random.pick([0, 300, graceMs / 4]);
   deployment.areDeletedSilent = random.chance(500_000);
   work.hasSchedule = true;
