@@ -367,9 +367,9 @@ export class IdentityGuard {
     if (this.claim === "copy") await this.exclude("copy");
     const { majority } = this;
     // A peer that has a link and has not responded may have run all the time.
-    const responders = membersAmong(poll.responses).map(({ node }) => node.id);
+    const responders = new Set(membersAmong(poll.responses).map(({ node }) => node.id));
     if (
-      transport.peers().every((peer) => responders.includes(peer) || !transport.stats(peer)?.connected) &&
+      transport.peers().every((peer) => responders.has(peer) || !transport.stats(peer)?.connected) &&
       hadLeader
     )
       this.leftover?.noteFullStop(true);

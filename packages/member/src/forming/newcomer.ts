@@ -401,8 +401,10 @@ export class Newcomer {
   private chooseFounders(candidates: readonly Candidate[], { named }: Poll): readonly Candidate[] {
     const rank = ({ id, placement }: Candidate): number =>
       Number(placement.names !== undefined && !named.includes(id));
-    const chosen = candidates.toSorted((one, other) => rank(one) - rank(other)).slice(0, this.expect);
-    return candidates.filter((one) => chosen.includes(one));
+    const chosen = new Set(
+      candidates.toSorted((one, other) => rank(one) - rank(other)).slice(0, this.expect),
+    );
+    return candidates.filter((one) => chosen.has(one));
   }
 
   /** The nodes that can be founders, by rising ID. No two have the same name or address. */

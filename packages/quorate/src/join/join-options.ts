@@ -80,7 +80,7 @@ export type JoinOptions = GivenClientOptions & {
   readonly onStatus?: ((status: ClusterStatus) => void) | undefined;
   /** Cancels the start. */
   readonly signal?: AbortSignal | undefined;
-  /** How long the start may wait for a majority. Default: no limit. */
+  /** How long the start may wait for a majority. Below 90 s, it also shortens the founders' wait for a cluster at silent addresses. Default: no limit. */
   readonly startTimeoutMs?: number | undefined;
   /** Further settings of the member, as for `startServer`. They override what the other options imply. */
   readonly server?: Omit<StartServerSettings, "peers" | "join" | "dataDir"> | undefined;
