@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Census } from "../src/forming/census.ts";
 import type { Status } from "../src/forming/messages.ts";
+import { Tenure } from "../src/forming/tenure.ts";
 import { type Bounds, explore } from "./exploration/search.ts";
 
 const more = process.env["QUORATE_LONG_TESTS"] === undefined ? 0 : 1;
@@ -91,4 +92,17 @@ test("a census that is restarted does not count the time in which another node h
     times.find((nowMs) => observe(second, nowMs, [])),
     35_000,
   );
+});
+
+test("a lapsed tenure is not renewed by another cluster at a member's address", () => {
+  const tenures = (["other", "ours"] as const).map((contact) => {
+    const tenure = new Tenure(35_000);
+    tenure.observe({
+      ...{ atMs: 0, hasLeader: true, isBound: true, self: ["a"], members: ["b"], linked: [] },
+      ...{ isExcused: () => false, givenUp: new Set(), contacts: new Map([["b", contact]]) },
+      listing: { atMs: 0, addresses: [], isComplete: false },
+    });
+    return tenure.untilMs;
+  });
+  assert.deepEqual(tenures, [Number.NEGATIVE_INFINITY, 20_000]);
 });

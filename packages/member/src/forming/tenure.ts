@@ -85,9 +85,9 @@ export class Tenure {
       (!hasLapsed && view.linked.includes(address));
     const isSilent = (address: string): boolean => {
       const contact = contacts?.get(address);
-      return (
-        !isOurs(address) && (contact === undefined || (contact === "absent" && members.includes(address)))
-      );
+      // A successor does not know a member that has joined since, which cannot recognize it without the name.
+      const isMissing = contact === "absent" || (hasLapsed && contact === "other");
+      return !isOurs(address) && (contact === undefined || (isMissing && members.includes(address)));
     };
     const isNamed = listing.addresses.some(isOurs);
     // A member that was given up resumes once the name has listed it for the grace period.
