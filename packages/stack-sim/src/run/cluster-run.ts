@@ -66,12 +66,10 @@ export class ClusterRun {
     const stuck = (): string =>
       [...running].map((name) => `${name} (${this.lastNotes.get(name) ?? "no trace"})`).join("; ");
     faults.begin();
-    const work = Promise.all(
-      workloads.map(async (workload) => {
-        await workload.run(roundOf(workload.name));
-        running.delete(workload.name);
-      }),
-    );
+    const works = workloads.map((workload) => ({
+      limitMs: workload.checksMsMax ?? checksMsMax,
+      done: workload.run(roundOf(workload.name)).then(() => running.delete(workload.name)),
+    }));
     const phases = async (): Promise<void> => {
       await own.sleep(activeMs);
       await faults.end();
@@ -90,8 +88,11 @@ export class ClusterRun {
       await this.within(recoveryMsMax, "X1", () => "a member does not serve", this.untilServing(own));
       own.note("the cluster is healed");
       state.healed.resolve();
-      const workMsMax = Math.max(checksMsMax, ...workloads.map((one) => one.checksMsMax ?? 0));
-      await this.within(workMsMax, "X2", () => `a workload does not finish: ${stuck()}`, work);
+      await Promise.all(
+        works.map(({ limitMs, done }) =>
+          this.within(limitMs, "X2", () => `a workload does not finish: ${stuck()}`, done),
+        ),
+      );
       await this.within(
         recoveryMsMax,
         "X1",
@@ -100,7 +101,7 @@ export class ClusterRun {
       );
     };
     try {
-      await Promise.all([work, phases()]);
+      await Promise.all([...works.map(({ done }) => done), phases()]);
     } finally {
       state.active.abort();
       await this.release(state);

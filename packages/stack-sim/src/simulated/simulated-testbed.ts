@@ -169,11 +169,9 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     return application;
   }
 
-  restartApplication(
-    { name, ip, disk, kill }: SimulatedApplication,
-    keepsFiles: boolean,
-  ): SimulatedApplication {
-    kill();
+  restartApplication(previous: SimulatedApplication, keepsFiles: boolean): SimulatedApplication {
+    const { name, ip, disk } = previous;
+    previous.kill();
     disk.kill(() => false);
     return this.startApplication(name, keepsFiles ? { ip, disk } : { ip });
   }

@@ -30,8 +30,7 @@ export class Deployment {
   dnsLagMs = 0;
   /** Whether the pods recover from an archive. Set it before the first one starts. */
   hasArchive = false;
-  /** A member that has exited stays listed for a minute, because it may restart. */
-  private readonly exited = new Set<string>();
+  private readonly exitedAtMs = new Map<string, number>();
   private count = 0;
   private readonly unlisted = new Set<string>();
 
@@ -109,7 +108,7 @@ export class Deployment {
   async exit(pod: Pod): Promise<void> {
     this.round.note(`${pod.name} exits`);
     this.noteFault(5000);
-    this.exited.add(pod.name);
+    this.exitedAtMs.set(pod.name, this.round.nowMs);
     await pod.exit();
     this.crash(pod);
   }
@@ -221,7 +220,7 @@ export class Deployment {
         const voters = status?.members.filter(({ role }) => role === "voter") ?? [];
         if (status?.state !== "healthy") return `${name} reports: ${status?.message}`;
         if (voters.length !== wanted) return `${name} lists ${voters.length} of ${wanted} voters`;
-        const left = status.members.find((one) => one.state.startsWith("stop") && !this.exited.has(one.name));
+        const left = status.members.find((one) => one.state.startsWith("stop") && !this.mayRestart(one.name));
         if (left !== undefined) return `${name} still lists ${left.name}`;
       }
       return null;
@@ -252,6 +251,7 @@ export class Deployment {
 
   private create(name: string, isTemporary: boolean, application?: Application): Pod {
     const { round, recoverAfterMs } = this;
+    this.exitedAtMs.delete(name);
     const lookUp = (asking: Pod) => this.dns.lookUp(asking, this.dnsLagMs);
     const pod = new Pod(round, name, this.expect, this.hasArchive, isTemporary, {
       application,
@@ -260,6 +260,14 @@ export class Deployment {
     });
     round.note(`starting ${name} at ${pod.address}`);
     return pod;
+  }
+
+  /** A member that has exited stays listed for a minute. */
+  private mayRestart(name: string): boolean {
+    const atMs = this.exitedAtMs.get(name);
+    return (
+      atMs !== undefined && this.round.nowMs < Math.max(atMs, this.work.faultUntilMs) + 60_000 + settleMsMax
+    );
   }
 
   private noteFault(forMs: number): void {
