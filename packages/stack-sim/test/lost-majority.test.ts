@@ -254,6 +254,15 @@ scenario("a majority resumes although the name lists only ready replicas", async
   await deployment.verify();
 });
 
+scenario("a side that has been given up admits no member", async (deployment, [a, b, c]) => {
+  deployment.partition([c]);
+  deployment.unlist([a, b]);
+  await assertWork(deployment, [c], "survivor");
+  const late = deployment.launch();
+  await deployment.round.sleep(recoveryMs);
+  assert.deepEqual([late.member, isUnavailable(a), isUnavailable(c)], [null, true, false]);
+});
+
 scenario("silence alone stops no majority, and begins no successor", async (deployment, [a, b, c]) => {
   deployment.partition([c]);
   await deployment.round.sleep(recoveryMs);

@@ -135,6 +135,8 @@ export class SelfManagement implements Management {
     if (this.parts === null) throw staticMember("this member");
     if (this.deps.engine.conditions.hasLostQuorum)
       throw definiteError("no-quorum", this.describeOutage() ?? "its cluster has no quorum");
+    // A new member that the name lists would let a side resume that has been given up.
+    if (this.guard?.majority) this.deps.engine.checkFence();
     const admitted = await this.register(question.candidate, question.asClient);
     return encodeMessage({ ...admitted, tenureMs: this.guard?.majority?.tenureMs });
   }

@@ -333,7 +333,7 @@ export class Discovery {
       process,
       ...(incarnation !== null && { incarnation }),
       ...(this.memberAt !== undefined && { memberAt: this.memberAt }),
-      ...(this.hasLeader && { hasLeader: true }),
+      hasLeader: this.hasLeader,
     };
   }
 

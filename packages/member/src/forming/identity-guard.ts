@@ -12,6 +12,7 @@ import type { MemberClock } from "../clock.ts";
 import type { MemberEvent } from "../event.ts";
 import type { LifeCycle } from "../life-cycle/life-cycle.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
+import { definiteError } from "../member-error.ts";
 import type { Roster } from "../replica/roster.ts";
 import {
   type FoundMember,
@@ -78,6 +79,8 @@ const firstSearchMsMax = 10_000;
 const lastingMs = 5000;
 /** Longer than the pause between two dials. */
 const recurrenceMs = 3000;
+/** Longer than the pause between two pings. */
+const suddenMs = 2000;
 const reportEveryMs = 25_000;
 
 const replacedRemedy =
@@ -210,13 +213,21 @@ export class IdentityGuard {
     return isFound;
   }
 
-  /** Completes this member's response to a poll. */
+  /** Completes this member's response to a poll. @throws MemberError */
   answer(question: StatusQuestion, status: MemberStatusResponse): MemberStatusResponse {
     const { discovery, isStatic, id } = this.deps;
     const state = this.readState?.();
     const { incarnation = null, hasLeader = false } = state ?? {};
     const { claim } = this;
     const [at] = question.at;
+    // An empty node of an earlier release, which does not say whether it has a leader, would never forget this cluster.
+    if (
+      this.isLeftover &&
+      at !== undefined &&
+      question.incarnation === undefined &&
+      question.hasLeader === undefined
+    )
+      throw definiteError("refused", "this replica is resuming its temporary directory");
     if (!isStatic && this.rivals.noteQuestion(question, incarnation)) this.hasNews = true;
     const standing = state && this.rivals.standing(state);
     if (isOtherIncarnation(incarnation, question.incarnation)) {
@@ -249,7 +260,10 @@ export class IdentityGuard {
       for (const peer of this.ended)
         if (peer === event.peer || this.deps.transport.stats(peer) === null) this.ended.delete(peer);
     } else if (event.kind === "disconnected") {
-      if (event.cause === "closed" || event.cause === "error") this.ended.add(event.peer);
+      // Long into a partition, the kernel ends idle links with an error too.
+      const heardAtMs = this.deps.transport.stats(event.peer)?.lastHeardAtMs ?? Number.NEGATIVE_INFINITY;
+      const isSudden = this.deps.clock.now() - heardAtMs < suddenMs;
+      if (isSudden && (event.cause === "closed" || event.cause === "error")) this.ended.add(event.peer);
       else if (event.cause === "silent") this.ended.delete(event.peer);
     }
     if (event.kind === "dial-failed") return event.cause === "refused" && this.isRefusalTaken;

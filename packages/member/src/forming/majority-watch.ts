@@ -176,20 +176,18 @@ export class MajorityWatch {
         contacts.set(address, "ours");
     for (const one of rivals)
       if (serves(one) || (isLater(one) && one.hasLeader === true)) contacts.set(one.address, "rival");
+    // Without a name server, only the names show that a later cluster is this deployment's.
+    for (const one of poll.listing.addresses.length === 0 ? found : [])
+      if (isLater(one) && one.scope?.names === self.placement.names) contacts.set(one.address, "rival");
     const { wasOmitted } = tenure;
     const hadLapsed = tenure.hasLapsed(nowMs);
     if (hadLeader) this.renew({ atMs: poll.atMs, listing: poll.listing, contacts });
     // A successor may have served meanwhile, and have ended or stopped since.
-    if (
-      hadLapsed &&
-      nowMs < tenure.untilMs &&
-      ([...tenure.waited.values()].some((ms) => ms >= graceMs - this.stepMs) || wasOmitted) &&
-      roll.terms !== undefined
-    )
-      if (
-        addressesOf(roll.members).some((one) => !self.addresses.includes(one) && contacts.get(one) !== "ours")
-      )
-        void life.tokens?.raise(Math.floor(this.deps.wallNow()) * 1000);
+    const hasWaited = wasOmitted || [...tenure.waited.values()].some((ms) => ms >= graceMs - this.stepMs);
+    const isMissing = (one: string): boolean => !self.addresses.includes(one) && contacts.get(one) !== "ours";
+    const hasResumed = hadLapsed && nowMs < tenure.untilMs && roll.terms !== undefined;
+    if (hasResumed && hasWaited && addressesOf(roll.members).some(isMissing))
+      void life.tokens?.raise(Math.floor(this.deps.wallNow()) * 1000);
     if (this.hasLeader) return null;
     // It has received nothing to continue from, and would keep the others from founding a cluster.
     if (this.rank.length === 0)

@@ -171,7 +171,7 @@ export function decodeQuestion(bytes: Uint8Array): Question | null {
     from: addressesOf(fields.from ?? []),
     ...processOf(fields),
     ...(fields.memberAt !== undefined && { memberAt: wholeOf(fields.memberAt) }),
-    ...(fields.hasLeader === true && { hasLeader: true }),
+    ...(fields.hasLeader !== undefined && { hasLeader: fields.hasLeader === true }),
     ...(fields.yieldsAbove !== undefined && { yieldsAbove: wholeOf(fields.yieldsAbove) }),
   };
 }
