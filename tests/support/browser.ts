@@ -110,7 +110,12 @@ export class Browser {
   async sees(pattern: RegExp, selector = "body"): Promise<string> {
     const untilMs = performance.now() + waitMs;
     for (;;) {
-      const text = await this.text(selector);
+      // A link that was just pressed may replace the page during the call.
+      const text = await this.text(selector).catch((error: Error) => {
+        if (!/target navigated/.test(error.message) || performance.now() > untilMs) throw error;
+        return null;
+      });
+      if (text === null) continue;
       if (pattern.test(text)) return text;
       if (performance.now() > untilMs)
         throw new Error(`${pattern} was not seen in ${selector}:\n${text}\n${this.complaints.join("\n")}`);

@@ -84,7 +84,7 @@ export class Processes {
     const input =
       sight === null
         ? "check"
-        : `${+sight.hasLeader}${sight.linked.join("")} ${+sight.isComplete}${sight.listed.join("")}`;
+        : `${Number(sight.hasLeader)}${sight.linked.join("")} ${Number(sight.isComplete)}${sight.listed.join("")}`;
     return this.asMember(state, input, (member) => {
       const { watch, id, cluster } = member;
       member.sight = table.constant(sight ?? { ...member.sight, listed: [], isComplete: false });
