@@ -266,6 +266,9 @@ export class IdentityGuard {
       if (isSudden && (event.cause === "closed" || event.cause === "error")) this.ended.add(event.peer);
       else if (event.cause === "silent") this.ended.delete(event.peer);
     }
+    // Replicas that start and stop abandon polls all the time, and a dialer reports its own failures.
+    if (event.kind === "stranger-dropped")
+      return life.settings.isTemporary && ["local", "closed", "timeout"].includes(event.cause);
     if (event.kind === "dial-failed") return event.cause === "refused" && this.isRefusalTaken;
     if (event.kind !== "peer-refused" && event.kind !== "refused-by-peer") return false;
     const { cause, text, remedy } = event;

@@ -118,7 +118,10 @@ export function openDiscovery(
     question: Uint8Array,
     timeoutMs: number,
   ): Promise<InquiryResponse> => {
-    const response = await inquirer.ask(address, question, timeoutMs);
+    let response = await inquirer.ask(address, question, timeoutMs);
+    // A member that is starting or busy ends one connection too, and would log the other kind as a wrong secret.
+    if (!response.ok && response.sign === "mute" && timeoutMs <= recheckTimeoutMs)
+      response = await inquirer.ask(address, question, timeoutMs);
     if (response.ok || response.sign !== "mute" || !(await respondsOtherwise(address).catch(() => false)))
       return response;
     const text = `${response.text}; ${isSecured ? "the peer uses neither a shared secret nor TLS" : "the peer requires a shared secret or TLS"}`;
