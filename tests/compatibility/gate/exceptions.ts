@@ -123,6 +123,15 @@ export const exceptions: readonly Exception[] = [
     error: "not run",
   },
   {
+    internalDetail: "The log is opened with the second lock on its directory. The database takes one before.",
+    tests: {
+      "0e20403:tests/storage/sync-order.test.ts": [
+        "the identity file is synced before its rename, and its directory before it is relied on",
+      ],
+    },
+    error: /is not durable before\s+openat\(.*\/log\/lock"/,
+  },
+  {
     internalDetail: "The compile cache has more than ten files. The server is bundled as one script.",
     tests: {
       "557648e:packages/cli/test/serve-process.test.ts": [

@@ -9,7 +9,7 @@ import { scratch } from "@quorate/testkit";
 import { checkOut, previousRelease, release } from "../../support/previous-release.ts";
 import { readRedirects } from "./redirect.ts";
 import type { Result } from "./run-file.ts";
-import { selectTests } from "./selection.ts";
+import { changedTitles, selectTests } from "./selection.ts";
 import { type Exception, judge } from "./verdict.ts";
 
 test("a release that is not in the history is reported with the remedy", (context) => {
@@ -85,4 +85,12 @@ test("an exception excuses only its own failure, and must match a test that fail
   assert.match(problems([{ ...passed, title: "two" }]), /matches no test/);
   assert.match(problems([passed], { tests: { "r:g": ["one"] } }), /matches no test/);
   assert.match(problems([passed], { tests: { "r:f": ["two"] }, error: "not run" }), /matches no test/);
+});
+
+test("only the changed tests of a file are selected, unless anything else has changed", () => {
+  const released = 'const one = 1;\ntest("a", () => one);\ntest("b", () => 2);\n';
+  assert.deepEqual(changedTitles(released, `${released}test("c", () => 3);`), []);
+  assert.deepEqual(changedTitles(released, released.replace("2", "3")), ["b"]);
+  assert.equal(changedTitles(released, released.replace("1", "3")), null);
+  assert.equal(changedTitles(released, `${released}before(() => 3);`), null);
 });

@@ -12,7 +12,7 @@ import { checkOut, lastReleases } from "../../support/previous-release.ts";
 import { exceptions } from "./exceptions.ts";
 import { readRedirects, redirect } from "./redirect.ts";
 import { type Result, runFile, type TestFile } from "./run-file.ts";
-import { selectTests } from "./selection.ts";
+import { changedTitles, selectTests } from "./selection.ts";
 import { judge, nameOf } from "./verdict.ts";
 
 const root = resolve(import.meta.dirname, "../../..");
@@ -27,7 +27,10 @@ const applicationPattern =
   /^\w+\/(?:client|quorate|adapters|discovery)\/|\/cli\/test\/(?:client|join|library)/;
 const examplePattern = /(?:\/package|examples|readme-snippets)\.test\.ts$/;
 
-async function prepare(release: string): Promise<(TestFile & { readonly isDefault: boolean })[]> {
+async function prepare(
+  release: string,
+  isWhole: boolean,
+): Promise<(TestFile & { readonly isDefault: boolean })[]> {
   const checkout = join(place, release);
   const redirects = await readRedirects(checkout);
   const tests = selectTests(checkout, redirects);
@@ -39,14 +42,26 @@ async function prepare(release: string): Promise<(TestFile & { readonly isDefaul
       existsSync(join(root, file)) &&
       readFileSync(join(root, file)).equals(readFileSync(join(checkout, file)))
     );
-  return Array.from(tests, ([file, used]) => ({
-    ...{ release, checkout, file },
-    ...(file.endsWith("/package.test.ts") && { titles: guideTitles }),
-    isDefault:
+  return Array.from(tests, ([file, used]) => {
+    const one = {
+      release,
+      checkout,
+      file,
+      ...(file.endsWith("/package.test.ts") && { titles: guideTitles }),
+    };
+    const isRequired =
       examplePattern.test(file) ||
-      exceptions.some((one) => one.error !== "not run" && nameOf({ release, file }) in one.tests) ||
-      ((release === lastReleases.at(-1) || applicationPattern.test(file)) && used.some(isChanged)),
-  }));
+      exceptions.some(({ error, tests: listed }) => error !== "not run" && nameOf(one) in listed);
+    const changed =
+      release === lastReleases.at(-1) || applicationPattern.test(file) ? used.filter(isChanged) : [];
+    const titles =
+      isWhole || isRequired || changed.join() !== file || !existsSync(join(root, file))
+        ? null
+        : changedTitles(readFileSync(join(checkout, file), "utf8"), readFileSync(join(root, file), "utf8"));
+    if (titles === null) return { ...one, isDefault: isRequired || changed.length > 0 };
+    const pattern = titles.map((title) => title.replaceAll(/\W/g, ".")).join("|");
+    return { ...one, titles: new RegExp(pattern), isDefault: titles.length > 0 };
+  });
 }
 
 function pack(): string {
@@ -106,7 +121,11 @@ async function main(): Promise<number> {
   for (const release of lastReleases) checkOut(release, join(place, release));
   install(resolve(values.package ?? pack()));
   // The examples and the last release have the longest files. They start first, so that none runs alone at the end.
-  const selected = (await Promise.all(lastReleases.toReversed().map(prepare)))
+  const selected = (
+    await Promise.all(
+      lastReleases.toReversed().map((release) => prepare(release, values.all || positionals.length > 0)),
+    )
+  )
     .flat()
     .toSorted(
       (one, other) => Number(examplePattern.test(other.file)) - Number(examplePattern.test(one.file)),

@@ -93,3 +93,15 @@ export function selectTests(checkout: string, redirects: readonly Redirect[]): M
   }
   return selected;
 }
+
+/** The top-level tests of a released file that today's lacks or has changed. Null if anything else differs, except added tests and imports. */
+export function changedTitles(released: string, current: string): string[] | null {
+  const [before = [], after = []] = [released, current].map((source) =>
+    source.split(/^(?=[a-z])/m).map((one) => one.trim()),
+  );
+  const titles = before
+    .filter((one) => !after.includes(one))
+    .map((one) => /^test\("([^"\\]+)"/.exec(one)?.[1]);
+  const isRestSame = after.every((one) => before.includes(one) || /^(?:test\(|import \{)/.test(one));
+  return isRestSame && titles.every((title) => title !== undefined) ? titles : null;
+}

@@ -10,7 +10,9 @@ declare const packageVersion: string | undefined;
 
 /** @throws JoinError `bad-configuration` if this version of the package is not installed */
 export function findThreadFile(): string | URL {
-  if (typeof packageVersion === "undefined") return new URL("./member-thread.ts", import.meta.url);
+  // In a checkout, tests may use the built thread, which starts several times faster.
+  if (typeof packageVersion === "undefined")
+    return process.env["TESTED_QUORATE_THREAD"] ?? new URL("./member-thread.ts", import.meta.url);
   const path = process.getBuiltinModule("node:path");
   // In a bundle, `import.meta.url` can be missing, or name a file of the machine that built it.
   for (const from of [import.meta.url, path.resolve(process.argv[1] ?? "main.js"), path.resolve("main.js")]) {
