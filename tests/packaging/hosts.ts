@@ -212,7 +212,7 @@ export function describeHosts(context: PackageTestContext): void {
       [29, { module: "commonjs" }],
       [30, { module: "nodenext", isolatedModules: true }],
     ] as const) {
-      describe(`Jest ${major}`, { concurrency: 1, skip: major === 30 && isShort }, () => {
+      describe(`Jest ${major}`, { concurrency: 1, skip: major === 30 && context.isShort }, () => {
         let cwd = "";
         before(async () => {
           const packages = [

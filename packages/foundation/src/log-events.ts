@@ -130,7 +130,12 @@ export const logEvents = {
   "peer-unreachable": ["warn", "A connection to a peer failed", "peer", "error", "errorClass"],
   "peer-rejected": ["warn", "This member rejected a peer", "peer", "cause", "error"],
   "rejected-by-peer": ["warn", "A peer rejected this member", "peer", "cause", "error"],
-  "handshake-failed": ["warn", "An incoming peer connection failed its handshake", "address", "error"],
+  "handshake-failed": [
+    "warn",
+    "An incoming peer connection failed its handshake; temporary replicas omit those that were merely closed",
+    "address",
+    "error",
+  ],
   "messages-dropped": ["warn", "Messages for a peer were dropped", "peer", "cause"],
   "peer-clock-offset": ["warn", "A peer's clock differs from this member's", "peer", "offsetMs"],
   "peer-clock-agrees": ["info", "A peer's clock agrees again", "peer"],

@@ -226,6 +226,7 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
     limits: {
       heartbeatMs: pingIntervalMs(settings),
       ...(forming === null ? {} : pollingLimits),
+      ...(life.settings.isTemporary && { handshakeTimeoutMs: temporaryHandshakeMs }),
       ...settings.linkLimits,
     },
     onTunnel: forming?.replica && ((socket) => forming.replica?.serve(socket)),
@@ -286,6 +287,9 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
 
 /** Segments are allocated ahead, and a temporary directory is often in memory. */
 const temporarySegmentBytes = 8 * 1024 * 1024;
+
+/** A replica connects while its application starts, and takes most of the CPU time. */
+const temporaryHandshakeMs = 2000;
 
 /** Every node polls every other one while a cluster forms. */
 const pollingLimits = { inquiriesMax: 32, inquiriesPerSecondMax: 200 };

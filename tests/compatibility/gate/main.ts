@@ -59,8 +59,9 @@ async function prepare(
         ? null
         : changedTitles(readFileSync(join(checkout, file), "utf8"), readFileSync(join(root, file), "utf8"));
     if (titles === null) return { ...one, isDefault: isRequired || changed.length > 0 };
+    const unrun = new Set(exceptions.flatMap((exception) => exception.tests[nameOf(one)] ?? []));
     const pattern = titles.map((title) => title.replaceAll(/\W/g, ".")).join("|");
-    return { ...one, titles: new RegExp(pattern), isDefault: titles.length > 0 };
+    return { ...one, titles: new RegExp(pattern), isDefault: titles.some((title) => !unrun.has(title)) };
   });
 }
 

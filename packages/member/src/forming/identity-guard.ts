@@ -268,7 +268,7 @@ export class IdentityGuard {
     }
     // Replicas that start and stop abandon polls all the time, and a dialer reports its own failures.
     if (event.kind === "stranger-dropped")
-      return life.settings.isTemporary && ["local", "closed", "timeout"].includes(event.cause);
+      return life.settings.isTemporary && (event.cause === "local" || event.cause === "closed");
     if (event.kind === "dial-failed") return event.cause === "refused" && this.isRefusalTaken;
     if (event.kind !== "peer-refused" && event.kind !== "refused-by-peer") return false;
     const { cause, text, remedy } = event;
