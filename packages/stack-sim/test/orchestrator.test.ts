@@ -82,3 +82,13 @@ test("a standby that has heard the lost leader, and has no data yet, does not ho
     deployment.kill(leader);
     await deployment.untilWorking();
   }));
+
+test("a recovery from the archive keeps the number of voters that an operator has set", () =>
+  simulate(async (deployment) => {
+    deployment.hasArchive = true;
+    await deployment.start(3);
+    await deployment.serving[0]?.member?.setAutopilot({ voters: 5 });
+    await deployment.stopAll();
+    await deployment.start(3);
+    assert.equal(deployment.serving[0]?.member?.status().autopilot?.voters, 5);
+  }));

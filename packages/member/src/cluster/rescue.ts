@@ -17,20 +17,13 @@
  * rescue modifies that copy, which may then become the new member's. A survey changes nothing and can use the original.
  */
 
-import {
-  asV2,
-  type ConfState,
-  decodeConfChange,
-  decodeConfChangeV2,
-  type Entry,
-  EntryType,
-} from "@quorate/raft";
+import { type ConfState, type Entry, EntryType } from "@quorate/raft";
 import { definiteError } from "../member-error.ts";
 import type { MemberLog } from "../member-log.ts";
 import { decodeEnvelope } from "../replica/envelope.ts";
 import { flushed } from "../replica/first-state.ts";
 import { Replica } from "../replica/replica.ts";
-import { decodeChangeContext, type MemberInfo, type NewMember } from "../replica/roster.ts";
+import { contextOfChange, type MemberInfo, type NewMember } from "../replica/roster.ts";
 import { latestSnapshot, loadReplica, readHead } from "../replica/state-loading.ts";
 import type { StateMachine } from "../replica/state-machine.ts";
 
@@ -213,9 +206,6 @@ function* entriesAfter(index: number, { storage }: MemberLog): Generator<readonl
 
 function noteMembers<Result>(replica: Replica<Result>, entry: Entry): void {
   if (entry.type === EntryType.normal) return;
-  const change = asV2(
-    entry.type === EntryType.confChange ? decodeConfChange(entry.data) : decodeConfChangeV2(entry.data),
-  );
-  const context = decodeChangeContext(change.context);
+  const context = contextOfChange(entry);
   for (const member of context?.members ?? []) replica.roster.learn(member);
 }

@@ -2,12 +2,12 @@
  * Rebuilds a durable state machine from a snapshot and the committed entries after it, without a member.
  */
 
-import type { Entry } from "@quorate/raft";
+import { type Entry, EntryType } from "@quorate/raft";
 import type { MemberLog } from "../member-log.ts";
 import { memberLimitsDefault } from "../options.ts";
 import { flushed, makeFirstState } from "./first-state.ts";
 import { Replica } from "./replica.ts";
-import type { MemberInfo, NewMember } from "./roster.ts";
+import { contextOfChange, type MemberInfo, type NewMember } from "./roster.ts";
 import { loadChunks } from "./state-loading.ts";
 import type { DurableState, StateMachine } from "./state-machine.ts";
 
@@ -39,6 +39,10 @@ export class OfflineReplica {
   }
 
   async apply(entries: readonly Entry[]): Promise<void> {
+    const { roster } = this.replica;
+    for (const entry of entries)
+      if (entry.type !== EntryType.normal)
+        roster.autopilot = contextOfChange(entry)?.autopilot ?? roster.autopilot;
     this.replica.apply(entries);
     await this.settle();
   }
@@ -58,6 +62,9 @@ export class OfflineReplica {
     await flushed(this.replica, this.durable);
     const index = this.applied + 1;
     const first = new Replica(this.machine, memberLimitsDefault.sessionsMax);
+    // A number of voters that an operator has set does not follow from the members' settings.
+    const { voters = 0, isPinned } = this.replica.roster.autopilot ?? {};
+    if (isPinned === true) first.roster.autopilot = { voters, isPinned, isPaused: false };
     this.durable.advance(index, term);
     await makeFirstState(first, log, [{ ...self, isVoter: true }], incarnation, { index, content: "" });
     this.replica = first;

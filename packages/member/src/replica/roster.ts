@@ -7,7 +7,15 @@
 
 import { encodeText } from "@quorate/bytes";
 import { describeMember, errorMessage } from "@quorate/foundation";
-import type { ConfState, NodeId } from "@quorate/raft";
+import {
+  asV2,
+  type ConfState,
+  decodeConfChange,
+  decodeConfChangeV2,
+  type Entry,
+  EntryType,
+  type NodeId,
+} from "@quorate/raft";
 import { decodeText, FormatError } from "../format.ts";
 import { voterListId } from "../identity.ts";
 import { definiteError, type MemberError } from "../member-error.ts";
@@ -146,6 +154,13 @@ export function encodeChangeContext(context: ChangeContext): Uint8Array {
 export function decodeChangeContext(bytes: Uint8Array): ChangeContext | null {
   if (bytes.length === 0) return null;
   return parse(bytes, "a membership change's context") as ChangeContext;
+}
+
+/** {@link decodeChangeContext} for the entry of a membership change. */
+export function contextOfChange({ type, data }: Entry): ChangeContext | null {
+  return decodeChangeContext(
+    asV2(type === EntryType.confChange ? decodeConfChange(data) : decodeConfChangeV2(data)).context,
+  );
 }
 
 /** The members of one cluster. */
