@@ -263,6 +263,19 @@ scenario("a side that has been given up admits no member", async (deployment, [a
   assert.deepEqual([late.member, isUnavailable(a), isUnavailable(c)], [null, true, false]);
 });
 
+scenario(
+  "a visitor that is killed before an outage of the name server stops nothing",
+  async (deployment, pods) => {
+    const visitor = deployment.launch();
+    deployment.unlist([visitor]);
+    await deployment.untilReady([visitor]);
+    deployment.kill(visitor);
+    deployment.dns.respond = () => "failure";
+    await deployment.round.sleep(graceMs);
+    assert.deepEqual(pods.map(isUnavailable), [false, false, false]);
+  },
+);
+
 scenario("silence alone stops no majority, and begins no successor", async (deployment, [a, b, c]) => {
   deployment.partition([c]);
   await deployment.round.sleep(recoveryMs);
