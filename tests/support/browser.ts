@@ -111,8 +111,8 @@ export class Browser {
     const untilMs = performance.now() + waitMs;
     for (;;) {
       // A link that was just pressed may replace the page during the call.
-      const text = await this.text(selector).catch((error: Error) => {
-        if (!/target navigated/.test(error.message) || performance.now() > untilMs) throw error;
+      const text = await this.text(selector).catch((error: unknown) => {
+        if (!/target navigated/.test(String(error)) || performance.now() > untilMs) throw error;
         return null;
       });
       if (text === null) continue;

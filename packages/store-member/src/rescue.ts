@@ -300,10 +300,11 @@ export function continueAsSurvivor(host: StoreHost, place: SurvivorPlace, goneMs
     const found = await surveyOpen(host, place, identity, log);
     const continuedAtMs = Math.floor(host.wallNow());
     // Of two clusters, the later one has the higher incarnation, even if a clock is slow.
-    const birth = Math.max(continuedAtMs * 1000, found.clusterIncarnation ?? 0) + 1 + host.random.below(1000);
+    const incarnation =
+      Math.max(continuedAtMs * 1000, found.clusterIncarnation ?? 0) + 1 + host.random.below(1000);
     const { revision } = await rescueInPlace(host, place, log, found, {
-      ...{ birth, former: null, continuedAtMs },
-      floor: { ceiling: birth, skip: Math.floor(goneMs) * 100 },
+      ...{ birth: incarnation, former: null, continuedAtMs },
+      floor: { ceiling: incarnation, skip: Math.floor(goneMs) * 100 },
       // Voters that were only cut off may have renewed leases for the rest of that time.
       idleSeconds: Math.floor((3 * goneMs) / 7000),
     });
