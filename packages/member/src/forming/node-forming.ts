@@ -109,7 +109,9 @@ export function openDiscovery(
       .ask(address, new Uint8Array(), recheckTimeoutMs)
       .finally(() => inquirer.close());
     return (
-      response.ok || response.cause !== null || (response.contact === "rejected" && response.sign !== "mute")
+      response.ok ||
+      response.cause !== null ||
+      (!isSecured && response.contact === "rejected" && response.sign !== "mute")
     );
   };
   const ask = async (

@@ -49,6 +49,8 @@ export class Acceptor {
   private readonly strangers: Map<string, PendingConnection> = new Map();
   private readonly inquiries: InquiryHandler;
   private readonly beginTls: (socket: Socket) => void;
+  /** When a connection was last closed because the transport had not started. */
+  private turnedAwayAtMs = Number.NEGATIVE_INFINITY;
 
   private constructor(environment: Environment, server: Server) {
     this.environment = environment;
@@ -57,8 +59,11 @@ export class Acceptor {
     this.beginTls = detachHandshake(server);
     server.on("connection", (socket: Socket) => this.onConnection(socket));
     server.on("secureConnection", (socket: TLSSocket) => this.strangers.get(keyOf(socket))?.verify(socket));
-    server.on("tlsClientError", (error: Error, socket: TLSSocket) => {
-      this.strangers.get(keyOf(socket))?.drop("error", `TLS: ${environment.tls?.explain(error)}`);
+    server.on("tlsClientError", (error: NodeJS.ErrnoException, socket: TLSSocket) => {
+      const isPlain = error.code === "ERR_SSL_WRONG_VERSION_NUMBER";
+      this.strangers
+        .get(keyOf(socket))
+        ?.drop(causeOf(error), `TLS: ${environment.tls?.explain(error)}`, isPlain);
     });
   }
 
@@ -112,11 +117,12 @@ export class Acceptor {
 
   private onConnection(socket: Socket): void {
     socket.on("error", () => {});
-    const { emit, limits } = this.environment;
+    const { emit, limits, clock } = this.environment;
     const key = keyOf(socket);
     if (this.handlers === null || this.strangers.size >= limits.unauthenticatedMax) {
       socket.destroy();
-      if (this.handlers !== null) {
+      if (this.handlers === null) this.turnedAwayAtMs = clock.now();
+      else {
         const text = `${limits.unauthenticatedMax} connections are already waiting for a handshake`;
         emit({ kind: "stranger-dropped", address: key, cause: "too-much", text });
       }
@@ -126,6 +132,7 @@ export class Acceptor {
     const stranger = new PendingConnection(this.environment, owner, socket, key, () => {
       if (this.strangers.get(key) === stranger) this.strangers.delete(key);
     });
+    stranger.mayBeRetry = clock.now() - this.turnedAwayAtMs < limits.handshakeTimeoutMs;
     this.strangers.set(key, stranger);
     const { tls } = this.environment;
     if (tls === null) {
@@ -155,6 +162,11 @@ function tlsServer(tls: NonNullable<Environment["tls"]>): TlsServer {
   return server;
 }
 
+/** A dialer that gives up with unread bytes resets the connection. */
+function causeOf({ code }: NodeJS.ErrnoException): DisconnectCause {
+  return code === "ECONNRESET" || code === "EPIPE" ? "closed" : "error";
+}
+
 function keyOf(socket: Socket): string {
   return formatAddress(socket.remoteAddress ?? "unknown", socket.remotePort ?? 0);
 }
@@ -163,6 +175,8 @@ type PendingConnectionOwner = { readonly handlers: AcceptorHandlers; readonly in
 
 /** A connection without a handshake. */
 class PendingConnection {
+  /** A node that was turned away tries both TLS and plain TCP to find out why, so the wrong one is no sign of a mistake. */
+  mayBeRetry = false;
   private readonly environment: Environment;
   private readonly handlers: AcceptorHandlers;
   private readonly inquiries: InquiryHandler;
@@ -222,17 +236,18 @@ class PendingConnection {
 
   /** Begins to read, with TLS once that is established. */
   listen(socket: Socket): void {
-    socket.on("error", (error: Error) => this.drop("error", error.message));
+    socket.on("error", (error: Error) => this.drop(causeOf(error), error.message));
     socket.on("data", (bytes: Buffer) => {
       if (!this.settled) this.onData(socket, bytes);
     });
   }
 
   /** Drops the connection. */
-  drop(cause: DisconnectCause, text: string): void {
+  drop(cause: DisconnectCause, text: string, isOtherProtocol = cause === "garbage"): void {
     if (this.settled) return;
     this.settled = true;
     this.raw.destroy();
+    if (isOtherProtocol && this.mayBeRetry) return;
     this.environment.emit({ kind: "stranger-dropped", address: this.address, cause, text });
   }
 
