@@ -89,6 +89,29 @@ test("when two of three replicas throw, the third continues, and they stay liste
   assert.equal(directories().length, 3);
 });
 
+test("after a full stop, a restart frees the locks of the crashed process, and keeps its other keys", async (context) => {
+  const { start, spawn } = await makeDeployment(context, 1);
+  const ending = `cluster.put("expiring", "", { ttlSeconds: 600 })
+    .then(() => cluster.lock("long", { ttlSeconds: 600 }))
+    .then(() => process.exit())`;
+  await end(spawn([0], ending));
+  const next = await start(0);
+  await next.lock("long", { waitMs: 0 });
+  assert.ok(await next.get("expiring"));
+});
+
+test(
+  "a restart beside a cluster that has kept running leaves the crashed process's locks to their TTL",
+  drill,
+  async (context) => {
+    const { start, spawn } = await makeDeployment(context, 2);
+    const app = spawn([0], 'cluster.lock("long", { ttlSeconds: 600 }).then(() => process.exit())');
+    await start(1);
+    await end(app);
+    await assert.rejects((await start(0)).lock("long", { waitMs: 0 }));
+  },
+);
+
 test("when all replicas exit, they resume with their data", drill, async (context) => {
   const { start, spawn } = await makeDeployment(context, 3);
   assert.equal(await end(spawn([0, 1, 2], "process.exit(7)")), 7);

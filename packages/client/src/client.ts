@@ -102,6 +102,11 @@ export class Client implements AsyncDisposable {
     for (const key of [...client.caller.queueKeys]) key.noteTokenFloor(floor);
   }
 
+  /** See `Caller.onQueueKey`. @internal */
+  static onQueueKey(client: Client, listener: Caller["onQueueKey"]): void {
+    client.caller.onQueueKey = listener;
+  }
+
   /** See `Coordinator.noteOrigin`. @internal */
   static noteOrigin(client: Client, atMs: number, hasData: boolean): void {
     client.coordinator.noteOrigin(atMs, hasData);

@@ -29,6 +29,14 @@ export function createEmbeddedClient(
   );
 }
 
+/** Calls `listener` with the keys that wait or hold in a queue, whenever the client has stored one. */
+export function onQueueKey(
+  client: Client,
+  listener: (keys: Iterable<{ readonly key: Uint8Array; readonly createRevision: number }>) => void,
+): void {
+  Client.onQueueKey(client, listener);
+}
+
 /** What a member knows of the validity of its clients' holds. */
 export type HoldNotice = {
   /** The cluster has skipped revisions: tokens below this one were issued before that, and outside resources may reject them. */

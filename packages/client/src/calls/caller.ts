@@ -98,7 +98,13 @@ export class Caller {
   /** @internal */
   readonly ownDeletions = new OwnDeletions();
   /** The keys that wait or hold in a queue. @internal */
-  readonly queueKeys = new Set<{ noteTokenFloor(floor: number): void }>();
+  readonly queueKeys = new Set<{
+    readonly key: Uint8Array;
+    readonly createRevision: number;
+    noteTokenFloor(floor: number): void;
+  }>();
+  /** Called when one of them has been stored. @internal */
+  onQueueKey: (keys: Caller["queueKeys"]) => void = () => undefined;
   private readonly closing = new AbortController();
   private readonly tokens: TokenSource | null;
   /** A server has rejected a call that had no token: older releases take no password with a registry call. */

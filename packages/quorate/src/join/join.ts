@@ -12,6 +12,7 @@ import { toServerLog } from "./application-log.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
 import { JoinError } from "./join-error.ts";
 import { type JoinOptions, keptRevisions, placeOf, serverSettingsOf } from "./join-options.ts";
+import { freeLeftHolds } from "./left-holds.ts";
 import { MemberHandle } from "./member-handle.ts";
 import { atExit } from "./process-exit.ts";
 import { keepUnsaved, makeRandomDirectory, removeTree, uselessDataCodes } from "./temporary-directory.ts";
@@ -85,8 +86,12 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
   let urls: readonly string[];
   try {
     // The client's code loads while the member starts.
-    [client, urls] = await Promise.all([createClient(member, options), untilReady(member, options)]);
+    [client, urls] = await Promise.all([
+      createClient(member, options, place !== null),
+      untilReady(member, options),
+    ]);
     await client.ready();
+    if (member.left !== null) await freeLeftHolds(client, member.left.holds, member.left.atMs);
   } catch (error) {
     await member.giveUp();
     cleanUp();
@@ -161,8 +166,12 @@ function warnInClusterWorker(): void {
   );
 }
 
-async function createClient(member: MemberHandle, options: JoinOptions): Promise<Client> {
-  const { applyHoldNotice, createEmbeddedClient } = await import("@quorate/client/embedded");
+async function createClient(
+  member: MemberHandle,
+  options: JoinOptions,
+  isResumable: boolean,
+): Promise<Client> {
+  const { applyHoldNotice, createEmbeddedClient, onQueueKey } = await import("@quorate/client/embedded");
   const { checkFunction } = await import("@quorate/client/arguments");
   const { coordination, credentials, requestTimeoutMs, onEvent, name, server } = options;
   // The member compacts every five minutes, which under load is too late for a small quota.
@@ -191,6 +200,7 @@ async function createClient(member: MemberHandle, options: JoinOptions): Promise
     () => (member.status.state === "unavailable" ? member.status.message : ""),
   );
   member.onHolds = (notice) => applyHoldNotice(client, notice);
+  if (isResumable) onQueueKey(client, (keys) => member.holds.note(keys));
   return client;
 }
 

@@ -7,6 +7,7 @@ import { systemClock } from "@quorate/foundation/system-clock";
 import type { ServerLog } from "@quorate/server";
 import { type ClusterStatus, withoutMember } from "./cluster-status.ts";
 import { JoinError, type JoinErrorCode } from "./join-error.ts";
+import { HoldRecorder } from "./left-holds.ts";
 import { type FromThread, Outbox, type ScheduleSample, type ThreadData, type ToThread } from "./messages.ts";
 import { isWaiting, standardErrorLog } from "./standard-error-log.ts";
 import { ThreadChannel } from "./thread-channel.ts";
@@ -39,6 +40,9 @@ export class MemberHandle {
   handoverFailure: string | null = null;
   /** Set at the stop: a temporary directory that may have the only copy of writes that belong in the archive, and why. */
   unsaved: { readonly dataDir: string; readonly message: string } | null = null;
+  /** Set before `ready`: what the previous owner of a resumed directory has held. */
+  left: Extract<FromThread, { kind: "left" }> | null = null;
+  readonly holds = new HoldRecorder((holds) => this.outbox.send({ kind: "holds", holds }));
   private readonly ended = new Int32Array(new SharedArrayBuffer(8));
   private readonly worker: Worker;
   private readonly outbox: Outbox<ToThread>;
@@ -74,6 +78,7 @@ export class MemberHandle {
         else if (message.kind === "health") this.noteStatus(message.status);
         else if (message.kind === "kept-vote") this.handoverFailure = message.message;
         else if (message.kind === "unsaved") this.unsaved = message;
+        else if (message.kind === "left") this.left = message;
         else this.channel.receive(message);
       }
     });
@@ -96,6 +101,7 @@ export class MemberHandle {
 
   /** Begins a short handover, after which the thread ends. It needs no further task of this thread. */
   exit(): void {
+    this.holds.flush();
     this.outbox.send({ kind: "exit" });
     this.outbox.flush();
   }
@@ -123,6 +129,7 @@ export class MemberHandle {
   }
 
   private async stopOnce(): Promise<void> {
+    this.holds.flush();
     this.outbox.send({ kind: "stop" });
     const cancelTimer = systemClock.setTimer(() => void this.worker.terminate(), stopTimeoutMs);
     await this.exited;

@@ -56,11 +56,15 @@ export type CallResponse = { readonly id: number } & (
 /** What the application's schedules add to the member's metrics. */
 export type ScheduleSample = Parameters<Server["schedules"]["note"]>[0];
 
+/** The queue keys of a process, in base64, each with its creation revision. */
+export type LeftHolds = readonly (readonly [key: string, createRevision: number])[];
+
 /** `depart` begins the handover, and `stop` follows when the application has made its last call. `exit` stands for both. `give-up` precedes the stop of a failed start. */
 export type ToThread =
   | CallRequest
   | { readonly kind: "depart"; readonly isPermanent: boolean }
   | { readonly kind: "schedule"; readonly sample: ScheduleSample }
+  | { readonly kind: "holds"; readonly holds: LeftHolds }
   | { readonly kind: "stop" }
   | { readonly kind: "exit" }
   | { readonly kind: "give-up" };
@@ -73,6 +77,7 @@ export type FromThread =
       readonly message: string;
       readonly fields: Readonly<Record<string, unknown>>;
     }
+  | { readonly kind: "left"; readonly holds: LeftHolds; readonly atMs: number }
   | { readonly kind: "ready"; readonly urls: readonly string[] }
   | { readonly kind: "health"; readonly status: ClusterStatus }
   | { readonly kind: "unsaved"; readonly dataDir: string; readonly message: string }

@@ -54,6 +54,7 @@ parentPort.on("message", (requests: readonly ToThread[]) => {
       if (resumable?.isResumed === true) exit();
     } else if (request.kind === "depart") departure.resolve(request.isPermanent);
     else if (request.kind === "schedule") context.samples.send(request.sample);
+    else if (request.kind === "holds") resumable?.saveHolds(request.holds);
     else application.receive(request);
   }
 });

@@ -84,6 +84,8 @@ export async function runOwner(context: OwnerContext, directory: SharedDirectory
   const warn = (message: string): void =>
     outbox.send({ kind: "log", level: "warn", message, fields: { event: "configuration-warning" } });
   const name = (await resumable?.adopt(settings.name, warn)) ?? settings.name;
+  const left = resumable?.readHolds();
+  if (left) outbox.send({ kind: "left", ...left });
   let failure: FailureReason | null = null;
   try {
     await runReplica({ ...context, settings: { ...settings, dataDir, name } }, directory);
