@@ -60,6 +60,10 @@ test("eight records are complete only if the name server has returned more", asy
   assert.equal((await afterResponses("app", first(9), first(8))).listing.isComplete, true);
 });
 
+test("eight records of a Kubernetes service are complete", async () => {
+  assert.equal((await afterResponses("app.shop.svc", first(8))).listing.isComplete, true);
+});
+
 test("waits of format 1 are read, and any others begin again", async (context) => {
   const dataDir = mkdtempSync(join(tmpdir(), "quorate-waits-"));
   context.after(() => rmSync(dataDir, { recursive: true }));

@@ -15,6 +15,21 @@ const evictedLate = ["partition A-B", "list B, late at A"];
 
 const safe: Readonly<Record<string, Bounds>> = {
   "a voter and a standby": { ...assumed, layout: "Ab", events: 2 },
+  "by default, a voter that has crashed and is then cut off": {
+    ...assumed,
+    layout: "Ab",
+    given: ["crash A", "partition A-B"],
+    events: 2,
+    isDefault: true,
+  },
+  "by default, a crash beside a standby that is cut off": {
+    ...assumed,
+    layout: "Acb",
+    given: ["crash A", "partition A-B", "partition B-C", "list B", "DNS failing at C"],
+    events: 1,
+    staleMs: 0,
+    isDefault: true,
+  },
   "a partition": { ...assumed, layout: "Ab", given: ["partition A-B"], events: 2 },
   "a majority that learns late of its eviction": { ...assumed, layout: "AAB", given: evictedLate, events: 2 },
   "an evicted voter that is listed again": {
@@ -55,6 +70,12 @@ for (const [title, bounds] of Object.entries(safe))
     assert.deepEqual(splits, []);
     assert.ok(recovered > 0);
   });
+
+test("a partition whose sides resolve the name to themselves is safe by default, and only then", () => {
+  const bounds = { layout: "Ab", given: ["partition A-B"], staleMs: 0, hasSplitName: true };
+  assert.deepEqual(explore({ ...bounds, events: 2, isDefault: true }).splits, []);
+  assert.equal(explore({ ...bounds, events: 0 }).splits.length, 1);
+});
 
 test("responses that are 30 s old are safe only if the evicted side gets the next one", () => {
   const bounds = { ...assumed, layout: "Ab", given: evictedLate, staleMs: 30_000 };

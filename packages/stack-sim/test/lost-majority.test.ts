@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { infrastructureOf } from "@quorate/testkit/testbed";
 import type { Deployment } from "../src/operators/orchestrator/deployment.ts";
 import type { Pod } from "../src/operators/orchestrator/pod.ts";
 import { simulate } from "./simulated-deployment.ts";
@@ -216,11 +217,62 @@ scenario(
     const heal = deployment.partition([c]);
     deployment.dns.respond = (pod, records) => (pod === c ? [c.address] : records);
     await deployment.round.sleep(45_000);
-    assert.match(c.status?.message ?? "", /start more replicas/);
+    assert.match(c.status?.message ?? "", /may only be cut off/);
     heal();
     await deployment.settle();
+    infrastructureOf(deployment.round.testbed).closeConnectionsAtDeath();
     for (const pod of [a, b]) deployment.kill(pod);
     await assertWork(deployment, [c], "survivor", 45_000);
+  },
+  { recoverAfterMs: undefined },
+);
+
+for (const [who, count] of [
+  ["standbys", 2],
+  ["clients", 3],
+] as const)
+  scenario(
+    `by default, ${who} that are cut off and resolve the name to themselves begin no second cluster`,
+    async (deployment) => {
+      await deployment.start(count);
+      const apart = deployment.serving.filter(({ status }) => `${status?.role}s` === who);
+      assert.ok(apart.length > 0);
+      deployment.partition(apart);
+      deployment.dns.respond = (pod) =>
+        deployment.pods
+          .filter((one) => apart.includes(one) === apart.includes(pod))
+          .map((one) => one.address);
+      await deployment.round.sleep(60_000);
+      assert.deepEqual(
+        deployment.serving.map(isUnavailable),
+        deployment.serving.map((pod) => apart.includes(pod)),
+      );
+    },
+    { recoverAfterMs: undefined, expect: 1 },
+  );
+
+scenario(
+  "by default, a majority keeps its locks when it has lost a member and the name server",
+  async (deployment, [a, b, c]) => {
+    const lock = await a.client.lock("long", { ttlSeconds: 600 });
+    deployment.kill(c);
+    deployment.dns.respond = () => "failure";
+    await deployment.round.sleep(30_000);
+    assert.deepEqual([lock.signal.aborted, ...[a, b].map(isUnavailable)], [false, false, false]);
+    await b.client.put("probe", "");
+  },
+  { recoverAfterMs: undefined },
+);
+
+scenario(
+  "by default, a restart of all replicas recovers from voters that have vanished, with the data",
+  async (deployment, [a, b, c]) => {
+    deployment.partition([a, b]);
+    await deployment.round.sleep(8000);
+    for (const pod of [a, b]) deployment.kill(pod);
+    const last = deployment.restart(c, true);
+    await assertWork(deployment, [last, deployment.launch(), deployment.launch()], "survivor", 45_000);
+    assert.ok(await last.client.get("kept"));
   },
   { recoverAfterMs: undefined },
 );

@@ -90,6 +90,8 @@ export type Infrastructure = {
   disconnect(application: Application): () => void;
   /** Partitions the machines of these applications from all others, until the returned function is called. */
   separate(applications: readonly Application[]): () => void;
+  /** From now on, the machine of a killed process always survives, and closes its connections. */
+  closeConnectionsAtDeath(): void;
   /** Kills an application, and starts another at its address, with its files or with an empty disk. */
   restartApplication(application: Application, keepsFiles: boolean): Application;
   /** Makes an application's monotonic clock run fast by this many parts per million, until a fault changes that. */

@@ -57,9 +57,8 @@ export class SelfManagement implements Management {
     conditions.mayLeadAlone = () => guard.mayLeadAlone(node.lastIndex);
     const { self, discovery, timing, expect } = forming;
     const { recoverAfterMs: graceMs } = self.placement;
-    const hasEnded = timing.recoverAfterMs === undefined ? (id: number) => guard.ended.has(id) : undefined;
     if (graceMs !== undefined && life !== undefined)
-      guard.majority = new MajorityWatch({ ...deps, life, discovery, self, graceMs, hasEnded });
+      guard.majority = new MajorityWatch({ ...deps, life, discovery, self, graceMs, guard });
     if (life?.settings.isTemporary === true && !life.settings.autoRecover) {
       const leftover = new Leftover(forming, guard.isNew, deps.wallNow);
       guard.leftover = leftover;

@@ -112,7 +112,7 @@ export class Census {
   }
 
   /** Whether another process has had the address of a temporary member. */
-  private isDisplaced({ id, addresses, loss }: Counted): boolean {
+  isDisplaced({ id, addresses, loss }: Counted): boolean {
     const isTaken = (address: string): boolean => {
       const status = this.responders.get(address)?.status;
       if (status?.node.addresses.includes(address) !== true) return false;
@@ -131,7 +131,7 @@ export class Census {
         return `the member at ${address} is isolated`;
       if (addresses.some((one) => self.addresses.includes(one))) continue;
       if (loss === "address")
-        return `no replica has started at ${address}, and peers is no name for all replicas`;
+        return `no replica has started at ${address}, and peers cannot show that its member is gone`;
       if (!listing.isComplete)
         return "the name server may have returned only some replicas; if it returns 8, scale to 7 for a minute";
     }
@@ -162,7 +162,8 @@ export function termsOf(
   const graceMs = Math.max(...members.map(({ placement }) => placement?.recoverAfterMs ?? Number.NaN));
   if (!Number.isFinite(graceMs) || members.every(({ loss }) => loss === "never")) return undefined;
   const loss = (["never", "address"] as const).find((kind) => members.some((one) => one.loss === kind));
-  return { graceMs, loss: loss ?? "name" };
+  const trustsName = members.every(({ placement }) => placement?.trustsName === true);
+  return { graceMs, loss: loss ?? "name", trustsName };
 }
 
 /** Keeps the latest entries. */

@@ -394,7 +394,9 @@ export class Discovery {
       const v6 = found.filter(isV6).length;
       const records = Math.max(v6, found.length - v6);
       this.recordsMax = Math.max(this.recordsMax, records);
-      this.mayBeTruncated ||= records === truncatedRecords && this.recordsMax === records;
+      // The name server of a Kubernetes service returns all records.
+      const isService = /\.svc(?:$|[.:])/.test(names[at] as string);
+      this.mayBeTruncated ||= !isService && records === truncatedRecords && this.recordsMax === records;
       if (!found.some((address) => self.addresses.includes(this.aliases.get(address) ?? address))) continue;
       this.ownName = names[at] as string;
       this.marks = {

@@ -93,7 +93,7 @@ export class IdentityGuard {
   majority: MajorityWatch | null = null;
   /** Null unless this is a temporary replica without automatic recovery from an archive. */
   leftover: Leftover | null = null;
-  /** The members whose last link was closed or reset from their side, as at the end of a process. A partition leaves links silent. */
+  /** The members whose last link was closed from their side, as at the end of a process. A partition leaves links silent, or resets them. */
   readonly ended = new Set<NodeId>();
   private readonly deps: IdentityGuardDeps;
   private readState: (() => OwnState) | null = null;
@@ -260,10 +260,10 @@ export class IdentityGuard {
       for (const peer of this.ended)
         if (peer === event.peer || this.deps.transport.stats(peer) === null) this.ended.delete(peer);
     } else if (event.kind === "disconnected") {
-      // Long into a partition, the kernel ends idle links with an error too.
+      // Long into a partition, a proxy may close idle links too.
       const heardAtMs = this.deps.transport.stats(event.peer)?.lastHeardAtMs ?? Number.NEGATIVE_INFINITY;
       const isSudden = this.deps.clock.now() - heardAtMs < suddenMs;
-      if (isSudden && (event.cause === "closed" || event.cause === "error")) this.ended.add(event.peer);
+      if (isSudden && event.cause === "closed") this.ended.add(event.peer);
       else if (event.cause === "silent") this.ended.delete(event.peer);
     }
     // Replicas that start and stop abandon polls all the time, and a dialer reports its own failures.

@@ -23,8 +23,12 @@ type MajorityWatchDeps = {
   readonly discovery: Discovery;
   readonly self: Candidate;
   readonly graceMs: number;
-  /** Unless the application has vouched for the name: whether the last link to a member was ended by its host. */
-  readonly hasEnded?: ((id: NodeId) => boolean) | undefined;
+  /** See `IdentityGuard`. */
+  readonly guard: {
+    readonly ended: ReadonlySet<NodeId>;
+    readonly isNew: boolean;
+    readonly leftover: { readonly isStarting: boolean } | null;
+  };
   readonly wallNow: () => number;
 };
 
@@ -54,7 +58,11 @@ export class MajorityWatch {
   private leaderlessAtMs: number;
   private isBound = false;
   private hasServed = false;
-  private areTooFew = false;
+  /** See {@link TenureView}. Others may have seen an earlier process of this member end, until it has been in contact with all. */
+  private isExempt = false;
+  private wasExempt = false;
+  /** A missing voter that may only be cut off. */
+  private unproven: string | undefined;
   private lost: readonly string[] = [];
   private checkedAtMs: number;
   /** After a pause of this process, links seem to work while it reads what has piled up. */
@@ -137,7 +145,7 @@ export class MajorityWatch {
     const { terms } = this.roll;
     return {
       ...{ heard: this.census.report(nowMs), rank: this.rank, ...(terms && { terms }) },
-      tenureMs: this.tenureMs,
+      ...{ tenureMs: this.tenureMs, ended: [...this.deps.guard.ended] },
       ...(this.continuedAtMs !== null && { isSuccessor: true }),
     };
   }
@@ -209,9 +217,9 @@ export class MajorityWatch {
     const { terms } = this.roll;
     const obstacle =
       this.census.obstacle ??
-      (this.areTooFew
-        ? "only with as many replicas as expect, or with the option recoverAfterMs; start more replicas"
-        : null);
+      (this.unproven === undefined
+        ? null
+        : `${this.unproven} may only be cut off. If it is gone, restart all replicas; with the option recoverAfterMs that is not needed`);
     return (
       terms &&
       `When they have been gone for ${terms.graceMs / 1000} s, the best survivor continues by itself${obstacle === null ? "" : `, but ${obstacle}`}`
@@ -231,22 +239,36 @@ export class MajorityWatch {
     const isDue = this.census.observe({ atMs, nowMs, listing, responses, self, members: others, ...terms });
     const survivors = membersAmong(responses);
     const { rank } = this;
-    // Each side of a partition may resolve the name to itself. The name alone is trusted only by as many nodes as could found a cluster.
-    const { hasEnded = () => true } = this.deps;
-    const present = new Set([
-      self.id,
-      ...[...responses.values()].flatMap((one) => ("stage" in one ? one.node.id : [])),
-    ]);
-    const mayRun = ({ id, addresses }: MemberInfo): boolean =>
-      !present.has(id) && !hasEnded(id) && addresses.some((one) => !listing.addresses.includes(one));
-    this.areTooFew =
-      present.size < (engine.replica.roster.autopilot?.voters ?? 0) &&
-      others.some((one) => engine.node.config.voters.includes(one.id) && mayRun(one));
+    const { voters, votersOutgoing } = engine.node.config;
+    this.unproven = this.findUnproven(
+      others.filter(({ id }) => [...voters, ...votersOutgoing].includes(id)),
+      responses,
+    )?.name;
     return (
       isDue &&
-      !this.areTooFew &&
+      this.unproven === undefined &&
       (findShortage(engine) !== null || survivors.some(({ shortage }) => shortage)) &&
       survivors.every((one) => compareRanks(rank, one.rank ?? []) >= 0)
+    );
+  }
+
+  /** Each side of a partition may resolve the name to itself, so by default some survivor must have seen each voter's process end. */
+  private findUnproven(voters: Roll["members"], responses: Poll["responses"]): MemberInfo | undefined {
+    const { guard, self } = this.deps;
+    const nodes = [...responses.values()].filter((one) => "stage" in one);
+    const present = new Set([self.id, ...nodes.map(({ node }) => node.id)]);
+    // Without their directories, these processes would found a cluster.
+    const areFounders =
+      guard.leftover?.isStarting === true &&
+      nodes.every((one) => (one.stage === "member" ? one.isStarting === true : one.isClient !== true)) &&
+      present.size >= (self.placement.expect ?? 0);
+    if (areFounders) return undefined;
+    const ended = new Set([...guard.ended, ...membersAmong(responses).flatMap((one) => one.ended ?? [])]);
+    return voters.find(
+      (one) =>
+        one.placement?.trustsName !== true &&
+        !(present.has(one.id) || ended.has(one.id) || this.census.isDisplaced(one)) &&
+        !one.addresses.some((address) => self.addresses.includes(address)),
     );
   }
 
@@ -271,6 +293,9 @@ export class MajorityWatch {
     this.isBound =
       voters.some(({ loss }) => loss === "name") &&
       voters.every((one) => one.loss === "name" || (one.id !== self.id && !linked.includes(one)));
+    // The voters may have crashed, and a successor needs no evidence about a standby.
+    if ((!hasLeader || nowMs < this.trustsLinksAtMs) && !node.config.voters.includes(self.id))
+      this.isExempt = false;
     const { atMs = nowMs, contacts = null, listing: found = discovery.listing } = poll ?? {};
     // A name that lists only ready replicas is empty until these serve, and an empty name permits no successor.
     const isGated = found.isEmpty === true && !this.hasServed;
@@ -285,16 +310,27 @@ export class MajorityWatch {
     this.hasServed ||= nowMs < this.tenure.untilMs;
     this.lost = this.tenure
       .observe({
-        ...{ atMs, listing, contacts, isExcused, givenUp, isBound: this.isBound },
+        ...{ atMs, listing, contacts, isExcused, givenUp, isBound: this.isBound, isExempt: this.isExempt },
         ...{ self: self.addresses, members: addressesOf(others), linked: addressesOf(linked) },
         hasLeader: hasLeader && voters.length > 0,
       })
       .filter((address) => !addressesOf(linked).includes(address));
+    this.isExempt ||=
+      self.placement.trustsName !== true &&
+      members.some(({ id, placement }) => id === self.id && placement?.trustsName !== true) &&
+      nowMs < this.tenure.untilMs &&
+      hasLeader &&
+      ((this.deps.guard.isNew && !this.wasExempt) || this.lost.length === 0);
+    this.wasExempt ||= this.isExempt;
+  }
+
+  private get needsTenure(): boolean {
+    return this.isBound && (!this.isExempt || this.tenure.isOmitted);
   }
 
   private describeFence(): string | null {
     const { engine, graceMs } = this.deps;
-    if (!this.isBound || engine.clock.now() < this.tenure.untilMs || engine.conditions.hasLostQuorum)
+    if (!this.needsTenure || engine.clock.now() < this.tenure.untilMs || engine.conditions.hasLostQuorum)
       return null;
     return `this replica grants nothing until it is sure that no other cluster has taken the place of its own${this.lost.length === 0 ? "" : `. It resumes when it reaches ${this.lost.slice(0, 8).join(", ")}, or at the latest when the names of the replicas have listed only its side for ${graceMs / 1000} s`}`;
   }
@@ -317,7 +353,7 @@ export class MajorityWatch {
     return {
       terms,
       hasLapsed:
-        this.isBound && mayBeGivenUp && tenure.hasLapsed(nowMs) && nowMs - this.startedAtMs > this.stepMs,
+        this.needsTenure && mayBeGivenUp && tenure.hasLapsed(nowMs) && nowMs - this.startedAtMs > this.stepMs,
       origin:
         continuedAtMs !== null
           ? { kind: "survivor", atMs: continuedAtMs }

@@ -35,7 +35,7 @@ export type Shortage = {
 export type Loss = "never" | "address" | "name";
 
 /** How a cluster's members may be given up: after how long, and on what evidence for all of them. @internal */
-export type Terms = { readonly graceMs: number; readonly loss: Loss };
+export type Terms = { readonly graceMs: number; readonly loss: Loss; readonly trustsName: boolean };
 
 /** How long ago a node has heard each member. The ID 0 stands for any member that had a leader. */
 export type Heard = readonly { readonly id: NodeId; readonly ageMs: number }[];
@@ -121,6 +121,8 @@ export type MemberStatusResponse = {
   readonly terms?: Terms;
   /** For how long it may serve; see `Tenure`. */
   readonly tenureMs?: number;
+  /** The members whose processes it has seen end. */
+  readonly ended?: readonly NodeId[];
   /** The survivor with the highest rank continues: cluster incarnation, last term, last index and ID. */
   readonly rank?: readonly number[];
   /** Whether its cluster has begun in that way. */
@@ -199,6 +201,7 @@ export function decodeStatus(bytes: Uint8Array): Status {
       ...(fields.standing !== undefined && { standing: standingIn(fields.standing) }),
       ...(fields.terms !== undefined && { terms: termsIn(fields.terms) }),
       ...(fields.tenureMs !== undefined && { tenureMs: wholeOf(fields.tenureMs) }),
+      ...(fields.ended !== undefined && { ended: listOf(fields.ended, wholeOf) }),
       ...(fields.rank !== undefined && { rank: listOf(fields.rank, wholeOf) }),
       ...(fields.isLeftover === true && { isLeftover: true }),
       ...(fields.isStarting === true && { isStarting: true }),
@@ -277,8 +280,12 @@ function heardOf(value: unknown): Heard {
 }
 
 function termsIn(value: unknown): Terms {
-  const { graceMs, loss } = fieldsOf(value);
-  return { graceMs: wholeOf(graceMs), loss: loss === "name" || loss === "address" ? loss : "never" };
+  const { graceMs, loss, trustsName } = fieldsOf(value);
+  return {
+    graceMs: wholeOf(graceMs),
+    loss: loss === "name" || loss === "address" ? loss : "never",
+    trustsName: trustsName === true,
+  };
 }
 
 function shortageOf(value: unknown): Shortage {
@@ -327,7 +334,7 @@ function foundingOf(value: unknown): Founding {
 
 function candidateOf(value: unknown): Candidate {
   const { name, placement } = fieldsOf(value);
-  const { zone, leaderPriority, expect, isTemporary, names, recoverAfterMs, isListed, isBound } =
+  const { zone, leaderPriority, expect, isTemporary, names, recoverAfterMs, trustsName, isListed, isBound } =
     fieldsOf(placement);
   check(typeof name === "string" && name !== "" && typeof zone === "string", "name or zone");
   return {
@@ -340,6 +347,7 @@ function candidateOf(value: unknown): Candidate {
       ...(isTemporary === true && { isTemporary }),
       ...(typeof names === "string" && { names }),
       ...(recoverAfterMs !== undefined && { recoverAfterMs: wholeOf(recoverAfterMs) }),
+      ...(trustsName === true && { trustsName }),
       ...(isListed === true && { isListed }),
       ...(isBound === true && { isBound }),
     },

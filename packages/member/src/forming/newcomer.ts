@@ -219,6 +219,7 @@ export class Newcomer {
       this.seen.noteMembers(
         members.flatMap(({ node, contacts }) => [...node.addresses.slice(0, 1), ...contacts]),
         members.toSorted((one, other) => (other.commit ?? 0) - (one.commit ?? 0))[0]?.terms,
+        this.isClient,
       );
     for (const { node, hasLeader = false } of members)
       this.seen.census.hear(node.id, hasLeader, this.deps.clock.now());
@@ -336,7 +337,7 @@ export class Newcomer {
       discovery.mention(replica.knownMembers());
       // The free place may be only for a listed replica.
       discovery.refreshedScope();
-      this.seen.noteMembers(replica.knownMembers(), replica.knownTerms?.());
+      this.seen.noteMembers(replica.knownMembers(), replica.knownTerms?.(), true);
     }
     return "no member serves this replica";
   }

@@ -20,9 +20,13 @@ export class SeenCluster {
     return this.seen !== null;
   }
 
-  /** Without `terms`, the cluster is never forgotten. */
-  noteMembers(addresses: readonly string[], terms: Terms | undefined): void {
-    const loss = terms?.loss ?? "never";
+  /**
+   * Without `terms`, the cluster is never forgotten. A new node trusts the name as any founder does. One that the cluster has served may
+   * only be cut off from it, and needs the application's consent.
+   */
+  noteMembers(addresses: readonly string[], terms: Terms | undefined, wasServed: boolean): void {
+    const loss =
+      wasServed && terms?.loss === "name" && !terms.trustsName ? "address" : (terms?.loss ?? "never");
     this.seen = { terms, members: [...new Set(addresses)].map((one) => ({ addresses: [one], loss })) };
   }
 

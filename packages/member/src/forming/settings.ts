@@ -143,6 +143,7 @@ export function readForming(
     ...(replica && { names: hashOfNames(names) }),
     // A successor could not continue the archive.
     ...(replica && !hasArchive && Number.isFinite(recoverAfterMs) && { recoverAfterMs }),
+    ...(Number.isFinite(timing.recoverAfterMs) && { trustsName: true }),
   };
   return { names, expect, placement, timing, replica };
 }

@@ -19,6 +19,8 @@ export type TenureView = {
   readonly hasLeader: boolean;
   /** Whether the name could make others give up all the voters that this member has links to. */
   readonly isBound: boolean;
+  /** Whether others give this member up only if they have seen its process end, which none has. */
+  readonly isExempt?: boolean;
   readonly listing: Listing;
   readonly self: readonly string[];
   /** The other members, and those with a working link. */
@@ -49,7 +51,7 @@ export class Tenure {
   private renewedAtMs = never;
   private listingAtMs = never;
   /** Whether the name omits this side now, and whether it has since the last renewal. */
-  private isOmitted = false;
+  isOmitted = false;
   wasOmitted = false;
 
   /** `waited` is that of an earlier process. */
@@ -101,7 +103,9 @@ export class Tenure {
       this.listedAtMs = never;
       return lost;
     }
-    if (view.isBound && hasLapsed && contacts === null) return lost;
+    // New replicas may found a cluster beside an exempt member too, so it stops if it learns that the name omits its side.
+    const needsName = (): boolean => view.isBound && (view.isExempt !== true || this.isOmitted);
+    if (needsName() && hasLapsed && contacts === null) return lost;
     if (isListed) this.isOmitted = false;
     else if (contacts !== null && listing.isComplete) {
       this.isOmitted = true;
@@ -120,7 +124,7 @@ export class Tenure {
         waited.set(address, Math.min(this.graceMs, (waited.get(address) ?? -passedMs) + passedMs));
     }
     if (isListed) this.listedAtMs = Math.max(this.listedAtMs, listing.atMs);
-    if (!view.isBound || lost.length === 0) {
+    if (!needsName() || lost.length === 0) {
       this.contactUntilMs = Math.max(this.contactUntilMs, atMs + 4 * stepMs);
       this.wasOmitted = false;
     }

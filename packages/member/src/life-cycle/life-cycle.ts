@@ -57,7 +57,9 @@ export type Tokens = {
 /** What a replica knows about the loss of its cluster's temporary members. @internal */
 export type Prospects = {
   /** After how long, and on what evidence, they may be given up; undefined if never. */
-  readonly terms: { readonly graceMs: number; readonly loss: "never" | "address" | "name" } | undefined;
+  readonly terms:
+    | { readonly graceMs: number; readonly loss: "never" | "address" | "name"; readonly trustsName: boolean }
+    | undefined;
   /** Whether a successor could begin without this member, and so without knowing what its clients hold. */
   readonly hasLapsed: boolean;
   readonly origin: { readonly kind: "empty" | "survivor"; readonly atMs: number } | undefined;

@@ -37,6 +37,8 @@ export type Placement = {
   readonly isListed?: boolean;
   /** Set if the replica allows a recovery from a lost majority: the grace period. @internal */
   readonly recoverAfterMs?: number;
+  /** Whether the application has set that period. Only then is a silent member given up on the evidence of the name alone. @internal */
+  readonly trustsName?: boolean;
   /** Whether it takes its names for a list of all replicas, and so stops serving when they omit it. @internal */
   readonly isBound?: boolean;
   /** Set from when the member announces that it stops, until it is back. */
@@ -292,6 +294,7 @@ export class Roster {
       known.placement?.isTemporary === placement?.isTemporary &&
       known.placement?.names === placement?.names &&
       known.placement?.recoverAfterMs === placement?.recoverAfterMs &&
+      known.placement?.trustsName === placement?.trustsName &&
       known.placement?.isListed === placement?.isListed &&
       known.placement?.isBound === placement?.isBound &&
       known.placement?.formerName === undefined

@@ -25,6 +25,7 @@ export type Cluster = {
 export type Sight = {
   readonly hasLeader: boolean;
   readonly linked: readonly number[];
+  readonly ended: readonly number[];
   readonly listed: readonly number[];
   readonly isComplete: boolean;
 };
@@ -42,7 +43,7 @@ type Member = {
 type Newcomer = { readonly census: Census; readonly id: number };
 
 const placement = { isTemporary: true, isBound: true, isListed: true, names: "app", recoverAfterMs: graceMs };
-const blind: Sight = { hasLeader: false, linked: [], listed: [], isComplete: false };
+const blind: Sight = { hasLeader: false, linked: [], ended: [], listed: [], isComplete: false };
 /** Added to the ID of a member for the process that has its address and not its data. */
 const newIds = 100;
 
@@ -60,6 +61,11 @@ export class Processes {
   /** The input and output of the running operation. */
   private sight = blind;
   private mentioned: number[] = [];
+  readonly trustsName: boolean;
+
+  constructor(trustsName: boolean) {
+    this.trustsName = trustsName;
+  }
 
   /** `previous` is the state of the process whose directory this one has. */
   start(id: number, cluster: Cluster | null, previous?: number): number {
@@ -84,7 +90,7 @@ export class Processes {
     const input =
       sight === null
         ? "check"
-        : `${Number(sight.hasLeader)}${sight.linked.join("")} ${Number(sight.isComplete)}${sight.listed.join("")}`;
+        : `${Number(sight.hasLeader)}${sight.linked.join("")} ${sight.ended.join("")} ${Number(sight.isComplete)}${sight.listed.join("")}`;
     return this.asMember(state, input, (member) => {
       const { watch, id, cluster } = member;
       member.sight = table.constant(sight ?? { ...member.sight, listed: [], isComplete: false });
@@ -185,7 +191,7 @@ export class Processes {
       id: one,
       name: `m${one}`,
       addresses: table.constant([String(one)]),
-      placement: table.constant(placement),
+      placement: table.constant({ ...placement, trustsName: this.trustsName }),
     });
     const versionOf = ({ members, voters }: Cluster, by: string) =>
       table.constant({
@@ -209,6 +215,9 @@ export class Processes {
     };
     return Object.freeze({
       ...{ graceMs, self: infoOf(id), wallNow: () => 0 },
+      guard: Object.defineProperty({ isNew: false, leftover: null }, "ended", {
+        get: () => new Set(this.sight.ended),
+      }),
       life: { firstTenureUntilMs: Number.NEGATIVE_INFINITY, contents: { verdict: null }, tokens: null },
       discovery: Object.defineProperty(discovery, "listing", { get: () => this.listing() }),
       engine: {

@@ -15,6 +15,10 @@ export type Bounds = {
   readonly except?: RegExp;
   /** How far a late response of the name server is out of date. */
   readonly staleMs: number;
+  /** Whether the application leaves `recoverAfterMs` unset. */
+  readonly isDefault?: boolean;
+  /** Whether each machine resolves the name to itself. */
+  readonly hasSplitName?: boolean;
 };
 
 type Exploration = {
@@ -28,11 +32,20 @@ type Exploration = {
 type Event = readonly [name: string, happen: (world: World) => unknown];
 type History = { readonly name: string; readonly atMs: number; readonly earlier: History } | null;
 
-export function explore({ layout, given = [], events, except, staleMs }: Bounds): Exploration {
-  const first = new World(new Processes());
+export function explore({
+  layout,
+  given = [],
+  events,
+  except,
+  staleMs,
+  isDefault,
+  hasSplitName,
+}: Bounds): Exploration {
+  const first = new World(new Processes(!isDefault));
   first.found(layout);
   for (let ms = 0; ms < 2 * graceMs; ms += tickMs) first.tick();
   for (const wanted of given) (eventsIn(first, staleMs).find(([name]) => name === wanted) as Event)[1](first);
+  if (hasSplitName) for (const machine of Object.values(first.machines)) machine.dns = "split";
   const seen = new Set<string>();
   const splits: { readonly names: readonly string[]; readonly text: string }[] = [];
   let recovered = 0;

@@ -9,8 +9,10 @@ export type Machine = {
   run: "running" | "paused" | "down";
   /** The machines that it cannot reach, as letters. */
   cut: string;
-  /** `truncated` responses list only its own members, if the name does. */
-  dns: "working" | "failing" | "truncated";
+  /** `truncated` responses list only its own members, if the name does. So do `split` ones, which seem complete. */
+  dns: "working" | "failing" | "truncated" | "split";
+  /** The machines whose processes it has seen end, and not return. */
+  ended: string;
   /** The machines that its responses list, and for how many more ticks they ignore changes of the name. */
   cached: string;
   staleTicks: number;
@@ -40,7 +42,14 @@ export class World {
     const cluster = this.processes.table.constant({ incarnation: 1, members, voters, predecessor: null });
     this.listed = [...new Set(letters)].toSorted().join("");
     for (const letter of this.listed)
-      this.machines[letter] = { run: "running", cut: "", dns: "working", cached: this.listed, staleTicks: 0 };
+      this.machines[letter] = {
+        run: "running",
+        cut: "",
+        ended: "",
+        dns: "working",
+        cached: this.listed,
+        staleTicks: 0,
+      };
     this.nodes = letters.map((letter, at) => ({
       id: at + 1,
       letter,
@@ -59,8 +68,8 @@ export class World {
 
   key(): string {
     const parts: (string | number | undefined)[] = [this.listed];
-    for (const { run, cut, dns, cached, staleTicks } of Object.values(this.machines))
-      parts.push(run[0], cut, dns[0], cached, staleTicks);
+    for (const { run, cut, ended, dns, cached, staleTicks } of Object.values(this.machines))
+      parts.push(run[0], cut, dns[0], cached, staleTicks, ended);
     for (const { state } of this.nodes) parts.push(" ", state);
     return parts.join("");
   }
@@ -77,6 +86,16 @@ export class World {
 
   /** Gives the members of a machine new processes. */
   reset(letter: string, keepsData: boolean): void {
+    const ending = this.machine(letter);
+    // Where the name suffices, this would only multiply the states.
+    if (!this.processes.trustsName && ending.run !== "down")
+      for (const other of Object.values(this.machines))
+        if (!(other.cut + other.ended).includes(letter)) other.ended += letter;
+    ending.ended = "";
+    // An election takes less than a tick, and the other members notice it.
+    for (const node of this.processes.trustsName ? [] : this.members())
+      if (node.letter !== letter && !this.hasLeaderWithout(node, ending))
+        [node.state] = this.processes.check(node.state, { ...this.sightOf(node), hasLeader: false });
     for (const node of this.nodes)
       if (node.letter === letter) this.start(node, keepsData ? node.cluster : null, node.state);
   }
@@ -96,6 +115,11 @@ export class World {
     }
     for (const node of this.nodes)
       if (this.machine(node.letter).run !== "down") node.state = this.processes.age(node.state);
+    for (const node of this.members()) {
+      const machine = this.machine(node.letter);
+      if (machine.ended === "") continue;
+      for (const { letter } of this.linksOf(node)) machine.ended = machine.ended.replace(letter, "");
+    }
     // A successor polls at once after its start.
     this.act(this.act(this.members()));
   }
@@ -175,15 +199,24 @@ export class World {
     return votersAround(node).some((voter) => 2 * votersAround(voter).length > voters.length);
   }
 
+  private hasLeaderWithout(node: Node, machine: Machine): boolean {
+    const { run } = machine;
+    machine.run = "down";
+    const hasLeader = this.hasLeader(node);
+    machine.run = run;
+    return hasLeader;
+  }
+
   private sightOf(node: Node): Sight {
-    const { dns, cached } = this.machine(node.letter);
+    const { dns, cached, ended } = this.machine(node.letter);
     const shown =
-      dns === "failing" ? "" : dns === "truncated" && cached.includes(node.letter) ? node.letter : cached;
+      dns === "failing" ? "" : dns !== "working" && cached.includes(node.letter) ? node.letter : cached;
     return {
       hasLeader: this.hasLeader(node),
       linked: this.linksOf(node).map(({ id }) => id),
       listed: this.nodes.filter(({ letter }) => shown.includes(letter)).map(({ id }) => id),
-      isComplete: dns === "working",
+      ended: this.nodes.filter(({ letter }) => ended.includes(letter)).map(({ id }) => id),
+      isComplete: dns === "working" || dns === "split",
     };
   }
 }

@@ -47,8 +47,7 @@ export type JoinOptions = GivenClientOptions & {
   /**
    * How long a majority of temporary voters must be gone before the best survivor continues without them, or the replicas start empty.
    * At least 14000; `Infinity` turns that off, and so does an `archive`. See docs/guide-deploying-replicas.md for what it assumes of
-   * `peers`; setting it vouches for that. Default 35000, and a recovery that relies on the name then also needs `expect` running
-   * replicas, or voters whose hosts have closed their connections.
+   * `peers`; setting it vouches for that. Default 35000, and a survivor must then also have seen the voters' processes end.
    */
   readonly recoverAfterMs?: number | undefined;
   /** A random text of at least 16 characters that authenticates and encrypts the links between replicas. Required beyond loopback. */

@@ -223,6 +223,10 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     return () => void this.separatedIps.delete(side);
   }
 
+  closeConnectionsAtDeath(): void {
+    this.tcp.closesAtDeath = true;
+  }
+
   setDrift({ machineClock }: SimulatedApplication, ppm: number): void {
     machineClock.setDrift(ppm);
   }

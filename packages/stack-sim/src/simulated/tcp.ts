@@ -40,6 +40,8 @@ export class TcpNetwork {
   writes = 0;
   /** Further IP addresses, each with the first address of its machine. A process that listens on one is reached only there. */
   readonly aliases = new Map<string, string>();
+  /** Whether a process's death closes its connections as Linux does, in place of a reset or silence. */
+  closesAtDeath = false;
   private readonly listeners = new Map<string, Listener>();
   private readonly ends = new Set<End>();
   /** Sockets that their process has not closed, also if it has died. */
@@ -164,7 +166,11 @@ export class TcpNetwork {
     for (const [key, listener] of this.listeners)
       if (listener.process === process) this.listeners.delete(key);
     const isSilent = this.random.chance(silentPerMillion);
-    for (const end of [...this.ends]) if (end.process === process) end.abandon(isSilent);
+    for (const end of [...this.ends]) {
+      if (end.process !== process) continue;
+      if (this.closesAtDeath) end.close();
+      else end.abandon(isSilent);
+    }
   }
 }
 
@@ -374,7 +380,7 @@ class End {
   }
 
   /** As in Linux, closing with unread bytes resets the connection. */
-  private close(): void {
+  close(): void {
     if (this.isClosed) return;
     if (this.peer === null) this.outbound.discard();
     else if (this.received.some((bytes) => bytes !== null)) this.sendReset();

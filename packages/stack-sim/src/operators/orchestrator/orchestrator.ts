@@ -3,6 +3,7 @@
  * cluster of their own, so it starts when the faults of the plan are over, and causes its own.
  */
 
+import { infrastructureOf } from "@quorate/testkit/testbed";
 import type { Workload } from "../../run/round.ts";
 import { Deployment } from "./deployment.ts";
 import { incidents } from "./incidents.ts";
@@ -113,24 +114,30 @@ async function prepareSteps(deployment: Deployment): Promise<readonly NamedStep[
 }
 
 /** The same for an incident. Most runs recover early, because waiting costs CPU time. */
-async function prepareIncident(deployment: Deployment): Promise<readonly NamedStep[]> {
+async function prepareIncident(deployment: Deployment, first: string): Promise<readonly NamedStep[]> {
   const {
     work,
     round: { random },
   } = deployment;
-  const graceMs = random.chance(80_000) ? 35_000 : 14_000;
-  if (graceMs < 35_000) deployment.recoverAfterMs = graceMs;
+  const graceMs = random.chance(200_000) ? 35_000 : 14_000;
+  const second = random.chance(200_000) ? random.pick(Object.entries(incidents)) : null;
+  const extraPods = random.pick([0, 0, 0, 1, 1, 4]);
+  // Without the option, a member must see the processes end.
+  const isDefault =
+    graceMs === 35_000 && extraPods < 4 && ![first, second?.[0]].includes("partition with eviction");
+  if (isDefault) infrastructureOf(deployment.round.testbed).closeConnectionsAtDeath();
+  else deployment.recoverAfterMs = graceMs;
   deployment.dnsLagMs = random.pick([0, 300, graceMs / 4]);
-  deployment.areDeletedSilent = random.chance(500_000);
+  deployment.areDeletedSilent = !isDefault && random.chance(500_000);
   work.hasSchedule = true;
   work.ttlSeconds = random.pick([2, 2, 2, 10]);
   deployment.round.note(
-    `expect ${deployment.expect}, grace ${graceMs} ms, DNS lag ${deployment.dnsLagMs} ms, TTL ${work.ttlSeconds} s`,
+    `expect ${deployment.expect}, grace ${graceMs} ms${isDefault ? " by default" : ""}, DNS lag ${deployment.dnsLagMs} ms, TTL ${work.ttlSeconds} s`,
   );
-  await deployment.start(deployment.expect + random.pick([0, 0, 0, 1, 1, 4]));
+  await deployment.start(deployment.expect + extraPods);
   await deployment.untilWorking();
-  if (!random.chance(200_000)) return [];
-  const [name, incident] = random.pick(Object.entries(incidents));
+  if (second === null) return [];
+  const [name, incident] = second;
   const scaleUp = (): Promise<void> =>
     deployment.start(Math.max(0, deployment.expect - deployment.pods.length));
   return [[name, () => scaleUp().then(() => incident(deployment))]];
@@ -156,7 +163,7 @@ export const orchestratorOperator: Workload = {
     await round.healed;
     const deployment = new Deployment(round, random.pick([1, 1, 3, 3, 3, 3, 3, 5]));
     const first = round.nextOf("step", Object.entries({ ...steps, ...incidents }));
-    const further = await (first[0] in incidents ? prepareIncident : prepareSteps)(deployment);
+    const further = await (first[0] in incidents ? prepareIncident : prepareSteps)(deployment, first[0]);
     for (const [name, step] of [first, ...further]) {
       round.note(`step: ${name}`);
       await step(deployment);

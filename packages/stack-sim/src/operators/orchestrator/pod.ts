@@ -19,7 +19,7 @@ import { type Application, infrastructureOf } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
 
 /** The DNS name that stands for all pods. */
-const serviceName = "app";
+const serviceName = "app.default.svc";
 
 /** Short enough that a recovery ends within the time that a pod has to become ready. */
 const podArchive = { url: "s3://memory/pods", autoRecover: true, outageLimitMs: 15_000 };
