@@ -4,9 +4,11 @@
 
 import asyncHooks, { type AsyncHook, AsyncResource } from "node:async_hooks";
 import { readFileSync } from "node:fs";
+import { flushCompileCache } from "node:module";
 import { resolve } from "node:path";
 import type { TestContext } from "node:test";
 import { pathToFileURL } from "node:url";
+import { resolveSourcesDirectly } from "./resolve-sources.ts";
 
 /** What one file took, including its loading and clean-up. */
 export type FileTime = { readonly file: string; readonly wallMs: number; readonly cpuMs: number };
@@ -17,12 +19,11 @@ export const placeholderPrefix = "test runner: ";
 const placeholderOptions = { timeout: 900_000 };
 const root = resolve(import.meta.dirname, "..");
 /**
- * Files whose tests are mostly simulations. Node's test runner tracks every promise to find the test that it belongs to, which
- * takes up to a quarter of their CPU time, so tracking is off while their tests run. An uncaught error still fails the run. These
- * tests must use `context.after` rather than the global `after` once they are running, and no asynchronous `describe`.
+ * Node's test runner tracks every promise to find the test that it belongs to, which takes up to a quarter of the CPU time. So
+ * tracking is off while tests run, except in files with an asynchronous suite.
+ * An uncaught error still fails the run. In a running test, the global `after` may wait until the process ends.
  */
-const untrackedPattern =
-  /^packages\/(?:sim|member|store-member|registry|raft|store|storage|playground)\/|^tests\/sim\/(?:built-in-scenarios|long-runs)/;
+const trackedPattern = /\b(?:describe|suite)\(.*\basync \(/;
 
 /** Loads Node's test runner, and captures the async hooks that it creates for the first test, which lasts until `loaded`. */
 function startRunner(loaded: Promise<void>) {
@@ -63,6 +64,7 @@ async function releaseFixtures(): Promise<void> {
  * @param files paths from the repository's root
  */
 export async function runTestFiles(files: readonly string[]): Promise<void> {
+  resolveSourcesDirectly(new URL("..", import.meta.url).href);
   // A test's parent is derived from the async context in which it is declared. This context belongs to no test.
   const topLevel = new AsyncResource("test-files");
   let loading = Promise.withResolvers<void>();
@@ -93,7 +95,10 @@ export async function runTestFiles(files: readonly string[]): Promise<void> {
         await next.promise;
       }
     });
-    if (untrackedPattern.test(file)) for (const hook of hooks) hook.disable();
+    // A child process that is killed saves no compiled code, but it can use this process's.
+    flushCompileCache();
+    if (!trackedPattern.test(readFileSync(resolve(root, file), "utf8")))
+      for (const hook of hooks) hook.disable();
     loading.resolve();
     loading = next;
     await finished.promise;

@@ -35,6 +35,8 @@ const jobsDefault = Math.min(availableParallelism() + 1, 6);
 /** The timeout of a test that sets none. */
 const timeoutMs = 180_000;
 const drillTimeoutMs = 3_600_000;
+/** Most objects of a simulation are short-lived, and a larger heap copies and marks fewer of them. */
+const heapFlags = ["--min-semi-space-size=64", "--initial-old-space-size=256"];
 /** Node adds a subfolder for its version. */
 const compileCache = dirname(getCompileCacheDir() ?? join(tmpdir(), "node-compile-cache", "any"));
 
@@ -48,10 +50,17 @@ function selectFiles(targets: readonly string[], isIntegration: boolean, isDrill
   return files;
 }
 
-/** The source of a module that runs the test files of one process. */
+/**
+ * The source of a module that runs the test files of one process. V8 rejects code that was compiled with other flags, so the module
+ * resets them once the heap is sized. It then shares one compile cache with the hundreds of processes that tests start.
+ */
 function moduleOf(files: readonly string[]): string {
   const runner = new URL("./run-test-files.ts", import.meta.url).href;
-  return `import { runTestFiles } from ${JSON.stringify(runner)};
+  return `for (const flag of ${JSON.stringify(heapFlags)})
+  process.getBuiltinModule("node:v8").setFlagsFromString(flag.replace(/=.*/, "=0"));
+process.env.NODE_COMPILE_CACHE = ${JSON.stringify(compileCache)};
+process.getBuiltinModule("node:module").enableCompileCache();
+const { runTestFiles } = await import(${JSON.stringify(runner)});
 await runTestFiles(${JSON.stringify(files)});
 `;
 }
@@ -91,8 +100,7 @@ async function run(): Promise<number> {
       return path;
     });
     const options = [
-      // Most objects of a simulation are short-lived, and a larger young generation copies fewer of them.
-      "--min-semi-space-size=64",
+      ...heapFlags,
       "--test",
       `--test-reporter=${reporterUrl}`,
       `--test-concurrency=${jobs}`,
@@ -105,8 +113,8 @@ async function run(): Promise<number> {
       env: {
         ...(isDrill ? drillVariables : {}),
         ...process.env,
-        // Tests start hundreds of processes, which all compile the same files.
-        NODE_COMPILE_CACHE: compileCache,
+        // Each process enables the cache itself.
+        NODE_COMPILE_CACHE: undefined,
         // V8 reports less precise coverage for code from the compile cache.
         ...(hasCoverage ? { NODE_DISABLE_COMPILE_CACHE: "1" } : {}),
         ...(files.some(isIntegrationTest) ? await testedProgram() : {}),
