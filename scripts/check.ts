@@ -19,7 +19,12 @@ const isColoured = process.stdout.isTTY && (process.env["NO_COLOR"] ?? "") === "
 
 function typeCheck(name: string, project: string): Step {
   const state = `node_modules/.cache/check/${name.replaceAll(" ", "-")}.tsbuildinfo`;
-  return { name, command: "tsc", args: ["-p", project, "--incremental", "--tsBuildInfoFile", state] };
+  // Each further checker repeats much of the work, and another step is using the second core.
+  return {
+    name,
+    command: "tsc",
+    args: ["-p", project, "--checkers", "1", "--incremental", "--tsBuildInfoFile", state],
+  };
 }
 
 /** The slowest steps come first. */

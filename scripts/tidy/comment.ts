@@ -15,6 +15,10 @@ export function readComments(
   let line = 1;
   let position = 0;
   while (position < text.length) {
+    if (text[position] !== "/" && !ends.has(position)) {
+      if (text[position++] === "\n") line++;
+      continue;
+    }
     let end = ends.get(position) ?? position;
     const opening = end > position ? "" : text.slice(position, position + 2);
     if (opening === "//") end = endOf(text, "\n", position);

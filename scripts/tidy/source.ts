@@ -5,6 +5,8 @@
  * This is the only file that touches the compiler's interface, which TypeScript 7 still calls unstable.
  */
 
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import {
   isCallExpression,
@@ -77,7 +79,9 @@ type Draft = {
 /** Reads source files; keys are the paths given, relative to `root`. */
 export function readSources(root: string, paths: readonly string[]): Map<string, SourceFacts> {
   if (paths.length === 0) return new Map();
-  const project = join(root, "tsconfig.tidy.json");
+  // With a virtual file, the compiler would call back into this process for every path that it looks up.
+  const folder = mkdtempSync(join(tmpdir(), "quorate-tidy-"));
+  const project = join(folder, "tsconfig.json");
   const settings = JSON.stringify({
     compilerOptions: {
       noLib: true,
@@ -86,15 +90,10 @@ export function readSources(root: string, paths: readonly string[]): Map<string,
       allowImportingTsExtensions: true,
       noEmit: true,
     },
-    files: paths,
+    files: paths.map((path) => join(root, path)),
   });
-  const api = new API({
-    cwd: root,
-    fs: {
-      readFile: (path) => (path === project ? settings : undefined),
-      fileExists: (path) => (path === project ? true : undefined),
-    },
-  });
+  writeFileSync(project, settings);
+  const api = new API({ cwd: root });
   try {
     const program = api.updateSnapshot({ openProjects: [project] }).getProject(project)?.program;
     return new Map(
@@ -106,6 +105,7 @@ export function readSources(root: string, paths: readonly string[]): Map<string,
     );
   } finally {
     api.close();
+    rmSync(folder, { recursive: true });
   }
 }
 

@@ -4,12 +4,12 @@
  */
 
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { scratch } from "@quorate/testkit";
 import { onlyMember } from "@quorate/testkit/fixtures/processes";
+import { API } from "typescript/unstable/sync";
 import { rows } from "../compatibility/released.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
@@ -34,11 +34,13 @@ test("released workspace exports still compile, except the aliases of higher pac
   writeFileSync(join(folder, "released-names.ts"), `${uses.join("\n")}\n`);
   const settings = { extends: join(root, "tsconfig.json"), include: ["*.ts"] };
   writeFileSync(join(folder, "tsconfig.json"), JSON.stringify(settings));
-  const compiler = join(root, "node_modules/typescript/bin/tsc");
-  const { status, stdout, stderr } = spawnSync(process.execPath, [compiler, "-p", folder], {
-    encoding: "utf8",
-  });
-  assert.deepEqual([status, `${stdout}${stderr}`], [0, ""]);
+  const api = new API({ cwd: folder });
+  context.after(() => api.close());
+  const project = join(folder, "tsconfig.json");
+  const { program } = api.updateSnapshot({ openProjects: [project] }).getProject(project) ?? assert.fail();
+  // Only this file is checked, because `npm run check` covers the sources that it imports.
+  const file = join(folder, "released-names.ts");
+  assert.deepEqual([...program.getSyntacticDiagnostics(file), ...program.getSemanticDiagnostics(file)], []);
 });
 
 /** The commands for `quorate` in a document's blocks. */

@@ -54,9 +54,12 @@ async function scriptOf(after: string): Promise<string> {
 
 type Outcome = { readonly runs?: readonly BrowserRun[]; readonly error?: string };
 
+let runsHere: ReturnType<typeof runSeeds> | undefined;
+
 async function assertSameAsHere({ runs, error }: Outcome): Promise<void> {
   assert.equal(error, undefined);
-  assert.deepEqual(runs, await runSeeds(seeds));
+  runsHere ??= runSeeds(seeds);
+  assert.deepEqual(runs, await runsHere);
   assert.deepEqual(
     runs?.map(({ verdict }) => verdict),
     seeds.map(() => "pass"),
