@@ -94,3 +94,16 @@ test("only the changed tests of a file are selected, unless anything else has ch
   assert.equal(changedTitles(released, released.replace("1", "3")), null);
   assert.equal(changedTitles(released, `${released}before(() => 3);`), null);
 });
+
+test("a test in a suite is selected if it has changed, or has moved to another suite", () => {
+  const [a = "", b = ""] = ["a", "b"].map(
+    (title) => `  test("${title}", () => {\n    run();\n\n    ${title}();\n  });\n`,
+  );
+  const file = (run: string, skipped = ""): string =>
+    `suite("run", () => {\n  before(start);\n${run}});\nsuite("other", { skip }, () => {\n${skipped}});\n`;
+  assert.deepEqual(changedTitles(file(a), file(`${b}\n${a}`)), []);
+  assert.deepEqual(changedTitles(file(a + b), file(a + b.replace("b()", "c()"))), ["b"]);
+  assert.deepEqual(changedTitles(file(a + b), file(a, b)), ["b"]);
+  assert.equal(changedTitles(file(a), file(a).replace("start", "stop")), null);
+  assert.equal(changedTitles(file(a), file(a).replace('"run",', '"run", { skip },')), null);
+});

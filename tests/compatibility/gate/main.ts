@@ -35,13 +35,17 @@ async function prepare(
   const redirects = await readRedirects(checkout);
   const tests = selectTests(checkout, redirects);
   redirect(checkout, redirects, unpacked);
-  // Nearly every test uses the testkit, so a change to it would select them all.
+  // Nearly every test uses the testkit, so a change to it would select them all. The browser's driver knows nothing of the product.
   const isChanged = (file: string): boolean =>
-    !/^packages\/testkit\/(?!test\/)/.test(file) &&
+    !/^packages\/testkit\/(?!test\/)|^tests\/support\/browser\.ts$/.test(file) &&
     !(
       existsSync(join(root, file)) &&
       readFileSync(join(root, file)).equals(readFileSync(join(checkout, file)))
     );
+  const changesOf = (file: string): string[] | null =>
+    existsSync(join(root, file))
+      ? changedTitles(readFileSync(join(checkout, file), "utf8"), readFileSync(join(root, file), "utf8"))
+      : null;
   return Array.from(tests, ([file, used]) => {
     const one = {
       release,
@@ -49,19 +53,18 @@ async function prepare(
       file,
       ...(file.endsWith("/package.test.ts") && { titles: guideTitles }),
     };
-    const isRequired =
-      examplePattern.test(file) ||
-      exceptions.some(({ error, tests: listed }) => error !== "not run" && nameOf(one) in listed);
-    const changed =
-      release === lastReleases.at(-1) || applicationPattern.test(file) ? used.filter(isChanged) : [];
-    const titles =
-      isWhole || isRequired || changed.join() !== file || !existsSync(join(root, file))
-        ? null
-        : changedTitles(readFileSync(join(checkout, file), "utf8"), readFileSync(join(root, file), "utf8"));
-    if (titles === null) return { ...one, isDefault: isRequired || changed.length > 0 };
-    const unrun = new Set(exceptions.flatMap((exception) => exception.tests[nameOf(one)] ?? []));
+    const excepted = (isRun: boolean): string[] =>
+      exceptions.flatMap(({ error, tests: listed }) =>
+        (error !== "not run") === isRun ? (listed[nameOf(one)] ?? []) : [],
+      );
+    if (isWhole || examplePattern.test(file)) return { ...one, isDefault: true };
+    if (release !== lastReleases.at(-1) && !applicationPattern.test(file))
+      return { ...one, isDefault: excepted(true).length > 0 };
+    const titles = [...used.filter(isChanged).flatMap(changesOf), ...excepted(true)];
+    if (!titles.every((title) => title !== null)) return { ...one, isDefault: true };
     const pattern = titles.map((title) => title.replaceAll(/\W/g, ".")).join("|");
-    return { ...one, titles: new RegExp(pattern), isDefault: titles.some((title) => !unrun.has(title)) };
+    const isDefault = titles.some((title) => !excepted(false).includes(title));
+    return { ...one, titles: new RegExp(pattern), isDefault };
   });
 }
 

@@ -94,14 +94,26 @@ export function selectTests(checkout: string, redirects: readonly Redirect[]): M
   return selected;
 }
 
-/** The top-level tests of a released file that today's lacks or has changed. Null if anything else differs, except added tests and imports. */
+/** A call of `test`, with the lines that are indented further or that close it. */
+const testPattern = /^( *)test\(.*(?:\n+\1[ })].*)*/gm;
+const namedImportPattern = /^import \{[^}]*\} from .*/gm;
+
+/** Splits a source into its imports, its tests and the rest. A test's key includes its position in the rest, and so its suite. */
+function splitTests(source: string) {
+  const body = source.replaceAll(namedImportPattern, "");
+  const restOf = (text: string): string => text.replaceAll(testPattern, "").replaceAll(/^\n/gm, "");
+  const tests = Array.from(body.matchAll(testPattern), ({ 0: text, index }) => ({
+    key: `${restOf(body.slice(0, index)).length} ${text}`,
+    title: /^ *test\("([^"\\]+)"/.exec(text)?.[1],
+  }));
+  return { imports: [...(source.match(namedImportPattern) ?? [])], tests, rest: restOf(body) };
+}
+
+/** The tests of a released file that today's lacks, or has changed or moved. Null if anything else differs, except added tests and imports. */
 export function changedTitles(released: string, current: string): string[] | null {
-  const [before = [], after = []] = [released, current].map((source) =>
-    source.split(/^(?=[a-z])/m).map((one) => one.trim()),
-  );
-  const titles = before
-    .filter((one) => !after.includes(one))
-    .map((one) => /^test\("([^"\\]+)"/.exec(one)?.[1]);
-  const isRestSame = after.every((one) => before.includes(one) || /^(?:test\(|import \{)/.test(one));
+  const [before, after] = [splitTests(released), splitTests(current)];
+  const kept = new Set(after.tests.map(({ key }) => key));
+  const titles = before.tests.filter(({ key }) => !kept.has(key)).map(({ title }) => title);
+  const isRestSame = before.rest === after.rest && before.imports.every((one) => after.imports.includes(one));
   return isRestSame && titles.every((title) => title !== undefined) ? titles : null;
 }
