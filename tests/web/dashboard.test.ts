@@ -94,7 +94,8 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
         await browser.evaluate("document.querySelectorAll('main img, main script, main pre b').length"),
         0,
       );
-      assert.equal(await browser.evaluate("document.title"), "m1 · Quorate");
+      // The sign shows the cluster's health, which a busy machine affects.
+      assert.match(await browser.evaluate<string>("document.title"), /^(?:[!?✕] )?m1 · Quorate$/);
     });
 
     test("serves a playground that runs under the member's Content Security Policy", async () => {
