@@ -9,6 +9,7 @@ import { resolve } from "node:path";
 import { describe, it } from "node:test";
 import { makeExperiment, withTypedRuns } from "@quorate/sim";
 import { stackInvariants } from "../../packages/stack-sim/src/all-workloads.ts";
+import { onlyInDrills } from "../support/drill.ts";
 import { killerOf } from "./campaigns.ts";
 import { loadMutants, MutantError, mutantFlag, mutate, parseMutant, root } from "./mutant.ts";
 
@@ -45,6 +46,7 @@ describe("mutants", () => {
 });
 
 describe("npm run mutants", () => {
+  const skip = onlyInDrills("mutants run only at night");
   const run = (...flags: string[]) =>
     spawnSync(process.execPath, ["scripts/launch.js", "tests/mutation/main.ts", ...flags], {
       cwd: root,
@@ -57,13 +59,13 @@ describe("npm run mutants", () => {
     assert.throws(() => mutantFlag({ ...first, search: "no such text" }), /occurs 0 times/);
   });
 
-  it("reports the invariant and the seed that kill a mutant", () => {
+  it("reports the invariant and the seed that kill a mutant", { skip }, () => {
     const { stdout, stderr, status } = run("--only", "21");
     assert.match(stdout, /^ 21 \w+ +seed \d+ +[\d.]+ s .*\nkilled 1 of 1 /, stderr);
     assert.equal(status, 0);
   });
 
-  it("names a mutant that outlasts the budget as a survivor, and exits with 1", () => {
+  it("names a mutant that outlasts the budget as a survivor, and exits with 1", { skip }, () => {
     const { stdout, stderr, status } = run("--only", "21", "--seconds", "0.01");
     assert.match(stdout, /killed 0 of 1 .*\nsurvived: 21 /, stderr);
     assert.equal(status, 1);

@@ -135,7 +135,9 @@ export function describeHosts(context: PackageTestContext): void {
       });
 
       for (const protocol of ["grpc", "http/protobuf", "http/json"])
-        test(`the included OpenTelemetry SDK exports traces with ${protocol}`, async (running) => {
+        test(`the included OpenTelemetry SDK exports traces with ${protocol}`, {
+          skip: protocol === "http/json" && context.isShort,
+        }, async (running) => {
           const collector = protocol === "grpc" ? createHttp2Server() : createServer();
           running.after(() => void collector.close());
           await once(collector.listen(0, "127.0.0.1"), "listening");
@@ -215,13 +217,8 @@ export function describeHosts(context: PackageTestContext): void {
       describe(`Jest ${major}`, { concurrency: 1, skip: major === 30 && context.isShort }, () => {
         let cwd = "";
         before(async () => {
-          const packages = [
-            `jest@${major}`,
-            `@types/jest@${major}`,
-            "ts-jest@29",
-            ...typeScript,
-            ...nest(11),
-          ];
+          const forTypeScript = [`@types/jest@${major}`, "ts-jest@29", ...typeScript, ...nest(11)];
+          const packages = [`jest@${major}`, ...(context.isShort === false ? forTypeScript : [])];
           cwd = await install(`jest-${major}`, packages, {
             "join.test.js": fixture("jest.cjs"),
             "guide.test.js": guide,
@@ -238,11 +235,13 @@ export function describeHosts(context: PackageTestContext): void {
           await jest("--testTimeout=60000", "join.test.js", "guide.test.js");
         });
 
-        test("runs a NestJS 11 application with ts-jest", async () => {
+        test("runs a NestJS 11 application with ts-jest", { skip: context.isShort }, async () => {
           await jest("--preset=ts-jest", "app.spec.ts");
         });
 
-        test(`TypeScript 5 finds the types of every subpath with module: ${major === 29 ? "commonjs" : "node16"}`, async () => {
+        test(`TypeScript 5 finds the types of every subpath with module: ${major === 29 ? "commonjs" : "node16"}`, {
+          skip: context.isShort,
+        }, async () => {
           const imports = readApiList(root).map(
             ({ specifier }, at) => `export * as m${at} from "${specifier}";`,
           );
@@ -257,7 +256,7 @@ export function describeHosts(context: PackageTestContext): void {
       });
     }
 
-    describe("a project of ES modules", { concurrency: 1 }, () => {
+    describe("a project of ES modules", { concurrency: 1, skip: context.isShort }, () => {
       let cwd = "";
       before(async () => {
         cwd = await install("vitest", ["vitest@5", "sinon@21", ...typeScript, ...nest(12)], {

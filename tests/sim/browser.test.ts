@@ -8,7 +8,7 @@ import { type BuildResult, build, type Plugin } from "esbuild";
 import { Browser, noChromium } from "../support/browser.ts";
 import { type BrowserRun, runSeeds } from "./browser-run.ts";
 
-const seeds = process.env["QUORATE_LONG_TESTS"] === undefined ? [1, 2] : [1, 2, 3, 4, 5];
+const seeds = process.env["QUORATE_LONG_TESTS"] === undefined ? [1] : [1, 2, 3, 4, 5];
 
 /**
  * The TCP frame codec imports a checksum from Node. The bundle includes the codec for two constants that the memory transport needs, but

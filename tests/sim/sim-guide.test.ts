@@ -47,7 +47,7 @@ test("the guide's commands print what it shows", () => {
   assert.equal(steps.length, 8);
   for (const [, command = "", expected = ""] of steps) {
     // Outside drills, one passing campaign and one failure are enough.
-    if (!isDrill && /--seeds 1\.\.2|--no-shrink/.test(command)) continue;
+    if (!isDrill && /--seeds 1\.\.2|--no-shrink|restart-storm/.test(command)) continue;
     const [, words = ""] = /^npm run quorate -- (.*)$/.exec(command) ?? [];
     const args = words.replaceAll("./", `${folder}/`).split(" ");
     const { status, stdout, stderr } = run(args);

@@ -105,7 +105,7 @@ test("disk damage beyond the fault model loses committed entries", async () => {
 });
 
 const names = ["a", "b", "c"];
-const seeds = process.env["QUORATE_LONG_TESTS"] === undefined ? 8 : 20;
+const seeds = process.env["QUORATE_LONG_TESTS"] === undefined ? 4 : 20;
 
 function swarmBeyond(seed: number, faults: readonly Fault[], rest: Partial<Plan>): Plan {
   const plan = swarmPlan(seed, { members: 3, safetyMs: 3000 });

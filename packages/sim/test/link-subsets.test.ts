@@ -1,4 +1,4 @@
-/** Fails each of the 64 subsets of directed links among three members, and checks the availability that remains. */
+/** Fails subsets of the directed links among three members, all 64 in drills, and checks the availability that remains. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -61,7 +61,9 @@ function whoMayLead(leader: string, cut: readonly string[]): readonly string[] |
   return areConnected(one, other) ? [one, other] : null;
 }
 
-for (const cut of everySet) {
+const stride = process.env["QUORATE_LONG_TESTS"] === undefined ? 3 : 1;
+
+for (const cut of everySet.filter((_, at) => at % stride === 0)) {
   test(`the cluster is as available as its links allow; failed: ${cut.join(" ") || "none"}`, async () => {
     const { leaders, elections, terms, committed, unansweredMs, verdict } = await studyLinkFailure({
       members: 3,

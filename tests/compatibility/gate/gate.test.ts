@@ -6,6 +6,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { scratch } from "@quorate/testkit";
+import { onlyInDrills } from "../../support/drill.ts";
 import { checkOut, previousRelease, release } from "../../support/previous-release.ts";
 import { readRedirects } from "./redirect.ts";
 import type { Result } from "./run-file.ts";
@@ -41,7 +42,9 @@ test("a file is selected only if it and the fixtures that it calls use published
     assert.ok(selected.has(`tests/${file}.test.ts`), file);
 });
 
-test("a release's test fails the gate when the package returns a wrong result", (context) => {
+test("a release's test fails the gate when the package returns a wrong result", {
+  skip: onlyInDrills("the gate's expected failures show that it tests the package"),
+}, (context) => {
   const cwd = scratch(context);
   mkdirSync(join(cwd, "package"));
   writeFileSync(
