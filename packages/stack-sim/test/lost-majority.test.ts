@@ -277,6 +277,68 @@ scenario(
   { recoverAfterMs: undefined },
 );
 
+scenario(
+  "voters with disks keep their votes at an exit",
+  async (deployment, pods) => {
+    deployment.isTemporary = true;
+    await deployment.start(2);
+    const workers = deployment.serving.slice(3);
+    for (const pod of pods) await deployment.exit(pod);
+    for (const pod of workers) deployment.kill(pod);
+    await deployment.untilReady(
+      pods.map((pod) => deployment.restart(pod, true)),
+      5000,
+    );
+  },
+  { isTemporary: false },
+);
+
+scenario("a full restart does not wait for a replica that a deploy has replaced", async (deployment, [a]) => {
+  await deployment.start(1);
+  await deployment.exit(a);
+  deployment.kill(a);
+  await deployment.round.sleep(500);
+  await deployment.untilReady(
+    deployment.serving.map((pod) => deployment.restart(pod, true)),
+    3000,
+  );
+});
+
+for (const recoverAfterMs of [graceMs, Number.POSITIVE_INFINITY])
+  scenario(
+    `the last replica returns without a network, and follows the cluster that has begun since, with recoverAfterMs ${recoverAfterMs}`,
+    async (deployment, [a, b, c]) => {
+      await deployment.stop([a, b]);
+      deployment.crash(c);
+      const relist = deployment.unlist([c]);
+      await deployment.start(2);
+      await deployment.serving[0]?.client.put("later", "");
+      const heal = deployment.partition([c]);
+      relist();
+      deployment.dns.respond = (pod, records) =>
+        pod.name === c.name && recoverAfterMs === graceMs ? "failure" : records;
+      const late = deployment.restart(c, true);
+      await deployment.round.sleep(8000);
+      assert.equal(late.isReady, false);
+      deployment.dns.respond = (_, records) => records;
+      heal();
+      await deployment.untilReady([late]);
+      assert.ok(await late.client.get("later"));
+    },
+    { recoverAfterMs, expect: 2 },
+  );
+
+scenario("a survivor that keeps stalling continues", async (deployment, [a, b, c]) => {
+  for (const pod of [a, b]) deployment.kill(pod);
+  for (let stalls = 0; c.status?.origin?.kind !== "survivor"; stalls++) {
+    assert.ok(stalls < 30);
+    const resume = c.application.pause();
+    await deployment.round.sleep(300);
+    resume();
+    await deployment.round.sleep(700);
+  }
+});
+
 scenario("tokens continue at the clock after a full stop, and only then", async (deployment, [a, b, c]) => {
   const clockUs = c.application.host.wallNow() * 1000;
   const some = [deployment.restart(a, true), deployment.restart(b, true)];

@@ -51,7 +51,7 @@ export class Handover {
 
   /** Announces that this member stops, which cannot be undone. It keeps serving. A temporary member always leaves for good. */
   begin(isPermanent = false): void {
-    if (this.departure !== null) return;
+    if (this.departure !== null || this.exitAtMs !== null) return;
     this.departure = isPermanent || this.self.placement.isTemporary === true ? "permanent" : "restart";
     this.beganAtMs = this.deps.engine.clock.now();
     this.announce();
@@ -60,8 +60,9 @@ export class Handover {
   /** Like {@link begin}, for a process that exits and may be restarted. It also shortens a handover that has begun. */
   exit(): void {
     this.exitAtMs ??= this.deps.engine.clock.now();
-    if (this.departure !== null) return;
-    this.mayResume = this.self.placement.isTemporary === true;
+    // A member with a disk keeps its vote, because the standby that would take it may not return.
+    if (this.departure !== null || this.self.placement.isTemporary !== true) return;
+    this.mayResume = true;
     this.departure = "restart";
     this.beganAtMs = this.exitAtMs;
     this.announce();
@@ -70,7 +71,7 @@ export class Handover {
   /** Resolves to null when the cluster can do without this member, or else to why it cannot yet. Never rejects. */
   complete(): Promise<string | null> {
     this.begin();
-    this.outcome ??= this.wait();
+    this.outcome ??= this.hasBegun ? this.wait() : Promise.resolve(null);
     return this.outcome;
   }
 

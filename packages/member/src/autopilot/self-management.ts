@@ -54,7 +54,8 @@ export class SelfManagement implements Management {
       hasLostQuorum: conditions.hasLostQuorum,
     }));
     if (forming === null || guard === null) return;
-    conditions.mayLeadAlone = () => guard.mayLeadAlone(node.lastIndex);
+    conditions.mayCampaign = (isSoleVoter) =>
+      guard.mayResume() && (!isSoleVoter || guard.mayLeadAlone(node.lastIndex));
     const { self, discovery, timing, expect } = forming;
     const { recoverAfterMs: graceMs } = self.placement;
     if (graceMs !== undefined && life !== undefined)

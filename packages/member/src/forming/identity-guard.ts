@@ -102,6 +102,8 @@ export class IdentityGuard {
   private ahead: FoundMember | undefined;
   private hasMoved = false;
   private hasHadLeader = false;
+  /** Whether most of the addresses to join have responded to the last search, or refused it. */
+  private hasReachedMost = false;
   /** Whether its cluster has kept working beside one that was rescued from it. */
   private hasOutlivedAccuser = false;
   /** This member is reported as removed, without proof, and has no leader. */
@@ -176,6 +178,14 @@ export class IdentityGuard {
     this.hasNews = false;
     this.isSearchUrgent = false;
     return this.search(this.readState).finally(() => (this.isSearching = false));
+  }
+
+  /** Whether a resumed temporary directory may lead. After a full stop, the others may have founded a cluster without it. @internal */
+  mayResume(): boolean {
+    if (this.leftover?.hadFullStop !== null || this.hasHadLeader || this.hasReachedMost) return true;
+    // Under a name, the tenure awaits the listed replicas.
+    const { addresses, isEmpty } = this.deps.discovery.listing;
+    return !this.isLeftover && (addresses.length > 0 || isEmpty === true);
   }
 
   /** Whether a member that is the only voter by its own data may elect itself. The cluster may have grown since they were written. */
@@ -390,13 +400,29 @@ export class IdentityGuard {
       hadLeader
     )
       this.leftover?.noteFullStop(true);
+    const isSucceeded = (one: FoundMember): boolean =>
+      (one.incarnation ?? 0) > (incarnation ?? 0) &&
+      one.hasLeader === true &&
+      this.rivals.isRival(one, poll.scope);
+    const isOutdated = (): boolean =>
+      (this.leftover?.hadFullStop === null && membersAmong(poll.responses).some(isSucceeded)) ||
+      this.leftover?.isInTheWay(poll, majority?.isCounting ?? false) === true;
     const verdict =
       majority?.observe(poll, hadLeader, (one) => this.rivals.isRival(one, poll.scope)) ??
-      (this.isLeftover && this.leftover?.isInTheWay(poll, majority?.isCounting ?? false) ? "outdated" : null);
+      (this.isLeftover && isOutdated() ? "outdated" : null);
     if (verdict && this.claim !== "copy" && (verdict === "outdated" || !this.isReplaced)) {
       await this.exclude(verdict);
       throw new RestartRequest("lost-majority", life.explain(verdict));
     }
+    const silent = poll.failures.filter(
+      ({ address, sign }) => sign !== "absent" && poll.scope.addresses.includes(address),
+    );
+    this.hasReachedMost = 2 * silent.length < poll.scope.addresses.length;
+    if (!this.mayResume())
+      this.report(
+        "this replica resumes its temporary directory once it reaches most addresses of peers, because they may have founded another cluster. Check its network",
+        lastingMs,
+      );
     await life.noteWaits(majority?.waits ?? null);
     await this.judgeRemoval(readState(), poll, testimony, rejection);
     if (await this.rivals.observe(readState, poll)) this.hasNews = true;

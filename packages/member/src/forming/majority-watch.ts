@@ -312,6 +312,7 @@ export class MajorityWatch {
       .observe({
         ...{ atMs, listing, contacts, isExcused, givenUp, isBound: this.isBound, isExempt: this.isExempt },
         ...{ self: self.addresses, members: addressesOf(others), linked: addressesOf(linked) },
+        standbys: this.hasServed ? [] : addressesOf(others.filter((one) => !voters.includes(one))),
         hasLeader: hasLeader && voters.length > 0,
       })
       .filter((address) => !addressesOf(linked).includes(address));

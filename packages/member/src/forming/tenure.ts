@@ -26,6 +26,8 @@ export type TenureView = {
   /** The other members, and those with a working link. */
   readonly members: readonly string[];
   readonly linked: readonly string[];
+  /** After a restart: the standbys. One that the name omits is not waited for, since a deploy leaves such members behind. */
+  readonly standbys?: readonly string[];
   /** Whether no replica is expected at an address, for example because its member has left in order. */
   readonly isExcused: (address: string) => boolean;
   /** The members of the clusters that this one has succeeded. */
@@ -130,7 +132,11 @@ export class Tenure {
     }
     // A slow name server may leave a gap that ends the tenure, and is still too short for a successor.
     const isUnbroken = atMs - this.renewedAtMs < 6 * stepMs;
-    const hasWaited = lost.every((address) => (waited.get(address) ?? 0) >= this.graceMs);
+    const isLeftBehind = (address: string): boolean =>
+      listing.isComplete && view.standbys?.includes(address) === true && !listing.addresses.includes(address);
+    const hasWaited = lost.every(
+      (address) => isLeftBehind(address) || (waited.get(address) ?? 0) >= this.graceMs,
+    );
     if (isListed && (!hasLapsed || (mayResume && (isUnbroken || hasWaited)))) {
       this.adopt(listing.atMs + 2 * stepMs);
       this.renewedAtMs = Math.max(this.renewedAtMs, listing.atMs);

@@ -36,10 +36,12 @@ export type RequestSource = {
   noteActive(member: NodeId): Promise<unknown>;
 };
 
+const throttledAfterMs = 15_000;
+
 /** One member's view of its own state and its environment. */
 export class Conditions {
-  /** Whether a sole voter may elect itself now. */
-  mayLeadAlone = (): boolean => true;
+  /** Whether this member may start an election now. */
+  mayCampaign: (isSoleVoter: boolean) => boolean = (): boolean => true;
   /** Parts of the member that are polled too. */
   readonly polled: { poll(nowMs: number): void }[] = [];
   readonly addressBook: AddressBook;
@@ -53,6 +55,8 @@ export class Conditions {
   private isolated = false;
   private removed = false;
   private noLeadSinceMs: number | null;
+  /** The first pause since the leader was lost. */
+  private firstPauseMs: number | null = null;
   private isRemovalTold = false;
   private isQuorumLost = false;
   private stalledSinceMs: number | null = null;
@@ -206,11 +210,18 @@ export class Conditions {
     }
     this.isQuorumLost = false;
     this.noLeadSinceMs = null;
+    this.firstPauseMs = null;
   }
 
-  /** After a process pause, the time without a leader restarts, because no message could be received. */
-  notePause(nowMs: number): void {
-    if (this.noLeadSinceMs !== null && !this.isQuorumLost) this.noLeadSinceMs = nowMs;
+  /**
+   * After a process pause, the time without a leader restarts, because no message could be received. A throttled process pauses all
+   * the time, so after a while its pauses only do not count.
+   */
+  notePause(nowMs: number, pausedMs: number): void {
+    if (this.noLeadSinceMs === null || this.isQuorumLost) return;
+    this.firstPauseMs ??= nowMs;
+    const isThrottled = nowMs - this.firstPauseMs > throttledAfterMs;
+    this.noLeadSinceMs = isThrottled ? Math.min(nowMs, this.noLeadSinceMs + pausedMs) : nowMs;
   }
 
   // --- polling

@@ -402,7 +402,7 @@ export class Engine implements LoopContext {
     try {
       if (beat.isShort) this.node.breakLease();
       if (beat.pausedMs > 0) {
-        this.conditions.notePause(nowMs);
+        this.conditions.notePause(nowMs, beat.pausedMs);
         this.emit({ kind: "paused", pausedMs: beat.pausedMs });
       }
       // Time comes first: leases and promises are dated and checked against it, however late this iteration is.

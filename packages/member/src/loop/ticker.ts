@@ -17,7 +17,7 @@ const earlyDutyTicks = 3;
 /** Gives the core of one member its ticks. */
 export class Ticker {
   private readonly loop: LoopContext;
-  private readonly conditions: Pick<Conditions, "isHeldBack" | "mayLeadAlone">;
+  private readonly conditions: Pick<Conditions, "isHeldBack" | "mayCampaign">;
   private readonly pacer: Pacer;
   private ticksToDuty = dutyTicks;
   private cancel: (() => void) | null = null;
@@ -25,7 +25,7 @@ export class Ticker {
   /** True until a member that started from stored state may first campaign. */
   private isRestarting: boolean;
 
-  constructor(loop: LoopContext, conditions: Pick<Conditions, "isHeldBack" | "mayLeadAlone">) {
+  constructor(loop: LoopContext, conditions: Pick<Conditions, "isHeldBack" | "mayCampaign">) {
     this.loop = loop;
     this.conditions = conditions;
     this.pacer = new Pacer(loop.clock.now());
@@ -100,7 +100,7 @@ export class Ticker {
   /** A member whose disk stalls must not campaign: it could not even vote for itself. */
   private get isHeld(): boolean {
     if (this.loop.node.role === Role.leader) return false;
-    return this.conditions.isHeldBack || (this.isSoleVoter && !this.conditions.mayLeadAlone());
+    return this.conditions.isHeldBack || !this.conditions.mayCampaign(this.isSoleVoter);
   }
 }
 
