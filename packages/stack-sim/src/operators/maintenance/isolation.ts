@@ -42,10 +42,10 @@ export async function isolateAndReinstate(session: OperatorSession, late: LateEf
     round.mark("isolated");
     round.noteEffect("isolation");
     if (isNeeded && !force) round.fail("XM7", `the only voter ${machine.name} was isolated without force`);
-    await expectIsolated(session, machine);
+    await expectIsolated(session, machine, id);
   } else if (rejectionIn(outcome.error)?.code === "refused") {
     await round.sleep(leavingMs);
-    if ((await reportsIsolation(session, machine)) === true)
+    if ((await reportsIsolation(session, machine, id)) === true)
       round.fail("XM2", `the rejected isolation of ${machine.name} took effect`);
     return;
   } else {
@@ -56,11 +56,11 @@ export async function isolateAndReinstate(session: OperatorSession, late: LateEf
     late.set("isolation", (later) => reinstate(later, machine, machine));
     await round.sleep(200);
   }
-  if (!late.has("isolation") && (await reportsIsolation(session, machine)) === true)
+  if (!late.has("isolation") && (await reportsIsolation(session, machine, id)) === true)
     round.fail("XM7", `${machine.name} is still isolated after it was reinstated`);
 }
 
-async function expectIsolated(session: OperatorSession, machine: ServerMachine): Promise<void> {
+async function expectIsolated(session: OperatorSession, machine: ServerMachine, id: string): Promise<void> {
   const { round, client } = session;
   await round.sleep(leavingMs);
   if (round.random.chance(700_000)) {
@@ -70,10 +70,10 @@ async function expectIsolated(session: OperatorSession, machine: ServerMachine):
     await round.sleep(500);
   }
   // The second request follows any pause that has delayed the member's timer.
-  for (let tries = 0; (await reportsIsolation(session, machine)) === null; await round.sleep(300))
+  for (let tries = 0; (await reportsIsolation(session, machine, id)) === null; await round.sleep(300))
     if (++tries === 5) return;
   await round.sleep(leavingMs);
-  if ((await reportsIsolation(session, machine)) === false)
+  if ((await reportsIsolation(session, machine, id)) === false)
     round.fail("XM7", `${machine.name} does not report its isolation`);
   const calls = {
     write: () => client.put(operatorKey, "value", onlyAt(machine)),
@@ -93,12 +93,14 @@ async function expectIsolated(session: OperatorSession, machine: ServerMachine):
 }
 
 /** Whether a member reports itself as isolated; null if it does not respond. */
-async function reportsIsolation(session: OperatorSession, machine: ServerMachine): Promise<boolean | null> {
+async function reportsIsolation(
+  session: OperatorSession,
+  machine: ServerMachine,
+  id: string,
+): Promise<boolean | null> {
   const nodes = await session.attempt(`ask ${machine.name}`, readNodes(session.access(machine)));
   if (nodes.kind !== "ok") return null;
-  return nodes.value.some(
-    ({ status, clientURLs }) => status === "isolated" && clientURLs.includes(machine.clientUrl),
-  );
+  return nodes.value.some((node) => node.status === "isolated" && node.id === id);
 }
 
 /** One attempt to reinstate a machine's member through a member. True if there is nothing left to do. */
