@@ -326,13 +326,13 @@ describe("the registry of one member", () => {
   });
 });
 
-test("registry diff shows differences between partitioned members, and none after healing", async () => {
+test("registry diff shows differences between partitioned members, and none after healing", async (context) => {
   const settings = await clusterSettings(["a", "b"]);
   const proxies = await Promise.all(
     settings.map(async ({ listenPeerUrls: [url = ""] }) => {
       const proxy = new Proxy(url);
       await proxy.start();
-      after(() => proxy.stop());
+      context.after(() => proxy.stop());
       return proxy;
     }),
   );

@@ -256,7 +256,7 @@ export function describeHosts(context: PackageTestContext): void {
       });
     }
 
-    describe("a project of ES modules", { concurrency: 1, skip: context.isShort }, () => {
+    describe("a project of ES modules", { concurrency: 1 }, () => {
       let cwd = "";
       before(async () => {
         cwd = await install("vitest", ["vitest@5", "sinon@21", ...typeScript, ...nest(12)], {

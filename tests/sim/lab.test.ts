@@ -48,7 +48,7 @@ async function passing(line: string): Promise<readonly RunRecord[]> {
 
 for (const line of commandsOf("guide-failure-handling")) {
   const skip =
-    (line.startsWith("lab --scenario mine.yaml") && onlyInDrills("the guide's other commands run the lab")) ||
+    (line.includes("--target etcd") && onlyInDrills("the guide's other commands run the lab")) ||
     (line.includes("--target etcd") && !isInstalled("etcd") && "etcd is not installed");
   test(`guide command works: quorate ${line}`, { skip }, async (t) => {
     if (line.startsWith("sim")) return assert.equal((await quorate(line)).code, 0);

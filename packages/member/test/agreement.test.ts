@@ -139,7 +139,9 @@ const safe: Readonly<Record<string, Model>> = {
 };
 
 for (const [title, model] of Object.entries(safe)) {
-  test(`bootstrap never forms two clusters: ${title}`, (context) => {
+  const isLarge = model.nodes === 4 && model.wiped !== undefined;
+  const skip = isLarge && process.env["QUORATE_LONG_TESTS"] === undefined && "expensive: npm run test:drills";
+  test(`bootstrap never forms two clusters: ${title}`, { skip }, (context) => {
     const { states, chosen, conflicts } = explore(model);
     context.diagnostic(`${states} states`);
     assert.equal(conflicts, 0);

@@ -76,12 +76,12 @@ describe("passwords", () => {
     await assert.rejects(another.run(job), { message: "etcdserver: server stopped" });
   });
 
-  it("get a hashing thread with the first user, or at startup if users exist", async () => {
+  it("get a hashing thread with the first user, or at startup if users exist", async (context) => {
     let threads = 0;
     const threadsMade = channel("worker_threads");
     const count = (): void => void threads++;
     threadsMade.subscribe(count);
-    after(() => threadsMade.unsubscribe(count));
+    context.after(() => threadsMade.unsubscribe(count));
     const settings = await singleSettings();
     const first = await startTestServer(settings);
     const client = new TestClient(first.urls[0] ?? "");

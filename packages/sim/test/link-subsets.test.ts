@@ -61,9 +61,11 @@ function whoMayLead(leader: string, cut: readonly string[]): readonly string[] |
   return areConnected(one, other) ? [one, other] : null;
 }
 
-const stride = process.env["QUORATE_LONG_TESTS"] === undefined ? 3 : 1;
+/** Bit masks of the links: every third, single links, and members that are deaf or isolated. */
+const isSampled = (mask: number): boolean => mask % 3 === 0 || [1, 4, 8, 10, 20, 23, 58].includes(mask);
+const isLong = process.env["QUORATE_LONG_TESTS"] !== undefined;
 
-for (const cut of everySet.filter((_, at) => at % stride === 0)) {
+for (const cut of everySet.filter((_, mask) => isLong || isSampled(mask))) {
   test(`the cluster is as available as its links allow; failed: ${cut.join(" ") || "none"}`, async () => {
     const { leaders, elections, terms, committed, unansweredMs, verdict } = await studyLinkFailure({
       members: 3,

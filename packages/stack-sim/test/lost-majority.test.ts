@@ -339,6 +339,19 @@ scenario("a survivor that keeps stalling continues", async (deployment, [a, b, c
   }
 });
 
+scenario(
+  "by default, no successor begins beside an evicted majority that has no name server",
+  async (deployment, [a, b, c]) => {
+    deployment.partition([a, b]);
+    deployment.unlist([a, b]);
+    deployment.dns.respond = (pod, records) => (pod === a || pod === b ? "failure" : records);
+    const next = [deployment.launch(), deployment.launch()];
+    await deployment.round.sleep(50_000);
+    assert.deepEqual([isUnavailable(c), ...next.map(({ isReady }) => isReady)], [true, false, false]);
+  },
+  { recoverAfterMs: undefined },
+);
+
 scenario("tokens continue at the clock after a full stop, and only then", async (deployment, [a, b, c]) => {
   const clockUs = c.application.host.wallNow() * 1000;
   const some = [deployment.restart(a, true), deployment.restart(b, true)];
