@@ -8,7 +8,7 @@ import { describeVerdict } from "../src/invariants/verdict.ts";
 import type { Plan } from "../src/plan/plan.ts";
 import { swarmPlan } from "../src/plan/swarm.ts";
 
-const seeds = Number(process.env["QUORATE_SEEDS"] ?? 4);
+const seeds = Number(process.env["QUORATE_SEEDS"] ?? 10);
 
 /** A seed's plan, cut short. */
 function shortPlan(seed: number): Plan {
