@@ -9,12 +9,15 @@ import { resolve } from "node:path";
 import type { TestContext } from "node:test";
 import { pathToFileURL } from "node:url";
 import { resolveSourcesDirectly } from "./resolve-sources.ts";
+import { isDeferrable } from "./test-selection.ts";
 
 /** What one file took, including its loading and clean-up. */
 export type FileTime = { readonly file: string; readonly wallMs: number; readonly cpuMs: number };
 
 /** Marks the placeholder tests between files, and their {@link FileTime} messages, for `test-reporter.ts`. */
 export const placeholderPrefix = "test runner: ";
+/** The reason for skipping a whole file. */
+export const outOfTime = "not run, because the time was up";
 /** A placeholder lasts while the next file loads, which may include building a third-party program. */
 const placeholderOptions = { timeout: 900_000 };
 const root = resolve(import.meta.dirname, "..");
@@ -62,8 +65,12 @@ async function releaseFixtures(): Promise<void> {
  * Loads each file when the tests of the previous one have finished. A file that cannot be loaded is a failed test, and the others
  * still run. Node runs the final hooks as soon as no test is left, so a placeholder test is pending while a file loads.
  * @param files paths from the repository's root
+ * @param untilMs after this time, in milliseconds since 1970, each deferrable file is reported as a skipped test instead
  */
-export async function runTestFiles(files: readonly string[]): Promise<void> {
+export async function runTestFiles(
+  files: readonly string[],
+  untilMs = Number.POSITIVE_INFINITY,
+): Promise<void> {
   resolveSourcesDirectly(new URL("..", import.meta.url).href);
   // A test's parent is derived from the async context in which it is declared. This context belongs to no test.
   const topLevel = new AsyncResource("test-files");
@@ -77,7 +84,9 @@ export async function runTestFiles(files: readonly string[]): Promise<void> {
     const [startMs, startCpuMs] = [performance.now(), cpuMs()];
     for (const hook of hooks) hook.enable();
     try {
-      await topLevel.runInAsyncScope(() => import(pathToFileURL(resolve(root, file)).href));
+      if (Date.now() > untilMs && isDeferrable(file))
+        void topLevel.runInAsyncScope(() => test(file, { skip: outOfTime }));
+      else await topLevel.runInAsyncScope(() => import(pathToFileURL(resolve(root, file)).href));
     } catch (error) {
       declare(`loading ${file}`, () => {
         throw error;

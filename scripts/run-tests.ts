@@ -8,6 +8,7 @@
  * - `--coverage` also reports line coverage, and writes coverage/lcov.info.
  * - `--update` makes golden tests record their actual output as the expected output.
  * - `--jobs N` sets the number of concurrent test processes.
+ * - `--until TIME`, in seconds since 1970, starts no deferrable file after that time, and lists those that are left.
  */
 
 import { spawnSync } from "node:child_process";
@@ -29,7 +30,7 @@ import {
 
 const root = resolve(import.meta.dirname, "..");
 const usage =
-  "usage: npm test -- [--integration] [--drills] [--coverage] [--update] [--jobs N] [NAME | PATH]…";
+  "usage: npm test -- [--integration] [--drills] [--coverage] [--update] [--jobs N] [--until TIME] [NAME | PATH]…";
 /** One more than the number of cores, because tests of clusters often wait. The upper limit bounds memory use. */
 const jobsDefault = Math.min(availableParallelism() + 1, 6);
 /** The timeout of a test that sets none. */
@@ -54,14 +55,14 @@ function selectFiles(targets: readonly string[], isIntegration: boolean, isDrill
  * The source of a module that runs the test files of one process. V8 rejects code that was compiled with other flags, so the module
  * resets them once the heap is sized. It then shares one compile cache with the hundreds of processes that tests start.
  */
-function moduleOf(files: readonly string[]): string {
+function moduleOf(files: readonly string[], untilMs: number): string {
   const runner = new URL("./run-test-files.ts", import.meta.url).href;
   return `for (const flag of ${JSON.stringify(heapFlags)})
   process.getBuiltinModule("node:v8").setFlagsFromString(flag.replace(/=.*/, "=0"));
 process.env.NODE_COMPILE_CACHE = ${JSON.stringify(compileCache)};
 process.getBuiltinModule("node:module").enableCompileCache();
 const { runTestFiles } = await import(${JSON.stringify(runner)});
-await runTestFiles(${JSON.stringify(files)});
+await runTestFiles(${JSON.stringify(files)}, ${untilMs});
 `;
 }
 
@@ -86,17 +87,26 @@ async function run(): Promise<number> {
   const flag = { type: "boolean", default: false } as const;
   const { values, positionals } = parseArgs({
     allowPositionals: true,
-    options: { integration: flag, drills: flag, coverage: flag, update: flag, jobs: { type: "string" } },
+    options: {
+      integration: flag,
+      drills: flag,
+      coverage: flag,
+      update: flag,
+      jobs: { type: "string" },
+      until: { type: "string" },
+    },
   });
   const { drills: isDrill, coverage: hasCoverage, jobs = String(jobsDefault) } = values;
   if (!/^[1-9]\d?$/.test(jobs)) throw new Error(`--jobs ${jobs} is not a number from 1 to 99`);
+  const untilMs = 1000 * Number(values.until ?? Number.POSITIVE_INFINITY);
+  if (!(untilMs > 0)) throw new Error(`--until ${values.until} is not a time in seconds since 1970`);
   const files = selectFiles(positionals, values.integration, isDrill);
   const folder = mkdtempSync(join(tmpdir(), "quorate-tests-"));
   try {
     const modules = batchesOf(files).map((batch, at) => {
       // Node starts the modules in the order of their names.
       const path = join(folder, `${String(at).padStart(3, "0")}.test.mjs`);
-      writeFileSync(path, moduleOf(batch));
+      writeFileSync(path, moduleOf(batch, untilMs));
       return path;
     });
     const options = [

@@ -2,7 +2,7 @@
 
 import { Readable } from "node:stream";
 import { spec, type TestEvent } from "node:test/reporters";
-import { type FileTime, placeholderPrefix } from "./run-test-files.ts";
+import { type FileTime, outOfTime, placeholderPrefix } from "./run-test-files.ts";
 
 function formatTimes(times: readonly FileTime[]): string {
   const seconds = (ms: number): string => `${(ms / 1000).toFixed(1).padStart(7)} s`;
@@ -14,12 +14,20 @@ function formatTimes(times: readonly FileTime[]): string {
   return `\n     wall      CPU  slowest files\n${lines.join("")}\n`;
 }
 
+function formatUnrun(files: readonly string[]): string {
+  return files.length === 0
+    ? ""
+    : `Files ${outOfTime}: ${files.length}. Run them with:\nnpm run test:integration -- ${files.join(" ")}\n\n`;
+}
+
 /** A placeholder that fails is reported and counted like any test. */
 async function* withoutPlaceholders(events: AsyncIterable<TestEvent>): AsyncGenerator<TestEvent> {
   const times: FileTime[] = [];
+  const unrun: string[] = [];
   let hidden = 0;
   for await (const event of events) {
     const { type, data } = event;
+    if (type === "test:pass" && data.skip === outOfTime) unrun.push(data.name);
     if ((type === "test:start" || type === "test:pass") && data.name.startsWith(placeholderPrefix)) {
       if (type === "test:pass") hidden++;
     } else if (type !== "test:diagnostic") {
@@ -28,7 +36,8 @@ async function* withoutPlaceholders(events: AsyncIterable<TestEvent>): AsyncGene
       times.push(JSON.parse(data.message.slice(placeholderPrefix.length)) as FileTime);
     } else if (data.file === undefined && /^(?:tests|pass) \d+$/.test(data.message)) {
       const [name, count] = data.message.split(" ");
-      if (name === "tests") yield { type: "test:stdout", data: { file: "", message: formatTimes(times) } };
+      if (name === "tests")
+        yield { type: "test:stdout", data: { file: "", message: formatTimes(times) + formatUnrun(unrun) } };
       yield { type, data: { ...data, message: `${name} ${Number(count) - hidden}` } };
     } else {
       yield event;

@@ -24,6 +24,8 @@ const slowFolders = [
   ...["packaging", "serve", "sim", "quorate", "cli", "web", "recovery", "member", "deployment", "client"],
   ...["store-member", "stack-sim", "server", "store", "compatibility", "archive"],
 ];
+/** Integration tests of tools and of third-party programs. They start last, in this order, and a deadline may leave them out. */
+const deferrableFolders = ["etcd-clients", "consul", "cli", "deployment", "web", "doctor", "sim"];
 /** Top-level hooks and changes to the environment would affect the other files of a process. */
 const ownProcessPattern = /^(?:before|beforeEach|afterEach)\(|^\s*process\.env\b.* = /m;
 
@@ -32,6 +34,11 @@ const read = (file: string): string => readFileSync(resolve(root, file), "utf8")
 /** Whether the file belongs to `npm run test:integration`. */
 export function isIntegrationTest(file: string): boolean {
   return file.startsWith("tests/");
+}
+
+/** Whether `--until` may leave the file out. */
+export function isDeferrable(file: string): boolean {
+  return deferrableFolders.some((folder) => file.startsWith(`tests/${folder}/`));
 }
 
 /** The test files below a folder, or the file itself. */
@@ -91,6 +98,8 @@ export function batchesOf(files: readonly string[]): string[][] {
       ...alone.map((file) => [file]),
     ];
     const rank = slowFolders.indexOf(folder.split("/")[1] ?? "");
+    const late = deferrableFolders.findIndex((name) => folder === `tests/${name}`);
+    if (late >= 0) return groups.map((batch) => ({ batch, order: 2000 + late }));
     // Folders take turns, which runs tests that compute beside tests that wait.
     return groups.map((batch, index) => ({ batch, order: rank < 0 ? 1000 : rank + 2 * index }));
   });

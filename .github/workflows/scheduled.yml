@@ -30,6 +30,8 @@ jobs:
       # The checkout belongs to the runner's user, and the container runs as root.
       - run: git config --global --add safe.directory '*'
       - run: .ci/run npm run test:drills
+      - run: .ci/run npm run test:integration
+        if: ${{ !cancelled() }}
       - run: .ci/run npm run test:releases -- --all
         if: ${{ !cancelled() }}
 
