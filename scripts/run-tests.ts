@@ -99,7 +99,8 @@ async function run(): Promise<number> {
   const { drills: isDrill, coverage: hasCoverage, jobs = String(jobsDefault) } = values;
   if (!/^[1-9]\d?$/.test(jobs)) throw new Error(`--jobs ${jobs} is not a number from 1 to 99`);
   const untilMs = 1000 * Number(values.until ?? Number.POSITIVE_INFINITY);
-  if (!(untilMs > 0)) throw new Error(`--until ${values.until} is not a time in seconds since 1970`);
+  // A small number is a duration, given by mistake.
+  if (!(untilMs >= 1e12)) throw new Error(`--until ${values.until} is not a time in seconds since 1970`);
   const files = selectFiles(positionals, values.integration, isDrill);
   const folder = mkdtempSync(join(tmpdir(), "quorate-tests-"));
   try {

@@ -25,7 +25,7 @@ const slowFolders = [
   ...["store-member", "stack-sim", "server", "store", "compatibility", "archive"],
 ];
 /** Integration tests of tools and of third-party programs. They start last, in this order, and a deadline may leave them out. */
-const deferrableFolders = ["etcd-clients", "consul", "cli", "deployment", "web", "doctor", "sim"];
+const deferrableFolders = ["etcd-clients", "cli", "deployment", "web", "doctor", "sim"];
 /** Top-level hooks and changes to the environment would affect the other files of a process. */
 const ownProcessPattern = /^(?:before|beforeEach|afterEach)\(|^\s*process\.env\b.* = /m;
 
@@ -36,9 +36,12 @@ export function isIntegrationTest(file: string): boolean {
   return file.startsWith("tests/");
 }
 
-/** Whether `--until` may leave the file out. */
+/** Whether `--until` may leave the file out. The guard against foreign web pages always runs. */
 export function isDeferrable(file: string): boolean {
-  return deferrableFolders.some((folder) => file.startsWith(`tests/${folder}/`));
+  return (
+    file !== "tests/web/foreign-page.test.ts" &&
+    deferrableFolders.some((folder) => file.startsWith(`tests/${folder}/`))
+  );
 }
 
 /** The test files below a folder, or the file itself. */

@@ -57,6 +57,19 @@ test("the summary counts only real tests, and follows the files' times", (contex
   assert.doesNotMatch(stdout, /test runner/);
 });
 
+test("after the deadline, deferrable files are listed, and the others still run", (context) => {
+  const { status, stdout } = run(
+    context,
+    [passing],
+    "--until",
+    "1000000000",
+    join(root, "tests/sim/lab.test.ts"),
+  );
+  assert.equal(status, 0);
+  assert.match(stdout, /test:integration -- tests\/sim\/lab\.test\.ts\n.*ℹ pass 1\n.*ℹ skipped 1\n/s);
+  assert.match(run(context, [passing], "--until", "1560").stderr, /is not a time in seconds since 1970/);
+});
+
 test("a file that cannot be loaded fails the run, and the next file still runs", (context) => {
   const { status, stdout } = run(context, ['throw new Error("broken");', passing]);
   assert.equal(status, 1);
