@@ -77,6 +77,14 @@ test("a partition whose sides resolve the name to themselves is safe by default,
   assert.equal(explore({ ...bounds, events: 0 }).splits.length, 1);
 });
 
+test("a voter that returns keeps waiting while the name lists only a node without data", () => {
+  const given = ["partition A-B", "list C", "wipe C", "crash A"];
+  assert.deepEqual(
+    explore({ layout: "Acb", given, events: 1, staleMs: 0, except: /^(?!restart A)/ }).splits,
+    [],
+  );
+});
+
 test("responses that are 30 s old are safe only if the evicted side gets the next one", () => {
   const bounds = { ...assumed, layout: "Ab", given: evictedLate, staleMs: 30_000 };
   assert.deepEqual(explore({ ...bounds, events: 0 }).splits, []);

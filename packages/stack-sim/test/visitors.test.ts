@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { infrastructureOf } from "@quorate/testkit/testbed";
 import type { Deployment } from "../src/operators/orchestrator/deployment.ts";
 import type { Pod } from "../src/operators/orchestrator/pod.ts";
 import { simulate } from "./simulated-deployment.ts";
@@ -125,6 +126,7 @@ test("a killed job that was listed beside a single replica costs a recovery, and
     await deployment.start(1);
     await deployment.settle();
     deployment.beginOutage();
+    infrastructureOf(deployment.round.testbed).closeConnectionsAtDeath();
     deployment.kill(deployment.pods[1] ?? assert.fail());
     await deployment.settle();
     await deployment.verify();

@@ -96,7 +96,11 @@ export class Tenure {
     const isNamed = listing.addresses.some(isOurs);
     // A member that was given up resumes once the name has listed it for the grace period.
     const isListed = isNamed && !listing.addresses.some((one) => view.givenUp.has(one) && isSilent(one));
-    const lost = this.findAwaited(view, isNamed).filter(isSilent);
+    // A successor stops only for a listed member that it has given up. A node without data may be its client.
+    const isMemberNamed = listing.addresses.some(
+      (one) => isOurs(one) && (view.self.includes(one) || view.linked.includes(one)),
+    );
+    const lost = this.findAwaited(view, hasLapsed ? isMemberNamed : isNamed).filter(isSilent);
     const { waited } = this;
     const hasRival = hasLapsed && [...(contacts?.values() ?? [])].includes("rival");
     for (const address of waited.keys())
@@ -115,10 +119,7 @@ export class Tenure {
       this.listedUntilMs = never;
       waited.clear();
     }
-    // A successor stops only for a listed member that it has given up. A node without data may be its client.
-    const mayResume =
-      !this.wasOmitted &&
-      listing.addresses.some((one) => isOurs(one) && (view.self.includes(one) || view.linked.includes(one)));
+    const mayResume = !this.wasOmitted && isMemberNamed;
     if (isListed && hasLapsed && mayResume) {
       const passedMs = this.listedAtMs === never ? 0 : Math.max(0, listing.atMs - this.listedAtMs);
       if (passedMs > 2 * stepMs) waited.clear();
