@@ -391,17 +391,30 @@ scenario("a side that has been given up admits no member", async (deployment, [a
 });
 
 scenario(
-  "a visitor that is killed before an outage of the name server stops nothing",
+  "by default, a visitor that is killed before an outage of the name server stops nothing",
   async (deployment, pods) => {
     const visitor = deployment.launch();
     deployment.unlist([visitor]);
     await deployment.untilReady([visitor]);
     deployment.kill(visitor);
     deployment.dns.respond = () => "failure";
-    await deployment.round.sleep(graceMs);
+    await deployment.round.sleep(35_000);
     assert.deepEqual(pods.map(isUnavailable), [false, false, false]);
   },
+  { recoverAfterMs: undefined },
 );
+
+scenario("an evicted majority awaits a standby that it has never seen listed", async (deployment, pods) => {
+  deployment.dns.respond = (pod, records) => (pods.includes(pod) ? "failure" : records);
+  const late = deployment.launch();
+  const list = deployment.unlist([late]);
+  await deployment.untilReady([late]);
+  deployment.partition(pods);
+  list();
+  deployment.unlist(pods);
+  await assertWork(deployment, [late], "survivor");
+  assert.deepEqual(pods.map(isUnavailable), [true, true, true]);
+});
 
 scenario("silence alone stops no majority, and begins no successor", async (deployment, [a, b, c]) => {
   deployment.partition([c]);

@@ -39,9 +39,8 @@ type Roll = {
   readonly terms: Terms | undefined;
   readonly left: ReadonlySet<string>;
   readonly givenUp: Set<string>;
-  /** The addresses of the members on record, past and present, and of those that have only been visitors. */
+  /** The addresses of the members on record, past and present. */
   readonly known: ReadonlySet<string>;
-  readonly visitors: ReadonlySet<string>;
 };
 
 export class MajorityWatch {
@@ -275,7 +274,7 @@ export class MajorityWatch {
   private renew(poll?: Pick<TenureView, "atMs" | "listing" | "contacts">): void {
     const { engine, discovery, self } = this.deps;
     const { clock, transport, conditions, node } = engine;
-    const { members, left, givenUp, known, visitors } = this.roll;
+    const { members, left, givenUp, known } = this.roll;
     const { hasLeader } = this;
     const nowMs = clock.now();
     if (nowMs - this.checkedAtMs > this.stepMs) this.trustsLinksAtMs = nowMs + this.stepMs;
@@ -304,9 +303,7 @@ export class MajorityWatch {
     const areAllMembers =
       engine.replica.roster.autopilot?.hasClients !== true && !this.tenure.hasLapsed(atMs);
     const isExcused = (address: string): boolean =>
-      left.has(address) ||
-      (visitors.has(address) && !discovery.wasListed(address) && !this.tenure.hasLapsed(atMs)) ||
-      (areAllMembers && !known.has(address));
+      left.has(address) || (areAllMembers && !known.has(address));
     this.hasServed ||= nowMs < this.tenure.untilMs;
     this.lost = this.tenure
       .observe({
@@ -398,7 +395,6 @@ export class MajorityWatch {
       ...{ version, members, left: leaversOf(roster) },
       terms: roster.autopilot?.isPaused === true ? undefined : termsOf(members),
       known: new Set(history.flatMap((one) => addressesOf(one.members))),
-      visitors: visitorsIn(history),
       givenUp: givenUpIn(this.continuedAtMs === null ? [] : history),
     };
     return this.cachedRoll;
@@ -413,21 +409,6 @@ function givenUpIn(history: readonly ConfigVersion[]): Set<string> {
       for (const one of addressesOf(history[at - 1]?.members ?? [])) addresses.add(one);
     for (const one of addressesOf(members)) addresses.delete(one);
   }
-  return addresses;
-}
-
-/** The addresses whose latest member was a standby that the name has never listed. */
-function visitorsIn(history: readonly ConfigVersion[]): ReadonlySet<string> {
-  const addresses = new Set<string>();
-  for (const { members, config } of history)
-    for (const {
-      id,
-      placement,
-      addresses: [address = ""],
-    } of members) {
-      if (placement?.isListed !== true && config.learners.includes(id)) addresses.add(address);
-      else addresses.delete(address);
-    }
   return addresses;
 }
 

@@ -168,6 +168,7 @@ export class Deployment {
     round.note(`closing ${namesOf(pods)}`);
     const stopOne = async (pod: Pod): Promise<void> => {
       const ended = new AbortController();
+      this.exitedAtMs.delete(pod.name);
       const outcome = await Promise.race([pod.close(), pause(round.testbed.clock, graceMs, ended.signal)]);
       ended.abort();
       if (outcome === undefined && graceMs < 30_000) return this.kill(pod);
@@ -251,7 +252,6 @@ export class Deployment {
 
   private create(name: string, isTemporary: boolean, application?: Application): Pod {
     const { round, recoverAfterMs } = this;
-    this.exitedAtMs.delete(name);
     const lookUp = (asking: Pod) => this.dns.lookUp(asking, this.dnsLagMs);
     const pod = new Pod(round, name, this.expect, this.hasArchive, isTemporary, {
       application,
@@ -262,11 +262,13 @@ export class Deployment {
     return pod;
   }
 
-  /** A member that has exited stays listed for a minute. */
+  /** A member that has exited stays listed for a minute, also if its next process is killed before it reports back. */
   private mayRestart(name: string): boolean {
     const atMs = this.exitedAtMs.get(name);
     return (
-      atMs !== undefined && this.round.nowMs < Math.max(atMs, this.work.faultUntilMs) + 60_000 + settleMsMax
+      atMs !== undefined &&
+      !this.pods.some((pod) => pod.name === name && pod.application.isAlive()) &&
+      this.round.nowMs < Math.max(atMs, this.work.faultUntilMs) + 60_000 + settleMsMax
     );
   }
 
