@@ -89,6 +89,20 @@ test("when two of three replicas throw, the third continues, and they stay liste
   assert.equal(directories().length, 3);
 });
 
+for (const [how, ending, isKept] of [
+  ["throws", 'throw new Error("a bug")', true],
+  ["exits with 0", "process.exit(0)", false],
+] as const)
+  test(`the last replica ${isKept ? "keeps" : "removes"} its data if it ${how} after close()`, async (context) => {
+    const { start, spawn, folder } = await makeDeployment(context, 1);
+    await end(spawn([0], `cluster.close().then(() => { ${ending} })`));
+    assert.equal(
+      readdirSync(folder).filter((name) => /^quorate-(?:replica|closed)/.test(name)).length,
+      +isKept,
+    );
+    assert.equal((await (await start(0)).get("kept"))?.text(), isKept ? "yes" : undefined);
+  });
+
 test("after a full stop, a restart frees the locks of the crashed process, and keeps its other keys", async (context) => {
   const { start, spawn } = await makeDeployment(context, 1);
   const ending = `cluster.put("expiring", "", { ttlSeconds: 600 })
@@ -207,6 +221,15 @@ test(
     assert.equal((await client.get("next"))?.text(), "yes");
   },
 );
+
+test("a client's lock ends before replicas that start empty can grant it again", async (context) => {
+  const { start } = await makeDeployment(context, 1);
+  const [app, client] = [await start(0), await start(0, { clientOnly: true })];
+  const lock = await client.lock("migration", { ttlSeconds: 3600 });
+  await app.close();
+  await (await start(0)).lock("migration", { waitMs: 0 });
+  assert.equal(lock.signal.aborted, true);
+});
 
 test("join() names the remedy for an unusable temporary folder, and for wrong options", async (context) => {
   const { start } = await makeDeployment(context, 1);

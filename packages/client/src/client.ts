@@ -109,7 +109,8 @@ export class Client implements AsyncDisposable {
 
   /** See `Coordinator.noteOrigin`. @internal */
   static noteOrigin(client: Client, atMs: number, hasData: boolean): void {
-    client.coordinator.noteOrigin(atMs, hasData);
+    if (client.coordinator.noteOrigin(atMs, hasData) && !hasData)
+      Client.loseLeases(client, "its store was lost, and the replicas have started with an empty one");
   }
 
   /** Ends all that a client holds, without waiting for the TTLs. @internal */

@@ -96,6 +96,18 @@ test("resumed data survive wrong options, and are dropped after repeated failure
   assert.equal((await start(folder)).isBorrowed, false);
 });
 
+test("a temporary directory of format 1 is found, with its member's name and holds", async (context) => {
+  const folder = scratch(context);
+  const path = join(folder, "quorate-replica-b8bd9d114277ea7e-0");
+  fs.cpSync(join(import.meta.dirname, "fixtures/replica-format-1"), path, { recursive: true });
+  fs.chmodSync(path, 0o700);
+  const directory = new ResumableDirectory({ folder, key: "fixture", program: "app.js" });
+  assert.equal(directory.choose(), path);
+  assert.equal(await directory.adopt("new", assert.fail), "app-1f2e3d");
+  assert.deepEqual([directory.isResumed, directory.isBorrowed], [true, false]);
+  assert.deepEqual(directory.readHolds(), { atMs: 1_798_600_000_000, holds: [["bG9jay8x", 7]] });
+});
+
 test("a neighbor removes a directory an hour after it has found it without an owner", async (context) => {
   const folder = scratch(context);
   const [own = "", running = "", returned = "", abandoned = ""] = [1, 2, 3, 4].map(

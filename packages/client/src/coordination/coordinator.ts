@@ -72,12 +72,16 @@ export class Coordinator {
     this.replica = coordination.replica;
   }
 
-  /** Notes when the store has begun. An empty one has lost nothing that a client would miss, unless that has known another. */
-  noteOrigin(atMs: number, hasData: boolean): void {
-    if (atMs === this.originAtMs) return;
-    if (hasData || this.originAtMs !== null)
-      this.lostUntilMs = Math.max(this.lostUntilMs, Math.min(atMs, this.wallMs()));
+  /**
+   * Notes when the store has begun. An empty one has lost nothing that a client would miss, unless that has known another. Returns whether
+   * it has.
+   */
+  noteOrigin(atMs: number, hasData: boolean): boolean {
+    if (atMs === this.originAtMs) return false;
+    const isChange = this.originAtMs !== null;
+    if (hasData || isChange) this.lostUntilMs = Math.max(this.lostUntilMs, Math.min(atMs, this.wallMs()));
     this.originAtMs = atMs;
+    return isChange;
   }
 
   /** Milliseconds since 1970. */

@@ -5,7 +5,7 @@
 import * as fs from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { DataPaths } from "@quorate/storage";
-import { isPrivate, namesIn, resumablePrefix, vacantName } from "./resumable-directory.ts";
+import { closedPrefix, isPrivate, namesIn, resumablePrefix, vacantName } from "./resumable-directory.ts";
 import { SharedDirectory } from "./shared-directory.ts";
 import { randomPrefix } from "./temporary-directory.ts";
 
@@ -23,7 +23,8 @@ export async function removeAbandoned(own: string): Promise<void> {
     const path = join(dirname(own), name);
     const vacantMark = join(path, vacantName);
     const isRandom = name.startsWith(randomPrefix);
-    if (path === own || !(isRandom || name.startsWith(resumablePrefix)) || !isPrivate(path)) continue;
+    const isTemporary = isRandom || name.startsWith(resumablePrefix) || name.startsWith(closedPrefix);
+    if (path === own || !isTemporary || !isPrivate(path)) continue;
     const other = new SharedDirectory(path);
     try {
       const isDue = (): boolean =>

@@ -15,6 +15,8 @@ const pingEveryMs = 1000;
 /** A member is given up after this many pings during which it was silent or had no quorum. */
 const badPingsMax = 3;
 const retryMs = 200;
+/** Dials to silent addresses take longer than founders wait, so a search that lasts this long is reported before it ends. */
+const searchMsMax = 2000;
 
 export class ClientRole {
   /** Peer addresses, in the order in which they are tried. */
@@ -54,32 +56,42 @@ export class ClientRole {
     this.isRunning = true;
     while (!signal.aborted) {
       let wasServed = false;
+      const cancelReport = this.clock.setTimer(() => signal.aborted || this.reportUnserved(), searchMsMax);
       for (const address of this.members) {
         const socket = await openTunnel(address);
-        if (signal.aborted) return void socket?.destroy();
-        wasServed = socket !== null && (await this.follow(socket, address));
+        if (signal.aborted) {
+          socket?.destroy();
+          break;
+        }
+        wasServed = socket !== null && (await this.follow(socket, address, cancelReport));
         if (!wasServed) continue;
         this.members = [...this.members.filter((other) => other !== address), address];
         break;
       }
+      cancelReport();
       if (wasServed || signal.aborted) continue;
-      this.onStatus(
-        withoutMember(
-          "this replica holds no data, and no member responds. If that lasts for minutes, and they are not only cut off, stop all replicas and then start them",
-        ),
-      );
+      this.reportUnserved();
       this.wake(null);
       await pause(this.clock, retryMs, signal);
     }
   }
 
+  private reportUnserved(): void {
+    this.onStatus(
+      withoutMember(
+        "this replica holds no data, and no member responds. If that lasts for minutes, and they are not only cut off, stop all replicas and then start them",
+      ),
+    );
+  }
+
   /** Resolves when the tunnel has ended, to whether the member has accepted it. */
-  private async follow(socket: Socket, address: string): Promise<boolean> {
+  private async follow(socket: Socket, address: string, onAccepted: () => void): Promise<boolean> {
     let status = null as ClusterStatus | null;
     let wasAccepted = false;
     let wasAvailable = false;
     const onNote = (note: Note): void => {
       wasAccepted ||= note.isDismissed !== true;
+      if (wasAccepted) onAccepted();
       this.members = note.members ?? this.members;
       if (note.isInvited === true && this.acceptsInvitations) this.wake(address);
       if (note.status === undefined) return;

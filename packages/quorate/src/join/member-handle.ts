@@ -5,6 +5,7 @@
 import { Worker } from "node:worker_threads";
 import { systemClock } from "@quorate/foundation/system-clock";
 import type { ServerLog } from "@quorate/server";
+import { keepUntilExit } from "./closed-copy.ts";
 import { type ClusterStatus, withoutMember } from "./cluster-status.ts";
 import { JoinError, type JoinErrorCode } from "./join-error.ts";
 import { HoldRecorder } from "./left-holds.ts";
@@ -78,6 +79,7 @@ export class MemberHandle {
         else if (message.kind === "health") this.noteStatus(message.status);
         else if (message.kind === "kept-vote") this.handoverFailure = message.message;
         else if (message.kind === "unsaved") this.unsaved = message;
+        else if (message.kind === "closed") keepUntilExit(message.dataDir, message.closedDir);
         else if (message.kind === "left") this.left = message;
         else this.channel.receive(message);
       }

@@ -8,7 +8,7 @@ import { systemClock } from "@quorate/foundation/system-clock";
 export type ExitTask = {
   begin(): void;
   /** Blocks for at most this long. */
-  finish(timeoutMs: number): void;
+  finish(timeoutMs: number, exitCode: number): void;
 };
 
 const exitTimeoutMs = 5000;
@@ -23,12 +23,12 @@ export function atExit(task: ExitTask): () => void {
 }
 
 /** All begin first, because members in one process may wait for each other. */
-function runTasks(): void {
+function runTasks(exitCode: number): void {
   const endMs = systemClock.now() + exitTimeoutMs;
   for (const task of tasks) task.begin();
   for (const task of tasks) {
     try {
-      task.finish(Math.max(0, endMs - systemClock.now()));
+      task.finish(Math.max(0, endMs - systemClock.now()), exitCode);
     } catch {
       // An exception would change the exit code, and skip the application's listeners.
     }

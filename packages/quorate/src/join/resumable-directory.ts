@@ -14,10 +14,12 @@ import type { LeftHolds, Place } from "./messages.ts";
 import { removeTree, unusableFolder, uselessDataCodes } from "./temporary-directory.ts";
 
 export const resumablePrefix = "quorate-replica-";
+/** The start of the name of a directory that is about to be deleted. */
+export const closedPrefix = "quorate-closed-";
 /** A neighbor creates this file when it finds no owner, and the next owner removes it. */
 export const vacantName = "vacant";
 
-/** The file `replica.json`. Only the owner writes it. */
+/** The file `replica.json`, format 1. Only the owner writes it. */
 type OwnerRecord = {
   readonly name: string;
   /** The program that has created the data. */
@@ -159,7 +161,7 @@ export class ResumableDirectory {
   }
 
   private save(failures: number): void {
-    this.write(recordName, { ...this.record, failures });
+    this.write(recordName, { format: 1, ...this.record, failures });
   }
 
   /** Writes in place and with padding, so that the record can also be written on a full disk. */

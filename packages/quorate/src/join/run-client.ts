@@ -39,7 +39,7 @@ export async function runClient(
       kind: "health",
       status: status.members.length > 0 ? status : { ...status, message: unserved },
     });
-  const lapse = new HoldLapse(systemClock, publish);
+  const lapse = new HoldLapse(systemClock, publish, data.settings.archive === undefined);
   const role = new ClientRole(router, systemClock, (status) => {
     lapse.note(status);
     publish(status);

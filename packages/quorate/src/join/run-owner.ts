@@ -97,13 +97,23 @@ export async function runOwner(context: OwnerContext, directory: SharedDirectory
     if (run.uploadFailure !== null) Atomics.store(context.ended, 1, 1);
     if (isTemporary && run.uploadFailure !== null && !run.hadGuests)
       outbox.send({ kind: "unsaved", dataDir, message: run.uploadFailure });
-    else if (
-      resumable !== null &&
-      !(isNeeded(context, resumable, failure !== null) && (await resumable.hasData()))
-    )
-      // A neighbor removes what is left.
-      await directory.remove().catch(() => undefined);
+    // A neighbor removes what is left.
+    else if (resumable !== null)
+      await leaveDirectory(context, resumable, directory, failure !== null).catch(() => undefined);
   }
+}
+
+async function leaveDirectory(
+  context: OwnerContext,
+  resumable: ResumableDirectory,
+  directory: SharedDirectory,
+  hasFailed: boolean,
+): Promise<void> {
+  const hasData = await resumable.hasData();
+  if (hasData && isNeeded(context, resumable, hasFailed)) return;
+  if (!(hasData && run.wasReady && run.hasVote)) return directory.remove();
+  // It may be the last copy, which a crash of this process must not lose.
+  context.outbox.send({ kind: "closed", dataDir: directory.dataDir, closedDir: await directory.moveAway() });
 }
 
 /** Whether a later process should find the data. */

@@ -9,7 +9,7 @@ import * as fs from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
 import { dirname, join } from "node:path";
 import { DataPaths, DiskError, type DiskLock, NodeDisk } from "@quorate/storage";
-import { resumablePrefix } from "./resumable-directory.ts";
+import { closedPrefix } from "./resumable-directory.ts";
 
 /** A socket's path is limited to about this length on every system. */
 const socketPathBytesMax = 100;
@@ -77,15 +77,20 @@ export class SharedDirectory {
     await lock?.release();
   }
 
-  /** Releases and deletes a temporary directory. It is renamed under the lock, so that no successor finds a part of it. */
+  /** Releases and deletes a temporary directory. It is moved first, so that no successor finds a part of it. */
   async remove(): Promise<void> {
-    const doomed = join(dirname(this.dataDir), `${resumablePrefix}removed-${randomBytes(6).toString("hex")}`);
+    await fs.promises.rm(await this.moveAway(), { recursive: true, force: true, maxRetries: 3 });
+  }
+
+  /** Renames a temporary directory under its lock, and releases it. Resolves to the new path. */
+  async moveAway(): Promise<string> {
+    const closedDir = join(dirname(this.dataDir), closedPrefix + randomBytes(6).toString("hex"));
     this.closeSocket();
     // Windows cannot rename a directory that has open files.
     if (process.platform === "win32") await this.release();
-    fs.renameSync(this.dataDir, doomed);
+    fs.renameSync(this.dataDir, closedDir);
     await this.release();
-    await fs.promises.rm(doomed, { recursive: true, force: true, maxRetries: 3 });
+    return closedDir;
   }
 
   private path(): string {
