@@ -416,6 +416,19 @@ scenario("an evicted majority awaits a standby that it has never seen listed", a
   assert.deepEqual(pods.map(isUnavailable), [true, true, true]);
 });
 
+scenario("a voter that is lost before the name has listed it is given up", async (deployment, [a, b, c]) => {
+  await deployment.round.sleep(2000);
+  await deployment.stop([b, c]);
+  const { respond } = deployment.dns;
+  deployment.dns.respond = () => [a.address];
+  await deployment.start(2);
+  await deployment.stop([a]);
+  deployment.kill(deployment.pods.find(({ member }) => member?.isLeader) ?? assert.fail());
+  deployment.dns.respond = respond;
+  await assertWork(deployment, deployment.pods, "survivor");
+  assert.ok(await deployment.pods[0]?.client.get("kept"));
+});
+
 scenario("silence alone stops no majority, and begins no successor", async (deployment, [a, b, c]) => {
   deployment.partition([c]);
   await deployment.round.sleep(recoveryMs);

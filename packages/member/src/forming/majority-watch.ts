@@ -386,9 +386,12 @@ export class MajorityWatch {
     const isNamed = roster.list().some(({ placement }) => lossOf(placement, names) === "name");
     const members = roster.list().map((one) => {
       const loss = lossOf(one.placement, names);
-      // A standby that the name has never listed serves only within the tenure of the voters.
+      // A member that the name has not listed yet is bound by what the cluster knows of the name, and a standby by the voters' tenure.
       const isCovered =
-        isNamed && one.placement?.names === names && version?.config.learners.includes(one.id) === true;
+        names !== undefined &&
+        one.placement?.names === names &&
+        (roster.autopilot?.listedBy === names ||
+          (isNamed && version?.config.learners.includes(one.id) === true));
       return { ...one, loss: loss === "address" && isCovered ? "name" : loss } as const;
     });
     this.cachedRoll = {
