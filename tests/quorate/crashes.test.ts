@@ -114,6 +114,17 @@ test("after a full stop, a restart frees the locks of the crashed process, and k
   assert.ok(await next.get("expiring"));
 });
 
+test("after a full stop, a schedule does not wait for the crashed process's run", async (context) => {
+  const { start, spawn } = await makeDeployment(context, 1);
+  await end(spawn([0], 'cluster.schedule("job", "* * * * * *", () => process.exit(), { ttlSeconds: 600 })'));
+  let hasRun = false;
+  (await start(0)).schedule("job", "* * * * * *", () => void (hasRun = true), {
+    ttlSeconds: 600,
+    onError() {},
+  });
+  await until(() => hasRun);
+});
+
 test(
   "a restart beside a cluster that has kept running leaves the crashed process's locks to their TTL",
   drill,

@@ -15,6 +15,7 @@ import { Auth } from "./administration/auth.ts";
 import { Cluster } from "./administration/cluster.ts";
 import { Maintenance } from "./administration/maintenance.ts";
 import { checkOptions, type Rules, rule } from "./arguments.ts";
+import type { Holds } from "./calls/caller.ts";
 import { Caller, type CallOptions, callRules } from "./calls/caller.ts";
 import type { DuplexStream } from "./calls/connection.ts";
 import { type SessionListener, type SessionOptions, StreamSession } from "./calls/stream-session.ts";
@@ -102,9 +103,10 @@ export class Client implements AsyncDisposable {
     for (const key of [...client.caller.queueKeys]) key.noteTokenFloor(floor);
   }
 
-  /** See `Caller.onQueueKey`. @internal */
-  static onQueueKey(client: Client, listener: Caller["onQueueKey"]): void {
-    client.caller.onQueueKey = listener;
+  /** See `onHold` in embedded-client.ts. @internal */
+  static onHold({ caller, coordinator }: Client, listener: (read: () => Holds) => void): void {
+    caller.onHold = () =>
+      listener(() => ({ keys: [...caller.queueKeys], leases: coordinator.sharedLeases.ids }));
   }
 
   /** See `Coordinator.noteOrigin`. @internal */

@@ -2,6 +2,7 @@
  * A client of a member in the same process. It does not load the gRPC library. Not published.
  */
 
+import type { Holds } from "./calls/caller.ts";
 import { type Channel, ChannelConnection } from "./calls/channel-connection.ts";
 import { Client } from "./client.ts";
 import { type ClientOptions, resolveSettings } from "./settings.ts";
@@ -29,12 +30,9 @@ export function createEmbeddedClient(
   );
 }
 
-/** Calls `listener` with the keys that wait or hold in a queue, whenever the client has stored one. */
-export function onQueueKey(
-  client: Client,
-  listener: (keys: Iterable<{ readonly key: Uint8Array; readonly createRevision: number }>) => void,
-): void {
-  Client.onQueueKey(client, listener);
+/** Calls `listener` whenever the client has gained a hold, with a function that returns all that it has then. */
+export function onHold(client: Client, listener: (read: () => Holds) => void): void {
+  Client.onHold(client, listener);
 }
 
 /** What a member knows of the validity of its clients' holds. */

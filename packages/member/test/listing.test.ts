@@ -73,6 +73,7 @@ test("waits of format 1 are read, and any others begin again", async (context) =
   };
   const stored = '{"format":1,"census":[["10.0.0.2:2380",1500]],"tenure":[]}';
   assert.deepEqual(await read(stored), { census: [[addressOf(2), 1500]], tenure: [] });
+  assert.equal((await read(stored.replace("[]}", '[],"renewedAtMs":5000}')))?.renewedAtMs, 5000);
   for (const text of ["", stored.slice(0, -5), stored.replace(":1,", ":2,"), stored.replace("1500", "null")])
     assert.equal(await read(text), null);
 });

@@ -89,7 +89,13 @@ test("resumed data survive wrong options, and are dropped after repeated failure
   assert.equal(await resumptions((one) => one.noteEnd("other")), Number.POSITIVE_INFINITY);
   assert.equal(await resumptions((one) => one.noteOpened()), Number.POSITIVE_INFINITY);
   assert.equal(await resumptions(() => undefined), 12);
-  assert.equal(await resumptions((one) => one.noteEnd("disk-full")), 3);
+  assert.equal(await resumptions((one) => one.noteEnd("disk-full")), Number.POSITIVE_INFINITY);
+  assert.equal(await resumptions((one) => one.noteEnd("io-error")), Number.POSITIVE_INFINITY);
+  const failWhenOpen = (one: ResumableDirectory): void => {
+    one.noteOpened();
+    one.noteEnd("other");
+  };
+  assert.equal(await resumptions(failWhenOpen), 3);
   assert.equal(await resumptions((one) => one.noteEnd("newer-format")), 1);
   assert.equal(await resumptions(({ path }) => fs.writeFileSync(join(path, "archive-recovery"), "")), 1);
   assert.equal((await start(folder, {}, "migrate.js")).isBorrowed, true);

@@ -188,11 +188,12 @@ for (const lost of [1, 2])
   );
 
 scenario(
-  "without a recovery, one resumed directory does not block a new cluster",
+  "without a recovery, the only copy is kept until its directory is deleted",
   async (deployment, pods) => {
-    const next = pods.map((pod, at) => deployment.restart(pod, at === 0));
-    await deployment.untilReady(next, 20_000);
-    assert.equal(await next[0]?.client.get("kept"), null);
+    const [first = assert.fail(), ...empty] = pods.map((pod, at) => deployment.restart(pod, at === 0));
+    await deployment.round.sleep(40_000);
+    assert.deepEqual([first.isReady, ...empty.map(({ isReady }) => isReady)], [false, false, false]);
+    await deployment.untilReady([deployment.restart(first, false), ...empty], 20_000);
   },
   { recoverAfterMs: Number.POSITIVE_INFINITY },
 );
@@ -427,6 +428,74 @@ scenario("a voter that is lost before the name has listed it is given up", async
   deployment.dns.respond = respond;
   await assertWork(deployment, deployment.pods, "survivor");
   assert.ok(await deployment.pods[0]?.client.get("kept"));
+});
+
+scenario("a majority that restarts soon does not wait for the third replica", async (deployment, pods) => {
+  await deployment.round.sleep(graceMs);
+  for (const pod of pods) deployment.crash(pod);
+  await deployment.round.sleep(1000);
+  const next = pods.slice(1).map((pod) => deployment.restart(pod, true));
+  await deployment.untilReady(next, 3000);
+  await deployment.verify();
+});
+
+scenario(
+  "an outage of the name server after a deploy without close() stops nothing",
+  async (deployment, old) => {
+    for (const pod of old) {
+      await deployment.start(1);
+      await deployment.exit(pod);
+      deployment.kill(pod);
+    }
+    await deployment.round.sleep(5000);
+    deployment.dns.respond = () => "failure";
+    await deployment.round.sleep(recoveryMs);
+    assert.deepEqual(deployment.serving.map(isUnavailable), [false, false, false]);
+  },
+);
+
+for (const fate of ["stays down", "is cut off"])
+  test(`with a list of addresses, enough restarted replicas keep their data if the last voter ${fate}`, () =>
+    simulate(async (deployment) => {
+      const machines = [1, 2, 3, 4].map((n) => deployment.round.startApplication(`machine-${n}`));
+      deployment.peers = machines.map(({ ip }) => `${ip}:2380`);
+      const pods = machines.map((machine) => deployment.launch(machine));
+      const [last = assert.fail(), ...first] = pods;
+      await deployment.untilReady(pods);
+      await last.client.put("kept", "");
+      deployment.beginOutage();
+      for (const pod of first) {
+        await deployment.exit(pod);
+        await deployment.round.sleep(700);
+      }
+      const heal = deployment.partition(fate === "is cut off" ? [last] : []);
+      // Nothing stops a side of a list, so its application does no work here.
+      last.isClosing = true;
+      if (fate === "stays down") deployment.crash(last);
+      else last.client.destroy();
+      const next = first.map((pod) => deployment.restart(pod, true));
+      await assertWork(deployment, next, "survivor", 45_000);
+      heal();
+      if (fate === "stays down") await deployment.untilReady([deployment.restart(last, true)]);
+      await deployment.round.sleep(45_000);
+      await deployment.settle();
+      assert.equal(new Set(deployment.pods.map(({ status }) => status?.leader)).size, 1);
+      assert.ok(await next[0]?.client.get("kept"));
+    }));
+
+scenario("a watch that has missed nothing continues after a full stop", async (deployment, pods) => {
+  const { revision } = await pods[0].client.put("watched", "before");
+  const next = pods.map((pod) => deployment.restart(pod, true));
+  await deployment.untilReady(next, 3000);
+  const { client } = next[0] ?? assert.fail();
+  const after = await client.put("watched", "after");
+  const first = async (startRevision: number) => {
+    for await (const event of client.watch({ key: "watched", startRevision })) return event.revision;
+    return null;
+  };
+  assert.equal(await first(revision + 1), after.revision);
+  // Only another cluster can have had this revision.
+  await assert.rejects(first(revision + 100_000), { code: "compacted" });
 });
 
 scenario("silence alone stops no majority, and begins no successor", async (deployment, [a, b, c]) => {

@@ -200,7 +200,7 @@ export class StoreMember {
     if (member.life !== null)
       member.life.tokens = {
         latest: () => store.revision,
-        raise: (revision) => this.raiseRevision(revision),
+        raise: (revision, history) => this.raiseRevision(revision, history === "keep"),
       };
   }
 
@@ -617,8 +617,13 @@ export class StoreMember {
   }
 
   /** The cluster that waits for this asks again after a failure. */
-  private async raiseRevision(revision: number): Promise<void> {
-    const command: Command = { kind: "compaction", revision, raises: true };
+  private async raiseRevision(revision: number, keepsHistory: boolean): Promise<void> {
+    const command: Command = {
+      kind: "compaction",
+      revision,
+      raises: true,
+      ...(keepsHistory && { keepsHistory }),
+    };
     await this.execute(command, { principal: systemPrincipal }).catch(() => undefined);
   }
 

@@ -26,6 +26,27 @@ test("keys, leases, watches and compactions continue above a raised revision", (
   assert.deepEqual([driver.store.compactRevision, driver.keys("a", "z")], [high + 1, ["b"]]);
 });
 
+test("after a raise that keeps the history, only a watch from a skipped revision is canceled", () => {
+  const driver = new Driver();
+  const skip: Command = { kind: "compaction", revision: high + 1000, raises: true, keepsHistory: true };
+  const from = (startRevision: number) => driver.drain(driver.watch("a", { startRevision }));
+  driver.apply(raise(high));
+  driver.put("a", "1");
+  driver.put("b");
+  driver.apply(skip);
+  assert.deepEqual([from(high + 3), from(high + 4)], [[], [`canceled ${high}`]]);
+  driver.put("a", "2");
+  const [first, second] = [`${high + 1}:put a=1`, `${high + 1001}:put a=2`];
+  assert.deepEqual(
+    [1, 3, 4, 1000, 1001].map((at) => from(high + at)),
+    [...[[first, second], [second]], ...[[`canceled ${high}`], [`canceled ${high}`], [second]]],
+  );
+  driver.compact(high + 500);
+  driver.compactFully();
+  assert.deepEqual([driver.keys("a", "z"), from(high + 1001)], [["a", "b"], [second]]);
+  assert.deepEqual([encodeCommand(skip)[1], decodeCommand(encodeCommand(skip))], [68, skip]);
+});
+
 test("a raise works in a full store, and changes nothing if it is repeated or too high", () => {
   const driver = new Driver();
   const { store } = driver;

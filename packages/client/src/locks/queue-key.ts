@@ -105,7 +105,7 @@ export class QueueKey {
   setStored(createRevision: number): void {
     this.createRevision = createRevision;
     this.storedMs = this.caller.settings.clock.now();
-    this.caller.onQueueKey(this.caller.queueKeys);
+    this.caller.onHold();
     this.planAudit();
   }
 

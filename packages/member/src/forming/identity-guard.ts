@@ -25,7 +25,7 @@ import {
 import { type Discovery, type Failure, membersAmong, type Poll } from "./discovery.ts";
 import { isRemovalProven, moveDelayMs } from "./identity-rules.ts";
 import type { Leftover } from "./leftover.ts";
-import type { MajorityWatch } from "./majority-watch.ts";
+import { hasWaited, type MajorityWatch } from "./majority-watch.ts";
 import {
   addressesPolledMax,
   type Claim,
@@ -164,11 +164,11 @@ export class IdentityGuard {
       ? Math.min(searchEveryMsMax, leaderlessMs / 10)
       : this.rivals.isAlert
         ? searchEveryMsMax
-        : routineSearchMs;
+        : Math.min(routineSearchMs, this.majority?.pollEveryMs ?? routineSearchMs);
     if (this.majority?.check(hasLeader) === true) this.isSearchUrgent = true;
     this.hasNews ||= hasLeader && this.leftover?.hadFullStop === null;
     const isWatching =
-      (this.majority?.wantsPoll === true || this.isLeftover || this.deps.life.waits !== null) &&
+      (this.majority?.wantsPoll === true || this.isLeftover || hasWaited(this.deps.life.waits)) &&
       (hasLeader || isUrgent);
     const waitMs = this.hasNews ? 0 : isWatching ? Math.min(pauseMs, watchEveryMs) : pauseMs;
     const isDue = this.isSearchUrgent || nowMs - this.searchedAtMs >= Math.max(searchAfterMs, waitMs);

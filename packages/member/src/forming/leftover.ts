@@ -1,5 +1,5 @@
 /**
- * The two harms that a resumed temporary directory could do. Where no name can show that the other members are gone, it would keep new
+ * The two harms that a resumed temporary directory could do. Where no survivor may continue, as beside an archive, it would keep new
  * replicas from founding a cluster for ever. And another cluster may have issued higher tokens since it was last used.
  */
 
@@ -45,7 +45,7 @@ export class Leftover {
       foundingTimeOf(roster.incarnation) !== null &&
       roster.list().every(({ placement }) => placement?.names !== undefined);
     if (this.hadFullStop === true && canRaise && tokens !== null && tokens.latest() < this.startedAtUs)
-      await tokens.raise(Math.floor(this.wallNow()) * 1000);
+      await tokens.raise(Math.floor(this.wallNow()) * 1000, "keep");
     this.isStarting = false;
   }
 
@@ -56,6 +56,8 @@ export class Leftover {
     const nodes = [...statuses.values()];
     const blocks =
       !isRecovering &&
+      // That setting prefers an outage to a loss.
+      timing.recoverAfterMs !== Number.POSITIVE_INFINITY &&
       expect > 0 &&
       nodes.every((one) => (one.stage === "member" ? one.isLeftover === true : !one.hasSeenCluster)) &&
       new Set(nodes.map(({ node }) => node.id)).size + 1 >= expect &&

@@ -72,6 +72,8 @@ export class MajorityWatch {
     this.deps = deps;
     this.stepMs = deps.graceMs / 7;
     this.tenure = new Tenure(deps.graceMs, deps.life.waits?.tenure);
+    const ageMs = deps.wallNow() - (deps.life.waits?.renewedAtMs ?? Number.NEGATIVE_INFINITY);
+    if (ageMs >= 0) this.tenure.inheritedAtMs = nowMs - ageMs;
     this.census = new Census(deps.life.waits?.census);
     this.tenure.adopt(deps.life.firstTenureUntilMs);
     [this.startedAtMs, this.checkedAtMs, this.leaderAtMs, this.leaderlessAtMs] = [nowMs, nowMs, nowMs, nowMs];
@@ -85,10 +87,18 @@ export class MajorityWatch {
     return Math.max(0, Math.floor(this.tenure.untilMs - this.deps.engine.clock.now()));
   }
 
-  /** What a restart must not set back; null if this member waits for nothing. */
+  /** What a restart must not set back; null if there is nothing. */
   get waits(): Waits | null {
     const [census, tenure] = [[...this.census.waited], [...this.tenure.waited]];
-    return [...census, ...tenure].some(([, ms]) => ms > 0) ? { census, tenure } : null;
+    const ageMs = this.deps.engine.clock.now() - this.tenure.bequestAtMs;
+    if (this.isBound && ageMs < this.deps.graceMs)
+      return { census, tenure, renewedAtMs: 1000 * Math.floor((this.deps.wallNow() - ageMs) / 1000) };
+    return hasWaited({ census, tenure }) ? { census, tenure } : null;
+  }
+
+  /** The longest pause between two polls, each of which records a recent renewal. */
+  get pollEveryMs(): number {
+    return this.isNamed ? 2 * this.stepMs : Number.POSITIVE_INFINITY;
   }
 
   /** Whether the name can show that members are gone. */
@@ -191,10 +201,10 @@ export class MajorityWatch {
     const hadLapsed = tenure.hasLapsed(nowMs);
     if (hadLeader) this.renew({ atMs: poll.atMs, listing: poll.listing, contacts });
     // A successor may have served meanwhile, and have ended or stopped since.
-    const hasWaited = wasOmitted || [...tenure.waited.values()].some((ms) => ms >= graceMs - this.stepMs);
+    const wasLong = wasOmitted || [...tenure.waited.values()].some((ms) => ms >= graceMs - this.stepMs);
     const isMissing = (one: string): boolean => !self.addresses.includes(one) && contacts.get(one) !== "ours";
     const hasResumed = hadLapsed && nowMs < tenure.untilMs && roll.terms !== undefined;
-    if (hasResumed && hasWaited && addressesOf(roll.members).some(isMissing))
+    if (hasResumed && wasLong && addressesOf(roll.members).some(isMissing))
       void life.tokens?.raise(Math.floor(this.deps.wallNow()) * 1000);
     if (this.hasLeader) return null;
     // It has received nothing to continue from, and would keep the others from founding a cluster.
@@ -235,14 +245,24 @@ export class MajorityWatch {
       if (incarnation !== this.incarnation && !isRemoved && !listing.addresses.includes(address))
         responses.delete(address);
     const others = members.filter(({ id }) => id !== self.id);
-    const isDue = this.census.observe({ atMs, nowMs, listing, responses, self, members: others, ...terms });
+    const areFounders = this.areFounders(responses);
+    const responding = listing.addresses.filter(
+      (one) => self.addresses.includes(one) || "stage" in (responses.get(one) ?? {}),
+    );
+    // Without a name, no member is ever shown to be gone. A successor is then as safe as the cluster that these processes could found.
+    const evidence =
+      areFounders && !this.isBound && 2 * responding.length > listing.addresses.length
+        ? {
+            listing: { ...listing, addresses: responding },
+            members: others.map((one) => (one.loss === "address" ? { ...one, loss: "name" as const } : one)),
+          }
+        : { listing, members: others };
+    const isDue = this.census.observe({ atMs, nowMs, responses, self, ...evidence, ...terms });
     const survivors = membersAmong(responses);
     const { rank } = this;
     const { voters, votersOutgoing } = engine.node.config;
-    this.unproven = this.findUnproven(
-      others.filter(({ id }) => [...voters, ...votersOutgoing].includes(id)),
-      responses,
-    )?.name;
+    const otherVoters = others.filter(({ id }) => [...voters, ...votersOutgoing].includes(id));
+    this.unproven = areFounders ? undefined : this.findUnproven(otherVoters, responses)?.name;
     return (
       isDue &&
       this.unproven === undefined &&
@@ -251,17 +271,22 @@ export class MajorityWatch {
     );
   }
 
+  /** Whether the responding processes would found a cluster if they had no directories. */
+  private areFounders(responses: Poll["responses"]): boolean {
+    const { guard, self } = this.deps;
+    const nodes = [...responses.values()].filter((one) => "stage" in one);
+    return (
+      guard.leftover?.isStarting === true &&
+      nodes.every((one) => (one.stage === "member" ? one.isStarting === true : one.isClient !== true)) &&
+      new Set([self.id, ...nodes.map(({ node }) => node.id)]).size >= (self.placement.expect ?? 0)
+    );
+  }
+
   /** Each side of a partition may resolve the name to itself, so by default some survivor must have seen each voter's process end. */
   private findUnproven(voters: Roll["members"], responses: Poll["responses"]): MemberInfo | undefined {
     const { guard, self } = this.deps;
     const nodes = [...responses.values()].filter((one) => "stage" in one);
     const present = new Set([self.id, ...nodes.map(({ node }) => node.id)]);
-    // Without their directories, these processes would found a cluster.
-    const areFounders =
-      guard.leftover?.isStarting === true &&
-      nodes.every((one) => (one.stage === "member" ? one.isStarting === true : one.isClient !== true)) &&
-      present.size >= (self.placement.expect ?? 0);
-    if (areFounders) return undefined;
     const ended = new Set([...guard.ended, ...membersAmong(responses).flatMap((one) => one.ended ?? [])]);
     return voters.find(
       (one) =>
@@ -309,6 +334,7 @@ export class MajorityWatch {
       .observe({
         ...{ atMs, listing, contacts, isExcused, givenUp, isBound: this.isBound, isExempt: this.isExempt },
         ...{ self: self.addresses, members: addressesOf(others), linked: addressesOf(linked) },
+        exited: addressesOf(others.filter((one) => !voters.includes(one) && one.placement?.departure)),
         standbys: this.hasServed ? [] : addressesOf(others.filter((one) => !voters.includes(one))),
         hasLeader: hasLeader && voters.length > 0,
       })
@@ -402,6 +428,11 @@ export class MajorityWatch {
     };
     return this.cachedRoll;
   }
+}
+
+/** Whether a member has begun to wait for others. */
+export function hasWaited(waits: Waits | null): boolean {
+  return waits !== null && [...waits.census, ...waits.tenure].some(([, ms]) => ms > 0);
 }
 
 /** The addresses that a recovery has taken from the member list, and that no later member has had. */

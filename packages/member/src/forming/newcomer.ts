@@ -444,7 +444,8 @@ export class Newcomer {
           ? ""
           : `; several nodes have the name or address of ${double.name}, so give each its own`;
       const names = founders.map(({ name }) => name).toSorted();
-      return `found ${founders.length} of ${this.expect} founders (${names.join(", ")})${clash}${missing}`;
+      const remedy = `. A new cluster needs all of them at once: start more, or lower ${settingName("--bootstrap-expect")}`;
+      return `found ${founders.length} of ${this.expect} founders (${names.join(", ")})${clash}${missing}${clash === "" && this.deps.replica ? remedy : ""}`;
     }
     if (this.quorumForMs !== null) return `the founders are agreeing on the member list${missing}`;
     const responding = named.filter((id) => id !== null).length;

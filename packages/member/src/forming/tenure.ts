@@ -28,6 +28,8 @@ export type TenureView = {
   readonly linked: readonly string[];
   /** After a restart: the standbys. One that the name omits is not waited for, since a deploy leaves such members behind. */
   readonly standbys?: readonly string[];
+  /** The standbys that have announced their exit. One is awaited only while the name lists it and a process may run there. */
+  readonly exited?: readonly string[];
   /** Whether no replica is expected at an address, for example because its member has left in order. */
   readonly isExcused: (address: string) => boolean;
   /** The members of the clusters that this one has succeeded. */
@@ -52,6 +54,8 @@ export class Tenure {
   private listedAtMs = never;
   private renewedAtMs = never;
   private listingAtMs = never;
+  /** The last renewal by an earlier process. */
+  inheritedAtMs = never;
   /** Whether the name omits this side now, and whether it has since the last renewal. */
   isOmitted = false;
   wasOmitted = false;
@@ -66,6 +70,11 @@ export class Tenure {
   /** The member serves only before this time. */
   get untilMs(): number {
     return Math.max(this.listedUntilMs, this.contactUntilMs);
+  }
+
+  /** The renewal that a later process may count on. */
+  get bequestAtMs(): number {
+    return this.wasOmitted ? never : Math.max(this.renewedAtMs, this.inheritedAtMs);
   }
 
   /** Whether a successor may have begun, so that only a poll renews the tenure. */
@@ -89,6 +98,8 @@ export class Tenure {
       (!hasLapsed && view.linked.includes(address));
     const isSilent = (address: string): boolean => {
       const contact = contacts?.get(address);
+      const isDown = contact === "absent" || (this.omittedForMs.get(address) ?? 0) > 0;
+      if (!hasLapsed && isDown && view.exited?.includes(address) === true) return false;
       // A successor does not know a member that has joined since, which cannot recognize it without the name.
       const isMissing = contact === "absent" || (hasLapsed && contact === "other");
       return !isOurs(address) && (contact === undefined || (isMissing && members.includes(address)));
@@ -116,6 +127,7 @@ export class Tenure {
     else if (contacts !== null && listing.isComplete) {
       this.isOmitted = true;
       this.wasOmitted = true;
+      this.inheritedAtMs = never;
       this.listedUntilMs = never;
       waited.clear();
     }
@@ -132,7 +144,10 @@ export class Tenure {
       this.wasOmitted = false;
     }
     // A slow name server may leave a gap that ends the tenure, and is still too short for a successor.
-    const isUnbroken = atMs - this.renewedAtMs < 6 * stepMs;
+    // So may a restart. Replicas could have founded a cluster meanwhile, so no process may run at the other addresses.
+    const isUnbroken =
+      atMs - this.renewedAtMs < 6 * stepMs ||
+      (atMs - this.inheritedAtMs < 6 * stepMs && lost.every((one) => contacts?.get(one) === "absent"));
     const isLeftBehind = (address: string): boolean =>
       listing.isComplete && view.standbys?.includes(address) === true && !listing.addresses.includes(address);
     const hasWaited = lost.every(

@@ -50,8 +50,8 @@ export type Decision = Step & { readonly text: string };
 /** The revisions of a store, which are its fencing tokens. @internal */
 export type Tokens = {
   readonly latest: () => number;
-  /** Has the cluster continue at this revision or above. Never rejects. */
-  readonly raise: (revision: number) => Promise<void>;
+  /** Has the cluster continue at this revision or above, and by default compact its history. Never rejects. */
+  readonly raise: (revision: number, history?: "keep") => Promise<void>;
 };
 
 /** What a replica knows about the loss of its cluster's temporary members. @internal */

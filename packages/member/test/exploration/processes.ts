@@ -5,7 +5,7 @@
 
 import { Census } from "../../src/forming/census.ts";
 import type { Failure, Listing, Poll } from "../../src/forming/discovery.ts";
-import { MajorityWatch } from "../../src/forming/majority-watch.ts";
+import { hasWaited, MajorityWatch } from "../../src/forming/majority-watch.ts";
 import type { Status, StatusQuestion } from "../../src/forming/messages.ts";
 import { findShortage } from "../../src/forming/shortage.ts";
 import { nowMs, StateTable } from "./state-table.ts";
@@ -51,7 +51,7 @@ const newIds = 100;
 const horizonTicks: Readonly<Record<string, number>> = {
   ...{ startedAtMs: 0, leaderAtMs: 0, leaderlessAtMs: 0, trustsLinksAtMs: 0 },
   ...{ listedUntilMs: 1, contactUntilMs: 1, listingAtMs: 1, checkedAtMs: 2, atMs: 2, untilMs: 2 },
-  ...{ listedAtMs: 3, renewedAtMs: 6 },
+  ...{ listedAtMs: 3, renewedAtMs: 6, inheritedAtMs: 6 },
 };
 
 /** Operations take the number of a process's state, and return the next one. */
@@ -75,13 +75,25 @@ export class Processes {
     const deps = this.deps.get(key) ?? this.makeDeps(id, cluster);
     this.deps.set(key, deps);
     const waits = previous === undefined ? null : this.asMember(previous, "waits", (one) => one.waits)[1];
-    deps.life.waits = waits;
+    // The file may have the very last renewal. The wall clock stands at 0.
+    const renewedAtMs =
+      previous === undefined
+        ? Number.NEGATIVE_INFINITY
+        : this.asMember(previous, "renewal", ({ watch }) => watch["tenure"].bequestAtMs - nowMs)[1];
+    deps.life.waits = { census: [], tenure: [], ...waits, renewedAtMs };
     this.sight = blind;
     return table.add({ id, cluster, waits, watch: new MajorityWatch(deps), sight: table.constant(blind) });
   }
 
   age(state: number): number {
     return this.table.apply(state, "age", () => null, tickMs)[0];
+  }
+
+  /** The process that starts next finds the renewal in its directory older. */
+  ageWhileDown(state: number): number {
+    return this.table.apply(state, "down", (process) => {
+      if ("watch" in process) process.watch["tenure"].inheritedAtMs -= tickMs;
+    })[0];
   }
 
   /** Without a new `sight`, the previous one holds. The result is the poll that the member wants, if any. */
@@ -155,7 +167,8 @@ export class Processes {
       }
       const poll: Partial<Poll> = { atMs: nowMs, listing: this.listing(), responses };
       const verdict = watch.observe(poll as Poll, sight.hasLeader, ({ hasLeader }) => hasLeader === true);
-      member.waits = watch.waits && this.table.constant(watch.waits);
+      const { census = [], tenure = [] } = watch.waits ?? {};
+      member.waits = hasWaited({ census, tenure }) ? this.table.constant({ census, tenure }) : null;
       return verdict;
     });
   }

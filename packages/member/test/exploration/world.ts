@@ -114,7 +114,9 @@ export class World {
       else machine.cached = this.listed;
     }
     for (const node of this.nodes)
-      if (this.machine(node.letter).run !== "down") node.state = this.processes.age(node.state);
+      node.state = this.processes[this.machine(node.letter).run === "down" ? "ageWhileDown" : "age"](
+        node.state,
+      );
     for (const node of this.members()) {
       const machine = this.machine(node.letter);
       if (machine.ended === "") continue;

@@ -171,7 +171,7 @@ async function createClient(
   options: JoinOptions,
   isResumable: boolean,
 ): Promise<Client> {
-  const { applyHoldNotice, createEmbeddedClient, onQueueKey } = await import("@quorate/client/embedded");
+  const { applyHoldNotice, createEmbeddedClient, onHold } = await import("@quorate/client/embedded");
   const { checkFunction } = await import("@quorate/client/arguments");
   const { coordination, credentials, requestTimeoutMs, onEvent, name, server } = options;
   // The member compacts every five minutes, which under load is too late for a small quota.
@@ -200,7 +200,7 @@ async function createClient(
     () => (member.status.state === "unavailable" ? member.status.message : ""),
   );
   member.onHolds = (notice) => applyHoldNotice(client, notice);
-  if (isResumable) onQueueKey(client, (keys) => member.holds.note(keys));
+  if (isResumable) onHold(client, (read) => member.holds.note(read));
   return client;
 }
 

@@ -56,8 +56,11 @@ export type CallResponse = { readonly id: number } & (
 /** What the application's schedules add to the member's metrics. */
 export type ScheduleSample = Parameters<Server["schedules"]["note"]>[0];
 
-/** The queue keys of a process, in base64, each with its creation revision. */
-export type LeftHolds = readonly (readonly [key: string, createRevision: number])[];
+/** The queue keys of a process, in base64, each with its creation revision, and the leases of its schedules, in decimal. */
+export type LeftHolds = readonly (
+  | readonly [key: string, createRevision: number]
+  | readonly [leaseId: string]
+)[];
 
 /** `depart` begins the handover, and `stop` follows when the application has made its last call. `exit` stands for both. `give-up` precedes the stop of a failed start. */
 export type ToThread =

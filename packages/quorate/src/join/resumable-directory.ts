@@ -120,10 +120,9 @@ export class ResumableDirectory {
     this.save(0);
   }
 
-  /** `failure` is null after a stop. Wrong options and a busy port say nothing about the data. */
+  /** `failure` is null after a stop. Wrong options, a busy port and a full or failing disk say nothing about the data. */
   noteEnd(failure: JoinErrorCode | null): void {
-    const isSuspect =
-      failure === "disk-full" || failure === "io-error" || (failure === "other" && this.isOpened);
+    const isSuspect = failure === "other" && this.isOpened;
     this.save(
       failure !== null && uselessDataCodes.includes(failure)
         ? failuresMax

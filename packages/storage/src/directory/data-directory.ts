@@ -35,7 +35,10 @@ export type RecoveryNote =
   | { readonly action: "discard" };
 
 /** The file `waits` beside the log, in JSON: for how many milliseconds a replica has waited for lost members, by their addresses. @internal */
-export type Waits = Readonly<Record<"census" | "tenure", readonly (readonly [string, number])[]>>;
+export type Waits = Readonly<Record<"census" | "tenure", readonly (readonly [string, number])[]>> & {
+  /** When the name has last renewed its tenure, in milliseconds since 1970. */
+  readonly renewedAtMs?: number;
+};
 
 /** @internal */
 export type DirectoryContents = {
@@ -236,13 +239,15 @@ export class DataDirectory {
   private async readWaits(): Promise<Waits | null> {
     try {
       const bytes = await readSmallFile(this.disk, joinPath(this.paths.logDir, names.waits), waitsBytesMax);
-      const { format, census, tenure } = JSON.parse(new TextDecoder().decode(bytes)) as Waits & {
+      const { format, census, tenure, renewedAtMs } = JSON.parse(new TextDecoder().decode(bytes)) as Waits & {
         format: number;
       };
       const isValid = [...census, ...tenure].every(
         ([key, ms]) => typeof key === "string" && Number.isFinite(ms),
       );
-      return format === waitsFormat && isValid ? { census, tenure } : null;
+      return format === waitsFormat && isValid
+        ? { census, tenure, ...(typeof renewedAtMs === "number" && { renewedAtMs }) }
+        : null;
     } catch {
       return null;
     }

@@ -65,6 +65,7 @@ const Kind = {
   reseal: 65,
   guardedTxn: 66,
   raise: 67,
+  skip: 68,
 } as const;
 
 /** Kinds of principals. The numbers are stored. */
@@ -162,7 +163,9 @@ function writeCommand(writer: ByteWriter, command: Exclude<Command, AuthCommand>
         writer.block(key).varint(modRevision).block(value);
       break;
     case "compaction":
-      writer.u8(command.raises ? Kind.raise : Kind.compaction).signed(command.revision);
+      writer
+        .u8(command.keepsHistory ? Kind.skip : command.raises ? Kind.raise : Kind.compaction)
+        .signed(command.revision);
       break;
     case "lease-grant":
       writer.u8(Kind.leaseGrant).u64be(command.id).signed(command.ttlSeconds);
@@ -366,6 +369,8 @@ function readCommand(reader: ByteReader): Command {
       return { kind: "compaction", revision: reader.signed() };
     case Kind.raise:
       return { kind: "compaction", revision: reader.signed(), raises: true };
+    case Kind.skip:
+      return { kind: "compaction", revision: reader.signed(), raises: true, keepsHistory: true };
     case Kind.leaseGrant:
       return { kind: "lease-grant", id: reader.i64be(), ttlSeconds: reader.signed() };
     case Kind.leaseRevoke:

@@ -138,8 +138,12 @@ export class CommandExecutor {
     if (request.raises) {
       if (request.revision <= counters.revision)
         return done({ kind: "compaction", revision: counters.revision });
-      // Another cluster has used the skipped revisions. The compaction tells its watchers to read again.
+      // Another cluster has used the skipped revisions. Its watchers must read again: see `WatchHub.isSkipped`, or the compaction.
       if (request.revision <= raisedRevisionMax) counters.revision = request.revision;
+      if (request.keepsHistory) {
+        this.record(request);
+        return done({ kind: "compaction", revision: counters.revision });
+      }
     }
     if (request.revision <= counters.compactRevision) return refused("compacted");
     if (request.revision > counters.revision) return refused("future-revision");

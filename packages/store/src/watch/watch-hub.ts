@@ -42,6 +42,9 @@ const stepVersionsMax = 1024;
 /** Bytes that one step puts into buffers, with a shared event counted for each of its watchers. */
 const stepHandedBytesMax = 16 * 1024 * 1024;
 
+/** Only stores that count from the time in microseconds skip revisions without a compaction. */
+const clockRevisionMin = 2 ** 50;
+
 /** etcd reads an empty key of a watch as the lowest key. */
 const lowestKey: Uint8Array = Uint8Array.of(0);
 
@@ -119,7 +122,8 @@ export class WatchHub {
     const range = keyRange(request.key.length === 0 ? lowestKey : request.key, request.rangeEnd);
     if (isEmptyRange(range)) return { ok: false, code: "range-empty" };
     const next = this.source().revision + 1;
-    const start = request.startRevision === 0 ? next : request.startRevision;
+    const wanted = request.startRevision === 0 ? next : request.startRevision;
+    const start = wanted < next && this.isSkipped(wanted) ? -1 : wanted;
     const watcher = new Watcher(request, range, start, this.limits);
     this.watchers.set(watcher, null);
     if (start >= next) this.move(watcher, this.synced);
@@ -291,6 +295,19 @@ export class WatchHub {
     watcher.listed = true;
     queue.push(watcher);
     if (this.ready.length + this.readyLagging.length === 1) this.onReady();
+  }
+
+  /** Whether a raise has passed over the revision before `start`. Only another cluster can have had it, so it counts as compacted. */
+  private isSkipped(start: number): boolean {
+    const { reader, revision, compactRevision } = this.source();
+    if (start < clockRevisionMin || start - 1 <= compactRevision) return false;
+    try {
+      return (reader.log.seek(reader.log.after(start - 2))?.modRevision ?? revision + 1) > start;
+    } catch (error) {
+      // The watch meets the damage itself.
+      if (error instanceof StoreError) return false;
+      throw error;
+    }
   }
 
   private isCompacted(watcher: Watcher): boolean {

@@ -21,7 +21,8 @@ export class Deployment {
   readonly dns: NameServer;
   readonly work: Work;
   expect: number;
-  /** These two apply to the pods that start from now on. */
+  /** These three apply to the pods that start from now on. */
+  peers: readonly string[] | undefined;
   recoverAfterMs: number | undefined;
   isTemporary = true;
   /** Whether the address of a deleted pod drops packets. Otherwise it refuses connections. */
@@ -30,6 +31,8 @@ export class Deployment {
   dnsLagMs = 0;
   /** Whether the pods recover from an archive. Set it before the first one starts. */
   hasArchive = false;
+  /** When the name has last dropped a pod. */
+  droppedAtMs = Number.NEGATIVE_INFINITY;
   private readonly exitedAtMs = new Map<string, number>();
   private count = 0;
   private readonly unlisted = new Set<string>();
@@ -89,8 +92,8 @@ export class Deployment {
     );
   }
 
-  launch(): Pod {
-    const pod = this.create(`pod-${++this.count}`, this.isTemporary);
+  launch(application?: Application): Pod {
+    const pod = this.create(`pod-${++this.count}`, this.isTemporary, application);
     this.pods.push(pod);
     this.publish();
     return pod;
@@ -251,12 +254,13 @@ export class Deployment {
   }
 
   private create(name: string, isTemporary: boolean, application?: Application): Pod {
-    const { round, recoverAfterMs } = this;
+    const { round, recoverAfterMs, peers } = this;
     const lookUp = (asking: Pod) => this.dns.lookUp(asking, this.dnsLagMs);
     const pod = new Pod(round, name, this.expect, this.hasArchive, isTemporary, {
       application,
       lookUp,
       recoverAfterMs,
+      peers,
     });
     round.note(`starting ${name} at ${pod.address}`);
     return pod;
@@ -277,7 +281,9 @@ export class Deployment {
   }
 
   private publish(): void {
-    this.dns.publish(this.pods.map(({ address }) => address).filter((one) => !this.unlisted.has(one)));
+    const records = this.pods.map(({ address }) => address).filter((one) => !this.unlisted.has(one));
+    if (this.dns.records().some((one) => !records.includes(one))) this.droppedAtMs = this.round.nowMs;
+    this.dns.publish(records);
   }
 }
 

@@ -33,6 +33,8 @@ type PodOptions = {
   /** Resolves the name of the pods. Default: the testbed's name server. */
   readonly lookUp?: (pod: Pod) => Promise<readonly string[]>;
   readonly recoverAfterMs?: number | undefined;
+  /** Addresses in place of that name. */
+  readonly peers?: readonly string[] | undefined;
 };
 
 export class Pod {
@@ -61,16 +63,16 @@ export class Pod {
     isTemporary = true,
     more: PodOptions = {},
   ) {
-    const { application = round.startApplication(name), lookUp, recoverAfterMs } = more;
+    const { application = round.startApplication(name), lookUp, recoverAfterMs, peers } = more;
     const { clock, ip } = application;
-    const host = { ...application.host, ...(lookUp && { resolveName: () => lookUp(this) }) };
+    const host = { ...application.host, ...(lookUp && !peers && { resolveName: () => lookUp(this) }) };
     this.isTemporary = isTemporary;
     this.name = name;
     this.application = application;
     this.address = `${ip}:2380`;
     // Simulated links have no TLS.
     const { peerSecret: _, ...given } = serverSettingsOf({
-      peers: serviceName,
+      peers: peers ?? serviceName,
       expect,
       name,
       host: ip,
