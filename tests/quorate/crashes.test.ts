@@ -109,7 +109,11 @@ test("after a full stop, a restart frees the locks of the crashed process, and k
     .then(() => cluster.lock("long", { ttlSeconds: 600 }))
     .then(() => process.exit())`;
   await end(spawn([0], ending));
-  const next = await start(0);
+  const lines: string[] = [];
+  const next = await start(0, {
+    log: { write: (level: string, line: string) => void lines.push(`${level} ${line}`) },
+  });
+  assert.match(lines.join("\n"), /^warn this replica resumes the data .* delete their directories/m);
   await next.lock("long", { waitMs: 0 });
   assert.ok(await next.get("expiring"));
 });

@@ -152,6 +152,7 @@ export const logEvents = {
     "A removed member's data was renamed, so that its machine can join again",
     "paths",
   ],
+  "data-resumed": ["warn", "A temporary replica has resumed the directory of an earlier process", "dataDir"],
   "configuration-changed": ["info", "The voters or learners changed", "voters"],
   "member-added": ["info", "A member was added", "peer", "peerId"],
   "member-removed": ["info", "A member was removed", "peer", "peerId"],

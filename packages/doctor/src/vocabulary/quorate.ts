@@ -110,6 +110,7 @@ const meanings: Meanings = {
   removed: () => as("removed", { detail: "removed" }),
   isolated: () => as("isolated"),
   "new-cluster-forced": routine,
+  "data-resumed": routine,
   "members-needed": routine,
   "members-given-up": () => problem(lifeCycleKey("survivor")),
   "handover-failed": routine,

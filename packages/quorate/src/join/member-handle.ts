@@ -149,8 +149,10 @@ export class MemberHandle {
   }
 
   private write(log: ServerLog, { level, message, fields }: Extract<FromThread, { kind: "log" }>): void {
-    // Every retry with a wrong secret fails a handshake, and that line does not name the cause.
-    const isVague = fields["event"] === "handshake-failed" && this.lastWarning !== "";
+    // Every retry with a wrong secret fails a handshake, and that line does not name the cause. Nor does a resumption.
+    const isVague =
+      fields["event"] === "data-resumed" ||
+      (fields["event"] === "handshake-failed" && this.lastWarning !== "");
     // An outage says more than the warnings that it causes.
     const isExplained = this.status.state === "unavailable" && this.status.members.length > 0;
     if (isWaiting(fields) || (level === "warn" && !isVague && !isExplained)) this.lastWarning = message;

@@ -133,6 +133,12 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
   const write = loggerFor(log);
   await prepare(context);
   await checkDataDirectory(context);
+  if (resumable?.isResumed === true)
+    write(
+      "data-resumed",
+      "this replica resumes the data of an earlier process. To start empty, stop all replicas and delete their directories",
+      { dataDir },
+    );
   let isAvailable = false;
   let outage = "";
   const replica = new Replica({
