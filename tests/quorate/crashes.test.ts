@@ -98,7 +98,7 @@ for (const [how, ending, isKept] of [
     await end(spawn([0], `cluster.close().then(() => { ${ending} })`));
     assert.equal(
       readdirSync(folder).filter((name) => /^quorate-(?:replica|closed)/.test(name)).length,
-      +isKept,
+      Number(isKept),
     );
     assert.equal((await (await start(0)).get("kept"))?.text(), isKept ? "yes" : undefined);
   });
@@ -127,6 +127,30 @@ test("after a full stop, a schedule does not wait for the crashed process's run"
     onError() {},
   });
   await until(() => hasRun);
+});
+
+test("a full stop frees the locks of a process that shared the member, unless that still runs", async (context) => {
+  const { start, spawn } = await makeDeployment(context, 1);
+  const owner = spawn([0], "");
+  await owner.line("ready");
+  await end(spawn([0], 'cluster.lock("dead", { ttlSeconds: 600 }).then(() => process.exit())'));
+  const paused = spawn(
+    [0],
+    'cluster.lock("alive", { ttlSeconds: 600 }).then(() => setTimeout(console.log, 500, "held"))',
+  );
+  await paused.line("ready");
+  paused.write("");
+  await paused.line("held");
+  paused.signal("SIGSTOP");
+  owner.signal("SIGKILL");
+  await owner.ended;
+  const next = await start(0);
+  try {
+    await next.lock("dead", { waitMs: 0 });
+    await assert.rejects(next.lock("alive", { waitMs: 0 }));
+  } finally {
+    paused.signal("SIGKILL");
+  }
 });
 
 test(

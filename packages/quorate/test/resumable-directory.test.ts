@@ -8,6 +8,7 @@ import { basename, join } from "node:path";
 import { test } from "node:test";
 import { scratch } from "@quorate/testkit";
 import { removeAbandoned, removeSetAside } from "../src/join/clean-up.ts";
+import { readLeftHolds } from "../src/join/hold-files.ts";
 import { type JoinOptions, placeOf, serverSettingsOf } from "../src/join/join-options.ts";
 import { ResumableDirectory } from "../src/join/resumable-directory.ts";
 import { SharedDirectory } from "../src/join/shared-directory.ts";
@@ -109,9 +110,9 @@ test("a temporary directory of format 1 is found, with its member's name and hol
   fs.chmodSync(path, 0o700);
   const directory = new ResumableDirectory({ folder, key: "fixture", program: "app.js" });
   assert.equal(directory.choose(), path);
-  assert.equal(await directory.adopt("new", assert.fail), "app-1f2e3d");
+  assert.equal(await directory.adopt("new", (text) => assert.fail(text)), "app-1f2e3d");
   assert.deepEqual([directory.isResumed, directory.isBorrowed], [true, false]);
-  assert.deepEqual(directory.readHolds(), { atMs: 1_798_600_000_000, holds: [["bG9jay8x", 7]] });
+  assert.deepEqual(await readLeftHolds(path), { atMs: 1_798_600_000_000, holds: [["bG9jay8x", 7]] });
 });
 
 test("a neighbor removes a directory an hour after it has found it without an owner", async (context) => {

@@ -489,6 +489,9 @@ scenario("a watch that has missed nothing continues after a full stop", async (d
   await deployment.untilReady(next, 3000);
   const { client } = next[0] ?? assert.fail();
   const after = await client.put("watched", "after");
+  // The primitives compact like this at their first write.
+  await assert.rejects(client.compact(after.revision - 10_000), { code: "compacted" });
+  await assert.rejects(client.get("watched", { revision: revision + 100_000 }), { code: "compacted" });
   const first = async (startRevision: number) => {
     for await (const event of client.watch({ key: "watched", startRevision })) return event.revision;
     return null;
@@ -497,6 +500,22 @@ scenario("a watch that has missed nothing continues after a full stop", async (d
   // Only another cluster can have had this revision.
   await assert.rejects(first(revision + 100_000), { code: "compacted" });
 });
+
+for (const recoverAfterMs of [graceMs, undefined])
+  scenario(
+    `fewer replicas than expected ${recoverAfterMs ? "start empty" : "wait by default"} when all have lost their data`,
+    async (deployment, [a, b, c]) => {
+      await deployment.stop([c]);
+      const next = [deployment.restart(a, false), deployment.restart(b, false)];
+      await deployment.round.sleep(recoverAfterMs ? graceMs - 1000 : 45_000);
+      for (const pod of next) assert.match(pod.lastLine, /found 2 of 3 founders.*start more, or lower/);
+      if (recoverAfterMs === undefined) return;
+      await assertWork(deployment, next, "empty", 8000);
+      await deployment.start(1);
+      await deployment.settle();
+    },
+    { recoverAfterMs },
+  );
 
 scenario("silence alone stops no majority, and begins no successor", async (deployment, [a, b, c]) => {
   deployment.partition([c]);

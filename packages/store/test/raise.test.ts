@@ -41,9 +41,17 @@ test("after a raise that keeps the history, only a watch from a skipped revision
     [1, 3, 4, 1000, 1001].map((at) => from(high + at)),
     [...[[first, second], [second]], ...[[`canceled ${high}`], [`canceled ${high}`], [second]]],
   );
-  driver.compact(high + 500);
+  assert.partialDeepStrictEqual(driver.apply({ kind: "compaction", revision: high + 500 }), {
+    code: "compacted",
+  });
+  driver.compact(high + 1000);
   driver.compactFully();
   assert.deepEqual([driver.keys("a", "z"), from(high + 1001)], [["a", "b"], [second]]);
+  for (const revision of [high + 50_000, high + 100_000]) driver.apply({ ...skip, revision });
+  assert.equal(driver.store.compactRevision, high + 1000);
+  driver.put("b");
+  driver.apply({ ...skip, revision: high + 150_000 });
+  assert.equal(driver.store.compactRevision, high + 90_001);
   assert.deepEqual([encodeCommand(skip)[1], decodeCommand(encodeCommand(skip))], [68, skip]);
 });
 

@@ -87,6 +87,8 @@ export class Newcomer {
   private isClient = false;
   /** For how long the responders have been a quorum; null while they are none. */
   private quorumForMs: number | null = null;
+  /** Since when every poll has found the whole deployment. */
+  private wholeSinceMs: number | null = null;
   private countedAtMs = 0;
   private startedAtMs = 0;
   private leadAtMs = 0;
@@ -211,6 +213,7 @@ export class Newcomer {
       return null;
     }
     this.quorumForMs = null;
+    this.wholeSinceMs = null;
     if (typeof members === "string") {
       life.notePeers("ambiguous-cluster", members);
       return [];
@@ -239,6 +242,7 @@ export class Newcomer {
     const { self, clock, expect } = this.deps;
     const nowMs = clock.now();
     if (expect === "all") this.expect = Math.min(poll.named.length, votersMax);
+    this.wholeSinceMs = this.isWhole(poll) ? (this.wholeSinceMs ?? poll.atMs) : null;
     if (!this.isQuorum(poll, [self.id, ...newcomersIn(poll).keys()])) this.quorumForMs = null;
     else if (this.quorumForMs === null) {
       this.quorumForMs = 0;
@@ -253,10 +257,27 @@ export class Newcomer {
     this.leadAtMs = clock.now() + 4 * this.pollMs + stallMs + random.below(stallMs);
   }
 
+  /** Whether all replicas respond, by a name that the application trusts. Only temporary ones may have been scaled down unnoticed. */
+  private isWhole(poll: Poll): boolean {
+    const { self } = this.deps;
+    return (
+      self.placement.isBound === true &&
+      poll.listing.isComplete &&
+      poll.named.includes(self.id) &&
+      !poll.named.includes(null) &&
+      [self, ...[...newcomersIn(poll).values()].map(({ node }) => node)].every(
+        ({ placement }) => placement.isTemporary === true && placement.trustsName === true,
+      )
+    );
+  }
+
   private isQuorum(poll: Poll, ids: readonly NodeId[]): boolean {
+    const { recoverAfterMs = Number.POSITIVE_INFINITY } = this.deps.self.placement;
+    const areAll = this.wholeSinceMs !== null && poll.atMs - this.wholeSinceMs >= recoverAfterMs;
+    const needed = areAll ? Math.min(this.expect, poll.named.length) : this.expect;
     return (
       this.expect > 0 &&
-      this.foundersAmong(ids, newcomersIn(poll)).length >= this.expect &&
+      this.foundersAmong(ids, newcomersIn(poll)).length >= needed &&
       2 * poll.named.filter((id) => id !== null && ids.includes(id)).length > poll.named.length
     );
   }

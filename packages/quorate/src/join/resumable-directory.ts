@@ -10,7 +10,7 @@ import * as fs from "node:fs";
 import { join } from "node:path";
 import { DataDirectory, DataPaths, NodeDisk } from "@quorate/storage";
 import type { JoinErrorCode } from "./join-error.ts";
-import type { LeftHolds, Place } from "./messages.ts";
+import type { Place } from "./messages.ts";
 import { removeTree, unusableFolder, uselessDataCodes } from "./temporary-directory.ts";
 
 export const resumablePrefix = "quorate-replica-";
@@ -31,8 +31,6 @@ type OwnerRecord = {
 };
 
 const recordName = "replica.json";
-/** JSON, format 1: `atMs` and `holds`. It only shortens a wait, so it is not synced, and may be missing or damaged. */
-const holdsName = "holds.json";
 /** A kill during the start counts as one, because it rarely has to do with the data. */
 const failuresMax = 12;
 const reportedFailure = 4;
@@ -56,6 +54,10 @@ export class ResumableDirectory {
   constructor(place: Place) {
     this.place = place;
     this.prefix = `${resumablePrefix}${pbkdf2Sync(place.key, resumablePrefix, hashRounds, 16, "sha256").toString("hex", 0, 8)}-`;
+  }
+
+  get isOwned(): boolean {
+    return this.record !== null;
   }
 
   /** Finds or creates the directory to own or to visit. @throws JoinError */
@@ -130,23 +132,6 @@ export class ResumableDirectory {
     );
   }
 
-  /** Does nothing unless this process is the owner. */
-  saveHolds(holds: LeftHolds): void {
-    if (this.record !== null) this.write(holdsName, { format: 1, atMs: Date.now(), holds });
-  }
-
-  /** What an earlier owner has held. */
-  readHolds(): { readonly atMs: number; readonly holds: LeftHolds } | null {
-    try {
-      const { format, atMs, holds } = JSON.parse(
-        fs.readFileSync(join(this.path, holdsName), "utf8"),
-      ) as Record<string, unknown>;
-      return format === 1 && typeof atMs === "number" && Array.isArray(holds) ? { atMs, holds } : null;
-    } catch {
-      return null;
-    }
-  }
-
   async hasData(): Promise<boolean> {
     return (await this.read())?.hasLog !== false;
   }
@@ -159,15 +144,15 @@ export class ResumableDirectory {
     });
   }
 
-  private save(failures: number): void {
-    this.write(recordName, { format: 1, ...this.record, failures });
-  }
-
   /** Writes in place and with padding, so that the record can also be written on a full disk. */
-  private write(name: string, value: object): void {
-    const text = JSON.stringify(value).padEnd(1024);
+  private save(failures: number): void {
+    const text = JSON.stringify({ format: 1, ...this.record, failures }).padEnd(1024);
     try {
-      const file = fs.openSync(join(this.path, name), fs.constants.O_WRONLY | fs.constants.O_CREAT, 0o600);
+      const file = fs.openSync(
+        join(this.path, recordName),
+        fs.constants.O_WRONLY | fs.constants.O_CREAT,
+        0o600,
+      );
       try {
         fs.ftruncateSync(file, fs.writeSync(file, text));
       } finally {

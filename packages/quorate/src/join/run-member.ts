@@ -9,6 +9,7 @@ import { systemClock } from "@quorate/foundation/system-clock";
 import type { CallLink, Note } from "./call-link.ts";
 import { CallRouter } from "./call-router.ts";
 import { withoutMember } from "./cluster-status.ts";
+import { HoldFile } from "./hold-files.ts";
 import { JoinError } from "./join-error.ts";
 import { type FromThread, Outbox, type ThreadData, type ToThread } from "./messages.ts";
 import { isPrivate, ResumableDirectory } from "./resumable-directory.ts";
@@ -30,6 +31,7 @@ const router = new CallRouter(systemClock);
 const application = router.connect((response) => outbox.send(response));
 const resumable = data.place && new ResumableDirectory(data.place);
 let directory = new SharedDirectory(data.settings.dataDir);
+const holdFile = new HoldFile();
 const exiting = new AbortController();
 const stopping = new AbortController();
 const departure = Promise.withResolvers<boolean>();
@@ -54,8 +56,9 @@ parentPort.on("message", (requests: readonly ToThread[]) => {
       if (resumable?.isResumed === true) exit();
     } else if (request.kind === "depart") departure.resolve(request.isPermanent);
     else if (request.kind === "schedule") context.samples.send(request.sample);
-    else if (request.kind === "holds") resumable?.saveHolds(request.holds);
-    else application.receive(request);
+    else if (request.kind === "holds") {
+      if (resumable !== null) void holdFile.save(resumable.path, resumable.isOwned, request.holds);
+    } else application.receive(request);
   }
 });
 
@@ -89,6 +92,7 @@ export async function runMember(): Promise<void> {
     });
   }
   await directory.release();
+  await holdFile.close(exiting.signal.aborted);
   outbox.flush();
   // This ends only the thread.
   process.exit();

@@ -20,6 +20,7 @@ import { DataPaths } from "@quorate/storage";
 import type { CallRouter } from "./call-router.ts";
 import { removeAbandoned, removeSetAside } from "./clean-up.ts";
 import type { ReplicaStatus } from "./cluster-status.ts";
+import { readLeftHolds, removeEndedGuests } from "./hold-files.ts";
 import type { FromThread, Outbox, ScheduleSample, ThreadData } from "./messages.ts";
 import { Replica, type ReplicaDeps } from "./replica.ts";
 import type { ResumableDirectory } from "./resumable-directory.ts";
@@ -84,7 +85,7 @@ export async function runOwner(context: OwnerContext, directory: SharedDirectory
   const warn = (message: string): void =>
     outbox.send({ kind: "log", level: "warn", message, fields: { event: "configuration-warning" } });
   const name = (await resumable?.adopt(settings.name, warn)) ?? settings.name;
-  const left = resumable?.readHolds();
+  const left = resumable && (await readLeftHolds(dataDir));
   if (left) outbox.send({ kind: "left", ...left });
   let failure: FailureReason | null = null;
   try {
@@ -173,6 +174,7 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
     void removeAbandoned(dataDir);
     setInterval(() => {
       void removeAbandoned(dataDir);
+      void removeEndedGuests(dataDir);
       if (isAvailable) void removeSetAside(dataDir, "old");
     }, cleanUpEveryMs);
   }

@@ -68,6 +68,18 @@ export class SharedDirectory {
     }).catch(() => null);
   }
 
+  /** Whether it is certain that nobody listens. Any other failure to connect, such as a full backlog, proves nothing. */
+  isAbandoned(): Promise<boolean> {
+    return new Promise<boolean>((resolve) => {
+      const socket = connect(this.path(), () => {
+        socket.destroy();
+        resolve(false);
+      }).on("error", ({ code }: NodeJS.ErrnoException) =>
+        resolve(code === "ECONNREFUSED" || code === "ENOENT"),
+      );
+    }).catch(() => false);
+  }
+
   /** The socket's file is removed first, while it cannot be a successor's. */
   async release(): Promise<void> {
     const { lock, descriptor } = this;

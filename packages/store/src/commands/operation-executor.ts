@@ -204,7 +204,9 @@ export class OperationExecutor {
   /** Whether a revision cannot be read: compacted, or not there yet. */
   revisionRefusal(revision: number): RejectionCode | null {
     if (revision > this.keys.revision) return "future-revision";
-    return revision > 0 && revision < this.keys.compactRevision ? "compacted" : null;
+    return revision > 0 && (revision < this.keys.compactRevision || this.keys.isSkipped(revision))
+      ? "compacted"
+      : null;
   }
 
   /** How to read at a revision of a request: straight when it is the newest state, by history otherwise. */

@@ -136,7 +136,7 @@ export type CompactionRequest = {
   readonly revision: number;
   /** Skips to the revision first. Does nothing if the store has reached it. Needs peer protocol 6 on all members. @internal */
   readonly raises?: true;
-  /** With `raises`: only skips. That is safe if no other cluster can have used the revisions before the skip. @internal */
+  /** With `raises`: keeps the recent history. That is safe if no other cluster can have used the revisions before the skip. @internal */
   readonly keepsHistory?: true;
 };
 

@@ -16,6 +16,9 @@ import { recordHeadBytesMax, tombstone, writeRecordHead } from "./portable-layou
 import { type LiveSlot, type SlotRun, VersionReader } from "./version-reader.ts";
 import type { Versions } from "./versions.ts";
 
+/** Only stores that count from the time in microseconds skip revisions without a compaction. */
+const clockRevisionMin = 2 ** 50;
+
 /** Counters of the key space that are stored with it. */
 export type KeySpaceCounters = {
   /** Current revision; 1 in a fresh store. */
@@ -86,6 +89,18 @@ export class KeySpace implements ReadableKeys {
 
   get compactRevision(): number {
     return this.counters.compactRevision;
+  }
+
+  /**
+   * Whether a raise that kept the history has passed over a revision. Only another cluster can have had it, so it counts as compacted.
+   * Throws `corrupt`.
+   * @internal
+   */
+  isSkipped(revision: number): boolean {
+    if (revision < clockRevisionMin || revision <= this.compactRevision || revision >= this.revision)
+      return false;
+    const { log } = this.reader;
+    return (log.seek(log.after(revision - 1))?.modRevision ?? this.revision + 1) > revision + 1;
   }
 
   /** Revision that a reader inside of the running command sees: the coming one as soon as something was written. */

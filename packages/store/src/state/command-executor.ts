@@ -56,6 +56,8 @@ export type CommandContext = {
 
 /** Leaves half of the safe integers for the writes that follow. */
 const raisedRevisionMax = 2 ** 52;
+/** What a raise keeps of the history if it is asked to. Compactions by a count of revisions fail for a while after it. It is part of the log's format. */
+const keptRevisions = 10_000;
 
 /** Executes the commands of the log on one state. */
 export class CommandExecutor {
@@ -135,21 +137,22 @@ export class CommandExecutor {
 
   private compact(request: CompactionRequest): Outcome {
     const { counters } = this.keys;
+    let target = request.revision;
     if (request.raises) {
       if (request.revision <= counters.revision)
         return done({ kind: "compaction", revision: counters.revision });
-      // Another cluster has used the skipped revisions. Its watchers must read again: see `WatchHub.isSkipped`, or the compaction.
-      if (request.revision <= raisedRevisionMax) counters.revision = request.revision;
-      if (request.keepsHistory) {
-        this.record(request);
-        return done({ kind: "compaction", revision: counters.revision });
-      }
-    }
-    if (request.revision <= counters.compactRevision) return refused("compacted");
-    if (request.revision > counters.revision) return refused("future-revision");
-    counters.compactRevision = request.revision;
+      if (request.revision > raisedRevisionMax) return refused("future-revision");
+      // Several members may raise one after the other, and only the first compacts.
+      if (request.keepsHistory)
+        target = this.keys.isSkipped(counters.revision - 1) ? 0 : counters.revision - keptRevisions;
+      // Another cluster may have used the skipped revisions. They count as compacted, which tells its watchers to read again.
+      counters.revision = request.revision;
+    } else if (target <= counters.compactRevision || this.keys.isSkipped(target)) return refused("compacted");
+    if (target > counters.revision) return refused("future-revision");
+    const compacts = target > counters.compactRevision;
+    if (compacts) counters.compactRevision = target;
     this.record(request);
-    this.sink({ kind: "compacted", compactRevision: request.revision });
+    if (compacts) this.sink({ kind: "compacted", compactRevision: target });
     return done({ kind: "compaction", revision: counters.revision });
   }
 

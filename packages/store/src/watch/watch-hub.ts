@@ -32,6 +32,8 @@ export type WatchSource = {
   readonly reader: VersionReader;
   readonly revision: number;
   readonly compactRevision: number;
+  /** See `KeySpace.isSkipped`. @internal */
+  isSkipped?(revision: number): boolean;
 };
 
 /** Why a watch was not created. `range-empty` is etcd's "mvcc: watcher range is empty". */
@@ -41,9 +43,6 @@ export type WatchRejection = { readonly ok: false; readonly code: "range-empty" 
 const stepVersionsMax = 1024;
 /** Bytes that one step puts into buffers, with a shared event counted for each of its watchers. */
 const stepHandedBytesMax = 16 * 1024 * 1024;
-
-/** Only stores that count from the time in microseconds skip revisions without a compaction. */
-const clockRevisionMin = 2 ** 50;
 
 /** etcd reads an empty key of a watch as the lowest key. */
 const lowestKey: Uint8Array = Uint8Array.of(0);
@@ -123,7 +122,7 @@ export class WatchHub {
     if (isEmptyRange(range)) return { ok: false, code: "range-empty" };
     const next = this.source().revision + 1;
     const wanted = request.startRevision === 0 ? next : request.startRevision;
-    const start = wanted < next && this.isSkipped(wanted) ? -1 : wanted;
+    const start = this.followsSkipped(wanted) ? -1 : wanted;
     const watcher = new Watcher(request, range, start, this.limits);
     this.watchers.set(watcher, null);
     if (start >= next) this.move(watcher, this.synced);
@@ -297,12 +296,9 @@ export class WatchHub {
     if (this.ready.length + this.readyLagging.length === 1) this.onReady();
   }
 
-  /** Whether a raise has passed over the revision before `start`. Only another cluster can have had it, so it counts as compacted. */
-  private isSkipped(start: number): boolean {
-    const { reader, revision, compactRevision } = this.source();
-    if (start < clockRevisionMin || start - 1 <= compactRevision) return false;
+  private followsSkipped(start: number): boolean {
     try {
-      return (reader.log.seek(reader.log.after(start - 2))?.modRevision ?? revision + 1) > start;
+      return this.source().isSkipped?.(start - 1) === true;
     } catch (error) {
       // The watch meets the damage itself.
       if (error instanceof StoreError) return false;
