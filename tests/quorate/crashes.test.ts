@@ -89,13 +89,14 @@ test("when two of three replicas throw, the third continues, and they stay liste
   assert.equal(directories().length, 3);
 });
 
-for (const [how, ending, isKept] of [
-  ["throws", 'throw new Error("a bug")', true],
-  ["exits with 0", "process.exit(0)", false],
+for (const [how, ending, recoverAfterMs, isKept] of [
+  ["throws", 'throw new Error("a bug")', 42_000, true],
+  ["exits with 0", "process.exit(0)", 42_000, false],
+  ["has no recoverAfterMs, and fails", "process.exit(1)", undefined, false],
 ] as const)
   test(`the last replica ${isKept ? "keeps" : "removes"} its data if it ${how} after close()`, async (context) => {
     const { start, spawn, folder } = await makeDeployment(context, 1);
-    await end(spawn([0], `cluster.close().then(() => { ${ending} })`));
+    await end(spawn([0], `cluster.close().then(() => { ${ending} })`, { recoverAfterMs }));
     assert.equal(
       readdirSync(folder).filter((name) => /^quorate-(?:replica|closed)/.test(name)).length,
       Number(isKept),

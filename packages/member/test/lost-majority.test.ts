@@ -65,10 +65,16 @@ const safe: Readonly<Record<string, Bounds>> = {
 
 for (const [title, bounds] of Object.entries(safe))
   test(`no two clusters grant at once: ${title}`, (context) => {
-    const { states, recovered, splits } = explore({ ...bounds, events: bounds.events + more });
-    context.diagnostic(`${states} states, ${recovered} with a successor that grants`);
-    assert.deepEqual(splits, []);
-    assert.ok(recovered > 0);
+    for (const forgetsRenewal of [false, true]) {
+      const { states, recovered, splits } = explore({
+        ...bounds,
+        forgetsRenewal,
+        events: bounds.events + more,
+      });
+      context.diagnostic(`${states} states, ${recovered} with a successor that grants`);
+      assert.deepEqual(splits, []);
+      assert.ok(recovered > 0);
+    }
   });
 
 test("a partition whose sides resolve the name to themselves is safe by default, and only then", () => {

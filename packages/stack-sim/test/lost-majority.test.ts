@@ -193,7 +193,9 @@ scenario(
     const [first = assert.fail(), ...empty] = pods.map((pod, at) => deployment.restart(pod, at === 0));
     await deployment.round.sleep(40_000);
     assert.deepEqual([first.isReady, ...empty.map(({ isReady }) => isReady)], [false, false, false]);
+    assert.match(first.status?.message ?? "", /has no quorum/);
     await deployment.untilReady([deployment.restart(first, false), ...empty], 20_000);
+    assert.equal(await empty[0]?.client.get("kept"), null);
   },
   { recoverAfterMs: Number.POSITIVE_INFINITY },
 );
@@ -516,6 +518,43 @@ for (const recoverAfterMs of [graceMs, undefined])
     },
     { recoverAfterMs },
   );
+
+for (const recoverAfterMs of [graceMs, undefined])
+  scenario(
+    `new replicas wait for two crashed ones that restart during a deploy${recoverAfterMs ? "" : ", by default"}`,
+    async (deployment, [a, b, c]) => {
+      await deployment.stop([c]);
+      for (const pod of [a, b]) deployment.crash(pod);
+      const next = [deployment.launch(), deployment.launch(), deployment.launch()];
+      await deployment.round.sleep(10_000);
+      await deployment.untilReady([...next, deployment.restart(a, true), deployment.restart(b, true)]);
+      assert.ok(await next[0]?.client.get("kept"));
+    },
+    { recoverAfterMs },
+  );
+
+scenario(
+  "a survivor continues beside a deploy whose pods fail before join()",
+  async (deployment, [a, b, c]) => {
+    await deployment.stop([c]);
+    for (let count = 0; count < 3; count++) deployment.crash(deployment.launch());
+    deployment.kill(b);
+    await assertWork(deployment, [a, deployment.launch()], "survivor");
+  },
+);
+
+scenario(
+  "replicas that all resume at new addresses do not wait for their former ones",
+  async (deployment, pods) => {
+    for (const pod of pods) deployment.crash(pod);
+    await deployment.round.sleep(graceMs);
+    await deployment.untilReady(
+      pods.map((pod) => deployment.restart(pod, true, true)),
+      10_000,
+    );
+    await deployment.verify();
+  },
+);
 
 scenario("silence alone stops no majority, and begins no successor", async (deployment, [a, b, c]) => {
   deployment.partition([c]);

@@ -93,7 +93,7 @@ export type Infrastructure = {
   /** From now on, the machine of a killed process always survives, and closes its connections. */
   closeConnectionsAtDeath(): void;
   /** Kills an application, and starts another at its address, with its files or with an empty disk. */
-  restartApplication(application: Application, keepsFiles: boolean): Application;
+  restartApplication(application: Application, keepsFiles: boolean, moves?: boolean): Application;
   /** Makes an application's monotonic clock run fast by this many parts per million, until a fault changes that. */
   setDrift(application: Application, ppm: number): void;
   isPaused(application: Application): boolean;

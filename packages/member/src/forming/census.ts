@@ -14,6 +14,8 @@ export type Counted = { readonly id?: NodeId; readonly addresses: readonly strin
 export type CensusView = Pick<Poll, "atMs" | "listing" | "responses"> & {
   readonly nowMs: number;
   readonly graceMs: number;
+  /** See `Terms`. Addresses that refuse connections then need not be a minority. */
+  readonly trustsName?: boolean;
   readonly self: { readonly id: NodeId; readonly addresses: readonly string[] };
   /** Without this node. */
   readonly members: readonly Counted[];
@@ -122,7 +124,8 @@ export class Census {
     return loss !== "never" && (addresses.length === 0 || addresses.some(isTaken));
   }
 
-  private findObstacle({ listing, responses, self }: CensusView, missing: readonly Counted[]): string | null {
+  private findObstacle(view: CensusView, missing: readonly Counted[]): string | null {
+    const { listing, responses, self, trustsName } = view;
     for (const { addresses, loss } of missing) {
       const [address = "no address"] = addresses;
       const response = responses.get(address);
@@ -143,7 +146,7 @@ export class Census {
         return `the member at ${address} has a leader`;
     }
     const known = listing.addresses.filter((one) => self.addresses.includes(one) || this.responders.has(one));
-    return 2 * known.length > listing.addresses.length
+    return (trustsName === true && known.length > 0) || 2 * known.length > listing.addresses.length
       ? null
       : `only ${known.length} of the ${listing.addresses.length} listed replicas have responded`;
   }

@@ -41,6 +41,8 @@ type Roll = {
   readonly givenUp: Set<string>;
   /** The addresses of the members on record, past and present. */
   readonly known: ReadonlySet<string>;
+  /** The former addresses of members that have moved. */
+  readonly vacated: ReadonlySet<string>;
 };
 
 export class MajorityWatch {
@@ -299,7 +301,7 @@ export class MajorityWatch {
   private renew(poll?: Pick<TenureView, "atMs" | "listing" | "contacts">): void {
     const { engine, discovery, self } = this.deps;
     const { clock, transport, conditions, node } = engine;
-    const { members, left, givenUp, known } = this.roll;
+    const { members, left, givenUp, known, vacated } = this.roll;
     const { hasLeader } = this;
     const nowMs = clock.now();
     if (nowMs - this.checkedAtMs > this.stepMs) this.trustsLinksAtMs = nowMs + this.stepMs;
@@ -328,7 +330,9 @@ export class MajorityWatch {
     const areAllMembers =
       engine.replica.roster.autopilot?.hasClients !== true && !this.tenure.hasLapsed(atMs);
     const isExcused = (address: string): boolean =>
-      left.has(address) || (areAllMembers && !known.has(address));
+      left.has(address) ||
+      (vacated.has(address) && !discovery.wasListed(address)) ||
+      (areAllMembers && !known.has(address));
     this.hasServed ||= nowMs < this.tenure.untilMs;
     this.lost = this.tenure
       .observe({
@@ -424,6 +428,11 @@ export class MajorityWatch {
       ...{ version, members, left: leaversOf(roster) },
       terms: roster.autopilot?.isPaused === true ? undefined : termsOf(members),
       known: new Set(history.flatMap((one) => addressesOf(one.members))),
+      vacated: new Set(
+        history
+          .flatMap((one) => addressesOf(one.members.filter(({ id }) => roster.get(id) !== undefined)))
+          .filter((address) => !addressesOf(members).includes(address)),
+      ),
       givenUp: givenUpIn(this.continuedAtMs === null ? [] : history),
     };
     return this.cachedRoll;

@@ -302,7 +302,10 @@ export class Newcomer {
       ];
     // Without a quorum, nothing is proposed.
     if (this.quorumForMs === null) return ["no-cluster", ""];
-    const isSilent = failures.length >= restartingMin || failures.some(({ sign }) => sign !== "absent");
+    // Temporary voters shrink, so one crashed replica may have the whole cluster. A list of addresses may be older than its replicas.
+    const { isTemporary, isBound, trustsName } = this.deps.self.placement;
+    const absentMin = isTemporary === true && (isBound ?? trustsName) === true ? 1 : restartingMin;
+    const isSilent = failures.length >= absentMin || failures.some(({ sign }) => sign !== "absent");
     const waitMs = Math.min(
       longPatienceMs,
       (this.deps.timing.startTimeoutMs ?? Number.POSITIVE_INFINITY) / 2,

@@ -62,8 +62,10 @@ export class Processes {
   private sight = blind;
   private mentioned: number[] = [];
   readonly trustsName: boolean;
+  private readonly forgetsRenewal: boolean;
 
-  constructor(trustsName: boolean) {
+  constructor(trustsName: boolean, forgetsRenewal: boolean) {
+    this.forgetsRenewal = forgetsRenewal;
     this.trustsName = trustsName;
   }
 
@@ -77,7 +79,7 @@ export class Processes {
     const waits = previous === undefined ? null : this.asMember(previous, "waits", (one) => one.waits)[1];
     // The file may have the very last renewal. The wall clock stands at 0.
     const renewedAtMs =
-      previous === undefined
+      previous === undefined || this.forgetsRenewal
         ? Number.NEGATIVE_INFINITY
         : this.asMember(previous, "renewal", ({ watch }) => watch["tenure"].bequestAtMs - nowMs)[1];
     deps.life.waits = { census: [], tenure: [], ...waits, renewedAtMs };

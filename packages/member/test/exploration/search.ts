@@ -19,6 +19,8 @@ export type Bounds = {
   readonly isDefault?: boolean;
   /** Whether each machine resolves the name to itself. */
   readonly hasSplitName?: boolean;
+  /** Whether a restart finds no renewal in its directory. By default it finds the very last. */
+  readonly forgetsRenewal?: boolean;
 };
 
 type Exploration = {
@@ -40,8 +42,9 @@ export function explore({
   staleMs,
   isDefault,
   hasSplitName,
+  forgetsRenewal = false,
 }: Bounds): Exploration {
-  const first = new World(new Processes(!isDefault));
+  const first = new World(new Processes(!isDefault, forgetsRenewal));
   first.found(layout);
   for (let ms = 0; ms < 2 * graceMs; ms += tickMs) first.tick();
   for (const wanted of given) (eventsIn(first, staleMs).find(([name]) => name === wanted) as Event)[1](first);

@@ -112,7 +112,9 @@ async function leaveDirectory(
 ): Promise<void> {
   const hasData = await resumable.hasData();
   if (hasData && isNeeded(context, resumable, hasFailed)) return;
-  if (!(hasData && run.wasReady && run.hasVote)) return directory.remove();
+  // Without the option, a test that has failed finds an empty store in its next run, as in 0.4.0.
+  const recovers = context.settings.autopilot?.recoverAfterMs !== undefined;
+  if (!(hasData && run.wasReady && run.hasVote && recovers)) return directory.remove();
   // It may be the last copy, which a crash of this process must not lose.
   context.outbox.send({ kind: "closed", dataDir: directory.dataDir, closedDir: await directory.moveAway() });
 }

@@ -199,8 +199,8 @@ export class Round {
   }
 
   /** See `Infrastructure.restartApplication`. The new process ends with the round. */
-  restartApplication(previous: Application, keepsFiles: boolean): Application {
-    const application = infrastructureOf(this.testbed).restartApplication(previous, keepsFiles);
+  restartApplication(previous: Application, keepsFiles: boolean, moves = false): Application {
+    const application = infrastructureOf(this.testbed).restartApplication(previous, keepsFiles, moves);
     this.state.applications.add(application);
     return application;
   }

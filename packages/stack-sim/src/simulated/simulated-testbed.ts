@@ -169,11 +169,15 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     return application;
   }
 
-  restartApplication(previous: SimulatedApplication, keepsFiles: boolean): SimulatedApplication {
+  restartApplication(
+    previous: SimulatedApplication,
+    keepsFiles: boolean,
+    moves = false,
+  ): SimulatedApplication {
     const { name, ip, disk } = previous;
     previous.kill();
     disk.kill(() => false);
-    return this.startApplication(name, keepsFiles ? { ip, disk } : { ip });
+    return this.startApplication(name, { ...(!moves && { ip }), ...(keepsFiles && { disk }) });
   }
 
   publish(name: string, addresses: readonly string[]): void {

@@ -116,16 +116,17 @@ export class Deployment {
     this.crash(pod);
   }
 
-  /** Starts another process at a pod's address. A temporary replica's name lasts as long as its directory. */
-  restart(pod: Pod, keepsDirectory: boolean): Pod {
+  /** Starts another process at a pod's address, or at a new one. A temporary replica's name lasts as long as its directory. */
+  restart(pod: Pod, keepsDirectory: boolean, moves = false): Pod {
     if (pod.application.isAlive()) this.crash(pod);
     const name = keepsDirectory || !pod.isTemporary ? pod.name : `pod-${++this.count}`;
     const next = this.create(
       name,
       pod.isTemporary,
-      this.round.restartApplication(pod.application, keepsDirectory),
+      this.round.restartApplication(pod.application, keepsDirectory, moves),
     );
     this.pods[this.pods.indexOf(pod)] = next;
+    if (moves) this.publish();
     return next;
   }
 

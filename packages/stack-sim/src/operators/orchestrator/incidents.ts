@@ -107,7 +107,9 @@ export const incidents: Readonly<Record<string, (deployment: Deployment) => Prom
       await round.sleep(random.below(2000));
       const relist = deployment.unlist(evicted);
       for (const _ of evicted) deployment.launch();
-      if (random.chance(half)) await deployment.untilWorking(without(deployment.pods, evicted));
+      // Evicted voters that still reach the bucket keep their archive, so the others must wait for them.
+      if (random.chance(half) && !deployment.hasArchive)
+        await deployment.untilWorking(without(deployment.pods, evicted));
       else await round.sleep(aboutGraceMs(deployment));
       heal();
       deployment.dns.respond = respond;
@@ -119,13 +121,22 @@ export const incidents: Readonly<Record<string, (deployment: Deployment) => Prom
   },
 
   async "DNS outage"(deployment) {
-    const { round, dns, work } = deployment;
+    const { round, dns, work, recoverAfterMs, droppedAtMs, dnsLagMs } = deployment;
+    // With that option, a lost pod is awaited until the name has omitted it for so long. Until then, the outage would not be alone.
+    const awaitedMs = recoverAfterMs ? droppedAtMs + dnsLagMs + 1.3 * recoverAfterMs - round.nowMs : 0;
+    const { respond } = dns;
+    const fail = (): Promise<void> => {
+      const response = round.random.pick(["failure", "timeout", []] as const);
+      const affected = most(deployment);
+      dns.respond = (pod, records) => (affected.includes(pod) ? response : records);
+      return round.sleep(aboutGraceMs(deployment));
+    };
+    if (awaitedMs > 0 && round.random.chance(half))
+      return outage(deployment, () => fail().then(() => (dns.respond = respond)));
+    if (awaitedMs > 0) await round.sleep(awaitedMs);
     await deployment.untilWorking();
-    const [{ respond }, { holder }] = [dns, work];
-    const response = round.random.pick(["failure", "timeout", []] as const);
-    const affected = most(deployment);
-    dns.respond = (pod, records) => (affected.includes(pod) ? response : records);
-    await round.sleep(aboutGraceMs(deployment));
+    const { holder } = work;
+    await fail();
     await deployment.untilWorking();
     if (!holder?.isHeld()) round.fail("XD4", `${holder?.pod.name} has lost the singleton`);
     const stopped = deployment.pods.find(({ status }) => status?.state === "unavailable");

@@ -131,6 +131,7 @@ async function prepareIncident(deployment: Deployment, first: string): Promise<r
   deployment.areDeletedSilent = !isDefault && random.chance(500_000);
   work.hasSchedule = true;
   work.ttlSeconds = random.pick([2, 2, 2, 10]);
+  deployment.hasArchive = random.chance(200_000);
   deployment.round.note(
     `expect ${deployment.expect}, grace ${graceMs} ms${isDefault ? " by default" : ""}, DNS lag ${deployment.dnsLagMs} ms, TTL ${work.ttlSeconds} s`,
   );
