@@ -547,6 +547,7 @@ scenario(
   "replicas that all resume at new addresses do not wait for their former ones",
   async (deployment, pods) => {
     for (const pod of pods) deployment.crash(pod);
+    for (const pod of pods) infrastructureOf(deployment.round.testbed).disconnect(pod.application);
     await deployment.round.sleep(graceMs);
     await deployment.untilReady(
       pods.map((pod) => deployment.restart(pod, true, true)),

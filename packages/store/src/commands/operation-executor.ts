@@ -7,7 +7,7 @@ import { type Decryptor, encryptionKeyId } from "../encryption/encrypted-value.t
 import { activeKey, type EncryptionState, isEncryptedKey } from "../encryption/encryption-state.ts";
 import { type IndexEntry, isLive } from "../keys/index-entry.ts";
 import { isEmptyRange, keyRange } from "../keys/key-range.ts";
-import type { KeySpace, ReadableKeys } from "../keys/key-space.ts";
+import { isSkipped, type KeySpace, type ReadableKeys } from "../keys/key-space.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import type { Lessor } from "../keys/lessor.ts";
 import { newest, type SlotRun, withoutValue } from "../keys/version-reader.ts";
@@ -204,7 +204,7 @@ export class OperationExecutor {
   /** Whether a revision cannot be read: compacted, or not there yet. */
   revisionRefusal(revision: number): RejectionCode | null {
     if (revision > this.keys.revision) return "future-revision";
-    return revision > 0 && (revision < this.keys.compactRevision || this.keys.isSkipped(revision))
+    return revision > 0 && (revision < this.keys.compactRevision || isSkipped(this.keys, revision))
       ? "compacted"
       : null;
   }

@@ -60,6 +60,17 @@ export type ReadableKeys = {
   readonly visibleRevision: number;
 };
 
+/**
+ * Whether a raise that kept the history has passed over a revision. Only another cluster can have had it, so it counts as compacted.
+ * Throws `corrupt`.
+ */
+export function isSkipped(keys: Omit<ReadableKeys, "visibleRevision">, revision: number): boolean {
+  if (revision < clockRevisionMin || revision <= keys.compactRevision || revision >= keys.revision)
+    return false;
+  const { log } = keys.reader;
+  return (log.seek(log.after(revision - 1))?.modRevision ?? keys.revision + 1) > revision + 1;
+}
+
 /** Keys, versions and revisions. Writes happen inside of a revision: `put`/`deleteRuns`, then `seal`. */
 export class KeySpace implements ReadableKeys {
   /** While a command is suspended, these two are copies from before it. */
@@ -89,18 +100,6 @@ export class KeySpace implements ReadableKeys {
 
   get compactRevision(): number {
     return this.counters.compactRevision;
-  }
-
-  /**
-   * Whether a raise that kept the history has passed over a revision. Only another cluster can have had it, so it counts as compacted.
-   * Throws `corrupt`.
-   * @internal
-   */
-  isSkipped(revision: number): boolean {
-    if (revision < clockRevisionMin || revision <= this.compactRevision || revision >= this.revision)
-      return false;
-    const { log } = this.reader;
-    return (log.seek(log.after(revision - 1))?.modRevision ?? this.revision + 1) > revision + 1;
   }
 
   /** Revision that a reader inside of the running command sees: the coming one as soon as something was written. */

@@ -36,7 +36,7 @@ import {
 import { checkCommand } from "../commands/request-check.ts";
 import { encryptionKeyId } from "../encryption/encrypted-value.ts";
 import { activeKey } from "../encryption/encryption-state.ts";
-import type { KeySpace } from "../keys/key-space.ts";
+import { isSkipped, type KeySpace } from "../keys/key-space.ts";
 import type { Lessor } from "../keys/lessor.ts";
 import type { SlotRun } from "../keys/version-reader.ts";
 import { finish, type Pace, type Steps, unbroken } from "../steps.ts";
@@ -144,10 +144,11 @@ export class CommandExecutor {
       if (request.revision > raisedRevisionMax) return refused("future-revision");
       // Several members may raise one after the other, and only the first compacts.
       if (request.keepsHistory)
-        target = this.keys.isSkipped(counters.revision - 1) ? 0 : counters.revision - keptRevisions;
+        target = isSkipped(this.keys, counters.revision - 1) ? 0 : counters.revision - keptRevisions;
       // Another cluster may have used the skipped revisions. They count as compacted, which tells its watchers to read again.
       counters.revision = request.revision;
-    } else if (target <= counters.compactRevision || this.keys.isSkipped(target)) return refused("compacted");
+    } else if (target <= counters.compactRevision || isSkipped(this.keys, target))
+      return refused("compacted");
     if (target > counters.revision) return refused("future-revision");
     const compacts = target > counters.compactRevision;
     if (compacts) counters.compactRevision = target;

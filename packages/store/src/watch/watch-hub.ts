@@ -9,7 +9,7 @@
 import { bytesText, OverloadError } from "@quorate/foundation";
 import { EventType, type WatchEvent } from "../keys/change.ts";
 import { isEmptyRange, keyRange } from "../keys/key-range.ts";
-import type { AppliedChange } from "../keys/key-space.ts";
+import { type AppliedChange, isSkipped } from "../keys/key-space.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import type { VersionReader } from "../keys/version-reader.ts";
 import type { VersionRecord } from "../keys/version-record.ts";
@@ -32,8 +32,6 @@ export type WatchSource = {
   readonly reader: VersionReader;
   readonly revision: number;
   readonly compactRevision: number;
-  /** See `KeySpace.isSkipped`. @internal */
-  isSkipped?(revision: number): boolean;
 };
 
 /** Why a watch was not created. `range-empty` is etcd's "mvcc: watcher range is empty". */
@@ -298,7 +296,7 @@ export class WatchHub {
 
   private followsSkipped(start: number): boolean {
     try {
-      return this.source().isSkipped?.(start - 1) === true;
+      return isSkipped(this.source(), start - 1);
     } catch (error) {
       // The watch meets the damage itself.
       if (error instanceof StoreError) return false;
