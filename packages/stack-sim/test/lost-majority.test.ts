@@ -557,6 +557,17 @@ scenario(
   },
 );
 
+scenario(
+  "a deploy replaces pods that keep failing before join(), after waiting for them",
+  async (deployment, old) => {
+    for (const pod of old) deployment.crash(pod);
+    const next = old.map(() => deployment.launch());
+    await deployment.round.sleep(40_000);
+    assert.ok(next.every(({ isReady }) => !isReady));
+    await assertWork(deployment, next, "empty", 15_000);
+  },
+);
+
 scenario("silence alone stops no majority, and begins no successor", async (deployment, [a, b, c]) => {
   deployment.partition([c]);
   await deployment.round.sleep(recoveryMs);

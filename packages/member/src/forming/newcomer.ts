@@ -272,13 +272,21 @@ export class Newcomer {
   }
 
   private isQuorum(poll: Poll, ids: readonly NodeId[]): boolean {
-    const { recoverAfterMs = Number.POSITIVE_INFINITY } = this.deps.self.placement;
+    const { recoverAfterMs = Number.POSITIVE_INFINITY, isTemporary, trustsName } = this.deps.self.placement;
+    // The pods of a failing release stay listed until new ones are ready. The founders wait for them, but do not need them.
+    const refusing =
+      isTemporary === true && trustsName === true && poll.listing.isComplete
+        ? poll.failures.filter(
+            ({ address, sign }) => sign === "absent" && poll.listing.addresses.includes(address),
+          )
+        : [];
     const areAll = this.wholeSinceMs !== null && poll.atMs - this.wholeSinceMs >= recoverAfterMs;
     const needed = areAll ? Math.min(this.expect, poll.named.length) : this.expect;
     return (
       this.expect > 0 &&
       this.foundersAmong(ids, newcomersIn(poll)).length >= needed &&
-      2 * poll.named.filter((id) => id !== null && ids.includes(id)).length > poll.named.length
+      2 * poll.named.filter((id) => id !== null && ids.includes(id)).length >
+        poll.named.length - refusing.length
     );
   }
 
