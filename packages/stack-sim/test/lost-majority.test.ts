@@ -432,14 +432,19 @@ scenario("a voter that is lost before the name has listed it is given up", async
   assert.ok(await deployment.pods[0]?.client.get("kept"));
 });
 
-scenario("a majority that restarts soon does not wait for the third replica", async (deployment, pods) => {
-  await deployment.round.sleep(graceMs);
-  for (const pod of pods) deployment.crash(pod);
-  await deployment.round.sleep(1000);
-  const next = pods.slice(1).map((pod) => deployment.restart(pod, true));
-  await deployment.untilReady(next, 3000);
-  await deployment.verify();
-});
+for (const ageMs of [2000, 45_000])
+  scenario(
+    `a majority that restarts soon does not wait for the third replica, ${ageMs} ms after the founding`,
+    async (deployment, pods) => {
+      await deployment.round.sleep(ageMs);
+      for (const pod of pods) deployment.crash(pod);
+      await deployment.round.sleep(1000);
+      const next = pods.slice(1).map((pod) => deployment.restart(pod, true));
+      await deployment.untilReady(next, 3000);
+      await deployment.verify();
+    },
+    { recoverAfterMs: 42_000 },
+  );
 
 scenario(
   "an outage of the name server after a deploy without close() stops nothing",

@@ -100,7 +100,10 @@ export class MajorityWatch {
 
   /** The longest pause between two polls, each of which records a recent renewal. */
   get pollEveryMs(): number {
-    return this.isNamed ? 2 * this.stepMs : Number.POSITIVE_INFINITY;
+    if (!this.isNamed) return Number.POSITIVE_INFINITY;
+    const isUnrecorded =
+      this.deps.life.waits?.renewedAtMs === undefined && this.waits?.renewedAtMs !== undefined;
+    return isUnrecorded ? 0 : 2 * this.stepMs;
   }
 
   /** Whether the name can show that members are gone. */
