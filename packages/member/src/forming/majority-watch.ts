@@ -92,7 +92,7 @@ export class MajorityWatch {
   /** What a restart must not set back; null if there is nothing. */
   get waits(): Waits | null {
     const [census, tenure] = [[...this.census.waited], [...this.tenure.waited]];
-    const ageMs = this.deps.engine.clock.now() - this.tenure.bequestAtMs;
+    const ageMs = this.deps.engine.clock.now() - this.tenure.lastRenewalAtMs;
     if (this.isBound && ageMs < this.deps.graceMs)
       return { census, tenure, renewedAtMs: 1000 * Math.floor((this.deps.wallNow() - ageMs) / 1000) };
     return hasWaited({ census, tenure }) ? { census, tenure } : null;

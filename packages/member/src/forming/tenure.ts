@@ -73,7 +73,7 @@ export class Tenure {
   }
 
   /** The renewal that a later process may count on. */
-  get bequestAtMs(): number {
+  get lastRenewalAtMs(): number {
     return this.wasOmitted ? never : Math.max(this.renewedAtMs, this.inheritedAtMs);
   }
 

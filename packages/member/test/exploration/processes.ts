@@ -81,7 +81,7 @@ export class Processes {
     const renewedAtMs =
       previous === undefined || this.forgetsRenewal
         ? Number.NEGATIVE_INFINITY
-        : this.asMember(previous, "renewal", ({ watch }) => watch["tenure"].bequestAtMs - nowMs)[1];
+        : this.asMember(previous, "renewal", ({ watch }) => watch["tenure"].lastRenewalAtMs - nowMs)[1];
     deps.life.waits = { census: [], tenure: [], ...waits, renewedAtMs };
     this.sight = blind;
     return table.add({ id, cluster, waits, watch: new MajorityWatch(deps), sight: table.constant(blind) });
