@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Deployment } from "../src/operators/orchestrator/deployment.ts";
+import type { Pod } from "../src/operators/orchestrator/pod.ts";
 import { simulate } from "./simulated-deployment.ts";
 
 const skip = process.env["QUORATE_LONG_TESTS"] === undefined && "takes minutes: npm run test:drills";
@@ -67,6 +68,11 @@ test("a pod that is removed before it learns of its admission joins with a new I
     await deployment.untilWorking();
   }));
 
+function sendsSnapshot({ member }: Pod): boolean {
+  const progress = [...(member?.["engine"].status().progress.values() ?? [])];
+  return progress.some(({ pendingSnapshot }) => pendingSnapshot > 0);
+}
+
 test("a standby that has heard the lost leader, and has no data yet, does not hold up the survivor", () =>
   simulate(async (deployment) => {
     Object.assign(deployment, { expect: 1, recoverAfterMs: 14_000, areDeletedSilent: true });
@@ -74,11 +80,7 @@ test("a standby that has heard the lost leader, and has no data yet, does not ho
     deployment.beginOutage();
     const leader = deployment.pods.find(({ member }) => member?.isLeader) ?? assert.fail();
     deployment.launch();
-    const sendsSnapshot = (): boolean =>
-      [...(leader.member?.["engine"].status().progress.values() ?? [])].some(
-        ({ pendingSnapshot }) => pendingSnapshot > 0,
-      );
-    while (!sendsSnapshot()) await deployment.round.sleep(0.1);
+    while (!sendsSnapshot(leader)) await deployment.round.sleep(0.1);
     deployment.kill(leader);
     await deployment.untilWorking();
   }));
@@ -91,4 +93,27 @@ test("a recovery from the archive keeps the number of voters that an operator ha
     await deployment.stopAll();
     await deployment.start(3);
     assert.equal(deployment.serving[0]?.member?.status().autopilot?.voters, 5);
+  }));
+
+for (const survivors of [0, 1])
+  test(`a standby without data follows a recovery from the archive, with ${survivors} survivors`, () =>
+    simulate(async (deployment) => {
+      Object.assign(deployment, { expect: 1, hasArchive: true });
+      await deployment.start(1 + survivors);
+      deployment.beginOutage();
+      const leader = deployment.pods.find(({ member }) => member?.isLeader) ?? assert.fail();
+      deployment.launch();
+      while (!sendsSnapshot(leader)) await deployment.round.sleep(0.1);
+      deployment.kill(leader);
+      await deployment.untilWorking();
+    }));
+
+test("clients that have lost the race to restore the archive are served by the winner", () =>
+  simulate(async (deployment) => {
+    Object.assign(deployment, { expect: 1, hasArchive: true });
+    await deployment.start(12);
+    deployment.beginOutage();
+    for (const pod of deployment.serving) if (pod.status?.role !== "client") deployment.kill(pod);
+    assert.equal(deployment.pods.length, 9);
+    await deployment.untilWorking();
   }));

@@ -82,6 +82,8 @@ const recurrenceMs = 3000;
 /** Longer than the pause between two pings. */
 const suddenMs = 2000;
 const reportEveryMs = 25_000;
+/** How long a member that has received nothing waits for its cluster to elect a leader, if the archive may replace that cluster. */
+const strandedMs = 5000;
 
 const replacedRemedy =
   "If the other cluster is the right one, move this member's data directory away; otherwise stop the other cluster. Then restart this member.";
@@ -409,7 +411,7 @@ export class IdentityGuard {
       this.leftover?.isInTheWay(poll, majority?.isCounting ?? false) === true;
     const verdict =
       majority?.observe(poll, hadLeader, (one) => this.rivals.isRival(one, poll.scope)) ??
-      (this.isLeftover && isOutdated() ? "outdated" : null);
+      ((this.isLeftover && isOutdated()) || this.isStranded(readState(), members) ? "outdated" : null);
     if (verdict && this.claim !== "copy" && (verdict === "outdated" || !this.isReplaced)) {
       await this.exclude(verdict);
       throw new RestartRequest("lost-majority", life.explain(verdict));
@@ -435,6 +437,16 @@ export class IdentityGuard {
     if (kind !== "set-aside" || reason !== "older-cluster") return;
     await this.exclude("outdated");
     throw new RestartRequest("other-incarnation", "its cluster gives way to an older one");
+  }
+
+  /**
+   * Whether the cluster has lost its leader between admitting this member and sending it any data. The member must then start again as a
+   * newcomer, because only those and members with data watch the archive for a successor.
+   */
+  private isStranded({ lastIndex, hasLeader }: OwnState, members: readonly FoundMember[]): boolean {
+    const { life, isStatic, clock } = this.deps;
+    if (!life.settings.autoRecover || isStatic || lastIndex > 0 || hasLeader) return false;
+    return clock.now() - this.leaderAtMs > strandedMs && !members.some((one) => one.hasLeader === true);
   }
 
   /** Records a verdict. The links close without waiting for the disk. */

@@ -28,7 +28,8 @@ export class ClientRole {
   private readonly onStatus: (status: ClusterStatus) => void;
   private readonly ending = new AbortController();
   private upstream: Upstream | null = null;
-  private isRunning = false;
+  /** That of the latest search for the cluster; null before the first. An attempt to restore the archive ends a search and its tunnels. */
+  private openTunnel: OpenTunnel | null = null;
   private wake: (inviter: string | null) => void = () => undefined;
 
   constructor(router: CallRouter, clock: Clock, onStatus: (status: ClusterStatus) => void) {
@@ -41,7 +42,9 @@ export class ClientRole {
   act(members: readonly string[], openTunnel: OpenTunnel): Promise<string | null> {
     if (this.ending.signal.aborted) return Promise.resolve(null);
     this.members = members;
-    if (!this.isRunning) void this.run(openTunnel);
+    const isFirst = this.openTunnel === null;
+    this.openTunnel = openTunnel;
+    if (isFirst) void this.run();
     return new Promise((resolve) => (this.wake = resolve));
   }
 
@@ -51,14 +54,13 @@ export class ClientRole {
     this.wake(null);
   }
 
-  private async run(openTunnel: OpenTunnel): Promise<void> {
+  private async run(): Promise<void> {
     const { signal } = this.ending;
-    this.isRunning = true;
     while (!signal.aborted) {
       let wasServed = false;
       const cancelReport = this.clock.setTimer(() => signal.aborted || this.reportUnserved(), searchMsMax);
       for (const address of this.members) {
-        const socket = await openTunnel(address);
+        const socket = (await this.openTunnel?.(address)) ?? null;
         if (signal.aborted) {
           socket?.destroy();
           break;
