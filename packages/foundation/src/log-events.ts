@@ -52,7 +52,7 @@ export const lifeCycleReasons = {
   moved: "The member has a new address, and checks that no other process has its ID",
   accused: "A peer reports that this member was removed, and the member checks that",
   "unfinished-restore": "A restore or a rescue was interrupted",
-  "unfinished-download": "An automatic restore from the archive was interrupted",
+  "unfinished-download": "An automatic restore from the archive, or a bootstrap, was interrupted",
   "unfinished-set-aside": "The renaming of a former member's data was interrupted",
   "peers-unknown": "The other nodes have not been polled yet",
   "no-cluster": "No cluster exists, and the founders have not agreed on one yet",

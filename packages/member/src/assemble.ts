@@ -23,7 +23,7 @@ import type { IdentityGuard } from "./forming/identity-guard.ts";
 import { decodePromises, decodeQuestion, encodeMessage } from "./forming/messages.ts";
 import { type Entrance, Newcomer } from "./forming/newcomer.ts";
 import { type BootstrapGuard, type FormingSettings, namesToJoin } from "./forming/settings.ts";
-import { memberIdOf } from "./identity.ts";
+import { memberIdOf, voterListId } from "./identity.ts";
 import { untilMayFound, whileEmpty } from "./life-cycle/entrance.ts";
 import type { Decision, LifeCycle } from "./life-cycle/life-cycle.ts";
 import { type MemberOutcome, RestartRequest } from "./life-cycle/outcome.ts";
@@ -293,6 +293,10 @@ async function assemble<Result>(
       isRestarted: !opened.isNew,
       events: emit,
       messageEvents: settings.messageEvents ?? true,
+      markUnused:
+        ownsAllData(life) && namesAllVoters(infos, replica)
+          ? () => life.directory.writeNote({ action: "discard" })
+          : null,
       onFailure: (error) => {
         damage.noteFailure(error, (isRepairable) => {
           outcome.resolve({
@@ -419,6 +423,17 @@ async function openOrEnter<Result>(
     founders:
       "founders" in entrance ? entrance.founders.map((founder) => ({ ...founder, isVoter: true })) : null,
   };
+}
+
+/** Whether this is a static member with a store. An application keeps the state of its own machine elsewhere. */
+function ownsAllData(life: LifeCycle | undefined): life is LifeCycle {
+  return life?.settings.isStatic === true && life.directory.paths.dataDir !== life.directory.paths.logDir;
+}
+
+/** A member with data may be started with an incomplete list. Without its data, it would bootstrap another cluster from that list. */
+function namesAllVoters<Result>(infos: readonly FirstMember[], { roster }: Replica<Result>): boolean {
+  const voters = infos.flatMap(({ id, isVoter }) => (isVoter ? [id] : []));
+  return roster.hadVoters(voterListId(voters));
 }
 
 /** Whether a member stopped between making its log and its first state. */

@@ -31,6 +31,20 @@ describe("V1 a healed majority elects a leader", () => {
       "the healed members 1, 2 have no leader after 100 ms",
     );
   });
+  test("counts from the last progress of a healed member's migration", () => {
+    const event = { kind: "migration", step: "progress", doneRecords: 1, totalRecords: 2 } as const;
+    for (const [node, endUs, isLate] of [
+      [1, 180_000, false],
+      [1, 200_000, true],
+      [3, 180_000, true],
+    ] as const) {
+      const stage = begun(makeV1);
+      stage.nowUs += 90_000;
+      stage.see(node, { kind: "store", event });
+      stage.nowUs += endUs - 90_000;
+      assert.equal(stage.see(0, { kind: "liveness-ended" }) !== null, isLate);
+    }
+  });
   test("accepts a leader outside the healed set, unless its term differs from theirs", () => {
     const stage = begun(makeV1).view(1, { lead: 3, term: 4 }).view(3, { role: Role.leader, term: 4 });
     assert.equal(later(stage).see(0, { kind: "liveness-ended" }), null);

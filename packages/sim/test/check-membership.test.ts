@@ -181,6 +181,19 @@ describe("N1 snapshot content", () => {
       "2 has the replicated state aa.s0 at 2 (restored); other members had aa.s1 at that index",
     );
   });
+  test("accepts different states only at the first index of different cluster incarnations", () => {
+    const stage = new Stage(makeN1);
+    const see = (index: number, incarnation: number, digest: string) =>
+      stage.see(1, { kind: "replicated", index, digest, by: "start", incarnation });
+    for (const [index, incarnation, digest] of [
+      [1, 7, "x"],
+      [1, 8, "y"],
+      [2, 8, "y"],
+    ] as const)
+      assert.equal(see(index, incarnation, digest), null);
+    assert.match(see(1, 7, "y") ?? "", /other members had x/);
+    assert.match(see(2, 7, "x") ?? "", /other members had y/);
+  });
   test("accepts a snapshot that matches the log", () => {
     const stage = changed(makeN1);
     stage.config(1, 1, voters([1, 2, 3]), "start");

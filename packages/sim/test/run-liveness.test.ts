@@ -172,3 +172,13 @@ test("searching a corrupt log for a membership change does not abort the run", (
   } as unknown as CoreView;
   assert.equal(mayHoldChange(view), true);
 });
+
+test("a founder whose peers have crashed during the bootstrap, and have repeated it, joins them", async () => {
+  const { verdict, coverage } = await runPlan(swarmPlan(9_700_599), { checkers: allCheckers });
+  assert.deepEqual([verdict.kind, coverage.get("life wiped")], ["pass", 1]);
+});
+
+test("the deadline for an election allows for a healed member's slow migration", async () => {
+  const { verdict } = await runPlan(swarmPlan(9_900_177), { checkers: allCheckers });
+  assert.equal(verdict.kind, "pass");
+});

@@ -481,3 +481,61 @@ scenario("founders do not wait for ever for a silent address", async (cluster) =
   await cluster.until(() => cluster.roles === "abc+", 70_000);
   assert.ok(cluster.nowMs > 45_000);
 });
+
+/** Only `a` stores the first state, and the others bootstrap again while it is cut off. Returns the end of the partition. */
+async function bootstrapTwice(cluster: SelfFormingCluster): Promise<() => void> {
+  cluster.makeStatic("abc");
+  const [first = assert.fail()] = cluster.machines("a");
+  cluster.start("bc");
+  await cluster.sleep(500);
+  cluster.start("a");
+  // It creates its log when it has heard the others.
+  while (!first.hasData(first.flags.get("data-dir") ?? "")) await cluster.sleep(0.1);
+  const heal = cluster.partition("a");
+  await cluster.wipe("bc");
+  cluster.start("bc");
+  await cluster.until(() => haveLeader(cluster, "bc"));
+  return heal;
+}
+
+/** Resolves when `a` has refused twice to run with its data. */
+async function untilRefused(cluster: SelfFormingCluster): Promise<void> {
+  for (const { expectedExits } of cluster.machines("a")) expectedExits.add(/an earlier cluster/);
+  cluster.start("a");
+  await cluster.until(
+    () => cluster.lines.filter((line) => /a: ended .*an earlier cluster/.test(line)).length > 1,
+  );
+  await cluster.stop("a");
+}
+
+scenario("a static founder joins the others if they have bootstrapped again without it", async (cluster) => {
+  (await bootstrapTwice(cluster))();
+  await cluster.until(() => cluster.running.length === 3 && haveLeader(cluster, "abc"));
+  assert.equal(new Set(cluster.running.map(({ logAccess }) => logAccess.incarnation())).size, 1);
+});
+
+scenario(
+  "a static founder keeps its first state if its settings no longer name the others",
+  async (cluster) => {
+    const heal = await bootstrapTwice(cluster);
+    await cluster.stop("a");
+    for (const { flags } of cluster.machines("a")) flags.delete("initial-cluster");
+    heal();
+    await untilRefused(cluster);
+  },
+);
+
+scenario(
+  "a static member keeps its entries if the others have bootstrapped again without it",
+  async (cluster) => {
+    cluster.makeStatic("abc");
+    cluster.start("abc");
+    await cluster.until(() => haveLeader(cluster, "abc"));
+    await cluster.sleep(1000);
+    await cluster.stop("a");
+    await cluster.wipe("bc");
+    cluster.start("bc");
+    await cluster.until(() => haveLeader(cluster, "bc"));
+    await untilRefused(cluster);
+  },
+);

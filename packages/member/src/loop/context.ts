@@ -47,6 +47,8 @@ export type EngineDeps = Environment & {
   readonly events: EventSink | null;
   /** Whether `events` receives an event for every Raft message. */
   readonly messageEvents: boolean;
+  /** Durably tells the next start to delete the log and the state. Null if a start cannot do that. */
+  readonly markUnused: (() => Promise<void>) | null;
   /** Called with the reason when the member fails. */
   readonly onFailure: (error: Error) => void;
 };

@@ -20,6 +20,7 @@ import {
 import type { Transport } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import type { MemberEvent } from "../event.ts";
+import { RestartRequest } from "../life-cycle/outcome.ts";
 import {
   definiteError,
   indeterminateError,
@@ -102,6 +103,8 @@ export class Engine implements LoopContext {
   private inbox: Message[] = [];
   private finished: Message[] = [];
   private isScheduled = false;
+  /** Whether the next start deletes the log, which must then take no entry. */
+  private isDiscarded = false;
   private state: "idle" | "running" | "stopping" | "ended" = "idle";
   private endError: MemberError | null = null;
   /** Set once the core has failed to read an entry, because its error does not reach `fail` with a cause. */
@@ -323,7 +326,7 @@ export class Engine implements LoopContext {
 
   /** Takes a message of a peer. */
   receive(message: Message): void {
-    if (this.state !== "running") return;
+    if (this.state !== "running" || this.isDiscarded) return;
     if (!this.incarnationGuard.admits(message)) {
       this.refuse(message);
       return;
@@ -340,11 +343,11 @@ export class Engine implements LoopContext {
     this.wake();
   }
 
-  /** A candidate of another incarnation learns from every voter that its data belong to a different one. */
-  private refuse({ type, from, term }: Message): void {
+  /** A candidate of another incarnation learns from every voter that its data belong to a different one. It ignores the term. */
+  private refuse({ type, from }: Message): void {
     if (type !== MessageType.MsgPreVote && type !== MessageType.MsgVote) return;
     const reply = type === MessageType.MsgVote ? MessageType.MsgVoteResp : MessageType.MsgPreVoteResp;
-    this.send([makeMessage(reply, { to: from, from: this.id, term, reject: true })]);
+    this.send([makeMessage(reply, { to: from, from: this.id, term: 1, reject: true })]);
   }
 
   /**
@@ -361,7 +364,20 @@ export class Engine implements LoopContext {
       this.emit({ kind: "membership", step: "other-birth", message, peer });
       return;
     }
-    const text = `${majority.map(nameOf).join(" and ")} bootstrapped the cluster again without this member's data. If their data is the right one, move this member's data directory away and start it again; otherwise stop those members and keep this directory`;
+    const names = majority.map(nameOf).join(" and ");
+    const { markUnused } = this.deps;
+    // A founder that has only its first state has nothing to lose. The others have failed or given up before they stored theirs.
+    if (this.node.lastIndex === 1 && markUnused !== null) {
+      this.isDiscarded = true;
+      this.inbox.length = 0;
+      const reason = `${names} bootstrapped the cluster again before it had any entries, and its next start joins them`;
+      void markUnused().then(
+        () => this.fail("this member must restart", new RestartRequest("other-incarnation", reason)),
+        (cause: unknown) => this.fail("this member could not mark its data as unused", cause),
+      );
+      return;
+    }
+    const text = `${names} bootstrapped the cluster again without this member's data. If their data is the right one, move this member's data directory away and start it again; otherwise stop those members and keep this directory`;
     const error = Object.assign(new Error(text), { code: "other-incarnation" });
     this.fail("this data directory belongs to an earlier cluster with the same token", error);
   }

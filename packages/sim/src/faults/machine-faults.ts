@@ -202,15 +202,16 @@ function beginClientFault(fault: Fault, { clientLink }: Machine): Undo | null {
 function beginDiskFault(fault: Fault, machine: Machine, world: World, random: RandomStream): Undo | null {
   const always = 1_000_000;
   const often = 100_000;
+  const { state } = machine;
   switch (fault.kind) {
     case "io-latency": {
       const byUs = fault.delayMs * 1000;
       // A commit of the state is many operations: it has its share of the slow ones.
       const shareUs = Math.round((byUs * fault.percent) / 100);
-      machine.state.slowByUs += shareUs;
+      state.slowByUs += shareUs;
       const end = trouble(machine, { what: { kind: "slow", byUs }, perMillion: fault.percent * 10_000 });
       return () => {
-        machine.state.slowByUs -= shareUs;
+        state.slowByUs -= shareUs;
         end();
       };
     }
@@ -220,10 +221,10 @@ function beginDiskFault(fault: Fault, machine: Machine, world: World, random: Ra
         perMillion: often,
       });
     case "x-io-stall": {
-      machine.state.stall();
+      state.stall();
       const end = trouble(machine, { what: { kind: "stall" }, perMillion: always });
       return () => {
-        machine.state.unstall();
+        state.unstall();
         end();
       };
     }
@@ -245,9 +246,9 @@ function beginDiskFault(fault: Fault, machine: Machine, world: World, random: Ra
   }
 }
 
-function trouble(machine: Machine, what: DiskTrouble): Undo {
-  machine.disk.begin(what);
-  return () => machine.disk.end(what);
+function trouble({ disk }: Machine, what: DiskTrouble): Undo {
+  disk.begin(what);
+  return () => disk.end(what);
 }
 
 /** Where bits flip if it is to hit the newest of what was logged: within so many bytes of its end. */

@@ -20,6 +20,7 @@ export function makeV1(): Checker {
   let untilUs = Number.POSITIVE_INFINITY;
   let withinMs = 0;
   let leaving: readonly NodeId[] = [];
+  const migrated = new Map<NodeId, number>();
   const judge = (ghost: Ghost): string | null => {
     const isLed = core.some((node) => isLedIn(node, ghost));
     untilUs = Number.POSITIVE_INFINITY;
@@ -33,13 +34,22 @@ export function makeV1(): Checker {
   return {
     id: "V1",
     title: "a healthy majority elects a leader",
-    kinds: ["liveness-begun", "liveness-ended", "raft"],
+    kinds: ["liveness-begun", "liveness-ended", "raft", "store"],
     see(observation, ghost) {
       switch (observation.kind) {
         case "liveness-begun":
           ({ core, leaving = [], electWithinMs: withinMs } = observation);
           untilUs = observation.atUs + withinMs * 1000;
           return null;
+        case "store": {
+          const { event, node, atUs } = observation;
+          if (event.kind !== "migration" || !core.includes(node) || atUs > untilUs) return null;
+          // A member takes part only after its migration, whose length depends on its data and its disk.
+          if (event.doneRecords <= (migrated.get(node) ?? 0)) return null;
+          migrated.set(node, event.doneRecords);
+          untilUs = Math.max(untilUs, atUs + withinMs * 1000);
+          return null;
+        }
         case "raft": {
           const { event, node } = observation;
           if (untilUs !== Number.POSITIVE_INFINITY && isOutsiderGivingUp(observation, core, ghost))

@@ -17,6 +17,8 @@ import { describeConfig, latestConfig } from "./configurations.ts";
 export function makeN1(): Checker {
   /** Of state, sessions and members together. */
   const digests = new Map<number, string>();
+  /** The same at index 1, by cluster incarnation. A founder may store the first state of a bootstrap that the others repeat. */
+  const firstDigests = new Map<number, string>();
   /** Of the state alone, in the order of the log. */
   const applied: { readonly index: number; readonly digest: string }[] = [];
   let lastApplied = 0;
@@ -43,9 +45,10 @@ export function makeN1(): Checker {
             : `${node} restored the state at ${index} with digest ${digest}; expected: ${expected}`;
         }
         case "replicated": {
-          const { index, digest, by } = observation;
-          const known = digests.get(index);
-          if (known === undefined) digests.set(index, digest);
+          const { index, digest, by, incarnation = 0 } = observation;
+          const [all, key] = index === 1 ? [firstDigests, incarnation] : [digests, index];
+          const known = all.get(key);
+          if (known === undefined) all.set(key, digest);
           return known === undefined || known === digest
             ? null
             : `${node} has the replicated state ${digest} at ${index} (${by}); other members had ${known} at that index`;

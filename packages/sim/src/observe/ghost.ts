@@ -196,7 +196,10 @@ export class Ghost {
   }
 
   private takeLife(node: GhostNode, what: string): void {
-    if (what === "started") node.life++;
+    if (what === "started") {
+      node.life++;
+      node.isGone = false;
+    }
     if (what === "paused" || what === "resumed") return;
     node.isUp = what === "started" || what === "running";
     if (what !== "wiped") return;

@@ -332,6 +332,8 @@ export type ClientSeen =
       readonly index: number;
       readonly digest: string;
       readonly by: "made" | "restored" | "start";
+      /** The member's cluster incarnation. */
+      readonly incarnation?: number;
     }
 
   // --- liveness

@@ -44,6 +44,8 @@ const token = "quorate";
 const measuredWrites = 48;
 /** One in so many starts finds an interrupted migration. */
 const migrationOdds = 8;
+/** How much later than one founder the others may store their first state. */
+const storingUs = 1_000_000;
 
 /** How a machine begins. */
 type MachineRole = {
@@ -107,7 +109,7 @@ type ClientLink = {
 
 /** What a machine needs of the world that it is in. */
 type Environment = {
-  readonly plan: Pick<Plan, "diskUs">;
+  readonly plan: Pick<Plan, "diskUs" | "faults">;
   readonly time: VirtualTime;
   readonly streams: RandomStreams;
   readonly network: SimNetwork;
@@ -138,8 +140,8 @@ export class Machine {
   /** Whether it was added to a running cluster. */
   readonly joins: boolean;
   readonly clock: MachineClock;
-  readonly disk: MachineDisk;
-  readonly state: StateDisk;
+  disk: MachineDisk;
+  state: StateDisk;
   readonly clientLink: ClientLink = { cutsTo: 0, cutsFrom: 0, delayUs: 0 };
   /** @deprecated Use `clientLink`. */
   readonly clientWay: ClientLink = this.clientLink;
@@ -155,6 +157,8 @@ export class Machine {
   private readonly world: Environment;
   private readonly random: RandomStream;
   private life = 0;
+  private hasDiscarded = false;
+  private firstRanAtUs = 0;
   private errorsAtStart = 0;
   private lastFailure: string | null = null;
 
@@ -164,22 +168,24 @@ export class Machine {
     this.place = place;
     this.joins = joins;
     this.id = memberIdOf(token, name);
-    const { time, streams, plan } = world;
+    const { time, streams } = world;
     this.random = streams.stream(`life ${name}`);
     const clockRandom = streams.stream(`clock ${name}`);
     this.clock = new MachineClock(time, clockRandom, clockRandom.below(1_000_000));
-    this.disk = new MachineDisk(
-      time,
-      streams.stream(`disk ${name}`),
-      plan.diskUs,
-      usesDurableWrites(streams),
-    );
-    const stateRandom = streams.stream(`state ${name}`);
-    this.state = new StateDisk((callback, slowByUs) => {
-      const usualUs = stateRandom.delayUs(plan.diskUs.minUs, plan.diskUs.meanUs) * 2;
-      time.after(usualUs + slowByUs, Priority.disk, callback);
-    });
+    [this.disk, this.state] = this.emptyDisks();
     world.network.place(this.id, place);
+  }
+
+  private emptyDisks(): [MachineDisk, StateDisk] {
+    const { time, streams, plan } = this.world;
+    const stateRandom = streams.stream(`state ${this.name}`);
+    return [
+      new MachineDisk(time, streams.stream(`disk ${this.name}`), plan.diskUs, usesDurableWrites(streams)),
+      new StateDisk((callback, slowByUs) => {
+        const usualUs = stateRandom.delayUs(plan.diskUs.minUs, plan.diskUs.meanUs) * 2;
+        time.after(usualUs + slowByUs, Priority.disk, callback);
+      }),
+    ];
   }
 
   // --- what is there
@@ -309,6 +315,7 @@ export class Machine {
 
   private takesPart(process: Process, member: Member<unknown>): void {
     if (this.process !== process || process.view !== null) return;
+    if (!this.hasBegun) this.firstRanAtUs = this.world.time.nowUs;
     this.hasBegun = true;
     process.view = viewMember(member);
   }
@@ -319,9 +326,7 @@ export class Machine {
     process.running = running;
     this.takesPart(process, member);
     this.seeLife("running");
-    const replicated = member.digest();
-    if (replicated !== null)
-      this.see({ kind: "replicated", index: replicated.applied, digest: replicated.digest, by: "start" });
+    this.seeDigest(member, "start");
     void member.failed.then((error) => this.failed(process, error));
     this.world.onRunning(this);
   }
@@ -338,17 +343,24 @@ export class Machine {
   private seeReplicated({ source, event }: SourcedEvent): void {
     if (source !== "member") return;
     if (event.kind !== "snapshot-begun" && event.kind !== "snapshot-restored") return;
-    const replicated = this.process?.gate.isAlive === true ? this.member?.digest() : null;
-    if (replicated === null || replicated === undefined) return;
-    const by = event.kind === "snapshot-begun" ? "made" : "restored";
-    this.see({ kind: "replicated", index: replicated.applied, digest: replicated.digest, by });
+    if (this.process?.gate.isAlive === true && this.member !== null)
+      this.seeDigest(this.member, event.kind === "snapshot-begun" ? "made" : "restored");
+  }
+
+  private seeDigest(member: Member<unknown>, by: "start" | "made" | "restored"): void {
+    const replicated = member.digest();
+    if (replicated === null) return;
+    const { applied: index, digest } = replicated;
+    this.see({ kind: "replicated", index, digest, by, incarnation: member.logAccess.incarnation() ?? 0 });
   }
 
   /** It ended by itself: the process exits, and something starts it again if that can help. */
   private ended(process: Process, cause: unknown): void {
     if (this.process !== process) return;
     const error = toError(cause);
+    const isUnused = hasCode(toError(error.cause), "other-incarnation") && this.mayDiscard(process);
     const isCharged =
+      isUnused ||
       this.disk.errors > this.errorsAtStart ||
       this.world.atlas.isCharged(this.id) ||
       (hasCode(error, "removed") && this.world.ghost.wasRemoved(this.id));
@@ -358,9 +370,27 @@ export class Machine {
       this.lastFailure = error.message;
       if (isHopeless(error)) this.brokenBy = error.message;
       this.seeLife("ended", error.message, isCharged);
+      if (isUnused) {
+        [this.disk, this.state] = this.emptyDisks();
+        this.hasBegun = false;
+        this.hasDiscarded = true;
+        this.seeLife("wiped");
+      }
       process.listener?.ended(error.message);
       this.world.onEnded(this);
     });
+  }
+
+  /**
+   * Whether the machine deletes a founder's first state, as a server does when the others have bootstrapped again without it. Only faults
+   * during the bootstrap lead to that, and only once.
+   */
+  private mayDiscard({ transport }: Process): boolean {
+    const { plan, ghost } = this.world;
+    const { log, durable } = ghost.nodes.get(this.id) ?? {};
+    const isEmpty = log?.lastIndex === 1 && durable?.log.lastIndex === 1;
+    const hadFault = plan.faults.some(({ atMs }) => atMs * 1000 < this.firstRanAtUs + storingUs);
+    return transport !== null && isEmpty && hadFault && !this.hasDiscarded;
   }
 
   /** The process is killed; what it wrote stays. */

@@ -4,14 +4,7 @@
 
 import type { NodeId } from "@quorate/raft";
 import { type HostDisk, joinPath } from "../disk/disk.ts";
-import {
-  identityDraftName,
-  identityName,
-  isolatedName,
-  joinRecordName,
-  namesOfLog,
-  setAsidePrefix,
-} from "../layout.ts";
+import { identityDraftName, identityName, isolatedName, namesOfLog, setAsidePrefix } from "../layout.ts";
 import { readSmallFile } from "../log/state-files.ts";
 import { StorageError } from "../storage-error.ts";
 import { type IsolationMark, mark, unless } from "./mark.ts";
@@ -31,7 +24,7 @@ export type RecoveryNote =
   | { readonly action: "continue"; readonly writeId: string; readonly revision: number }
   /** The archive has more: set the data aside. Without a `writeId`, a successor is running. */
   | { readonly action: "replace"; readonly writeId: string; readonly memberId: number }
-  /** The state and the log are those of an unfinished restore: delete them. */
+  /** The state and the log are those of an unfinished restore, or of a bootstrap that was repeated: delete them. */
   | { readonly action: "discard" };
 
 /** The file `waits` beside the log, in JSON: for how many milliseconds a replica has waited for lost members, by their addresses. @internal */
@@ -59,6 +52,9 @@ const names = {
   ...{ note: "archive-recovery", waits: "waits", forced: "new-cluster-was-forced" },
 };
 const logNames = /^(?:log-spare$|(?:log|snapshot)-\d{16}|(?:removed|damaged)-[0-9a-f]+\.)/;
+/** The names beside the log that a member writes, without its verdicts and what it has set aside. */
+const ownNames =
+  /^(?:(?:identity|state-[ab]|joining|isolated|repairs|waits)(?:-draft)?$|(?:log|snapshot|draft|incoming)-)/;
 const noteFormat = 1;
 const noteBytesMax = 4096;
 const waitsFormat = 1;
@@ -212,9 +208,11 @@ export class DataDirectory {
     const { disk } = this;
     const { dataDir, logDir } = this.paths;
     return this.whileLocked(async () => {
-      const all = await disk.list(logDir);
-      for (const name of [...namesOfLog(all), ...all.filter((one) => one.startsWith(joinRecordName))])
-        await disk.removeTree(joinPath(logDir, name));
+      // The process that wrote the note may have been killed before it was durable.
+      await disk.syncDirectory(dataDir);
+      for (const name of await disk.list(logDir))
+        if (ownNames.test(name) || verdicts.some((verdict) => verdict === name))
+          await disk.removeTree(joinPath(logDir, name));
       await disk.removeTree(this.paths.stateDir);
       for (const directory of [logDir, dataDir]) await disk.syncDirectory(directory);
     });
