@@ -40,6 +40,13 @@ const safe: Readonly<Record<string, Bounds>> = {
     except: /DNS.*B|list A$/,
   },
   "standbys that outnumber the voter": { ...assumed, layout: "Abb", given: ["partition A-B"], events: 1 },
+  "a listed voter that refuses connections": {
+    ...assumed,
+    layout: "Abb",
+    given: ["crash A"],
+    events: 2,
+    staleMs: 0,
+  },
   "two survivors": {
     ...assumed,
     layout: "ABc",
