@@ -115,6 +115,11 @@ export class Client implements AsyncDisposable {
       Client.loseLeases(client, "its store was lost, and the replicas have started with an empty one");
   }
 
+  /** See `Coordinator.noteGap`. @internal */
+  static noteGap(client: Client, untilMs: number): void {
+    client.coordinator.noteGap(untilMs);
+  }
+
   /** Ends all that a client holds, without waiting for the TTLs. @internal */
   static loseLeases(client: Client, why: string): void {
     client.leases.loseAll(why);

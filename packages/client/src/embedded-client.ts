@@ -45,16 +45,19 @@ export type HoldNotice = {
   readonly hasLapsed?: boolean;
   /** How the store has begun, in milliseconds since 1970. The claims of earlier slots may be missing. */
   readonly origin?: { readonly kind: "empty" | "survivor"; readonly atMs: number } | undefined;
+  /** When temporary replicas have resumed after a full stop, in the same unit. Another cluster may have run slots in between. */
+  readonly resumedAtMs?: number | undefined;
 };
 
 /** Ends the holds that the notice makes invalid. */
 export function applyHoldNotice(
   client: Client,
-  { tokenFloor, hasYielded, hasLapsed, origin }: HoldNotice = {},
+  { tokenFloor, hasYielded, hasLapsed, origin, resumedAtMs }: HoldNotice = {},
 ): void {
   if (hasYielded === true) Client.loseLeases(client, "its cluster has given way to another one");
   if (hasLapsed === true)
     Client.loseLeases(client, "this replica is cut off, and the others may continue without it");
   if (origin !== undefined) Client.noteOrigin(client, origin.atMs, origin.kind === "survivor");
+  if (resumedAtMs !== undefined) Client.noteGap(client, resumedAtMs);
   if (tokenFloor !== undefined) Client.noteTokenFloor(client, tokenFloor);
 }

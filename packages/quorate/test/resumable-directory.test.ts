@@ -136,3 +136,19 @@ test("a neighbor removes a directory an hour after it has found it without an ow
   await removeSetAside(returned, "all");
   assert.deepEqual(fs.readdirSync(join(returned, "log")), ["identity"]);
 });
+
+test("one file with other arguments is another program, and the arguments are not stored", (context) => {
+  const { argv } = process;
+  context.after(() => (process.argv = argv));
+  const programs = [
+    ["/a/cli.js", "serve"],
+    ["/b/cli.js", "serve"],
+    ["/a/cli.js", "migrate"],
+  ].map((words) => {
+    process.argv = ["node", ...words];
+    return placeFor(common)?.program;
+  });
+  assert.equal(programs[0], programs[1]);
+  assert.notEqual(programs[0], programs[2]);
+  assert.doesNotMatch(programs.join(), /serve|migrate/);
+});

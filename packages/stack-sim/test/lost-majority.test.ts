@@ -620,3 +620,46 @@ for (const [what, settings] of [
     },
     settings,
   );
+
+for (const fate of ["stays down", "returns behind a partition"])
+  scenario(
+    `replicas that exit in turn continue without the last one, which is listed and ${fate}`,
+    async (deployment, pods) => {
+      const [a, b, last] = pods;
+      for (const pod of pods) {
+        await deployment.exit(pod);
+        await deployment.round.sleep(700);
+      }
+      const next = [a, b].map((pod) => deployment.restart(pod, true));
+      await assertWork(deployment, next, "survivor");
+      assert.ok(await next[0]?.client.get("kept"));
+      if (fate === "stays down") return;
+      const returned = deployment.restart(last, true);
+      deployment.partition([returned]);
+      // It serves after the grace period, so the successor must have stopped by then.
+      await deployment.untilReady([returned]);
+      await deployment.round.sleep(recoveryMs);
+      assert.deepEqual(next.map(isUnavailable), [true, true]);
+    },
+  );
+
+scenario(
+  "resumed directories run no at-most-once slot of the time in which all were stopped",
+  async (deployment, pods) => {
+    const { round } = deployment;
+    const slots: number[] = [];
+    const schedule = ({ client }: Pod) =>
+      client.schedule("invoice", "*/20 * * * * *", ({ slot }) => void slots.push(slot.getTime()));
+    schedule(pods[0]);
+    await deployment.until("XO4", () => (slots.length > 0 ? null : "no slot has run"));
+    await round.sleep(500);
+    for (const pod of pods) deployment.crash(pod);
+    // Another cluster could run the next slot meanwhile.
+    await round.sleep(21_000);
+    const next = pods.map((pod) => deployment.restart(pod, true));
+    await deployment.untilReady(next);
+    for (const pod of next) schedule(pod);
+    await deployment.until("XO4", () => (slots.length > 1 ? null : "no further slot has run"));
+    assert.equal((slots[1] ?? 0) - (slots[0] ?? 0), 40_000);
+  },
+);

@@ -79,9 +79,14 @@ export class Coordinator {
   noteOrigin(atMs: number, hasData: boolean): boolean {
     if (atMs === this.originAtMs) return false;
     const isChange = this.originAtMs !== null;
-    if (hasData || isChange) this.lostUntilMs = Math.max(this.lostUntilMs, Math.min(atMs, this.wallMs()));
+    if (hasData || isChange) this.noteGap(atMs);
     this.originAtMs = atMs;
     return isChange;
+  }
+
+  /** Notes that the store may lack what was written up to this time. */
+  noteGap(untilMs: number): void {
+    this.lostUntilMs = Math.max(this.lostUntilMs, Math.min(untilMs, this.wallMs()));
   }
 
   /** Milliseconds since 1970. */

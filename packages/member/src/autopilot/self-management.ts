@@ -63,6 +63,7 @@ export class SelfManagement implements Management {
     if (life?.settings.isTemporary === true && !life.settings.autoRecover) {
       const leftover = new Leftover(forming, guard.isNew, deps.wallNow);
       guard.leftover = leftover;
+      life.resumedAtMs = () => leftover.resumedAtMs;
       life.beforeServing = () => leftover.beforeServing(deps.engine, life.tokens);
     }
     this.handover = new Handover(deps, self);

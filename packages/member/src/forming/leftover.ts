@@ -31,6 +31,11 @@ export class Leftover {
     this.hadFullStop = isNew ? false : null;
   }
 
+  /** When this member has started, in milliseconds since 1970, if that has ended a full stop. */
+  get resumedAtMs(): number | undefined {
+    return this.hadFullStop === true ? Math.floor(this.startedAtUs / 1000) : undefined;
+  }
+
   noteFullStop(hadFullStop: boolean): void {
     this.hadFullStop ??= hadFullStop;
   }

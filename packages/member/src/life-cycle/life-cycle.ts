@@ -86,6 +86,8 @@ export class LifeCycle {
   doubt: Evidence["doubt"] = null;
   /** Null for a member without a store. */
   tokens: Tokens | null = null;
+  /** See `Leftover.resumedAtMs`. */
+  resumedAtMs: (() => number | undefined) | null = null;
   /** Null unless this is a replica that allows a recovery from a lost majority. */
   prospects: (() => Prospects) | null = null;
   /** Until when, on the monotonic clock, a new member may serve on the evidence with which it has entered. */

@@ -2,7 +2,7 @@
  * The options of `join`, and the server settings that they stand for.
  */
 
-import { randomBytes } from "node:crypto";
+import { hash, randomBytes } from "node:crypto";
 import { hostname, tmpdir } from "node:os";
 import { basename, resolve } from "node:path";
 import type { ClientOptions } from "@quorate/client";
@@ -168,7 +168,10 @@ export function placeOf(options: JoinOptions, settings: StartServerSettings): Pl
     ],
     [hostname(), listenPeerUrls, settings.advertisePeerUrls, options.server?.name ?? options.name],
   ]);
-  return { folder: resolve(tmpdir()), key, program: basename(process.argv[1] ?? "") };
+  // One file may be both the server and its migration. The arguments may hold secrets, so only their hash is stored.
+  const [, file = "", ...args] = process.argv;
+  const program = basename(file) + (args.length === 0 ? "" : ` ${hash("sha256", JSON.stringify(args))}`);
+  return { folder: resolve(tmpdir()), key, program };
 }
 
 /**

@@ -266,7 +266,7 @@ export class Replica {
       {
         ...statusOf(member),
         ...(origin && { origin }),
-        holds: { tokenFloor: this.tokenFloor, ...prospects },
+        holds: { tokenFloor: this.tokenFloor, resumedAtMs: member.life?.resumedAtMs?.(), ...prospects },
       },
       byState.flatMap(({ addresses }) => addresses.slice(0, 1)),
     );
