@@ -3,6 +3,7 @@
  */
 
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { basename, join } from "node:path";
 import { test } from "node:test";
@@ -151,4 +152,22 @@ test("one file with other arguments is another program, and the arguments are no
   assert.equal(programs[0], programs[1]);
   assert.notEqual(programs[0], programs[2]);
   assert.doesNotMatch(programs.join(), /serve|migrate/);
+});
+
+test("data that keep filling their volume are given up, unless recoverAfterMs is infinite", async (context) => {
+  const place = { folder: scratch(context), key: "full", program: "app.js", fillingBytes: 100_000 };
+  const resumed = [];
+  for (let count = 0; count < 4; count++) {
+    const directory = new ResumableDirectory(place);
+    const log = join(directory.choose(), "log");
+    await directory.adopt("name", () => undefined);
+    resumed.push(directory.isResumed);
+    fs.mkdirSync(log, { recursive: true });
+    fs.writeFileSync(join(log, "identity"), randomBytes(200_000), { flush: true });
+    directory.noteReady();
+    directory.noteEnd("disk-full");
+  }
+  assert.deepEqual(resumed, [false, true, true, false]);
+  assert.ok(placeFor(common)?.fillingBytes);
+  assert.equal(placeFor({ ...common, recoverAfterMs: Number.POSITIVE_INFINITY })?.fillingBytes, undefined);
 });

@@ -3,6 +3,7 @@
  */
 
 import { hash, randomBytes } from "node:crypto";
+import { statfsSync } from "node:fs";
 import { hostname, tmpdir } from "node:os";
 import { basename, resolve } from "node:path";
 import type { ClientOptions } from "@quorate/client";
@@ -171,7 +172,19 @@ export function placeOf(options: JoinOptions, settings: StartServerSettings): Pl
   // One file may be both the server and its migration. The arguments may hold secrets, so only their hash is stored.
   const [, file = "", ...args] = process.argv;
   const program = basename(file) + (args.length === 0 ? "" : ` ${hash("sha256", JSON.stringify(args))}`);
-  return { folder: resolve(tmpdir()), key, program };
+  const folder = resolve(tmpdir());
+  const keepsData = settings.autopilot?.recoverAfterMs === Number.POSITIVE_INFINITY;
+  return { folder, key, program, fillingBytes: keepsData ? undefined : halfOfVolume(folder) };
+}
+
+/** In bytes; undefined if the size is unknown. */
+function halfOfVolume(folder: string): number | undefined {
+  try {
+    const { blocks, bsize } = statfsSync(folder);
+    return (blocks * bsize) / 2 || undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /**

@@ -14,8 +14,10 @@ export type Place = {
   readonly folder: string;
   /** Everything that two processes must have in common to be the same replica. It includes the secret. */
   readonly key: string;
-  /** The file name of the application's entry. */
+  /** The file name of the application's entry, and a hash of its arguments. */
   readonly program: string;
+  /** Data above this size are themselves the cause if the disk is full. Absent if they are never given up for that. */
+  readonly fillingBytes?: number | undefined;
 };
 
 /** What the thread is started with. */

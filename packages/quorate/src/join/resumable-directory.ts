@@ -122,9 +122,13 @@ export class ResumableDirectory {
     this.save(0);
   }
 
-  /** `failure` is null after a stop. Wrong options, a busy port and a full or failing disk say nothing about the data. */
+  /** `failure` is null after a stop. Wrong options, a busy port, a failing disk and one that others have filled say nothing about the data. */
   noteEnd(failure: JoinErrorCode | null): void {
-    const isSuspect = failure === "other" && this.isOpened;
+    const { fillingBytes = Number.POSITIVE_INFINITY } = this.place;
+    const fillsVolume = failure === "disk-full" && bytesIn(this.path) > fillingBytes;
+    // Such a replica may become ready each time, and fail at its next write.
+    if (fillsVolume) this.failures = this.record?.failures ?? 0;
+    const isSuspect = fillsVolume || (failure === "other" && this.isOpened);
     this.save(
       failure !== null && uselessDataCodes.includes(failure)
         ? failuresMax
@@ -186,6 +190,16 @@ export function namesIn(folder: string): readonly string[] {
     return fs.readdirSync(folder);
   } catch {
     return [];
+  }
+}
+
+/** The space that a directory's files take; 0 if it cannot be read. */
+function bytesIn(path: string): number {
+  try {
+    const names = fs.readdirSync(path, { recursive: true, encoding: "utf8" });
+    return names.reduce((sum, name) => sum + 512 * fs.lstatSync(join(path, name)).blocks, 0);
+  } catch {
+    return 0;
   }
 }
 
