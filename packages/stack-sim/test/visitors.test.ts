@@ -132,3 +132,26 @@ test("a killed job that was listed beside a single replica costs a recovery, and
     await deployment.verify();
   }),
 );
+
+for (const recoverAfterMs of [undefined, 42_000])
+  for (const staleMs of [0, 20_000])
+    test(`one cluster remains if all replicas are replaced beside a visitor whose DNS lags ${staleMs} ms, with recoverAfterMs ${recoverAfterMs}`, () =>
+      simulate(async (deployment) => {
+        const { dns, round } = deployment;
+        deployment.recoverAfterMs = recoverAfterMs;
+        await deployment.start(3);
+        await deployment.untilHeld();
+        const [visitor = assert.fail()] = await visit(deployment, 1);
+        await visitor.client.put("kept", "");
+        await round.sleep(3000);
+        const permit = await visitor.client.semaphore("migration", { limit: 1, ttlSeconds: 60 }).acquire();
+        const [stale, endMs] = [dns.records(), round.nowMs + staleMs];
+        dns.respond = (pod, records) => (pod === visitor && round.nowMs < endMs ? stale : records);
+        deployment.beginOutage();
+        await deployment.stop(deployment.pods.slice(0, 3));
+        await deployment.start(3);
+        await round.sleep(staleMs + 5000);
+        assert.equal(new Set(deployment.pods.map(({ status }) => status?.leader)).size, 1);
+        const isKept = Boolean(await deployment.pods[1]?.client.get("kept"));
+        assert.deepEqual([isKept, permit.signal.aborted], [staleMs === 0, staleMs > 0]);
+      }));

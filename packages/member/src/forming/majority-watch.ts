@@ -133,7 +133,9 @@ export class MajorityWatch {
     const isOmitted = listing.isComplete && !this.isListed;
     const leftMs = tenure.untilMs - nowMs;
     const isEnding = leftMs < (listing.addresses.length === 0 ? 3 : 1.2) * stepMs;
-    this.wantsPoll = hasLeader ? this.isBound && (isEnding || (isApart && isOmitted)) : mayBeLost;
+    this.wantsPoll = hasLeader
+      ? this.isBound && (isEnding || this.isHidden || (isApart && isOmitted))
+      : mayBeLost;
     if (this.wantsPoll) discovery.mention([...this.lost, ...addressesOf(this.roll.members)]);
     return hasChanged && hasLeader && this.isBound && leftMs <= 0;
   }
@@ -344,6 +346,7 @@ export class MajorityWatch {
         exited: addressesOf(others.filter((one) => !voters.includes(one) && one.placement?.departure)),
         standbys: this.hasServed ? [] : addressesOf(others.filter((one) => !voters.includes(one))),
         hasLeader: hasLeader && voters.length > 0,
+        isHidden: this.isHidden,
       })
       .filter((address) => !addressesOf(linked).includes(address));
     this.isExempt ||=
@@ -353,6 +356,15 @@ export class MajorityWatch {
       hasLeader &&
       ((this.deps.guard.isNew && !this.wasExempt) || this.lost.length === 0);
     this.wasExempt ||= this.isExempt;
+  }
+
+  /** Whether only visitors vote. New replicas then learn of the cluster only from its polls. */
+  private get isHidden(): boolean {
+    const { voters } = this.deps.engine.node.config;
+    return (
+      this.isBound &&
+      !this.roll.members.some(({ id, placement }) => voters.includes(id) && placement?.isListed === true)
+    );
   }
 
   private get needsTenure(): boolean {
