@@ -663,3 +663,16 @@ scenario(
     assert.equal((slots[1] ?? 0) - (slots[0] ?? 0), 40_000);
   },
 );
+
+scenario(
+  "two replicas that have exited get their votes back as soon as they have resumed",
+  async (deployment, [a, b, c]) => {
+    await Promise.all([a, b].map((pod) => deployment.exit(pod)));
+    const next = [a, b].map((pod) => deployment.restart(pod, true));
+    await deployment.untilReady(next);
+    await deployment.round.sleep(2000);
+    deployment.kill(c);
+    await deployment.round.sleep(3000);
+    await assertWork(deployment, next, "empty", 1000);
+  },
+);

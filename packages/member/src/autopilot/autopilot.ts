@@ -284,6 +284,7 @@ export class Autopilot {
       const isSilent = !isAlive && (isVoter || !conditions.isPeerIsolated(id)) && !conditions.hasLostQuorum;
       return {
         ...{ id, label: labelOf(member), isVoter, placement, failingMs },
+        hasVoted: isVoter || roster.history().some(({ config }) => config.voters.includes(id)),
         healthyMs: isCaughtUp ? aliveMs : null,
         silentMs: durationOf(this.silentSinceMs, id, isSilent),
         departedMs: durationOf(this.departedSinceMs, id, isDeparted),

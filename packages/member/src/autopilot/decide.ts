@@ -11,6 +11,8 @@ export type Observed = {
   readonly id: NodeId;
   readonly label: string;
   readonly isVoter: boolean;
+  /** Whether a configuration on record has given it a vote. */
+  readonly hasVoted?: boolean;
   /** Null for a member that an operator manages. It counts, but is never changed. */
   readonly placement: Placement | null;
   /** For how long it has been healthy without a restart; null if it is not, or has not caught up. */
@@ -206,10 +208,16 @@ class Rules {
     };
   }
 
-  /** One more voter does not raise the quorum of an even number, so a temporary standby need not prove itself first. */
+  /**
+   * One more voter does not raise the quorum of an even number, so a temporary standby need not prove itself first. Nor do two
+   * that have given their votes up at an exit, and have resumed.
+   */
   fillUp(): Decision | null {
     const { voters, view } = this;
-    const harmless = voters.length % 2 === 0 ? this.ready.filter(isTemporary) : [];
+    const temporary = this.ready.filter(isTemporary);
+    const returned = temporary.filter((one) => one.hasVoted === true && !this.isVisitor(one));
+    const hasPair = returned.length > 1 && voters.length + 2 <= view.wantedVoters;
+    const harmless = voters.length % 2 === 0 ? temporary : hasPair ? returned : [];
     const mayVote = (one: Observed): boolean =>
       !this.isVisitor(one) ||
       !this.dependOnVisitors([...voters, one]) ||
