@@ -10,7 +10,7 @@ import { test } from "node:test";
 import { scratch } from "@quorate/testkit";
 import { removeAbandoned, removeSetAside } from "../src/join/clean-up.ts";
 import { readLeftHolds } from "../src/join/hold-files.ts";
-import { type JoinOptions, placeOf, serverSettingsOf } from "../src/join/join-options.ts";
+import { type JoinOptions, mayBeTest, placeOf, serverSettingsOf } from "../src/join/join-options.ts";
 import { ResumableDirectory } from "../src/join/resumable-directory.ts";
 import { SharedDirectory } from "../src/join/shared-directory.ts";
 
@@ -170,4 +170,11 @@ test("data that keep filling their volume are given up, unless recoverAfterMs is
   assert.deepEqual(resumed, [false, true, true, false]);
   assert.ok(placeFor(common)?.fillingBytes);
   assert.equal(placeFor({ ...common, recoverAfterMs: Number.POSITIVE_INFINITY })?.fillingBytes, undefined);
+});
+
+test("only replicas on loopback without recoverAfterMs count as a test, whose last copy close() removes at once", () => {
+  const isTest = (options: JoinOptions) => mayBeTest(serverSettingsOf({ ...common, ...options }));
+  assert.equal(isTest({ peers: ["127.0.0.1:7001", "localhost:7002", "[::1]:7003"] }), true);
+  assert.equal(isTest({ peers: ["127.0.0.1:7001"], recoverAfterMs: 42_000 }), false);
+  assert.equal(isTest({ peers: "app.internal" }), false);
 });

@@ -62,7 +62,9 @@ export async function runClient(
       const members = [...statuses].flatMap(([address, { stage }]) => (stage === "member" ? address : []));
       if (members.length > 0) addresses = members;
       const message = [
-        unserved,
+        isReady
+          ? unserved
+          : `${unserved}. If the replicas start only after this process, leave that option out`,
         ...failures.slice(0, 8).map(({ address, text }) => `${address}: ${text}`),
       ].join("; ");
       if (message !== reported)

@@ -21,6 +21,7 @@ import type { CallRouter } from "./call-router.ts";
 import { removeAbandoned, removeSetAside } from "./clean-up.ts";
 import type { ReplicaStatus } from "./cluster-status.ts";
 import { readLeftHolds, removeEndedGuests } from "./hold-files.ts";
+import { mayBeTest } from "./join-options.ts";
 import type { FromThread, Outbox, ScheduleSample, ThreadData } from "./messages.ts";
 import { Replica, type ReplicaDeps } from "./replica.ts";
 import type { ResumableDirectory } from "./resumable-directory.ts";
@@ -112,9 +113,7 @@ async function leaveDirectory(
 ): Promise<void> {
   const hasData = await resumable.hasData();
   if (hasData && isNeeded(context, resumable, hasFailed)) return;
-  // Without the option, a test that has failed finds an empty store in its next run, as in 0.4.0.
-  const recovers = context.settings.autopilot?.recoverAfterMs !== undefined;
-  if (!(hasData && run.wasReady && run.hasVote && recovers)) return directory.remove();
+  if (!(hasData && run.wasReady && run.hasVote && !mayBeTest(context.settings))) return directory.remove();
   // It may be the last copy, which a crash of this process must not lose.
   context.outbox.send({ kind: "closed", dataDir: directory.dataDir, closedDir: await directory.moveAway() });
 }
