@@ -236,6 +236,7 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
       else if (event.kind !== "refused-by-peer") linkErrors.note(event);
     },
   });
+  forming?.replica?.onListening?.();
   const logPlace = LogStore.place(disk, settings.dataDir, {
     ...(forming?.placement.isTemporary === true && { segmentBytes: temporarySegmentBytes }),
     ...host.logOptions,

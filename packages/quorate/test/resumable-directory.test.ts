@@ -90,7 +90,8 @@ test("resumed data survive wrong options, and are dropped after repeated failure
   };
   assert.equal(await resumptions((one) => one.noteEnd("other")), Number.POSITIVE_INFINITY);
   assert.equal(await resumptions((one) => one.noteOpened()), Number.POSITIVE_INFINITY);
-  assert.equal(await resumptions(() => undefined), 12);
+  assert.equal(await resumptions(() => undefined), Number.POSITIVE_INFINITY);
+  assert.equal(await resumptions((one) => one.noteOpening()), 12);
   assert.equal(await resumptions((one) => one.noteEnd("disk-full")), Number.POSITIVE_INFINITY);
   assert.equal(await resumptions((one) => one.noteEnd("io-error")), Number.POSITIVE_INFINITY);
   const failWhenOpen = (one: ResumableDirectory): void => {

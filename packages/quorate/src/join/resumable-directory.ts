@@ -31,7 +31,7 @@ type OwnerRecord = {
 };
 
 const recordName = "replica.json";
-/** A kill during the start counts as one, because it rarely has to do with the data. */
+/** A kill while the data are opened counts as one, because it rarely has to do with the data. */
 const failuresMax = 12;
 const reportedFailure = 4;
 const hashRounds = 10_000;
@@ -107,9 +107,13 @@ export class ResumableDirectory {
     this.isBorrowed ||= program !== place.program;
     this.record = { name, program, network, failures };
     this.failures = failures;
-    // Damage can kill the process while it opens the data, so the start counts as failed until then.
-    this.save(failures + 1);
+    this.save(failures);
     return name;
+  }
+
+  /** Damage can kill the process while it opens the data, so the start counts as failed until {@link noteOpened}. */
+  noteOpening(): void {
+    if (!this.isOpened && this.isResumed) this.save(this.failures + 1);
   }
 
   noteOpened(): void {

@@ -221,6 +221,9 @@ async function startServer(
       ...{ ...options, log, exitOnFailure: false, messageEvents: false },
       // Instances can neither wait nor be paged, so by default they get as much as in a server: 7/8 of half the memory.
       registryBytesMin: settings.memoryBudgetBytes ? 0 : (memoryBudgetBytes * 7) / 4,
+      ...(options.replica && {
+        replica: { ...options.replica, onListening: () => resumable?.noteOpening() },
+      }),
       recentLog: () => recent.lines(),
       onEvent: (event) => {
         events.take(event);
