@@ -155,3 +155,18 @@ for (const recoverAfterMs of [undefined, 42_000])
         const isKept = Boolean(await deployment.pods[1]?.client.get("kept"));
         assert.deepEqual([isKept, permit.signal.aborted], [staleMs === 0, staleMs > 0]);
       }));
+
+test("a visitor with an outdated name loses its holds before new replicas found a cluster", () =>
+  simulate(async (deployment) => {
+    const { dns, round } = deployment;
+    await deployment.start(3);
+    const [visitor = assert.fail()] = await visit(deployment, 1);
+    await round.sleep(3000);
+    const permit = await visitor.client.semaphore("migration", { limit: 1, ttlSeconds: 60 }).acquire();
+    const stale = dns.records();
+    dns.respond = (pod, records) => (pod === visitor ? stale : records);
+    deployment.beginOutage();
+    for (const pod of deployment.pods.slice(0, 3)) deployment.kill(pod);
+    await round.sleep(2500);
+    assert.equal(permit.signal.aborted, true);
+  }));

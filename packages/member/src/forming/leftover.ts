@@ -3,6 +3,7 @@
  * replicas from founding a cluster for ever. And another cluster may have issued higher tokens since it was last used.
  */
 
+import { isLoopback, parseAddress } from "@quorate/transport";
 import { foundingTimeOf } from "../cluster/bootstrap.ts";
 import { waitFor } from "../cluster/waiting.ts";
 import type { Tokens } from "../life-cycle/life-cycle.ts";
@@ -55,12 +56,19 @@ export class Leftover {
   }
 
   /** Takes a poll. Returns whether nothing but resumed directories has kept enough founders waiting for a while. */
-  isInTheWay({ atMs, statuses, named }: Poll, isRecovering: boolean): boolean {
+  isInTheWay({ atMs, statuses, named, scope }: Poll, isRecovering: boolean): boolean {
     const { placement, timing } = this.forming;
     const { expect = 0 } = placement;
     const nodes = [...statuses.values()];
+    // The next run of a test begins with its seed, and must not wait for the other replicas of the last run.
+    const isSeedOfTest =
+      expect === 1 &&
+      placement.trustsName !== true &&
+      nodes.length === 0 &&
+      !named.includes(null) &&
+      scope.addresses.every((address) => isLoopback(parseAddress(address).host));
     const blocks =
-      !isRecovering &&
+      (!isRecovering || isSeedOfTest) &&
       // That setting prefers an outage to a loss.
       timing.recoverAfterMs !== Number.POSITIVE_INFINITY &&
       expect > 0 &&

@@ -386,6 +386,16 @@ export class MajorityWatch {
     );
   }
 
+  /** Whether this is a visitor that has lost its leader and all listed members. New replicas found a cluster without waiting for it. */
+  private get mayBeOverlooked(): boolean {
+    const { engine, self } = this.deps;
+    const { members, terms } = this.roll;
+    const listed = members.filter(({ placement }) => placement?.isListed === true);
+    const isLost = ({ id }: MemberInfo): boolean =>
+      id !== self.id && engine.conditions.health(id) !== "alive";
+    return !this.hasLeader && terms?.loss === "name" && listed.length > 0 && listed.every(isLost);
+  }
+
   /** No successor begins without a listed survivor, and it then has all of that one's grants. */
   private prospects(): Prospects {
     const { tenure, continuedAtMs } = this;
@@ -396,7 +406,11 @@ export class MajorityWatch {
     return {
       terms,
       hasLapsed:
-        this.needsTenure && mayBeGivenUp && tenure.hasLapsed(nowMs) && nowMs - this.startedAtMs > this.stepMs,
+        this.mayBeOverlooked ||
+        (this.needsTenure &&
+          mayBeGivenUp &&
+          tenure.hasLapsed(nowMs) &&
+          nowMs - this.startedAtMs > this.stepMs),
       origin:
         continuedAtMs !== null
           ? { kind: "survivor", atMs: continuedAtMs }
