@@ -107,7 +107,7 @@ export class Census {
     if (silent.some(isHidden) || atMs - this.last.untilMs > gapMs) waited.clear();
     if (!isRecent) this.obstacle = "the names of the replicas cannot be resolved";
     else if (silent.length > 0)
-      this.obstacle = `${silent[0]} is listed among the replicas and does not respond; start or delete that replica`;
+      this.obstacle = `${silent[0]} is listed among the replicas and does not respond; ${view.members.some(({ loss }) => loss === "address") ? "start a replica at that address, and keep peers as it is" : "start or delete that replica"}`;
     else this.obstacle = this.findObstacle(view, missing);
     if (this.obstacle !== null) {
       // Replicas that a probe or a start timeout restarts in turn would never give an unbroken period.
