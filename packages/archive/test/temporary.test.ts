@@ -164,3 +164,25 @@ scenario("tokens: rise through recoveries that bump by the time, also from older
     for (const flag of ["force-new-cluster", "force-new-cluster-bump-revision"]) machine.flags.delete(flag);
   }
 });
+
+scenario(
+  "resumed directory: without automatic recovery, it stays until a restored cluster runs",
+  async (site) => {
+    const machines = site.addGroup("abc");
+    for (const machine of machines) machine.isTemporary = true;
+    await Promise.all(machines.map((machine) => machine.start()));
+    const [survivor = assert.fail(), restored = assert.fail(), empty = assert.fail()] = machines;
+    await archiveKey(survivor, "a");
+    for (const machine of machines) machine.kill();
+    for (const machine of [restored, empty]) await machine.wipe();
+    for (const machine of machines) void machine.start();
+    await site.sleep(60_000);
+    assert.ok(!survivor.has("log", /^removed-/));
+    restored.kill();
+    await restored.wipe();
+    await restored.restore({ ignoreResponding: true });
+    await restored.start();
+    await site.until(() => machines.every(({ server }) => server?.storeMember.member.lead), 60_000);
+    assert.deepEqual(survivor.keys, ["a=v"]);
+  },
+);

@@ -406,9 +406,11 @@ export class IdentityGuard {
       (one.incarnation ?? 0) > (incarnation ?? 0) &&
       one.hasLeader === true &&
       this.rivals.isRival(one, poll.scope);
+    const hasRestoredRival =
+      life.recovery && membersAmong(poll.foreign).some((one) => this.rivals.isRival(one, poll.scope));
     const isOutdated = (): boolean =>
       (this.leftover?.hadFullStop === null && membersAmong(poll.responses).some(isSucceeded)) ||
-      this.leftover?.isInTheWay(poll, majority?.isCounting ?? false) === true;
+      this.leftover?.isInTheWay(poll, majority?.isCounting ?? false, hasRestoredRival) === true;
     const verdict =
       majority?.observe(poll, hadLeader, (one) => this.rivals.isRival(one, poll.scope)) ??
       ((this.isLeftover && isOutdated()) || this.isStranded(readState(), members) ? "outdated" : null);

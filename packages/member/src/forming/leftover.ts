@@ -55,8 +55,15 @@ export class Leftover {
     this.isStarting = false;
   }
 
-  /** Takes a poll. Returns whether nothing but resumed directories has kept enough founders waiting for a while. */
-  isInTheWay({ atMs, statuses, named, scope }: Poll, isRecovering: boolean): boolean {
+  /**
+   * Takes a poll. Returns whether nothing but resumed directories has kept enough founders waiting for a while. An archive bars founders,
+   * so with one only `hasRestoredRival` counts; it is null without an archive.
+   */
+  isInTheWay(
+    { atMs, statuses, named, scope }: Poll,
+    isRecovering: boolean,
+    hasRestoredRival: boolean | null,
+  ): boolean {
     const { placement, timing } = this.forming;
     const { expect = 0 } = placement;
     const nodes = [...statuses.values()];
@@ -67,14 +74,14 @@ export class Leftover {
       nodes.length === 0 &&
       !named.includes(null) &&
       scope.addresses.every((address) => isLoopback(parseAddress(address).host));
-    const blocks =
+    const blocksFounders =
       (!isRecovering || isSeedOfTest) &&
-      // That setting prefers an outage to a loss.
-      timing.recoverAfterMs !== Number.POSITIVE_INFINITY &&
       expect > 0 &&
       nodes.every((one) => (one.stage === "member" ? one.isLeftover === true : !one.hasSeenCluster)) &&
       new Set(nodes.map(({ node }) => node.id)).size + 1 >= expect &&
       2 * named.filter((id) => id !== null).length > named.length;
+    // That setting prefers an outage to a loss.
+    const blocks = timing.recoverAfterMs !== Number.POSITIVE_INFINITY && (hasRestoredRival ?? blocksFounders);
     this.blocksSinceMs = blocks ? (this.blocksSinceMs ?? atMs) : null;
     // If every address responds, nobody else is expected.
     const waitMs = Math.min(
