@@ -131,6 +131,7 @@ export class Discovery {
   private recordsMax = 0;
   /** The name that has last stood for this node, unless it is being looked up on its own. */
   private ownName: string | null = null;
+  private isOwnNameFailing = false;
   /** SRV records give host names. These are the addresses that the nodes there advertise. */
   private readonly aliases = new Map<string, string>();
   private scope: Scope;
@@ -358,11 +359,13 @@ export class Discovery {
   private async resolveOwnName(): Promise<void> {
     const { ownName } = this;
     const { resolve, port, clock } = this.deps;
-    if (ownName === null) return;
+    // During an outage of the name server, a second look-up would leave the application no thread for its own.
+    if (ownName === null || this.isOwnNameFailing) return;
     const atMs = clock.now();
     this.ownName = null;
     const found = await resolve(ownName, port).catch(() => []);
     this.ownName = ownName;
+    this.isOwnNameFailing = found.length === 0;
     const { self } = this.deps;
     if (!found.some((address) => self.addresses.includes(address)) || atMs < this.listing.atMs) return;
     this.listing = { atMs, addresses: this.toListed([...found, ...this.scope.addresses]), isComplete: false };
@@ -399,6 +402,7 @@ export class Discovery {
       this.mayBeTruncated ||= !isService && records === truncatedRecords && this.recordsMax === records;
       if (!found.some((address) => self.addresses.includes(this.aliases.get(address) ?? address))) continue;
       this.ownName = names[at] as string;
+      this.isOwnNameFailing = false;
       this.marks = {
         ...this.marks,
         isListed: true,
