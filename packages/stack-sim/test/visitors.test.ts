@@ -170,3 +170,40 @@ test("a visitor with an outdated name loses its holds before new replicas found 
     await round.sleep(2500);
     assert.equal(permit.signal.aborted, true);
   }));
+
+for (const [ageMs, restartMs] of [
+  [3000, 5000],
+  [46_000, 15_000],
+] as const)
+  test(`a visitor of ${ageMs} ms that closes after all replicas have exited takes no write with it`, () =>
+    simulate(async (deployment) => {
+      const { round } = deployment;
+      await deployment.start(3);
+      const replicas = deployment.serving;
+      const [visitor = assert.fail()] = await visit(deployment, 1);
+      await round.sleep(ageMs);
+      deployment.beginOutage();
+      await Promise.all(replicas.map((pod) => deployment.exit(pod)));
+      const written = await round.attempt(visitor.client.put("late", "", { timeoutMs: 1000 }));
+      assert.equal(written.kind === "ok", ageMs < 45_000);
+      const closing = deployment.stop([visitor]);
+      await round.sleep(restartMs);
+      const next = replicas.map((pod) => deployment.restart(pod, true));
+      await Promise.all([closing, deployment.untilReady(next, ageMs < 45_000 ? 10_000 : 45_000)]);
+      if (written.kind === "ok") assert.ok(await next[0]?.client.get("late"));
+    }));
+
+test("replicas that the name has dropped give way to new ones that have founded a cluster", () =>
+  simulate(async (deployment) => {
+    const { dns, round } = deployment;
+    deployment.recoverAfterMs = 42_000;
+    const old = [1, 2, 3].map(() => deployment.launch());
+    await deployment.until("XO3", () => (old.every(({ isReady }) => isReady) ? null : "a replica waits"));
+    await round.sleep(3000);
+    const [stale, endMs] = [dns.records(), round.nowMs + 10_000];
+    dns.respond = (pod, records) => (old.includes(pod) && round.nowMs < endMs ? stale : records);
+    deployment.unlist(old);
+    await deployment.start(3);
+    await round.sleep(25_000);
+    assert.equal(new Set(deployment.pods.map(({ status }) => status?.leader)).size, 1);
+  }));

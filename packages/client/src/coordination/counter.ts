@@ -83,6 +83,7 @@ export class Counter {
   /**
    * Returns a number that no other call returns, mostly from memory. The numbers of one process increase. Numbers are
    * reserved by adding a batch to the counter, so there are gaps, and a counter for `next` must never be lowered.
+   * Numbers repeat if the store loses the counter, as when temporary replicas without an archive start empty.
    * @throws {ClientError} as `add` does
    */
   async next(options: NextOptions = {}): Promise<number> {

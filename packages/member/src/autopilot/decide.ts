@@ -55,7 +55,7 @@ const successorWaitMs = 2000;
 /** How long a silent temporary member keeps its place from a client. A new member is silent until it has started. */
 const placeKeptMs = 10_000;
 /** How long a new replica may take to appear in DNS. CoreDNS caches a response for 30 s. */
-const listingLagMs = 45_000;
+export const listingLagMs = 45_000;
 
 /**
  * The most urgent action; null if there is nothing to do. No action demotes the leader, and only a permanent departure or a visitor makes

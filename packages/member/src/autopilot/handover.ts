@@ -8,6 +8,7 @@ import type { ManagementDeps } from "../cluster/peer-server.ts";
 import { pause, waitFor } from "../cluster/waiting.ts";
 import { definiteError, MemberError } from "../member-error.ts";
 import type { Candidate, Departure, MemberInfo } from "../replica/roster.ts";
+import { listingLagMs } from "./decide.ts";
 
 /** How long a handover may take from its beginning. */
 const timeoutsMs: Readonly<Record<Departure, number>> = { restart: 5000, permanent: 10_000 };
@@ -189,7 +190,22 @@ export class Handover {
   /** Whether a member runs, or is new and starting, and has not announced a stop. */
   private stays({ id, placement }: MemberInfo): boolean {
     const isNew = (this.deps.engine.transport.stats(id)?.lastHeardAtMs ?? null) === null && !this.wasGone(id);
-    return placement?.departure === undefined && (this.isRunning(id) || isNew);
+    const isVisitor =
+      this.isUnlisted(placement) && this.deps.engine.clock.now() - this.addedAtMs(id) > listingLagMs;
+    return placement?.departure === undefined && !isVisitor && (this.isRunning(id) || isNew);
+  }
+
+  /** Whether the names list the replicas, and have never listed this one. */
+  private isUnlisted(placement: MemberInfo["placement"]): boolean {
+    const listedBy = this.deps.engine.replica.roster.autopilot?.listedBy;
+    return listedBy !== undefined && placement?.names === listedBy && placement.isListed !== true;
+  }
+
+  /** On the monotonic clock. */
+  private addedAtMs(id: NodeId): number {
+    const { engine, wallNow } = this.deps;
+    const added = engine.replica.roster.history().find(({ members }) => members.some((one) => one.id === id));
+    return engine.clock.now() - (wallNow() - (added?.proposedAtMs ?? 0));
   }
 
   /** Whether there is anything to wait for. */
@@ -218,9 +234,11 @@ export class Handover {
     return this.others.some(isAwaited) || clock.now() - this.newcomerAtMs < newcomerMs;
   }
 
-  /** Whether a member stays, or will return as a voter. */
+  /** Whether a member stays, or will return as a voter. A visitor also waits for those that have exited and may resume. */
   private needsCluster({ id, placement }: MemberInfo): boolean {
     const departure = placement?.departure;
+    const own = this.deps.engine.replica.roster.get(this.self.id)?.placement;
+    if (departure === "restart" && this.isUnlisted(own)) return true;
     return this.deps.engine.node.config.voters.includes(id)
       ? departure !== "permanent"
       : departure === undefined && !this.wasGone(id);
@@ -228,10 +246,7 @@ export class Handover {
 
   /** Whether a member is silent, and had been for long when the handover began. A new one is silent until it has started. */
   private wasGone(id: NodeId): boolean {
-    const { engine, wallNow } = this.deps;
-    const added = engine.replica.roster.history().find(({ members }) => members.some((one) => one.id === id));
-    const addedAtMs = engine.clock.now() - (wallNow() - (added?.proposedAtMs ?? 0));
-    const heardAtMs = engine.transport.stats(id)?.lastHeardAtMs ?? addedAtMs;
+    const heardAtMs = this.deps.engine.transport.stats(id)?.lastHeardAtMs ?? this.addedAtMs(id);
     return !this.isRunning(id) && this.beganAtMs - heardAtMs >= goneMs;
   }
 

@@ -134,7 +134,7 @@ export class MajorityWatch {
     const leftMs = tenure.untilMs - nowMs;
     const isEnding = leftMs < (listing.addresses.length === 0 ? 3 : 1.2) * stepMs;
     this.wantsPoll = hasLeader
-      ? this.isBound && (isEnding || this.isHidden || (isApart && isOmitted))
+      ? this.isBound && (isEnding || this.isHidden || (isApart && isOmitted) || this.isSideOmitted)
       : mayBeLost;
     if (this.wantsPoll) discovery.mention([...this.lost, ...addressesOf(this.roll.members)]);
     return hasChanged && hasLeader && this.isBound && leftMs <= 0;
@@ -346,7 +346,6 @@ export class MajorityWatch {
         exited: addressesOf(others.filter((one) => !voters.includes(one) && one.placement?.departure)),
         standbys: this.hasServed ? [] : addressesOf(others.filter((one) => !voters.includes(one))),
         hasLeader: hasLeader && voters.length > 0,
-        isHidden: this.isHidden,
       })
       .filter((address) => !addressesOf(linked).includes(address));
     this.isExempt ||=
@@ -365,6 +364,11 @@ export class MajorityWatch {
       this.isBound &&
       !this.roll.members.some(({ id, placement }) => voters.includes(id) && placement?.isListed === true)
     );
+  }
+
+  private get isSideOmitted(): boolean {
+    const { isComplete, addresses } = this.deps.discovery.listing;
+    return isComplete && !addressesOf(this.roll.members).some((one) => addresses.includes(one));
   }
 
   private get needsTenure(): boolean {

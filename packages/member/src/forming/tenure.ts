@@ -21,8 +21,6 @@ export type TenureView = {
   readonly isBound: boolean;
   /** Whether others give this member up only if they have seen its process end, which none has. */
   readonly isExempt?: boolean;
-  /** Whether the name has never listed any of the voters, so that new replicas may have founded a cluster beside them. */
-  readonly isHidden?: boolean;
   readonly listing: Listing;
   readonly self: readonly string[];
   /** The other members, and those with a working link. */
@@ -116,8 +114,8 @@ export class Tenure {
     const lost = this.findAwaited(view, hasLapsed ? isMemberNamed : isNamed).filter(isSilent);
     const { waited } = this;
     const isRival = (address: string): boolean => contacts?.get(address) === "rival";
-    const isReplaced =
-      view.isHidden === true && !isNamed && listing.isComplete && listing.addresses.some(isRival);
+    // New replicas found a cluster without waiting for a side that the name omits.
+    const isReplaced = view.isBound && !isNamed && listing.isComplete && listing.addresses.some(isRival);
     if (isReplaced) {
       [this.isOmitted, this.wasOmitted] = [true, true];
       [this.listedUntilMs, this.contactUntilMs] = [never, never];
