@@ -676,3 +676,26 @@ scenario(
     await assertWork(deployment, next, "empty", 1000);
   },
 );
+
+test("with a list of addresses, most replicas continue without the last to exit, and that one joins later", () =>
+  simulate(async (deployment) => {
+    const machines = [1, 2, 3].map((n) => deployment.round.startApplication(`machine-${n}`));
+    Object.assign(deployment, { peers: machines.map(({ ip }) => `${ip}:2380`), recoverAfterMs: graceMs });
+    const pods = machines.map((machine) => deployment.launch(machine));
+    await deployment.untilReady(pods);
+    await pods[0]?.client.put("kept", "");
+    deployment.beginOutage();
+    for (const pod of pods) {
+      await deployment.exit(pod);
+      await deployment.round.sleep(700);
+    }
+    const next = pods.slice(0, 2).map((pod) => deployment.restart(pod, true));
+    await assertWork(deployment, next, "survivor");
+    assert.ok(await next[0]?.client.get("kept"));
+    const last = deployment.restart(pods[2] ?? assert.fail(), true);
+    const heal = deployment.partition([last]);
+    await deployment.round.sleep(3 * graceMs);
+    assert.equal(last.isReady, false);
+    heal();
+    await assertWork(deployment, deployment.pods, "survivor");
+  }));

@@ -12,7 +12,7 @@ import { definiteError } from "../member-error.ts";
 import type { Candidate, ConfigVersion, MemberInfo } from "../replica/roster.ts";
 import { type FoundMember, leaversOf } from "./affiliation.ts";
 import { Census, type Counted, lossOf, termsOf } from "./census.ts";
-import { type Discovery, membersAmong, type Poll } from "./discovery.ts";
+import { type Discovery, type Failure, membersAmong, type Poll } from "./discovery.ts";
 import type { MemberStatusResponse, Status, StatusQuestion, Terms } from "./messages.ts";
 import { findShortage } from "./shortage.ts";
 import { type Contact, Tenure, type TenureView } from "./tenure.ts";
@@ -257,8 +257,11 @@ export class MajorityWatch {
       (one) => self.addresses.includes(one) || "stage" in (responses.get(one) ?? {}),
     );
     // Without a name, no member is ever shown to be gone. A successor is then as safe as the cluster that these processes could found.
+    // Or it gives up only members that do not run: after a restart, those must reach most addresses before they campaign.
     const evidence =
-      areFounders && !this.isBound && 2 * responding.length > listing.addresses.length
+      (areFounders || this.areOthersDown(responses)) &&
+      !this.isBound &&
+      2 * responding.length > listing.addresses.length
         ? {
             listing: { ...listing, addresses: responding },
             members: others.map((one) => (one.loss === "address" ? { ...one, loss: "name" as const } : one)),
@@ -275,6 +278,22 @@ export class MajorityWatch {
       this.unproven === undefined &&
       (findShortage(engine) !== null || survivors.some(({ shortage }) => shortage)) &&
       survivors.every((one) => compareRanks(rank, one.rank ?? []) >= 0)
+    );
+  }
+
+  /** Whether most members have restarted together, and the addresses of all others refuse connections. */
+  private areOthersDown(responses: Poll["responses"]): boolean {
+    const { guard, self } = this.deps;
+    const { members, terms } = this.roll;
+    const found = membersAmong(responses);
+    const missing = members.filter(({ id }) => id !== self.id && found.every(({ node }) => node.id !== id));
+    const isDown = (address: string): boolean =>
+      (responses.get(address) as Failure | undefined)?.sign === "absent";
+    return (
+      terms?.trustsName === true &&
+      guard.leftover?.isStarting === true &&
+      2 * missing.length < members.length &&
+      addressesOf(missing).every(isDown)
     );
   }
 
