@@ -285,3 +285,13 @@ test("join() names the remedy for an unusable temporary folder, and for wrong op
   await assert.rejects(start(0, { clientOnly: "false" as never }), /true or false/);
   await assert.rejects(start(0, { recoverAfterMs: 35 }), /recoverAfterMs must be .* or Infinity, not 35/);
 });
+
+test("a test on loopback that closes its replica, and fails, leaves no data for its next run", async (context) => {
+  const { spawn, folder } = await makeDeployment(context, 1);
+  const ending = "process.stdin.destroy(); cluster.close().then(() => (process.exitCode = 1));";
+  assert.equal(await end(spawn([0], ending, { recoverAfterMs: 42_000 })), 1);
+  assert.deepEqual(
+    readdirSync(folder).filter((name) => /^quorate-(?:replica|closed)-/.test(name)),
+    [],
+  );
+});

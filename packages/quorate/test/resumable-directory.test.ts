@@ -11,7 +11,7 @@ import { scratch } from "@quorate/testkit";
 import { removeAbandoned, removeSetAside } from "../src/join/clean-up.ts";
 import { readLeftHolds } from "../src/join/hold-files.ts";
 import { type JoinOptions, mayBeTest, placeOf, serverSettingsOf } from "../src/join/join-options.ts";
-import { ResumableDirectory } from "../src/join/resumable-directory.ts";
+import { markAsLeft, ResumableDirectory } from "../src/join/resumable-directory.ts";
 import { SharedDirectory } from "../src/join/shared-directory.ts";
 
 const common = { peers: "a.test,b.test", expect: 3, secret: "a secret of some length" };
@@ -178,4 +178,21 @@ test("only replicas on loopback without recoverAfterMs count as a test, whose la
   assert.equal(isTest({ peers: ["127.0.0.1:7001", "localhost:7002", "[::1]:7003"] }), true);
   assert.equal(isTest({ peers: ["127.0.0.1:7001"], recoverAfterMs: 42_000 }), false);
   assert.equal(isTest({ peers: "app.internal" }), false);
+});
+
+test("the mark of a replica that has handed its data over lasts until a later one is ready", async (context) => {
+  const folder = scratch(context);
+  markAsLeft((await start(folder)).path);
+  const marks = [];
+  for (const becomesReady of [false, true, false]) {
+    const directory = choose(folder);
+    await directory.adopt("next", () => undefined);
+    marks.push([directory.isResumed, directory.hasLeftCopy]);
+    if (becomesReady) directory.noteReady();
+  }
+  assert.deepEqual(marks, [
+    [false, true],
+    [false, true],
+    [false, false],
+  ]);
 });

@@ -66,6 +66,8 @@ const congestedPauseMsMax = 5000;
 const patienceMs = 3000;
 /** How long it waits if a cluster could be hidden from it. That outlasts late routes, and a name server's cached response. */
 const longPatienceMs = 45_000;
+/** How long it waits for the replica that has the last copy. Kubernetes delays a restart by up to five minutes. */
+const backOffMsMax = 330_000;
 /** So many addresses at which nothing listens may be a whole cluster that is restarting. */
 const restartingMin = 3;
 /** A longer time between two polls may be a pause of this process, and counts as this much. */
@@ -314,8 +316,10 @@ export class Newcomer {
     const { isTemporary, isBound, trustsName } = this.deps.self.placement;
     const absentMin = isTemporary === true && (isBound ?? trustsName) === true ? 1 : restartingMin;
     const isSilent = failures.length >= absentMin || failures.some(({ sign }) => sign !== "absent");
+    const awaitsCopy =
+      this.deps.replica?.hasLeftCopy === true && failures.some(({ sign }) => sign === "absent");
     const waitMs = Math.min(
-      longPatienceMs,
+      awaitsCopy ? backOffMsMax : longPatienceMs,
       (this.deps.timing.startTimeoutMs ?? Number.POSITIVE_INFINITY) / 2,
     );
     if ((isSilent || mayBeTruncated) && this.quorumForMs < waitMs)

@@ -77,6 +77,8 @@ export type ReplicaRole = {
   /** The addresses of the members, as far as it knows them as a client. */
   knownMembers(): readonly string[];
   knownTerms?(): Terms | undefined;
+  /** Whether an earlier process in this place has left its cluster on the way to a crash, so that a failing replica may have the only copy. */
+  readonly hasLeftCopy?: boolean;
   /** Called when the member has found its own address and listens, just before it opens its data. */
   readonly onListening?: () => void;
 };

@@ -15,13 +15,17 @@ const clock = createSystemClock({ keepsAlive: false });
 /** By the directory that the data came from. Only its latest copy may return. */
 const discarders = new Map<string, () => void>();
 
-/** `closedDir` has the data that were in `dataDir`. */
-export function keepUntilExit(dataDir: string, closedDir: string): void {
+/**
+ * `closedDir` has what remains of `dataDir`. If all peers are local, a process that runs out of work is taken for a test, whose runner sets
+ * the exit code after any failure.
+ */
+export function keepUntilExit(dataDir: string, closedDir: string, isLocal: boolean): void {
   discarders.get(dataDir)?.();
   const discard = (): void => {
     discarders.delete(dataDir);
     cancelTimer();
     cancelExit();
+    process.off("beforeExit", discard);
     try {
       removeTree(closedDir);
     } catch {
@@ -40,5 +44,6 @@ export function keepUntilExit(dataDir: string, closedDir: string): void {
       }
     },
   });
+  if (isLocal) process.once("beforeExit", discard);
   discarders.set(dataDir, discard);
 }

@@ -177,15 +177,17 @@ export function placeOf(options: JoinOptions, settings: StartServerSettings): Pl
   return { folder, key, program, fillingBytes: keepsData ? undefined : halfOfVolume(folder) };
 }
 
-/** Whether the peers are all on this machine, and no recovery is asked for. A test that has failed expects an empty store in its next run. */
-export function mayBeTest({
-  join = [],
-  autopilot,
-}: Pick<StartServerSettings, "join" | "autopilot">): boolean {
+/** Whether the peers are local, and no recovery is asked for. A test that has failed expects an empty store in its next run. */
+export function mayBeTest(settings: Pick<StartServerSettings, "join" | "autopilot">): boolean {
+  return settings.autopilot?.recoverAfterMs === undefined && arePeersLocal(settings);
+}
+
+/** Whether all peers are on loopback. */
+export function arePeersLocal({ join = [] }: Pick<StartServerSettings, "join">): boolean {
   const names = [join].flat().flatMap((name) => name.split(","));
   const isLocal = (name: string): boolean =>
     /^\s*(?:\w+:\/\/)?(?:(?:[\w.-]+\.)?localhost|127\.[\d.]+|\[?::1\]?)(?::\d+)?\/?\s*$/i.test(name);
-  return autopilot?.recoverAfterMs === undefined && names.every(isLocal);
+  return names.every(isLocal);
 }
 
 /** In bytes; undefined if the size is unknown. */

@@ -79,7 +79,8 @@ export class MemberHandle {
         else if (message.kind === "health") this.noteStatus(message.status);
         else if (message.kind === "kept-vote") this.handoverFailure = message.message;
         else if (message.kind === "unsaved") this.unsaved = message;
-        else if (message.kind === "closed") keepUntilExit(message.dataDir, message.closedDir);
+        else if (message.kind === "closed")
+          keepUntilExit(message.dataDir, message.closedDir, message.isLocal);
         else if (message.kind === "left") this.left = message;
         else this.channel.receive(message);
       }

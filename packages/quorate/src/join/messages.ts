@@ -86,7 +86,12 @@ export type FromThread =
   | { readonly kind: "ready"; readonly urls: readonly string[] }
   | { readonly kind: "health"; readonly status: ClusterStatus }
   | { readonly kind: "unsaved"; readonly dataDir: string; readonly message: string }
-  | { readonly kind: "closed"; readonly dataDir: string; readonly closedDir: string }
+  | {
+      readonly kind: "closed";
+      readonly dataDir: string;
+      readonly closedDir: string;
+      readonly isLocal: boolean;
+    }
   | { readonly kind: "kept-vote"; readonly message: string }
   | { readonly kind: "failed"; readonly reason: JoinErrorCode; readonly message: string };
 

@@ -31,6 +31,8 @@ type OwnerRecord = {
 };
 
 const recordName = "replica.json";
+/** An empty file, which is all that remains of a replica that has handed its data over. */
+const leftName = "left";
 /** A kill while the data are opened counts as one, because it rarely has to do with the data. */
 const failuresMax = 12;
 const reportedFailure = 4;
@@ -43,6 +45,8 @@ export class ResumableDirectory {
   isResumed = false;
   /** Whether those data are another process's, which may want them back. */
   isBorrowed = false;
+  /** Whether an earlier process has given its data to the others, and has then failed. */
+  hasLeftCopy = false;
   private readonly place: Place;
   private readonly prefix: string;
   private readonly network = networkNamespace();
@@ -101,8 +105,10 @@ export class ResumableDirectory {
     this.isResumed = !isUseless && contents.hasLog;
     if (isUseless) warn(`the data in ${path} cannot be resumed, so this replica starts without them`);
     const { shareDir } = new DataPaths({ dataDir: path });
+    this.hasLeftCopy = fs.existsSync(join(path, leftName));
     for (const name of this.isResumed ? [vacantName] : namesIn(path))
-      if (join(path, name) !== shareDir && name !== recordName) removeTree(join(path, name));
+      if (join(path, name) !== shareDir && name !== recordName && name !== leftName)
+        removeTree(join(path, name));
     const { name = newName, program = place.program, failures = 0 } = (this.isResumed && found) || {};
     this.isBorrowed ||= program !== place.program;
     this.record = { name, program, network, failures };
@@ -124,6 +130,8 @@ export class ResumableDirectory {
   noteReady(): void {
     this.failures = 0;
     this.save(0);
+    if (this.hasLeftCopy) removeTree(join(this.path, leftName));
+    this.hasLeftCopy = false;
   }
 
   /** `failure` is null after a stop. Wrong options, a busy port, a failing disk and one that others have filled say nothing about the data. */
@@ -195,6 +203,12 @@ export function namesIn(folder: string): readonly string[] {
   } catch {
     return [];
   }
+}
+
+/** Replaces the contents of a closed directory with the mark that its replica has handed its data over. */
+export function markAsLeft(closedDir: string): void {
+  for (const name of namesIn(closedDir)) removeTree(join(closedDir, name));
+  fs.writeFileSync(join(closedDir, leftName), "", { mode: 0o600 });
 }
 
 /** The space that a directory's files take; 0 if it cannot be read. */

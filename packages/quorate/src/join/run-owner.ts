@@ -21,10 +21,10 @@ import type { CallRouter } from "./call-router.ts";
 import { removeAbandoned, removeSetAside } from "./clean-up.ts";
 import type { ReplicaStatus } from "./cluster-status.ts";
 import { readLeftHolds, removeEndedGuests } from "./hold-files.ts";
-import { mayBeTest } from "./join-options.ts";
+import { arePeersLocal, mayBeTest } from "./join-options.ts";
 import type { FromThread, Outbox, ScheduleSample, ThreadData } from "./messages.ts";
 import { Replica, type ReplicaDeps } from "./replica.ts";
-import type { ResumableDirectory } from "./resumable-directory.ts";
+import { markAsLeft, type ResumableDirectory } from "./resumable-directory.ts";
 import type { SharedDirectory } from "./shared-directory.ts";
 
 export type OwnerContext = ThreadData & {
@@ -113,9 +113,14 @@ async function leaveDirectory(
 ): Promise<void> {
   const hasData = await resumable.hasData();
   if (hasData && isNeeded(context, resumable, hasFailed)) return;
-  if (!(hasData && run.wasReady && run.hasVote && !mayBeTest(context.settings))) return directory.remove();
-  // It may be the last copy, which a crash of this process must not lose.
-  context.outbox.send({ kind: "closed", dataDir: directory.dataDir, closedDir: await directory.moveAway() });
+  if (!run.wasReady && resumable.hasLeftCopy) return;
+  if (!(hasData && run.wasReady) || mayBeTest(context.settings)) return directory.remove();
+  const isLocal = arePeersLocal(context.settings);
+  if (isLocal && !run.hasVote) return directory.remove();
+  // With a vote it may be the last copy, which a crash of this process must not lose.
+  const closedDir = await directory.moveAway();
+  if (!run.hasVote) markAsLeft(closedDir);
+  context.outbox.send({ kind: "closed", dataDir: directory.dataDir, closedDir, isLocal });
 }
 
 /** Whether a later process should find the data. */
@@ -222,7 +227,11 @@ async function startServer(
       // Instances can neither wait nor be paged, so by default they get as much as in a server: 7/8 of half the memory.
       registryBytesMin: settings.memoryBudgetBytes ? 0 : (memoryBudgetBytes * 7) / 4,
       ...(options.replica && {
-        replica: { ...options.replica, onListening: () => resumable?.noteOpening() },
+        replica: {
+          ...options.replica,
+          hasLeftCopy: resumable?.hasLeftCopy === true,
+          onListening: () => resumable?.noteOpening(),
+        },
       }),
       recentLog: () => recent.lines(),
       onEvent: (event) => {
