@@ -117,3 +117,18 @@ test("clients that have lost the race to restore the archive are served by the w
     assert.equal(deployment.pods.length, 9);
     await deployment.untilWorking();
   }));
+
+test("new pods that have seen only a standby without data found a cluster when that has given up", () =>
+  simulate(async (deployment) => {
+    deployment.recoverAfterMs = 14_000;
+    await deployment.start(3);
+    deployment.beginOutage();
+    const old = deployment.serving;
+    const leader = old.find(({ member }) => member?.isLeader) ?? assert.fail();
+    deployment.launch();
+    while (!sendsSnapshot(leader)) await deployment.round.sleep(0.1);
+    for (const pod of old) deployment.kill(pod);
+    deployment.launch();
+    deployment.launch();
+    await deployment.untilWorking();
+  }));

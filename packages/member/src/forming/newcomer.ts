@@ -220,7 +220,13 @@ export class Newcomer {
       life.notePeers("ambiguous-cluster", members);
       return [];
     }
-    if (members.some(({ isLeftover }) => isLeftover !== true))
+    if (
+      members.every(
+        ({ rank, terms, isLeftover }) => rank?.length === 0 && terms === undefined && isLeftover !== true,
+      )
+    )
+      this.seen.noteEmptyMembers(members.flatMap(({ node }) => node.addresses.slice(0, 1)));
+    else if (members.some(({ isLeftover }) => isLeftover !== true))
       this.seen.noteMembers(
         members.flatMap(({ node, contacts }) => [...node.addresses.slice(0, 1), ...contacts]),
         members.toSorted((one, other) => (other.commit ?? 0) - (one.commit ?? 0))[0]?.terms,

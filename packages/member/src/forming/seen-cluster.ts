@@ -40,6 +40,17 @@ export class SeenCluster {
     if (terms !== undefined) this.seen ??= { members, terms };
   }
 
+  /** Members that have received no data know no terms, so this node's own apply, unless it has learned others. */
+  noteEmptyMembers(addresses: readonly string[]): void {
+    const { placement } = this.self;
+    const members = addresses.map((one) => ({
+      addresses: [one],
+      placement,
+      loss: lossOf(placement, placement.names),
+    }));
+    this.seen ??= { members, terms: termsOf(members) };
+  }
+
   /** Takes a poll to which no member has responded. Returns true once, when the cluster is gone. */
   expire(poll: Poll, nowMs: number): boolean {
     const { self, seen, graceMs } = this;
