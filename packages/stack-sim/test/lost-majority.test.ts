@@ -665,9 +665,11 @@ scenario(
 );
 
 scenario(
-  "two replicas that have exited get their votes back as soon as they have resumed",
+  "two replicas that have exited get their votes back as soon as they return, also with a new ID",
   async (deployment, [a, b, c]) => {
     await Promise.all([a, b].map((pod) => deployment.exit(pod)));
+    const remaining = c.member ?? assert.fail();
+    await remaining.removeMember(remaining.members().find(({ name }) => name === b.name)?.id ?? 0);
     const next = [a, b].map((pod) => deployment.restart(pod, true));
     await deployment.untilReady(next);
     await deployment.round.sleep(2000);

@@ -20,6 +20,7 @@ import type {
   AutopilotState,
   Candidate,
   ClientWhen,
+  ConfigVersion,
   Departure,
   MemberInfo,
   NewMember,
@@ -284,7 +285,7 @@ export class Autopilot {
       const isSilent = !isAlive && (isVoter || !conditions.isPeerIsolated(id)) && !conditions.hasLostQuorum;
       return {
         ...{ id, label: labelOf(member), isVoter, placement, failingMs },
-        hasVoted: isVoter || roster.history().some(({ config }) => config.voters.includes(id)),
+        hasVoted: isVoter || roster.history().some((version) => hadVote(version, member)),
         healthyMs: isCaughtUp ? aliveMs : null,
         silentMs: durationOf(this.silentSinceMs, id, isSilent),
         departedMs: durationOf(this.departedSinceMs, id, isDeparted),
@@ -478,4 +479,9 @@ export class Autopilot {
 
 function labelOf({ id, name, placement }: MemberInfo): string {
   return name || `${placement?.formerName === undefined ? "member" : "the former ID"} ${id.toString(16)}`;
+}
+
+/** A replica that was removed at its exit returns with a new ID, and keeps its name. */
+function hadVote({ config, members }: ConfigVersion, { id, name }: MemberInfo): boolean {
+  return members.some((one) => (one.id === id || one.name === name) && config.voters.includes(one.id));
 }
