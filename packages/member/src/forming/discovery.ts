@@ -116,6 +116,8 @@ export class Discovery {
   /** See `StatusQuestion`. */
   memberAt: number | undefined;
   hasLeader = false;
+  /** Whether this member is out of contact with a replica, so that only the name renews its tenure. */
+  dependsOnName = false;
   listing: Listing = { atMs: Number.NEGATIVE_INFINITY, addresses: [], isComplete: false };
   /** What the names have shown about this node so far. */
   marks: Pick<Placement, "isListed" | "isBound"> = {};
@@ -359,8 +361,8 @@ export class Discovery {
   private async resolveOwnName(): Promise<void> {
     const { ownName } = this;
     const { resolve, port, clock } = this.deps;
-    // During an outage of the name server, a second look-up would leave the application no thread for its own.
-    if (ownName === null || this.isOwnNameFailing) return;
+    // During an outage of the name server, a second look-up leaves the application no thread for its own.
+    if (ownName === null || this.isOwnNameFailing || !this.dependsOnName) return;
     const atMs = clock.now();
     this.ownName = null;
     const found = await resolve(ownName, port).catch(() => []);

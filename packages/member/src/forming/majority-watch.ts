@@ -128,6 +128,7 @@ export class MajorityWatch {
     this.renew();
     const { listing } = discovery;
     const isApart = this.isBound && this.lost.length > 0;
+    discovery.dependsOnName = isApart;
     const mayBeLost = this.isBound || this.roll.terms !== undefined;
     if (mayBeLost && nowMs - listing.atMs >= (isApart ? stepMs / 5 : 2 * stepMs)) discovery.refreshedScope();
     const isOmitted = listing.isComplete && !this.isListed;
