@@ -328,10 +328,10 @@ export class Newcomer {
       awaitsCopy ? backOffMsMax : longPatienceMs,
       (this.deps.timing.startTimeoutMs ?? Number.POSITIVE_INFINITY) / 2,
     );
-    if ((isSilent || mayBeTruncated) && this.quorumForMs < waitMs)
+    if ((isSilent || mayBeTruncated || awaitsCopy) && this.quorumForMs < waitMs)
       return [
         "silent-peers",
-        `the founders wait ${waitMs / 1000} s for an existing cluster, because ${isSilent ? "some addresses to join are silent" : "the name server may have returned only some of the addresses"}`,
+        `the founders wait ${waitMs / 1000} s for an existing cluster, because ${isSilent || awaitsCopy ? "some addresses to join are silent" : "the name server may have returned only some of the addresses"}`,
       ];
     const waitedMs = failures.length > 0 ? this.quorumForMs : clock.now() - this.startedAtMs;
     return waitedMs < patienceMs

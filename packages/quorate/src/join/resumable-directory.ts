@@ -28,6 +28,8 @@ type OwnerRecord = {
   readonly network: string;
   /** The weighted number of failures that the data may have caused, since the replica was last ready. */
   readonly failures: number;
+  /** The number of consecutive processes that have ended because these data fill the volume. */
+  readonly fullStops?: number;
 };
 
 const recordName = "replica.json";
@@ -36,6 +38,7 @@ const leftName = "left";
 /** A kill while the data are opened counts as one, because it rarely has to do with the data. */
 const failuresMax = 12;
 const reportedFailure = 4;
+const fullStopsMax = 3;
 const hashRounds = 10_000;
 
 export class ResumableDirectory {
@@ -100,7 +103,8 @@ export class ResumableDirectory {
     const { path, network, place } = this;
     const found = readRecord(path);
     const contents = await this.read();
-    const isUseless = contents === null || (found?.failures ?? 0) >= failuresMax;
+    const isUseless =
+      contents === null || (found?.failures ?? 0) >= failuresMax || (found?.fullStops ?? 0) >= fullStopsMax;
     // A join record alone could bind this replica to founders that are gone.
     this.isResumed = !isUseless && contents.hasLog;
     if (isUseless) warn(`the data in ${path} cannot be resumed, so this replica starts without them`);
@@ -109,9 +113,14 @@ export class ResumableDirectory {
     for (const name of this.isResumed ? [vacantName] : namesIn(path))
       if (join(path, name) !== shareDir && name !== recordName && name !== leftName)
         removeTree(join(path, name));
-    const { name = newName, program = place.program, failures = 0 } = (this.isResumed && found) || {};
+    const {
+      name = newName,
+      program = place.program,
+      failures = 0,
+      fullStops = 0,
+    } = (this.isResumed && found) || {};
     this.isBorrowed ||= program !== place.program;
-    this.record = { name, program, network, failures };
+    this.record = { name, program, network, failures, fullStops };
     this.failures = failures;
     this.save(failures);
     return name;
@@ -138,9 +147,10 @@ export class ResumableDirectory {
   noteEnd(failure: JoinErrorCode | null): void {
     const { fillingBytes = Number.POSITIVE_INFINITY } = this.place;
     const fillsVolume = failure === "disk-full" && bytesIn(this.path) > fillingBytes;
-    // Such a replica may become ready each time, and fail at its next write.
-    if (fillsVolume) this.failures = this.record?.failures ?? 0;
-    const isSuspect = fillsVolume || (failure === "other" && this.isOpened);
+    // Such a replica may become ready each time, and fail at its next write, so it has a count of its own.
+    if (this.record !== null)
+      this.record = { ...this.record, fullStops: fillsVolume ? (this.record.fullStops ?? 0) + 1 : 0 };
+    const isSuspect = failure === "other" && this.isOpened;
     this.save(
       failure !== null && uselessDataCodes.includes(failure)
         ? failuresMax
