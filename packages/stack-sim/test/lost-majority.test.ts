@@ -621,9 +621,9 @@ for (const [what, settings] of [
     settings,
   );
 
-for (const fate of ["stays down", "returns behind a partition"])
+for (const fate of ["is deleted", "returns behind a partition"])
   scenario(
-    `replicas that exit in turn continue without the last one, which is listed and ${fate}`,
+    `replicas that exit in turn wait for the last one while it is listed, until it ${fate}`,
     async (deployment, pods) => {
       const [a, b, last] = pods;
       for (const pod of pods) {
@@ -631,15 +631,18 @@ for (const fate of ["stays down", "returns behind a partition"])
         await deployment.round.sleep(700);
       }
       const next = [a, b].map((pod) => deployment.restart(pod, true));
-      await assertWork(deployment, next, "survivor");
-      assert.ok(await next[0]?.client.get("kept"));
-      if (fate === "stays down") return;
+      await deployment.round.sleep(recoveryMs);
+      assert.deepEqual(deployment.serving, []);
+      if (fate === "is deleted") {
+        deployment.kill(last);
+        await assertWork(deployment, next, "survivor");
+        assert.ok(await next[0]?.client.get("kept"));
+        return;
+      }
       const returned = deployment.restart(last, true);
       deployment.partition([returned]);
-      // It serves after the grace period, so the successor must have stopped by then.
       await deployment.untilReady([returned]);
-      await deployment.round.sleep(recoveryMs);
-      assert.deepEqual(next.map(isUnavailable), [true, true]);
+      assert.deepEqual(deployment.serving, [returned]);
     },
   );
 

@@ -35,8 +35,6 @@ export class Census {
   private readonly heardAtMs = new Map<NodeId, number>();
   private readonly reportedAtMs = new Map<NodeId, number>();
   private readonly responders = new Map<string, { readonly status: Status; readonly atMs: number }>();
-  /** The members' addresses that were unreachable since they have last responded. One may have counted that time towards its resumption. */
-  private readonly cutOff = new Set<string>();
   /** For how long there has been no obstacle. Its one key is the addresses of the members that the name omits. */
   readonly waited: Map<string, number>;
   /** The last poll that has found no obstacle, or only replicas that are restarting. */
@@ -53,7 +51,6 @@ export class Census {
     if (!hasLeader) return;
     remember(this.heardAtMs, leader, nowMs);
     this.responders.clear();
-    this.cutOff.clear();
     this.waited.clear();
   }
 
@@ -72,29 +69,16 @@ export class Census {
       present.add(status.node.id);
       if (status.stage === "member") this.hear(status.node.id, status.hasLeader === true, nowMs);
       remember(this.responders, address, { status, atMs });
-      this.cutOff.delete(address);
       for (const { id, ageMs } of status.heard ?? [])
         if (ageMs < graceMs && nowMs - ageMs > (this.reportedAtMs.get(id) ?? never))
           remember(this.reportedAtMs, id, nowMs - ageMs);
     }
     const isRecent = listing.addresses.length > 0 && nowMs - Math.min(atMs, listing.atMs) <= gapMs;
     const missing = view.members.filter((one) => !present.has(one.id ?? leader) && !this.isDisplaced(one));
-    for (const address of missing.flatMap(({ addresses }) => addresses)) {
-      const response = responses.get(address);
-      if (response && "cause" in response && response.cause === null && response.sign !== "absent")
-        this.cutOff.add(address);
-    }
-    // The last of several replicas to exit has the only vote, and may then keep failing before it listens.
-    const areMostBack =
-      2 * view.members.filter(({ id }) => present.has(id ?? leader)).length >= view.members.length;
-    const awaited =
-      view.trustsName === true && areMostBack
-        ? missing.filter(({ addresses }) => addresses.some((one) => this.cutOff.has(one)))
-        : missing;
     const silent = listing.addresses.filter((address) => {
       const response = responses.get(address);
       if (view.self.addresses.includes(address) || (response && "stage" in response)) return false;
-      return response?.sign !== "absent" || awaited.some(({ addresses }) => addresses.includes(address));
+      return response?.sign !== "absent" || missing.some(({ addresses }) => addresses.includes(address));
     });
     const { waited } = this;
     const isAbsent = (address: string): boolean =>
