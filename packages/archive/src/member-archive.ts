@@ -8,10 +8,11 @@ import type { StoreMember } from "@quorate/store-member";
 import type { StoreHost } from "@quorate/store-member/node";
 import { ArchiveError } from "./archive-error.ts";
 import type { Bucket } from "./buckets/bucket.ts";
-import { openBucket } from "./buckets/open-bucket.ts";
+import { doubtDirectory, openBucket } from "./buckets/open-bucket.ts";
 import type { ArchiveContext, ArchiveMember } from "./context.ts";
 import { Objects } from "./format/objects.ts";
 import { ArchiveRecovery } from "./recovery/archive-recovery.ts";
+import { doubtSecret } from "./secrets.ts";
 import { type ArchiveSettings, completeSettings } from "./settings.ts";
 import { Archiver } from "./writer/archiver.ts";
 
@@ -35,12 +36,20 @@ export class MemberArchive {
         "invalid",
         "automatic recovery replaces the members, so it needs --join in place of a static member list, or a single member",
       );
-    const objects = new Objects(host, bucket ?? openBucket(host, settings), settings.secrets);
+    const objects = new Objects(
+      host,
+      bucket ?? openBucket(host, settings),
+      settings.secrets,
+      settings.wholeSecret,
+    );
     if (`${objects.bucket.name}${sep}`.startsWith(`${resolve(member.dataDir)}${sep}`))
       throw new ArchiveError(
         "invalid",
         `the archive ${objects.bucket.name} would be lost with the data directory; put it on another volume`,
       );
+    const doubts = [doubtDirectory(settings.url), typeof given === "string" ? null : doubtSecret(given)];
+    for (const text of doubts)
+      if (text !== null) member.log("archive-doubtful", text, { archive: objects.bucket.name, error: text });
     this.context = { ...member, host, settings, objects };
     this.recovery = new ArchiveRecovery(this.context);
   }

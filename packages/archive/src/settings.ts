@@ -5,6 +5,7 @@
 import { formatDuration } from "@quorate/foundation";
 import { describeUnknownOptions } from "@quorate/foundation/options";
 import { ArchiveError } from "./archive-error.ts";
+import { readSecrets, type Secrets } from "./secrets.ts";
 
 /** The keys of an S3 account. */
 export type ArchiveCredentials = {
@@ -15,10 +16,11 @@ export type ArchiveCredentials = {
 
 /** Where an archive is, and what opens it. */
 export type ArchiveAccess = {
-  /** `s3://BUCKET/PREFIX`, optionally followed by `?endpoint=URL&region=NAME`, or the path of a directory. */
+  /** `s3://BUCKET/PREFIX`, optionally with the parameters in docs/archive.md, or the path of a directory. */
   readonly url: string;
   /**
-   * A random text of at least 16 characters that encrypts the archive. Of several, the first encrypts and all decrypt. Default: none.
+   * A random text of at least 16 characters that encrypts the archive. Of several, also as lines of one text, the first encrypts and all
+   * decrypt. Default: none.
    */
   readonly secret?: string | readonly string[] | undefined;
   /** Default: `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, or else `@aws-sdk/credential-provider-node` if it is installed. */
@@ -41,9 +43,8 @@ export type ArchiveSettings = ArchiveAccess & {
 };
 
 /** Validated settings. */
-export type CompleteSettings = {
+export type CompleteSettings = Secrets & {
   readonly url: string;
-  readonly secrets: readonly string[];
   readonly credentials: ArchiveCredentials | null;
   readonly lagMs: number;
   readonly retentionMs: number;
@@ -56,7 +57,6 @@ export type CompleteSettings = {
 const hourMs = 3_600_000;
 export const defaultOutageLimitMs = 30_000;
 export const defaultLagMs = 5000;
-const secretLengthMin = 16;
 
 /** @throws ArchiveError `invalid` */
 export function completeSettings(given: string | ArchiveSettings): CompleteSettings {
@@ -70,15 +70,7 @@ export function completeSettings(given: string | ArchiveSettings): CompleteSetti
   if (typeof url !== "string" || url === "")
     throw invalid("the archive needs a URL, such as s3://bucket/prefix, or the path of a directory");
   if (typeof autoRecover !== "boolean") throw invalid("archive.autoRecover must be true or false");
-  // A comment at the top of a file must not become the secret that encrypts.
-  const isComment = (text: unknown): boolean => typeof text === "string" && /^#+$|^#.*\s/.test(text.trim());
-  const secrets = secret === undefined ? [] : [secret].flat().filter((text) => !isComment(text));
-  const isSecret = (text: unknown): boolean =>
-    typeof text === "string" && text.trim().length >= secretLengthMin;
-  if (secret !== undefined && (secrets.length === 0 || !secrets.every(isSecret)))
-    throw invalid(
-      `the archive's secret must have at least ${secretLengthMin} characters; create one with: openssl rand -hex 32`,
-    );
+  const secrets = readSecrets(secret);
   const isKey = (text: unknown): boolean => typeof text === "string" && text !== "";
   if (credentials !== null && !(isKey(credentials.accessKeyId) && isKey(credentials.secretAccessKey)))
     throw invalid("archive.credentials needs an accessKeyId and a secretAccessKey");
@@ -93,7 +85,7 @@ export function completeSettings(given: string | ArchiveSettings): CompleteSetti
   return {
     url,
     credentials,
-    secrets: secrets.map((text) => text.trim()),
+    ...secrets,
     lagMs,
     retentionMs: duration("retention", settings.retentionMs ?? 7 * 24 * hourMs, 1000, 876_000 * hourMs),
     leaseMs,

@@ -261,3 +261,30 @@ test(
     await assert.rejects(lockInThread(join(directory, "missing")), { code: "io" });
   },
 );
+
+test("S3: uploads carry the encryption headers that the URL asks for", options, async (context) => {
+  const server = await S3StandIn.start(context);
+  const header = "x-amz-server-side-encryption";
+  server.intercept = ({ method, headers }, execute) =>
+    (method === "PUT") ===
+    (headers[header] === "aws:kms" && headers[`${header}-aws-kms-key-id`] === "alias/a")
+      ? execute()
+      : failure(403, "AccessDenied");
+  await assert.rejects(s3At(server.url()).put("head", bytesOf("a")), { code: "denied", message: /add sse=/ });
+  const bucket = s3At(`${server.url()}&sse=aws:kms&sse-key=alias/a`);
+  await bucket.put("head", bytesOf("a"), null);
+  assert.equal(textOf((await bucket.get("head"))?.bytes ?? assert.fail()), "a");
+});
+
+test("S3: virtual addressing puts the bucket in the host name", async () => {
+  const url = "s3://bucket/prefix?endpoint=http://localhost:1&addressing=virtual";
+  // The signal is aborted, so no request leaves.
+  const bucket = new S3Bucket(url, async () => credentials, {}, { signal: AbortSignal.abort() });
+  await assert.rejects(bucket.get("head"), { message: /at bucket\.localhost:1:/ });
+});
+
+test("S3: an object in cold storage is not blamed on the credentials", options, async (context) => {
+  const [server, bucket] = await startS3(context);
+  server.intercept = () => failure(403, "InvalidObjectState");
+  await assert.rejects(bucket.get("head"), { code: "unsupported", message: /in cold storage; restore/ });
+});

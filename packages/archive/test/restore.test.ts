@@ -466,3 +466,43 @@ scenario("restore: a claim whose request is lost once is repeated", async (site)
   await second.restore();
   assert.deepEqual([claims, site.head.generation], [2, 2]);
 });
+
+for (const role of ["leader", "follower"])
+  scenario(`wait: a ${role} that is given no revision covers changes of users too`, async (site) => {
+    site.archive = { lagMs: 60_000 };
+    const machines = await site.startThree();
+    const { client } = machines[role === "leader" ? 0 : 1];
+    await client.auth.addRole("late");
+    const { appliedIndex } = machines[0].running.storeMember.member;
+    await client.maintenance.waitForArchive();
+    assert.ok(site.head.tip.index >= appliedIndex);
+  });
+
+scenario(
+  "restore: warns of a time among writes that were uploaded after a restart, and of no other",
+  async (site) => {
+    const machine = await site.startAlone();
+    const after = async (key: string): Promise<number> => {
+      await machine.client.put(key, "v");
+      await site.sleep(5000);
+      return site.host.wallNow() - 2000;
+    };
+    await site.sleep(1000);
+    const before = await after("a");
+    await archiveKeys(machine, "b");
+    machine.link = unreachable;
+    const during = await after("c");
+    machine.kill();
+    machine.link = site.direct;
+    await machine.start();
+    const later = await after("d");
+    await archiveKeys(machine, "e");
+    const warningsAt = async (atMs: number): Promise<string> => {
+      const warnings: string[] = [];
+      await site.replay({ atMs }, (text) => warnings.push(text));
+      return warnings.join();
+    };
+    assert.match(await warningsAt(during), /may lack writes: those after revision 3 .* up to revision 4 /);
+    assert.deepEqual([await warningsAt(before), await warningsAt(later)], ["", ""]);
+  },
+);

@@ -36,6 +36,7 @@ const invalid: readonly (readonly [unknown, RegExp])[] = [
   [{ url, autoRecover: "yes" }, /true or false/],
   [{ url, secret: "hunter2" }, /at least 16 characters/],
   [{ url, secret: " ".repeat(20) }, /at least 16 characters/],
+  [{ url, secret: "# a long enough comment\nshort" }, /at least 16 characters/],
   [{ url, secret: [] }, /at least 16 characters/],
   [{ url, secret: null }, /at least 16 characters/],
   [{ url, credentials: { accessKeyId: "hunter2" } }, /needs an accessKeyId and a secretAccessKey/],
@@ -50,6 +51,10 @@ const invalid: readonly (readonly [unknown, RegExp])[] = [
   [s3("s3://bucket:9000"), /name a server with \?endpoint/],
   [s3("s3://bucket/a b"), /may have a prefix/],
   [s3("s3://bucket?acl=private"), /only the parameters endpoint and region/],
+  [s3("s3://bucket?addressing=host"), /needs addressing=path or addressing=virtual/],
+  [s3("s3://bucket?addressing=virtual&endpoint=http://127.0.0.1:1"), /needs a host name/],
+  [s3("s3://bucket?sse=yes"), /needs sse=AES256/],
+  [s3("s3://bucket?sse=AES256&sse-key=a"), /sse-key only with sse=aws:kms/],
   [s3("s3://bucket?region=a/b"), /needs a region/],
   [s3("s3://bucket?endpoint=127.0.0.1:1"), /needs an endpoint/],
   [s3("s3://bucket?endpoint=http://key:hunter2@127.0.0.1:1"), /needs an endpoint/],
@@ -67,4 +72,26 @@ test("settings: automatic recovery is rejected with a static member list, and an
   const fixed = { ...member, hasFixedPeers: true };
   assert.throws(() => new MemberArchive(host, { url, autoRecover: true }, fixed), /needs --join/);
   assert.doesNotThrow(() => new MemberArchive(host, "/data-archive", fixed));
+});
+
+test("settings: a doubtful location or an undefined secret is reported, and nothing else", () => {
+  const warningsFor = (given: string | ArchiveSettings): string => {
+    const lines: string[] = [];
+    void new MemberArchive(host, given, { ...member, log: (...line) => void lines.push(line[1]) });
+    return lines.join();
+  };
+  // oxlint-disable-next-line no-template-curly-in-string -- a placeholder that nothing has expanded
+  for (const text of [
+    "arn:aws:s3:::backups",
+    "false",
+    "${URL}",
+    "/mnt/$STAGE",
+    "~/archive",
+    "/mnt/undefined",
+  ])
+    assert.match(warningsFor(text), /is taken for the directory/, text);
+  assert.match(warningsFor({ url, secret: undefined }), /not encrypted/);
+  assert.match(warningsFor({ url, secret: `#production-archive\n${"a".repeat(16)}` }), /taken for a comment/);
+  for (const given of [url, "./archive", { url }, { url, secret: `#${"a".repeat(16)}` }, s3("s3://bucket")])
+    assert.equal(warningsFor(given), "");
 });

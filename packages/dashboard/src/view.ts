@@ -89,6 +89,8 @@ export type MemberView = {
   /** Absent if it has no archive. */
   readonly archive?: {
     readonly name: string;
+    /** Absent if the member runs an earlier release. */
+    readonly isEncrypted?: boolean;
     /** The last revision that is archived. */
     readonly revision: number;
     /** The age of the oldest unsaved write, or 0, and the age that is permitted. */

@@ -29,6 +29,11 @@ export function parseDurationMs(text: string): number | null {
   return totalMs;
 }
 
+/** Like {@link parseDurationMs}, and the text may begin with whole days, as in `7d` or `1d12h`. Go has no such unit. */
+export function parseDaysMs(text: string): number | null {
+  return parseDurationMs(text.replace(/^(\d+)d/, (_, days: string) => `${24 * Number(days)}h`));
+}
+
 /** As Go prints it: the greatest fitting unit below a second, hours, minutes and seconds above, no needless zeros. */
 export function formatDuration(ns: number): string {
   const whole = Math.round(ns);

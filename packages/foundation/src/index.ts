@@ -19,7 +19,7 @@ export { RowMemory } from "./budget/row-memory.ts";
 export { sliceUnits, workUnitBytes } from "./budget/time-slices.ts";
 export { type CancelTimer, type Clock, pause, timerMsMax, type WallClock } from "./clock.ts";
 export { type ConnectionError, connectionErrorOf } from "./connection-error.ts";
-export { formatDuration, parseDurationMs } from "./duration.ts";
+export { formatDuration, parseDaysMs, parseDurationMs } from "./duration.ts";
 export { compareHashes, type HashComparison, type MemberHash } from "./hash-comparison.ts";
 export { bytesText, median } from "./measurements.ts";
 export { nearest } from "./nearest.ts";

@@ -208,6 +208,12 @@ export const logEvents = {
     "archive",
     "revision",
   ],
+  "archive-doubtful": [
+    "warn",
+    "The archive's location or secret may not be what was meant",
+    "archive",
+    "error",
+  ],
   "archive-failed": ["error", "The archive cannot be read or written", "archive", "error"],
   "archive-lease-lost": [
     "error",

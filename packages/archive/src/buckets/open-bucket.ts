@@ -2,7 +2,7 @@
  * Chooses the bucket for a URL.
  */
 
-import { resolve } from "node:path";
+import { isAbsolute, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { StoreHost } from "@quorate/store-member/node";
 import { ArchiveError } from "../archive-error.ts";
@@ -27,6 +27,14 @@ export function openBucket(
     "invalid",
     `the archive's URL cannot begin with ${scheme}://; give s3://BUCKET/PREFIX, with ?endpoint=URL for another provider than Amazon, or the path of a directory`,
   );
+}
+
+/** Why a URL may not mean the directory that it is taken for; null if nothing suggests that. */
+export function doubtDirectory(url: string): string | null {
+  if (/^(?:s3|file):\//i.test(url)) return null;
+  const hasPlaceholder = /\$[{(\w]|%\w+%|\{\{|^~|(?:^|\/)(?:undefined|null)(?:\/|$)/.test(url);
+  if (!hasPlaceholder && (isAbsolute(url) || /^\.\.?(?:[\\/]|$)/.test(url))) return null;
+  return `the archive ${JSON.stringify(url)} is taken for the directory ${resolve(url)}. ${hasPlaceholder ? "Check whether a variable in it was not expanded" : "If that is meant, begin it with ./; for a bucket, give s3://BUCKET/PREFIX; for no archive, leave the setting out"}`;
 }
 
 function pathOf(url: string): string {

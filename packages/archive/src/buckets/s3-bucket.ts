@@ -13,6 +13,7 @@ import { ArchiveError } from "../archive-error.ts";
 import type { Bucket, StoredObject } from "./bucket.ts";
 import type { CredentialSource, Environment } from "./s3-credentials.ts";
 
+const parameters = new Set(["endpoint", "region", "addressing", "sse", "sse-key"]);
 const silenceMsMin = 2000;
 const silenceMsMax = 10_000;
 const requestMsMax = 120_000;
@@ -40,6 +41,7 @@ export class S3Bucket implements Bucket {
   /** Empty, or ends with a slash. */
   private readonly prefix: string;
   private readonly region: string;
+  private readonly uploadHeaders: Readonly<Record<string, string>>;
   private readonly credentials: CredentialSource;
   private readonly signal: AbortSignal | undefined;
   /** A request fails after this long without traffic, and after `requestMsMax` in any case. */
@@ -48,6 +50,8 @@ export class S3Bucket implements Bucket {
   private readonly signingKeys = new Map<string, ArrayBuffer>();
   /** Whether the server wants the tag in `If-Match` with its quotes; null until such a write has succeeded. */
   private quotesTags: boolean | null = null;
+  /** MinIO ignores `If-Match` for a missing object, so an emptied bucket would get a head without its records. */
+  private isMinio = false;
 
   /** @throws ArchiveError `invalid` */
   constructor(
@@ -68,8 +72,8 @@ export class S3Bucket implements Bucket {
       throw invalid(
         "must be s3://BUCKET/PREFIX, without credentials; name a server with ?endpoint=http://HOST:PORT",
       );
-    if ([...url.searchParams.keys()].some((name) => name !== "endpoint" && name !== "region"))
-      throw invalid("may have only the parameters endpoint and region");
+    if ([...url.searchParams.keys()].some((name) => !parameters.has(name)))
+      throw invalid("may have only the parameters endpoint and region, and addressing, sse and sse-key");
     const folders = url.pathname.split("/").filter((folder) => folder !== "");
     if (!folders.every((folder) => /^[\w.=-]+$/.test(folder)) || url.pathname.length > 512)
       throw invalid("may have a prefix of up to 512 letters, digits and the characters / . - _ =");
@@ -77,7 +81,8 @@ export class S3Bucket implements Bucket {
     this.region = url.searchParams.get("region") || AWS_REGION || AWS_DEFAULT_REGION || "us-east-1";
     if (!/^[\w-]+$/.test(this.region)) throw invalid("needs a region such as eu-west-1");
     const endpoint = url.searchParams.get("endpoint") ?? (AWS_ENDPOINT_URL_S3 || AWS_ENDPOINT_URL || null);
-    this.bucketUrl = bucketUrlOf(url.host, this.region, endpoint);
+    this.bucketUrl = bucketUrlOf(url.host, this.region, endpoint, url.searchParams.get("addressing"));
+    this.uploadHeaders = encryptionHeaders(url.searchParams);
     this.prefix = folders.map((folder) => `${folder}/`).join("");
     this.name = ["s3:/", url.host, ...folders].join("/");
     this.credentials = credentials;
@@ -96,13 +101,15 @@ export class S3Bucket implements Bucket {
   }
 
   async put(key: string, body: Uint8Array, expected?: string | null): Promise<string | null> {
-    const write = async (headers: Readonly<Record<string, string>>): Promise<string | null> => {
+    const write = async (condition: Readonly<Record<string, string>>): Promise<string | null> => {
+      const headers = { ...this.uploadHeaders, ...condition };
       const response = await this.send({ method: "PUT", url: this.urlOf(key), headers, body });
       const isRejected = response.status === 412 || codeOf(response) === "NoSuchKey";
       return expected !== undefined && isRejected ? null : this.etagOf(response);
     };
     if (expected === undefined) return write({});
     if (expected === null) return write({ "if-none-match": "*" });
+    if (this.isMinio && (await this.get(key)) === null) return null;
     // Some servers, such as DigitalOcean's, reject a matching tag in quotes.
     for (const hasQuotes of this.quotesTags === null ? [true, false] : [this.quotesTags]) {
       const etag = await write({ "if-match": hasQuotes ? `"${expected}"` : expected });
@@ -149,6 +156,7 @@ export class S3Bucket implements Bucket {
   /** A request that was denied has had no effect, so it can be repeated with fresh credentials. */
   private async send(request: Request): Promise<Response> {
     const response = await this.sendOnce(request, false);
+    this.isMinio ||= /^minio/i.test(response.headers.server?.toString() ?? "");
     const mayHaveExpired = response.status === 403 || /Token/.test(codeOf(response));
     return mayHaveExpired ? this.sendOnce(request, true) : response;
   }
@@ -195,10 +203,15 @@ export class S3Bucket implements Bucket {
       return new ArchiveError("invalid", `${what}; add region=${region} to the URL's parameters`);
     if (code === "RequestTimeTooSkewed")
       return new ArchiveError("denied", `${what}; correct this machine's clock`);
+    if (code === "InvalidObjectState")
+      return new ArchiveError(
+        "unsupported",
+        `${what}, because an object is in cold storage; restore the objects under this prefix, and exclude it from the lifecycle rules`,
+      );
     if (status === 401 || status === 403 || /Token/.test(code))
       return new ArchiveError(
         "denied",
-        `${what}; check the credentials, and that they may get, put, list and delete objects there`,
+        `${what}; check the credentials, and that they may get, put, list and delete objects there${status === 403 && code === "AccessDenied" ? ". If the bucket requires an encryption header, add sse=AES256 or sse=aws:kms to the URL's parameters" : ""}`,
       );
     if (status === 413)
       return new ArchiveError(
@@ -217,16 +230,40 @@ export class S3Bucket implements Bucket {
   }
 }
 
-function bucketUrlOf(bucket: string, region: string, endpoint: string | null): string {
+function bucketUrlOf(
+  bucket: string,
+  region: string,
+  endpoint: string | null,
+  addressing: string | null,
+): string {
+  if (addressing !== null && addressing !== "path" && addressing !== "virtual")
+    throw invalid("needs addressing=path or addressing=virtual");
   if (endpoint === null) {
     const host = `s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`;
     // Amazon's certificate does not cover a bucket with a dot in its name.
-    return bucket.includes(".") ? `https://${host}/${bucket}` : `https://${bucket}.${host}`;
+    const isPath = addressing === null ? bucket.includes(".") : addressing === "path";
+    return isPath ? `https://${host}/${bucket}` : `https://${bucket}.${host}`;
   }
   const url = URL.parse(endpoint);
   if (url === null || !/^https?:$/.test(url.protocol) || url.username !== "" || url.search !== "")
     throw invalid("needs an endpoint such as https://HOST or http://HOST:PORT, without credentials");
-  return `${url.origin}${url.pathname.replace(/\/$/, "")}/${bucket}`;
+  const path = url.pathname.replace(/\/$/, "");
+  if (addressing !== "virtual") return `${url.origin}${path}/${bucket}`;
+  if (/^(?:[\d.]+|\[.*)$/.test(url.hostname))
+    throw invalid("needs a host name in its endpoint for addressing=virtual");
+  return `${url.protocol}//${bucket}.${url.host}${path}`;
+}
+
+/** The headers that ask the server to encrypt an object. Some bucket policies deny uploads without them. */
+function encryptionHeaders(query: URLSearchParams): Readonly<Record<string, string>> {
+  const [method, key] = [query.get("sse"), query.get("sse-key")];
+  if (method === null && key === null) return {};
+  if (method === null || !["AES256", "aws:kms", "aws:kms:dsse"].includes(method))
+    throw invalid("needs sse=AES256, sse=aws:kms or sse=aws:kms:dsse");
+  if (key !== null && (method === "AES256" || !/^[\w:/-]{1,2048}$/.test(key)))
+    throw invalid("may have sse-key only with sse=aws:kms, and as the ID, alias or ARN of a key");
+  const header = "x-amz-server-side-encryption";
+  return { [header]: method, ...(key !== null && { [`${header}-aws-kms-key-id`]: key }) };
 }
 
 function exchange(
@@ -237,6 +274,8 @@ function exchange(
   const request = url.startsWith("https:") ? httpsRequest : httpRequest;
   return new Promise((resolve, reject) => {
     const outgoing = request(url, { method, headers, timeout: silenceMs, signal }, (incoming) => {
+      // MinIO closes the connection after it has rejected an upload, and does not announce that.
+      if (body !== undefined && (incoming.statusCode ?? 0) >= 300) outgoing.shouldKeepAlive = false;
       const chunks: Buffer[] = [];
       let bytes = 0;
       incoming.on("data", (chunk: Buffer) => {

@@ -40,9 +40,10 @@ export function findCredentials(
 
 function loadProvider(): Provider {
   try {
+    // The package otherwise reads each credentials file only once per process.
     return (
-      createRequire(import.meta.url)(providerPackage) as { defaultProvider(): Provider }
-    ).defaultProvider();
+      createRequire(import.meta.url)(providerPackage) as { defaultProvider(options: object): Provider }
+    ).defaultProvider({ ignoreCache: true });
   } catch (cause) {
     throw new ArchiveError(
       "denied",

@@ -43,6 +43,8 @@ export type Head = {
     readonly logBytes: number;
     readonly segments: number;
     readonly copies: number;
+    /** The secrets that encrypt it and those segments: see `Objects.secretId`. Absent: unknown. */
+    readonly secretIds?: readonly string[];
   };
   /** Whether the generation of the tip has a copy of the registry. */
   readonly hasRegistry: boolean;

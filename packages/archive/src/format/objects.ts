@@ -17,6 +17,7 @@ import type { StoreHost } from "@quorate/store-member/node";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { Bucket } from "../buckets/bucket.ts";
 import { probeBucket } from "../buckets/probe.ts";
+import { headKey } from "./head.ts";
 
 const magic = encodeText("QARC");
 const version = 1;
@@ -39,16 +40,37 @@ export class Objects {
   readonly bucket: Bucket;
   readonly host: Pick<StoreHost, "clock" | "wallNow" | "random">;
   private readonly keys: readonly Key[];
+  private readonly wholeKey: Key | undefined;
+  private encrypting: Key | undefined;
   /** A large buffer that lives for a whole request is freed only by a full garbage collection, so these are reused. */
   private readonly spare: Buffer[] = [];
 
-  constructor(host: Objects["host"], bucket: Bucket, secrets: readonly string[]) {
+  /** See `Secrets`. */
+  constructor(
+    host: Objects["host"],
+    bucket: Bucket,
+    secrets: readonly string[],
+    wholeSecret: string | null = null,
+  ) {
     this.host = host;
     this.bucket = bucket;
     this.keys = secrets.map((secret) => {
       const derived = Buffer.from(hkdfSync("sha256", secret, "", "quorate archive 1", idBytes + 32));
       return { id: derived.subarray(0, idBytes), key: derived.subarray(idBytes) };
     });
+    this.wholeKey = this.keys[secrets.indexOf(wholeSecret ?? "")];
+    this.encrypting = this.keys[0];
+  }
+
+  /** The ID of the secret that encrypts; empty without one. */
+  get secretId(): string {
+    return this.encrypting?.id.toString("hex") ?? "";
+  }
+
+  /** Whether the objects that were written with these values of {@link secretId} can be read. */
+  hasSecrets(ids: readonly string[] = []): boolean {
+    const own = this.keys.length === 0 ? [""] : this.keys.map(({ id }) => id.toString("hex"));
+    return ids.every((id) => own.includes(id));
   }
 
   /** A name that no other writer chooses. */
@@ -97,7 +119,7 @@ export class Objects {
 
   /** The result is a view of `buffer`, if that is given. */
   encode(key: string, body: readonly Uint8Array[], buffer?: Buffer): Uint8Array {
-    const [first] = this.keys;
+    const first = this.encrypting;
     const bytes = buffer?.subarray(0, this.lengthOf(body)) ?? Buffer.alloc(this.lengthOf(body));
     let filled = 0;
     const add = (...pieces: readonly Uint8Array[]): void => {
@@ -155,6 +177,7 @@ export class Objects {
       decipher.setAAD(encodeText(key)).setAuthTag(bytes.subarray(end - tagBytes, end));
       const body = decipher.update(bytes.subarray(encryptedHeadBytes, end - tagBytes));
       decipher.final();
+      if (key === headKey && found === this.wholeKey) this.encrypting = found;
       return body;
     } catch {
       throw this.damaged(key, "was altered");

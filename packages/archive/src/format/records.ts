@@ -27,7 +27,12 @@ export function notBefore(atMs: number, earlierMs: number): number {
 }
 
 /** The store had this revision and running digest after the entry at `index`, which was applied no later than `atMs`. */
-export type Mark = Moment & { readonly index: number; readonly digest: number };
+export type Mark = Moment & {
+  readonly index: number;
+  readonly digest: number;
+  /** Present if the entries since the previous mark may be much older than `atMs`: the time before which none was committed, or 0. */
+  readonly fromMs?: number;
+};
 
 /** The contents of a record's name. The moment of a segment is that of the last mark up to `index`; the others have the time when they were taken. */
 export type RecordName = Moment & {

@@ -32,6 +32,7 @@ type WaitOptions = {
 /** The contents of an archive. */
 export type ArchiveStatus = {
   readonly name: string;
+  readonly isEncrypted: boolean;
   readonly clusterId: bigint;
   /** Every moment within a span can be restored. They are in ascending order. Each restore begins a new generation. */
   readonly spans: readonly {
@@ -65,7 +66,8 @@ export class ArchiveReader {
     bucket?: Bucket,
   ): Promise<ArchiveReader> {
     const settings = completeSettings(access);
-    const objects = new Objects(host, bucket ?? openBucket(host, settings, signal), settings.secrets);
+    const { secrets, wholeSecret } = settings;
+    const objects = new Objects(host, bucket ?? openBucket(host, settings, signal), secrets, wholeSecret);
     return new ArchiveReader(host, await readCatalog(objects, signal));
   }
 
@@ -74,6 +76,7 @@ export class ArchiveReader {
     const { head, headDamage, spans, objects } = catalog;
     return {
       name: objects.bucket.name,
+      isEncrypted: objects.secretId !== "",
       clusterId: clusterIdIn(head.cluster),
       spans: spans.map(({ generation, from, to, snapshots, segments }) => ({
         ...{ generation, from, to },

@@ -186,12 +186,24 @@ class Replay {
 
   /** The index of the last mark that is not later than a time. */
   private async indexAt(atMs: number, segments: readonly RecordName[], base: RecordName): Promise<number> {
+    const later: Mark[] = [];
+    const choose = (mark: Moment & { readonly index: number }): number => {
+      const last = mark.index > base.index ? mark : base;
+      const next = later.find(({ revision }) => revision > last.revision);
+      if (next?.fromMs !== undefined && next.fromMs < atMs)
+        this.options.onDamage?.(
+          `the result may lack writes: those after ${describeMoment(last)} up to ${describeMoment(next)} have no exact times, because the member that uploaded them had restarted or fallen behind. Check it, or restore a revision between these`,
+        );
+      return last.index;
+    };
     for (const segment of segments.toReversed()) {
       const body = await this.catalog.objects.read(keyOf(segment), this.options.signal);
-      const mark = splitBody<SegmentHeader>(body).header.marks.findLast((one) => one.atMs <= atMs);
-      if (mark !== undefined) return Math.max(mark.index, base.index);
+      const { marks } = splitBody<SegmentHeader>(body).header;
+      const at = marks.findLastIndex((one) => one.atMs <= atMs);
+      later.unshift(...marks.slice(at + 1));
+      if (at >= 0) return choose(marks[at] as Mark);
     }
-    if (base.atMs <= atMs) return base.index;
+    if (base.atMs <= atMs) return choose(base);
     throw new ArchiveError(
       "out-of-span",
       `${this.catalog.objects.bucket.name} cannot restore ${new Date(atMs).toISOString()}, because a member's clock was wrong until after that; choose a later moment, or a revision`,

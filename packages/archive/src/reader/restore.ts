@@ -141,7 +141,15 @@ async function uploadFirstState(
   return {
     ...{ isReleased: true, last: next.last, hasRegistry: copy.bytes > 0 },
     tip: { ...moment, cluster, index: mark.index, term, fingerprint: null },
-    snapshot: { ...moment, ...snapshot, release: "", logBytes: 0, segments: 0, copies: 0 },
+    snapshot: {
+      ...moment,
+      ...snapshot,
+      release: "",
+      logBytes: 0,
+      segments: 0,
+      copies: 0,
+      secretIds: [objects.secretId],
+    },
   };
 }
 

@@ -17,7 +17,7 @@ import { FailureLog } from "./failure-log.ts";
 import { HeadWriter } from "./head-writer.ts";
 import { LeaderStatus } from "./leader-status.ts";
 import { Marks } from "./marks.ts";
-import { Progress } from "./progress.ts";
+import { Progress, type Wanted } from "./progress.ts";
 import { type RegistrySource, Uploader } from "./uploader.ts";
 
 /** How long a stop waits for the last upload. */
@@ -111,6 +111,10 @@ export class Archiver {
     return this.context.objects.bucket.name;
   }
 
+  get isEncrypted(): boolean {
+    return this.context.objects.secretId !== "";
+  }
+
   /** The permitted lag, and the full length of a lease, which is 0 without automatic recovery. */
   get limits(): { readonly lagMs: number; readonly leaseMs: number } {
     const { lagMs, leaseMs } = this.context.settings;
@@ -147,8 +151,8 @@ export class Archiver {
   }
 
   /** Has the leader upload at once; see {@link Progress.waitFor}. */
-  waitFor(revision: number, signal: AbortSignal): Promise<void> {
-    const waiting = this.progress.waitFor(revision, signal);
+  waitFor(wanted: Wanted, signal: AbortSignal): Promise<void> {
+    const waiting = this.progress.waitFor(wanted, signal);
     this.wake();
     return waiting;
   }
@@ -210,6 +214,7 @@ export class Archiver {
     this.marks.note(
       { index: member.appliedIndex, revision, digest, atMs: this.context.host.wallNow() },
       this.now(),
+      member.lead === 0 ? null : this.log.lastIndex(),
     );
     return this.marks.latest;
   }
@@ -274,7 +279,7 @@ export class Archiver {
 
   private pollIfDue(): void {
     const { lagMs, leaseMs, tickMs } = this.context.settings;
-    const isAwaited = this.progress.wantedRevision > 0;
+    const isAwaited = this.progress.wanted.revision > 0;
     const isUrgent = isAwaited || (this.leaseMs ?? leaseMs) < leaseMs / 2;
     const everyMs = isUrgent ? tickMs / 5 : Math.min(lagMs / 2, leaseMs / 8 || lagMs);
     if (isAwaited || (isUrgent && !this.hasServed)) this.tickIn(everyMs);

@@ -107,7 +107,7 @@ export class HeadWriter {
   }
 
   private async append(head: Head, action: LeaseAction): Promise<void> {
-    const { context, ownership, uploader, progress } = this.deps;
+    const { context, ownership, uploader } = this.deps;
     const startMs = this.now();
     if (head.writeId !== "") this.continued = head;
     const isWritten = await uploader.append(head, context.settings.leaseMs > 0 ? action : "keep");
@@ -115,12 +115,16 @@ export class HeadWriter {
     this.hadHead = true;
     this.wroteAtMs = this.now();
     if (action === "renew") this.renewedAtMs = startMs;
-    progress.note(archivedBy(ownership.head));
+    this.report(ownership.head);
+  }
+
+  private report(head: Head): void {
+    if (this.deps.uploader.isRestorable(head)) this.deps.progress.note(archivedBy(head));
   }
 
   /** Reads the head, and checks that this member may continue it. Returns null if it must wait. */
   private async load(): Promise<Head | null> {
-    const { context, storeMember, ownership, progress, watch } = this.deps;
+    const { context, storeMember, ownership, watch } = this.deps;
     const { member, term } = storeMember;
     const { leaseMs } = context.settings;
     const { name } = context.objects.bucket;
@@ -156,7 +160,7 @@ export class HeadWriter {
     }
     await this.checkBucket(head === null);
     this.checkedTerm = term;
-    if (head !== null) progress.note(archivedBy(head));
+    if (head !== null) this.report(head);
     return head ?? emptyHead(cluster);
   }
 

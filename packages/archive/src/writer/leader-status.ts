@@ -9,9 +9,10 @@ import type { ArchiveContext } from "../context.ts";
 import type { Ownership } from "../ownership.ts";
 import type { Archived, Progress } from "./progress.ts";
 
-/** A member asks the leader to upload up to this revision at once, or everything if it is about to stop. */
+/** A member asks the leader to upload up to this revision and index at once, or everything if it is about to stop. */
 type StatusRequest = {
   readonly revision: number;
+  readonly index?: number;
   readonly isStopping: boolean;
   /** Shows a leader that has only just joined that its cluster is the owner, and not a copy. */
   readonly hasLease: boolean;
@@ -21,6 +22,8 @@ type StatusResponse = {
   readonly archived: Archived;
   readonly leaseMs: number | null;
   readonly problem: string | null;
+  /** The name of the leader's bucket. */
+  readonly name?: string;
 };
 
 type LeaderStatusDeps = {
@@ -29,7 +32,7 @@ type LeaderStatusDeps = {
   readonly ownership: Ownership;
   readonly progress: Progress;
   /** This member's own state, for its responses as the leader. */
-  readonly describe: () => Omit<StatusResponse, "archived">;
+  readonly describe: () => Omit<StatusResponse, "archived" | "name">;
   /** Called when another member waits for an upload. */
   readonly wake: () => void;
 };
@@ -66,7 +69,7 @@ export class LeaderStatus {
     this.polledAtMs = startMs;
     this.polledId = lead;
     const hasLease = ownership.remainingMs > 0;
-    const request: StatusRequest = { revision: progress.wantedRevision, isStopping, hasLease };
+    const request: StatusRequest = { ...progress.wanted, isStopping, hasLease };
     try {
       const timeoutMs = Math.min(limits.requestTimeoutMs, 4 * context.settings.tickMs + 200);
       const bytes = await storeMember.askNeighbour(
@@ -75,12 +78,13 @@ export class LeaderStatus {
         timeoutMs,
         "archive",
       );
-      const { archived, leaseMs, problem } = JSON.parse(decodeText(bytes) ?? "") as StatusResponse;
+      const { archived, leaseMs, problem, name } = JSON.parse(decodeText(bytes) ?? "") as StatusResponse;
       this.isExempt = leaseMs === null;
-      this.problem = problem;
+      const mismatch = this.findMismatch(archived, name);
+      this.problem = mismatch ?? problem;
       // Counted from the request, so that a late response gives no more than the leader had.
       if (leaseMs !== null && leaseMs > 0) ownership.extend(startMs + leaseMs);
-      progress.note(archived);
+      if (mismatch === null) progress.note(archived);
       return true;
     } catch (error) {
       this.isExempt = error instanceof MemberError && error.code === "refused";
@@ -89,20 +93,43 @@ export class LeaderStatus {
     }
   }
 
+  /** Why this member could not restore what the leader has archived. A directory may have another path on each machine. */
+  private findMismatch({ secretIds }: Archived, name: string | undefined): string | null {
+    const { objects } = this.deps.context;
+    const own = objects.bucket.name;
+    if (name !== undefined && name !== own && [name, own].some((one) => one.startsWith("s3:")))
+      return `the leader archives to ${name}, and not to ${own}; give every member the same settings`;
+    return objects.hasSecrets(secretIds)
+      ? null
+      : `this member's secrets do not open what the leader has written to ${own}; give every member the same`;
+  }
+
   private respond(bytes: Uint8Array): Uint8Array {
     const { context, storeMember, progress, describe, wake } = this.deps;
     const { member, store } = storeMember;
     if (!member.isLeader) throw definiteError("not-leader", "this member is not the leader");
-    const { revision, isStopping, hasLease } = JSON.parse(decodeText(bytes) ?? "") as StatusRequest;
+    const {
+      revision,
+      index = 0,
+      isStopping,
+      hasLease,
+    } = JSON.parse(decodeText(bytes) ?? "") as StatusRequest;
     if (hasLease) {
       if (!this.hasFollowerWithLease) wake();
       this.followerLeaseAtMs = context.host.clock.now();
     }
-    if (revision > progress.archived.revision || isStopping) {
-      progress.request(Math.min(revision, store.revision), isStopping ? member.appliedIndex : 0);
+    if (!progress.covers({ revision, index }) || isStopping) {
+      progress.request({
+        revision: Math.min(revision, store.revision),
+        index: isStopping ? member.appliedIndex : Math.min(index, member.appliedIndex),
+      });
       wake();
     }
-    const response: StatusResponse = { archived: progress.archived, ...describe() };
+    const response: StatusResponse = {
+      archived: progress.archived,
+      name: context.objects.bucket.name,
+      ...describe(),
+    };
     return encodeText(JSON.stringify(response));
   }
 }

@@ -15,9 +15,14 @@ export type Archived = Pick<Head, "skipped"> & {
   readonly atMs: number;
   /** The keys of encrypted values that no moment of the archive needs. */
   readonly freeKeys: readonly string[];
+  /** The secrets that a restore of the latest moment needs. Absent: unknown. */
+  readonly secretIds?: readonly string[] | undefined;
 };
 
-type Waiter = { readonly revision: number; readonly settle: (error: Error | null) => void };
+/** Users, roles and leases change no revision, so a caller may wait for an index of the log too. */
+export type Wanted = { readonly revision: number; readonly index: number };
+
+type Waiter = Wanted & { readonly settle: (error: Error | null) => void };
 
 /** Of a head that the member's cluster owns. */
 export function archivedBy(head: Head): Archived {
@@ -25,7 +30,7 @@ export function archivedBy(head: Head): Archived {
   const freeKeys = head.valueKeys
     .filter(([, untilMs]) => untilMs !== null && untilMs < head.fromMs)
     .map(([id]) => id);
-  return { index, revision, atMs, skipped: head.skipped, freeKeys };
+  return { index, revision, atMs, skipped: head.skipped, freeKeys, secretIds: head.snapshot.secretIds };
 }
 
 export class Progress {
@@ -43,26 +48,20 @@ export class Progress {
 
   /** Whether a caller, here or at another member, waits for more than is archived. */
   get isAwaited(): boolean {
-    const { requested, archived } = this;
-    return (
-      Math.max(this.wantedRevision, requested.revision) > archived.revision ||
-      requested.index > archived.index
-    );
+    return this.waiters.size > 0 || !this.covers(this.requested);
   }
 
-  /** The highest revision that a caller waits for; 0 if none does. */
-  get wantedRevision(): number {
-    let wanted = 0;
-    for (const { revision } of this.waiters) wanted = Math.max(wanted, revision);
-    return wanted;
+  /** The most that the callers at this member wait for; zeros if there are none. */
+  get wanted(): Wanted {
+    return [...this.waiters].reduce(later, { revision: 0, index: 0 });
   }
 
-  request(revision: number, index: number): void {
-    const { requested } = this;
-    this.requested = {
-      revision: Math.max(requested.revision, revision),
-      index: Math.max(requested.index, index),
-    };
+  covers({ revision, index }: Wanted): boolean {
+    return revision <= this.archived.revision && index <= this.archived.index;
+  }
+
+  request(wanted: Wanted): void {
+    this.requested = later(this.requested, wanted);
   }
 
   /** Lets the member forget what is archived, and settles the callers that waited for it. */
@@ -75,13 +74,14 @@ export class Progress {
     for (const waiter of this.waiters) this.check(waiter);
   }
 
-  /** Resolves when the revision is archived. @throws MemberError `aborted`, `stopped`; `invalid` if a restore has skipped it */
-  waitFor(revision: number, signal: AbortSignal): Promise<void> {
+  /** Resolves when both are archived. @throws MemberError `aborted`, `stopped`; `invalid` if a restore has skipped it */
+  waitFor({ revision, index }: Wanted, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const abort = (): void =>
         waiter.settle(definiteError("aborted", `revision ${revision} is not archived yet`));
       const waiter: Waiter = {
         revision,
+        index,
         settle: (error) => {
           this.waiters.delete(waiter);
           signal.removeEventListener("abort", abort);
@@ -100,7 +100,7 @@ export class Progress {
     for (const { settle } of this.waiters) settle(definiteError("stopped", "this member is stopping"));
   }
 
-  private check({ revision, settle }: Waiter): void {
+  private check({ revision, index, settle }: Waiter): void {
     const range = this.archived.skipped.find(([kept, end]) => revision > kept && revision < end);
     if (range !== undefined)
       settle(
@@ -109,6 +109,10 @@ export class Progress {
           `revision ${revision} may be lost: the cluster was restored to revision ${range[0]}`,
         ),
       );
-    else if (revision <= this.archived.revision) settle(null);
+    else if (this.covers({ revision, index })) settle(null);
   }
+}
+
+function later(one: Wanted, other: Wanted): Wanted {
+  return { revision: Math.max(one.revision, other.revision), index: Math.max(one.index, other.index) };
 }

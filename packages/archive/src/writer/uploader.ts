@@ -96,6 +96,11 @@ export class Uploader {
     );
   }
 
+  /** False if this member could not restore the end of the archive, because it lacks a secret or objects are missing. */
+  isRestorable({ snapshot }: Head): boolean {
+    return snapshot.id !== this.maintenance.brokenAfter && this.deps.objects.hasSecrets(snapshot.secretIds);
+  }
+
   get isRegistryArchived(): boolean {
     return this.registryVersion === this.deps.registry.version();
   }
@@ -107,7 +112,7 @@ export class Uploader {
     // The response to the write that recorded it may have been lost.
     if (this.snapshot?.id === head.snapshot.id) this.snapshot = null;
     const isWanted = isFinal
-      ? !this.canContinue(head)
+      ? this.dependsOnSnapshot(head)
       : nowMs >= this.snapshotAtMs && this.needsSnapshot(head);
     if (this.snapshot === null && isWanted) {
       this.snapshot = new StreamUpload(objects, (signal) => this.takeSnapshot(signal));
@@ -125,7 +130,7 @@ export class Uploader {
   /** Resolves when the uploads have ended without which the archive cannot become current. */
   async awaitUploads(head: Head): Promise<void> {
     await this.registry?.upload.ended;
-    if (!this.canContinue(head)) await this.snapshot?.ended;
+    if (this.dependsOnSnapshot(head)) await this.snapshot?.ended;
   }
 
   /** Forgets background work that has failed, so that it is repeated. @throws its error */
@@ -208,6 +213,11 @@ export class Uploader {
     return { ...mark, atMs: notBefore(Math.ceil(this.deps.objects.host.wallNow()), mark.atMs) };
   }
 
+  /** Whether the archive cannot become current without a new snapshot. */
+  private dependsOnSnapshot(head: Head): boolean {
+    return !this.canContinue(head) || !this.isRestorable(head);
+  }
+
   /** Whether segments can continue the archived log. */
   private canContinue(head: Head): boolean {
     const { member } = this.deps.storeMember;
@@ -231,11 +241,10 @@ export class Uploader {
       head.valueKeys.some(([, untilMs]) => untilMs !== null && untilMs >= snapshot.atMs);
     return (
       snapshot.release !== release ||
-      snapshot.id === this.maintenance.brokenAfter ||
       snapshot.segments >= segmentsMax ||
       snapshot.logBytes >= Math.max(logBytesMin, 4 * snapshot.bytes) ||
       (hasChanged && ageMs >= Math.min(dayMs, settings.retentionMs / 2)) ||
-      !this.canContinue(head)
+      this.dependsOnSnapshot(head)
     );
   }
 
@@ -283,7 +292,8 @@ export class Uploader {
     };
     const name = { kind: "segment", first, index, revision, atMs, id: this.deps.objects.newId() } as const;
     const logBytes = head.snapshot.logBytes + contents.length + entries.length * replayBytes;
-    const snapshot = { ...head.snapshot, logBytes, segments: head.snapshot.segments + 1 };
+    const secretIds = [...new Set([...(head.snapshot.secretIds ?? []), this.deps.objects.secretId])];
+    const snapshot = { ...head.snapshot, logBytes, segments: head.snapshot.segments + 1, secretIds };
     return appendRecord(this.deps.objects, { ...head, tip, snapshot }, name, [
       encodeHeader({ marks: dated }),
       contents.view(),
@@ -313,6 +323,7 @@ export class Uploader {
         logBytes: 0,
         segments: 0,
         copies: 0,
+        secretIds: [this.deps.objects.secretId],
       },
       fromMs: Math.min(head.fromMs || atMs, atMs),
     };

@@ -2,7 +2,7 @@
  * Parses and checks the value of each flag. Checks across flags are in `../settings`.
  */
 
-import { parseDurationMs } from "@quorate/foundation";
+import { parseDaysMs } from "@quorate/foundation";
 import { configError } from "../daemon-error.ts";
 import type { Assignment, Assignments } from "./assignment.ts";
 import { isEffective } from "./flag.ts";
@@ -70,7 +70,7 @@ export class FlagValues {
 
   durationMs(name: FlagName): number {
     return this.read(name, (text, flag) => {
-      const value = parseDurationMs(text);
+      const value = parseDaysMs(text);
       if (value === null) return rejectValue("a duration with its unit, as in 300ms, 5s or 1h30m");
       if (value < flag.min) return rejectValue(`a duration of at least ${flag.min}ms`);
       return value;

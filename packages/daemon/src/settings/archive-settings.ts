@@ -44,7 +44,7 @@ export function readArchive(values: FlagValues, readFile: ReadFile): Pick<Server
   return {
     archive: {
       url,
-      ...(path === "" ? {} : { secret: text.split(/[\r\n]+/).filter((line) => line.trim() !== "") }),
+      ...(path === "" ? {} : { secret: text }),
       lagMs: values.durationMs("archive-lag"),
       retentionMs: values.durationMs("archive-retention"),
       autoRecover: values.isOn("archive-auto-recover"),

@@ -451,10 +451,11 @@ function limits(cluster: ClusterView): View {
 function archive(cluster: ClusterView): Child {
   const state = archiveOf(cluster);
   if (state === null) return null;
-  const { name, level, revision, lagMs, leaseMs, problem } = state;
+  const { name, isEncrypted, level, revision, lagMs, leaseMs, problem } = state;
   const lease = leaseMs === 0 ? "expired" : `${spanText(leaseMs ?? 0)} left`;
   const cells = [
     [levelSign(level), ` ${name}`],
+    isEncrypted === undefined ? "–" : isEncrypted ? "yes" : "no",
     lagMs === 0 ? "none" : `${spanText(lagMs)} old`,
     revision === 0 ? "–" : String(revision),
     leaseMs === null ? "off" : `lease ${lease}`,
@@ -463,7 +464,10 @@ function archive(cluster: ClusterView): Child {
     "section",
     { key: "archive", class: "archive", "aria-labelledby": "archive-title" },
     h("h2", { id: "archive-title" }, "Archive"),
-    table(["Location", "Oldest unsaved write", "Archived revision", "Automatic recovery"], [[name, cells]]),
+    table(
+      ["Location", "Encrypted", "Oldest unsaved write", "Archived revision", "Automatic recovery"],
+      [[name, cells]],
+    ),
     problem !== null && h("p", {}, `Last error: ${problem}.`),
   );
 }

@@ -28,6 +28,14 @@ export const archiveProblems = {
       "the URL, the credentials or the secret are wrong, or the archive is damaged. The member does not start, so that no empty cluster replaces the archived one",
     remedy: ({ member }) => [status, `do what the error says, then start ${member} again`],
   },
+  "archive-doubtful": {
+    rule: "failed-archive",
+    severity: "warning",
+    endedBy: ["started"],
+    title: "may not archive as intended",
+    cause: "the archive's location or secret looks like a slip, such as a variable that was not set",
+    remedy: () => ["do what the warning says", status],
+  },
   "archive-gap": {
     rule: "archive-gap",
     severity: "warning",

@@ -148,6 +148,7 @@ const meanings: Meanings = {
   "archive-snapshot": () => as("archive-works"),
   "archive-resumed": () => as("archive-works"),
   "archive-failed": (field) => problem("archive-failed", field("error")),
+  "archive-doubtful": (field) => problem("archive-doubtful", field("error")),
   "archive-gap": () => problem("archive-gap"),
   "archive-lease-lost": () => problem("archive-lease-lost"),
   // A restore after an orderly stop loses nothing, and a step without a result is only an announcement.

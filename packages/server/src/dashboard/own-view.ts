@@ -59,6 +59,7 @@ export function ownView(core: ServerCore, history: MemberHistory): MemberView {
     ...(archive !== null && {
       archive: {
         name: archive.name,
+        isEncrypted: archive.isEncrypted,
         revision: archive.revision,
         lagMs: archive.lagMs,
         lagLimitMs: archive.limits.lagMs,

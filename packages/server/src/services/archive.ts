@@ -17,7 +17,9 @@ export function registerArchive(router: Router, core: ServerCore): void {
     const isKnown = revision > 0 && revision <= core.revision;
     const current = isKnown ? core.revision : await storeMember.confirm(core.callOptions(context));
     if (revision > current) throw etcdError("futureRevision");
-    await archive.waitFor(revision > 0 ? revision : current, context.signal).catch((error: unknown) => {
+    const wanted =
+      revision > 0 ? { revision, index: 0 } : { revision: current, index: storeMember.member.appliedIndex };
+    await archive.waitFor(wanted, context.signal).catch((error: unknown) => {
       const isLost = error instanceof MemberError && error.code === "invalid";
       throw isLost ? new RpcError(RpcCode.failedPrecondition, error.message) : error;
     });

@@ -71,11 +71,17 @@ Exit code 7: the archive is damaged.`,
       const status = await runOperation(io, ({ inspectArchive }, controls) =>
         inspectArchive(access, controls),
       );
-      const { name, clusterId, spans, valueKeys, damage } = status;
+      const { name, isEncrypted, clusterId, spans, valueKeys, damage } = status;
       output.show({
         simple: () => linesOf(status).forEach((line) => output.line(line)),
         json: () => ({
-          ...{ archive: name, clusterId: hex(clusterId), valueKeys: [...valueKeys], damage: [...damage] },
+          ...{
+            archive: name,
+            isEncrypted,
+            clusterId: hex(clusterId),
+            valueKeys: [...valueKeys],
+            damage: [...damage],
+          },
           spans: spans.map((span) => ({ ...span, from: jsonOf(span.from), to: jsonOf(span.to) })),
         }),
         table: () => ({
@@ -92,9 +98,9 @@ Exit code 7: the archive is damaged.`,
   });
 }
 
-function linesOf({ name, clusterId, spans, valueKeys }: ArchiveStatus): readonly string[] {
+function linesOf({ name, isEncrypted, clusterId, spans, valueKeys }: ArchiveStatus): readonly string[] {
   return [
-    `${name}, the archive of cluster ${hex(clusterId)}, can restore:`,
+    `${name}, the ${isEncrypted ? "encrypted" : "unencrypted"} archive of cluster ${hex(clusterId)}, can restore:`,
     ...spans.flatMap(({ generation, from, to }, at) => {
       const before = spans[at - 1];
       const between =

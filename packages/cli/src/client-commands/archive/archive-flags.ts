@@ -4,7 +4,7 @@
 
 import { readFileSync } from "node:fs";
 import { decodeSavedText } from "@quorate/bytes";
-import { parseDurationMs } from "@quorate/foundation";
+import { parseDaysMs } from "@quorate/foundation";
 import type { ArchiveAccess } from "@quorate/operations";
 import { badArguments, messageOf } from "../command-failure.ts";
 import { type FlagValues, text } from "../flags.ts";
@@ -40,17 +40,19 @@ export function accessOf(args: readonly string[], flags: FlagValues<typeof secre
   }
   if (contents === null)
     throw badArguments(`--archive-secret-file ${path} must be text, with one secret per line`);
-  return { url, secret: contents.split(/[\r\n]+/).filter((line) => line.trim() !== "") };
+  return { url, secret: contents };
 }
 
 /** A time needs its zone, because a wrong guess would restore another moment without an error. @throws CommandFailure */
 export function targetOf({ to }: FlagValues<typeof momentFlag>): { readonly to?: number | Date } {
   if (to === "") return {};
   if (/^[1-9]\d*$/.test(to) && Number.isSafeInteger(Number(to))) return { to: Number(to) };
-  const ageMs = parseDurationMs(to.replace(/^(\d+)d/, (_, days: string) => `${24 * Number(days)}h`));
+  const ageMs = parseDaysMs(to);
   if (ageMs !== null && ageMs > 0 && ageMs < Date.now()) return { to: new Date(Date.now() - ageMs) };
   const [, day, time, zone] =
-    /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:?\d\d)$/i.exec(to) ?? [];
+    /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:?\d\d)$/i.exec(
+      to.replace(/(?:UTC|GMT)$/i, "Z"),
+    ) ?? [];
   const date = new Date(`${day}T${time}${zone?.toUpperCase().replace(/(\d\d)(\d\d)/, "$1:$2")}`);
   // `Date` turns February 30 into a day in March.
   if (date.getTime() > 0 && new Date(`${day}Z`).toISOString().startsWith(`${day}`)) return { to: date };

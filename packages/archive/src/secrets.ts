@@ -1,0 +1,67 @@
+/**
+ * Reads an archive's secrets from a text, which may be the contents of a file. Release 0.4 took a file line by line and an option as a
+ * whole, so both readings decrypt.
+ */
+
+import { ArchiveError } from "./archive-error.ts";
+
+export type Secrets = {
+  /** The first encrypts, and all decrypt. */
+  readonly secrets: readonly string[];
+  /** The whole first text, if it has several secrets. It stays in use where it encrypts the head, because other members may know no other. */
+  readonly wholeSecret: string | null;
+};
+
+const lengthMin = 16;
+
+/** @throws ArchiveError `invalid` */
+export function readSecrets(given: string | readonly string[] | undefined): Secrets {
+  if (given === undefined) return { secrets: [], wholeSecret: null };
+  const texts = [given].flat().map((text) => (typeof text === "string" ? text.trim() : ""));
+  const lines = texts.map(linesOf);
+  // A random secret may begin with `#` too, so a line without a space is a comment only beside a line that is none.
+  const hasOthers = lines.flat().some((line) => !line.startsWith("#"));
+  const meant = texts.map((text, at) => {
+    const own = (lines[at] ?? []).filter((line) => !(hasOthers && line.startsWith("#")));
+    // A key in PEM form begins with a fixed line, and wrapped Base64 may end with a short one.
+    const isOne = own.length > 1 && own.some((line) => line.startsWith("-----") || line.length < lengthMin);
+    return { secrets: isOne ? [text] : own, length: text === "" ? 0 : own.join("").length || lengthMin };
+  });
+  const secrets = meant.flatMap((one) => one.secrets);
+  if (secrets.length === 0 || [...meant, ...secrets].some(({ length }) => length < lengthMin))
+    throw new ArchiveError(
+      "invalid",
+      `the archive's secret must have at least ${lengthMin} characters; create one with: openssl rand -hex 32`,
+    );
+  const former = [...texts, ...lines.flat()].filter((text) => text.length >= lengthMin && !isComment(text));
+  const [first = ""] = texts;
+  return {
+    secrets: [...new Set([...secrets, ...former])],
+    wholeSecret: /[\r\n]/.test(first) ? first : null,
+  };
+}
+
+/** Why the archive may be less protected than was intended; null if nothing suggests that. */
+export function doubtSecret(settings: {
+  readonly secret?: Parameters<typeof readSecrets>[0];
+}): string | null {
+  if (settings.secret === undefined)
+    return "secret" in settings
+      ? "archive.secret is undefined, so the archive is not encrypted, and cannot be later. Set its variable and choose a new prefix, or leave the option out"
+      : null;
+  const [first = ""] = [settings.secret].flat().flatMap(linesOf);
+  return first.startsWith("#") && first !== readSecrets(settings.secret).secrets[0]
+    ? "the first line of the archive's secret begins with #, and is taken for a comment. If release 0.4 has written this archive, that line opens its older objects: choose a new prefix. Then put a space after the #"
+    : null;
+}
+
+function linesOf(text: string): readonly string[] {
+  return text
+    .split(/[\r\n]+/)
+    .map((line) => line.trim())
+    .filter((line) => line !== "" && !isComment(line));
+}
+
+function isComment(text: string): boolean {
+  return /^#+$|^#.*[ \t]/.test(text);
+}

@@ -1,0 +1,72 @@
+/** Which secret encrypts, and that archives written under either reading of release 0.4 open. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { makeNodeStoreHost } from "@quorate/store-member/node";
+import { MemoryBucket } from "@quorate/testkit/memory-bucket";
+import { bytesOf, textOf } from "@quorate/testkit/text";
+import { Objects } from "../src/format/objects.ts";
+import { readSecrets } from "../src/secrets.ts";
+import { archiveKey, scenario } from "./site.ts";
+
+const [one, two] = ["1".repeat(32), "2".repeat(32)];
+const pem = `-----BEGIN PRIVATE KEY-----\n${one}\n-----END PRIVATE KEY-----`;
+const host = makeNodeStoreHost();
+const bucket = new MemoryBucket().client();
+const keyedWith = (secret: string): Objects => new Objects(host, bucket, [secret]);
+
+function objectsOf(text: string): Objects {
+  const { secrets, wholeSecret } = readSecrets(text);
+  return new Objects(host, bucket, secrets, wholeSecret);
+}
+
+for (const [title, text, encrypting] of [
+  ["one line", `${one}\n`, one],
+  ["two lines", `${one}\r\n${two}\r\n`, one],
+  ["a comment without a space", `#production-archive\n${one}`, one],
+  ["one line that begins with #", `#${one}`, `#${one}`],
+  ["a key in PEM form", pem, pem],
+  ["Base64 with a short last line", `${one}\nAA==`, `${one}\nAA==`],
+] as const)
+  test(`secrets: ${title}`, () => {
+    assert.equal(objectsOf(text).secretId, keyedWith(encrypting).secretId);
+    for (const former of [
+      text.trim(),
+      text.split(/\s/)[0] === "-----BEGIN" ? "-----BEGIN PRIVATE KEY-----" : (text.split(/\s/)[0] ?? ""),
+    ])
+      assert.equal(
+        textOf(objectsOf(text).decode("k", keyedWith(former).encode("k", [bytesOf("body")]))),
+        "body",
+      );
+  });
+
+test("secrets: an archive that is encrypted with a whole text of two lines stays so", () => {
+  const [objects, whole] = [objectsOf(`${one}\n${two}\n`), keyedWith(`${one}\n${two}`)];
+  objects.decode("head", whole.encode("head", []));
+  assert.equal(objects.secretId, whole.secretId);
+});
+
+scenario(
+  "secrets: a member that has dropped the snapshot's secret confirms writes only after a new one",
+  async (site) => {
+    const machine = site.add("a");
+    for (const [key, secret] of Object.entries({ a: one, b: [two, one], c: two })) {
+      machine.archive = { lagMs: 1000, secret };
+      await machine.start();
+      await archiveKey(machine, key);
+      await (key === "c" ? machine.kill() : machine.stop());
+    }
+    site.archive = { secret: two };
+    assert.deepEqual((await site.replay()).keys, ["a=v", "b=v", "c=v"]);
+  },
+);
+
+scenario("secrets: a follower with another secret confirms nothing", async (site) => {
+  site.archive = { lagMs: 1000, secret: one };
+  const [leader, follower] = await site.startThree();
+  await follower.stop();
+  follower.archive = { lagMs: 1000, secret: two };
+  await follower.start();
+  const revision = await archiveKey(leader, "a");
+  await assert.rejects(follower.client.maintenance.waitForArchive(revision, { timeoutMs: 3000 }));
+});
