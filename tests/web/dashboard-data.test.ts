@@ -208,6 +208,18 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     await browser.sees(/Nothing was changed: .*permission denied/, "dialog");
   });
 
+  test("a long table follows the cluster, and can be searched", async (context) => {
+    await startBrowser(context);
+    const { url } = await serve(context, 1);
+    const client = await clientOf(context, url);
+    await browser.open(`${url}/dashboard#leases`);
+    await browser.sees(/There are no leases/, "main");
+    for (let at = 0; at < 12; at++) await client.put(`owner-${at}`, "", { ttlSeconds: 600 });
+    await browser.sees(/owner-11/, "main");
+    await browser.type("input.search", "OWNER-7");
+    assert.doesNotMatch(await browser.sees(/owner-7[^]*1 of 12 rows match/, "main"), /owner-11/);
+  });
+
   test("the coordination section", async (context) => {
     await startBrowser(context);
     const { url, servers } = await serve(context, 3, ["--election-timeout=1000"]);
@@ -251,6 +263,7 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     await context.test("lists held locks and elections, and not the keys of other primitives", async () => {
       const lock = await one.lock("orders/<i>7</i>");
       const waiting = two.lock("orders/<i>7</i>");
+      await one.rateLimit("api", { limit: 9, windowMs: 3_600_000, timeoutMs: 30_000 }).consume("visitor");
       await using _ = await two.campaign("primary", "<b>db-2</b>");
       const text = await sees(
         "Locks",
@@ -258,7 +271,7 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
           `orders/<i>7</i>\\s+lease \\w+\\s+${lock.fencingToken}\\s+1 client\\s+primary\\s+<b>db-2</b>`,
         ),
       );
-      assert.doesNotMatch(text, /singleton|semaphore|schedule/);
+      assert.doesNotMatch(text, /singleton|semaphore|schedule|rate-limit/);
       await lock.release();
       await (await waiting).release();
       await sees("Locks", /Waiting\s+primary/);

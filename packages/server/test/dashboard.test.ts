@@ -122,6 +122,30 @@ test("with authentication enabled, anonymous callers get no data and users only 
   }
 });
 
+test("only an administrator sees another user among the heaviest clients", { timeout: 60_000 }, async () => {
+  const { url } = await serve();
+  const call = async (path: string, body: object, authorization = ""): Promise<string> => {
+    const { text } = await ask(`${url}/v3/${path}`, "POST", JSON.stringify(body), {
+      ...json,
+      ...(authorization && { authorization }),
+    });
+    return (JSON.parse(text) as { readonly token?: string }).token ?? "";
+  };
+  for (const name of ["root", "guest"]) await call("auth/user/add", { name, password: name });
+  await call("auth/role/add", { name: "root" });
+  await call("auth/user/grant", { user: "root", role: "root" });
+  await call("auth/enable", {});
+  const logIn = (name: string): Promise<string> => call("auth/authenticate", { name, password: name });
+  const [root, guest] = [await logIn("root"), await logIn("guest")];
+  const seesRoot = async (authorization: string): Promise<boolean> => {
+    const { members } = await read<ClusterView>(`${url}/dashboard/cluster`, { authorization });
+    return members.some(({ view }) => view?.clients?.some(({ user }) => user === "root"));
+  };
+  while (!(await seesRoot(root)))
+    await call("kv/put", { key: btoa("k"), value: btoa("x".repeat(900_000)) }, root);
+  assert.equal(await seesRoot(guest), false);
+});
+
 describe("members that a dashboard does not reach", () => {
   test("are queried through another member", async () => {
     const stores = await StoreCluster.started();

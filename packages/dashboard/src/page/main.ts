@@ -12,10 +12,10 @@ import { Feed, staleAfterMs } from "./feed.ts";
 import { levelSign } from "./formatting.ts";
 import { Keys } from "./keys.ts";
 import { Overview } from "./overview.ts";
-import { Configurations, Leases, Services } from "./tables.ts";
+import { Configurations, Leases, Services, searchEvent } from "./tables.ts";
 import { Timelines } from "./timelines.ts";
 
-const coordinationPollMs = 2000;
+const pollMs = 2000;
 const themeName = "quorate-theme";
 const themes = ["auto", "light", "dark"] as const;
 type Theme = (typeof themes)[number];
@@ -51,9 +51,13 @@ class Page {
     this.goTo(location.hash.slice(1));
     this.feed.start();
     setInterval(() => {
-      if (this.place === "coordination" && !document.hidden && this.feed.contact.kind === "live")
-        this.parts.coordination.poll();
-    }, coordinationPollMs);
+      const { place, parts } = this;
+      if (document.hidden || this.feed.contact.kind !== "live" || place === "overview" || place === "keys")
+        return;
+      if (place === "coordination") parts.coordination.poll();
+      else parts[place].open("reload");
+    }, pollMs);
+    addEventListener(searchEvent, () => this.redraw());
   }
 
   /** The sections that are loaded on demand. Each login gets new ones, without what the previous user has read. */
@@ -165,9 +169,9 @@ class Page {
     );
   }
 
-  /** The indicator that shows whether the data are current. */
+  /** The indicator that shows whether the data are current. The key browser shows one revision, so it has none. */
   private contact(): Child {
-    return !this.feed.isStale && h("span", { class: "contact live" }, "live");
+    return !this.feed.isStale && this.place !== "keys" && h("span", { class: "contact live" }, "live");
   }
 
   private content(): Child {

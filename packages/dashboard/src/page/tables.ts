@@ -12,6 +12,9 @@ import { LazyResult } from "./lazy-result.ts";
 
 const leasesShown = 50;
 
+/** The method of a {@link LazyResult}: `reload` is for the periodic update. */
+type Loading = "load" | "reload";
+
 /** A section that is loaded when it is opened. */
 export function section(
   id: string,
@@ -32,11 +35,48 @@ export function section(
   );
 }
 
-/** A table whose rows become cards on narrow screens. */
-export function table(
-  head: readonly string[],
-  rows: readonly (readonly [key: string, cells: readonly Child[]])[],
-): View {
+type Row = readonly [key: string, cells: readonly Child[]];
+
+/** A table with more rows than this has a search field. */
+const unsearchedRowsMax = 10;
+/** The text in each table's search field, by its headings. */
+const searches = new Map<string, string>();
+/** The event by which a search asks for a redraw. */
+export const searchEvent = "quorate-search";
+
+/** A table whose rows become cards on narrow screens. A long one can be searched. */
+export function table(head: readonly string[], rows: readonly Row[]): Child {
+  const id = head.join();
+  const search = searches.get(id) ?? "";
+  const wanted = search.trim().toLowerCase();
+  const shown = rows.filter(([, cells]) => wanted === "" || textOf(cells).toLowerCase().includes(wanted));
+  const oninput = (event: Event): void => {
+    searches.set(id, valueOf(event));
+    dispatchEvent(new Event(searchEvent));
+  };
+  return [
+    (rows.length > unsearchedRowsMax || search !== "") &&
+      h("input", {
+        key: `search ${id}`,
+        type: "search",
+        class: "search",
+        placeholder: "Search",
+        "aria-label": "Search the table",
+        value: search,
+        oninput,
+      }),
+    grid(head, shown),
+    shown.length < rows.length && h("p", { class: "quiet" }, `${shown.length} of ${rows.length} rows match.`),
+  ];
+}
+
+function textOf(child: Child): string {
+  if (child === null || child === false) return "";
+  if (typeof child !== "object") return String(child);
+  return "tag" in child ? textOf(child.children) : child.map(textOf).join(" ");
+}
+
+function grid(head: readonly string[], rows: readonly Row[]): View {
   return h(
     "table",
     { class: "cards" },
@@ -76,8 +116,8 @@ export class Leases {
     this.found = new LazyResult(redraw);
   }
 
-  open(): void {
-    void this.found.load(async () => {
+  open(how: Loading = "load"): void {
+    void this.found[how](async () => {
       const { leases = [] } = await this.api.post<{ leases?: readonly { ID: string }[] }>(
         "/v3/lease/leases",
         {},
@@ -170,8 +210,8 @@ export class Services {
     this.instances = new LazyResult(redraw);
   }
 
-  open(): void {
-    void this.found.load(async () => {
+  open(how: Loading = "load"): void {
+    void this.found[how](async () => {
       const { namespace } = this;
       const [names, listed] = await Promise.all([
         this.api.post<{ namespaces?: readonly { name: string }[] }>("/v3/registry/list-namespaces", {}),
@@ -186,7 +226,7 @@ export class Services {
         missing: listed.standing?.missing_members ?? [],
       };
     });
-    if (this.chosen !== "") this.choose(this.chosen);
+    if (this.chosen !== "") this.choose(this.chosen, how);
   }
 
   view(): Child {
@@ -259,9 +299,9 @@ export class Services {
     ];
   }
 
-  private choose(service: string): void {
+  private choose(service: string, how: Loading = "load"): void {
     this.chosen = service;
-    void this.instances.load(async () => {
+    void this.instances[how](async () => {
       const request = { namespace: this.namespace, service };
       const { instances = [] } = await this.api.post<{ instances?: readonly InstanceJson[] }>(
         "/v3/registry/list-instances",
@@ -272,7 +312,7 @@ export class Services {
   }
 }
 
-function instanceTable(instances: readonly InstanceJson[]): View {
+function instanceTable(instances: readonly InstanceJson[]): Child {
   return table(
     ["Instance", "State", "Address", "Owner", "Tags and metadata"],
     instances.map(
@@ -320,8 +360,8 @@ export class Configurations {
     this.found = new LazyResult(redraw);
   }
 
-  open(): void {
-    void this.found.load(() => this.api.get<readonly ConfigurationView[]>("/dashboard/configurations"));
+  open(how: Loading = "load"): void {
+    void this.found[how](() => this.api.get<readonly ConfigurationView[]>("/dashboard/configurations"));
   }
 
   view(): Child {
@@ -349,7 +389,7 @@ export class Configurations {
                     : `right after version ${version - 1}`,
                 names(true),
                 names(false),
-                by,
+                by || "–",
                 `${index}, term ${term}`,
               ],
             ];

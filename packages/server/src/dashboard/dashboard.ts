@@ -135,11 +135,20 @@ export class Dashboard {
   }
 
   private readonly answers = new Map<string, (scope: RequestScope) => Promise<object>>([
-    ["cluster", async ({ clusterView, viewer }) => ({ ...(await clusterView.look()), ...viewer })],
+    [
+      "cluster",
+      async ({ clusterView, viewer }) => ({ ...visibleTo(viewer, await clusterView.look()), ...viewer }),
+    ],
     ["history", collectHistory],
     ["findings", (scope) => this.examineOnce(scope)],
     ["locks", ({ locks, query, mayRead }) => locks.find(query.getAll("except"), mayRead)],
-    ["configurations", async ({ core }) => configurations(core.storeMember.member)],
+    [
+      "configurations",
+      async ({ core, viewer }) =>
+        configurations(core.storeMember.member).map((one) =>
+          viewer.mayAdminister ? one : { ...one, by: "" },
+        ),
+    ],
   ]);
 
   private async serveJson(
@@ -241,6 +250,19 @@ export class Dashboard {
     }
     return this.findings.found;
   }
+}
+
+/** Only an administrator may learn the names of other users. */
+function visibleTo<View extends Pick<ClusterView, "members">>(
+  { user, mayAdminister }: Viewer,
+  cluster: View,
+): View {
+  if (mayAdminister) return cluster;
+  const members = cluster.members.map(({ view, ...member }) => ({
+    ...member,
+    view: view?.clients ? { ...view, clients: view.clients.filter((one) => one.user === user) } : view,
+  }));
+  return { ...cluster, members };
 }
 
 /** Returns the history that the page lacks. `after` holds the time of its last sample of each member: `ID:TIME,…`. */

@@ -13,6 +13,8 @@ const foundKeysMax = 5_000;
 const listedKeysMax = 500;
 /** Longer keys are left out, which bounds the memory and the response. */
 const keyBytesMax = 1_024;
+/** A rate limit's counters end in their lease too, and there may be thousands. See `counterPrefix` in the client. */
+const rateLimitCounter = /rate-limit\/[^/]+\/\d+-\d+\//;
 /** All viewers share a search for this long after it has ended. */
 const freshMs = 1_000;
 
@@ -56,7 +58,8 @@ export class LockFinder {
         const suffix = `/${lease.toString(16)}`;
         if (
           key.length <= keyBytesMax &&
-          bytes.toString("latin1", Math.max(0, key.length - suffix.length)) === suffix
+          bytes.toString("latin1", Math.max(0, key.length - suffix.length)) === suffix &&
+          !rateLimitCounter.test(bytes.toString("latin1"))
         )
           keys.push(Buffer.from(bytes));
       }
