@@ -146,3 +146,14 @@ tests:
         exp_samples:
           - { labels: '{alertname="QuorateArchiveBehind"}', value: 1 }
           - { labels: '{alertname="QuorateArchiveLeaseEnds"}', value: 1 }
+
+  - name: a schedule that fails once, and one that keeps failing
+    interval: 1m
+    input_series:
+      - { series: 'quorate_schedule_failing{job="app",cluster="c",instance="a",schedule="mail"}', values: "0 1 0x8" }
+      - { series: 'quorate_schedule_failing{job="app",cluster="c",instance="a",schedule="invoices"}', values: "0 1x9" }
+    promql_expr_test:
+      - expr: 'count by (alertname, schedule) (ALERTS{alertstate="firing"})'
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="QuorateScheduleFails",schedule="invoices"}', value: 1 }

@@ -218,6 +218,14 @@ groups:
           summary: "The oldest write that is not archived is {{ $value | humanizeDuration }} old: the loss of all disks would lose the writes since."
           description: "The bucket is slow, unreachable or denies access, or belongs to another cluster. For the reason: quorate doctor --endpoints ADDRESS"
 
+      - alert: QuorateScheduleFails
+        expr: max by (job, cluster, schedule) (quorate_schedule_failing) == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The schedule {{ $labels.schedule }} is failing: its latest run, or half of its last ten, did not succeed."
+          description: "The dashboard's Coordination page has the runs and their errors."
+
   - name: quorate-info
     rules:
       - alert: QuorateIsolated

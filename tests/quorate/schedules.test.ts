@@ -51,3 +51,24 @@ test("a job that awaits close() is recorded as succeeded before the member stops
   const { runs } = await again.schedule("last", yearly, () => undefined).status();
   assert.equal(runs[0]?.status, "succeeded");
 });
+
+test("a failing job reaches the log with its cause, and the overview until it succeeds", {
+  timeout: 60_000,
+}, async () => {
+  const lines: string[] = [];
+  const log = { write: (level: string, text: string) => void (level === "error" && lines.push(text)) };
+  await using cluster = await join({ log, clientPort: 0 });
+  let isBroken = true;
+  const schedule = cluster.schedule("mail", yearly, () => {
+    if (isBroken) throw new Error("fetch failed", { cause: new Error("connect ECONNREFUSED") });
+  });
+  const read = async (path: string): Promise<string> => (await fetch(`${cluster.urls[0]}${path}`)).text();
+  await schedule.runNow();
+  await until(async () => (await read("/metrics")).includes('quorate_schedule_failing{schedule="mail"} 1'));
+  assert.deepEqual(lines, ['schedule "mail": fetch failed: connect ECONNREFUSED']);
+  assert.equal((await schedule.status()).runs[0]?.detail, "fetch failed: connect ECONNREFUSED");
+  assert.match(await read("/dashboard/findings"), /the schedule mail is failing/);
+  isBroken = false;
+  await schedule.runNow();
+  await until(async () => (await read("/metrics")).includes('quorate_schedule_failing{schedule="mail"} 0'));
+});

@@ -20,7 +20,7 @@ import { Caller, type CallOptions, callRules } from "./calls/caller.ts";
 import type { DuplexStream } from "./calls/connection.ts";
 import { type SessionListener, type SessionOptions, StreamSession } from "./calls/stream-session.ts";
 import { ClientError, closedError } from "./client-error.ts";
-import { Coordinator } from "./coordination/coordinator.ts";
+import { Coordinator, type Observer } from "./coordination/coordinator.ts";
 import { Counter } from "./coordination/counter.ts";
 import { RateLimiter, type RateLimitOptions } from "./coordination/rate-limiter.ts";
 import type { Job } from "./coordination/schedule/local-run.ts";
@@ -118,6 +118,11 @@ export class Client implements AsyncDisposable {
   /** See `Coordinator.noteGap`. @internal */
   static noteGap(client: Client, untilMs: number): void {
     client.coordinator.noteGap(untilMs);
+  }
+
+  /** @internal */
+  static observe(client: Client, observer: Observer): void {
+    client.coordinator.observer = observer;
   }
 
   /** Ends all that a client holds, without waiting for the TTLs. @internal */

@@ -5,6 +5,7 @@
 import type { Holds } from "./calls/caller.ts";
 import { type Channel, ChannelConnection } from "./calls/channel-connection.ts";
 import { Client } from "./client.ts";
+import type { Observer } from "./coordination/coordinator.ts";
 import { type ClientOptions, resolveSettings } from "./settings.ts";
 
 /** Creates a client whose calls go over `channel`, which is open. `describeOutage` returns why the cluster is unavailable, or an empty text. Throws ClientError `invalid`. */
@@ -35,6 +36,11 @@ export function onHold(client: Client, listener: (read: () => Holds) => void): v
   Client.onHold(client, listener);
 }
 
+/** Reports the client's background work. */
+export function observe(client: Client, observer: Observer): void {
+  Client.observe(client, observer);
+}
+
 /** What a member knows of the validity of its clients' holds. */
 export type HoldNotice = {
   /** The cluster has skipped revisions: tokens below this one were issued before that, and outside resources may reject them. */
@@ -61,3 +67,5 @@ export function applyHoldNotice(
   if (resumedAtMs !== undefined) Client.noteGap(client, resumedAtMs);
   if (tokenFloor !== undefined) Client.noteTokenFloor(client, tokenFloor);
 }
+
+export { isFailure } from "./coordination/schedule/schedule-rules.ts";

@@ -222,6 +222,9 @@ export const logEvents = {
   ],
   "archive-resumed": ["info", "The archive works again", "archive"],
   "archive-recovery": ["warn", "A step of an automatic recovery from the archive", "archive"],
+  // --- the application of a replica
+  "job-failed": ["error", "A job or other background work of the application has failed", "error"],
+  "job-missed": ["warn", "A scheduled run was lost or skipped", "schedule"],
   // --- certificates and encryption
   "certificate-reloaded": ["info", "A new certificate is in use", "side"],
   "certificate-reload-failed": ["warn", "Changed certificate files cannot be used", "side", "error"],

@@ -13,13 +13,21 @@ import { LeaseHub } from "../leases/lease.ts";
 import { SharedLeases } from "../leases/shared-leases.ts";
 import { LeasePool } from "../locks/lease-pool.ts";
 import { WatchHub } from "../watches/watch-hub.ts";
-import { messageOf } from "./errors.ts";
+import { messageWithCauses } from "./errors.ts";
 import { HistoryLimit } from "./history-limit.ts";
 import { escapeName, type Kind } from "./key-layout.ts";
 import { RunningJobs } from "./running-jobs.ts";
 
 /** Receives the errors of background work. */
 export type ErrorListener = (error: Error) => unknown;
+
+/** How `join()` follows the background work of its client. */
+export type Observer = {
+  /** Called for an error that no listener takes. */
+  readonly onUnhandled: (text: string, stack: string | undefined) => void;
+  /** Called while a schedule's record shows that it is failing, and once when that ends. */
+  readonly onScheduleHealth: (name: string, isFailing: boolean) => void;
+};
 
 /** A primitive with background work, which ends before the client closes. `stop` never rejects. */
 export type Task = { stop(): Promise<void> };
@@ -48,6 +56,7 @@ export class Coordinator {
   readonly replica: string;
   /** The store may lack what was written up to this time, in milliseconds since 1970. */
   lostUntilMs = 0;
+  observer: Observer | null = null;
   private originAtMs: number | null = null;
   private readonly tasks = { jobs: new Set<Task>(), rest: new Set<Task>() };
   private readonly stopped = new Set<Phase>();
@@ -166,9 +175,10 @@ export class Coordinator {
     } else if (hasEventListener) emit({ type: "callback-failed", callback: subject, error });
     else {
       const detail = error instanceof ClientError ? undefined : error.stack;
-      const message = messageOf(error);
+      const message = error instanceof ClientError ? error.message : messageWithCauses(error);
       const text = message.includes(subject) ? message : `${subject}: ${message}`;
       process.emitWarning(text, { code: "QUORATE_COORDINATION", detail });
+      this.observer?.onUnhandled(text, detail);
     }
   }
 

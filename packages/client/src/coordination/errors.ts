@@ -6,6 +6,7 @@ import { inspect } from "node:util";
 import { isError } from "@quorate/foundation";
 import { ClientError, isUnreachable, toClientError } from "../client-error.ts";
 
+const causesMax = 4;
 const checkCluster = "check the cluster's health, and the connections to its members";
 
 /**
@@ -35,6 +36,18 @@ export function explain(cause: unknown, subject: string, { isWrite = false } = {
 export function messageOf(thrown: unknown): string {
   const message: unknown = isError(thrown) ? thrown.message : thrown;
   return typeof message === "string" ? message : inspect(message);
+}
+
+/** The text of a thrown value and its causes. Other properties are left out, because they may hold a request's credentials. */
+export function messageWithCauses(thrown: unknown): string {
+  let text = messageOf(thrown);
+  for (let error = thrown, depth = 0; isError(error) && depth < causesMax; depth++) {
+    // A connection to a name with several addresses fails with one error for each.
+    error = error.cause ?? (error instanceof AggregateError ? (error.errors[0] as unknown) : undefined);
+    const message = isError(error) || typeof error === "string" ? messageOf(error) : "";
+    if (!text.includes(message)) text += `: ${message}`;
+  }
+  return text;
 }
 
 /** The error for something that was held and may now belong to another replica. */

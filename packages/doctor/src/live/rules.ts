@@ -27,6 +27,7 @@ import {
   stalledProcesses,
 } from "./performance.ts";
 import type { Reading } from "./reading.ts";
+import { failingSchedules } from "./schedules.ts";
 
 /** In the order in which findings of equal severity are shown. */
 const rules: readonly Rule[] = [
@@ -57,6 +58,7 @@ const rules: readonly Rule[] = [
   stalledProcesses,
   lateArchive,
   failedBackups,
+  failingSchedules,
   splitVotes,
   incomparableHashes,
 ];
@@ -111,6 +113,7 @@ export const examinedMetrics: readonly string[] = [
   "quorate_peer_last_contact_seconds",
   "quorate_peer_replication_lag_entries",
   "quorate_peer_round_trip_seconds",
+  "quorate_schedule_failing",
   "raft_election_attempts_total",
   "raft_election_duration_seconds",
 ];

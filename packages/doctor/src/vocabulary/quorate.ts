@@ -156,6 +156,9 @@ const meanings: Meanings = {
     field("complete?") === "true" || (field("newRevision?") === "" && field("paths?") === "")
       ? routine()
       : problem("archive-recovery"),
+  // --- the application of a replica
+  "job-failed": routine,
+  "job-missed": routine,
   // --- certificates and encryption
   "certificate-reload-failed": ownCertificate,
   "certificate-warning": ownCertificate,

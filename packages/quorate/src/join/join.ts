@@ -171,7 +171,9 @@ async function createClient(
   options: JoinOptions,
   isResumable: boolean,
 ): Promise<Client> {
-  const { applyHoldNotice, createEmbeddedClient, onHold } = await import("@quorate/client/embedded");
+  const { applyHoldNotice, createEmbeddedClient, isFailure, observe, onHold } = await import(
+    "@quorate/client/embedded"
+  );
   const { checkFunction } = await import("@quorate/client/arguments");
   const { coordination, credentials, requestTimeoutMs, onEvent, name, server } = options;
   // The member compacts every five minutes, which under load is too late for a small quota.
@@ -182,6 +184,15 @@ async function createClient(
     const isFirst = attempt === 1 && status !== "lost";
     const latenessMs = isFirst ? Math.max(0, startedAt.getTime() - slot.getTime()) : null;
     member.noteSchedule({ schedule, status, latenessMs });
+    // A job's own failure is reported with its error.
+    if (status !== "failed" && isFailure(run)) {
+      const what =
+        status === "lost" ? "was lost with its replica or its lease" : `was skipped: ${run.detail}`;
+      member.log("warn", `the run of the schedule ${schedule} for ${slot.toISOString()} ${what}`, {
+        event: "job-missed",
+        schedule,
+      });
+    }
     return coordination?.onRun?.(schedule, run);
   };
   const client = createEmbeddedClient(
@@ -199,6 +210,19 @@ async function createClient(
     },
     () => (member.status.state === "unavailable" ? member.status.message : ""),
   );
+  observe(client, {
+    onUnhandled(text, stack) {
+      // By default, Node prints the process warning to standard error.
+      if (options.log !== undefined || process.listenerCount("warning") === 0)
+        member.log("error", text, {
+          event: "job-failed",
+          error: text,
+          ...(stack !== undefined && { stack }),
+        });
+    },
+    onScheduleHealth: (schedule, isFailing) =>
+      member.noteSchedule({ schedule, status: isFailing ? "failing" : "working", latenessMs: null }),
+  });
   member.onHolds = (notice) => applyHoldNotice(client, notice);
   if (isResumable) onHold(client, (read) => member.holds.note(read));
   return client;

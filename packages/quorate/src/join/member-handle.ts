@@ -45,6 +45,7 @@ export class MemberHandle {
   left: Extract<FromThread, { kind: "left" }> | null = null;
   readonly holds = new HoldRecorder((holds) => this.outbox.send({ kind: "holds", holds }));
   private readonly ended = new Int32Array(new SharedArrayBuffer(8));
+  private readonly destination: ServerLog;
   private readonly worker: Worker;
   private readonly outbox: Outbox<ToThread>;
   private readonly exited: Promise<unknown>;
@@ -63,6 +64,7 @@ export class MemberHandle {
       env: { ...process.env, NODE_OPTIONS: withoutPreloads(process.env["NODE_OPTIONS"] ?? "") },
     });
     const [ready, failed] = [Promise.withResolvers<readonly string[]>(), Promise.withResolvers<JoinError>()];
+    this.destination = log;
     this.worker = worker;
     this.outbox = new Outbox(worker);
     this.channel = new ThreadChannel((request) => this.outbox.send(request));
@@ -75,7 +77,7 @@ export class MemberHandle {
       for (const message of messages as readonly FromThread[]) {
         if (message.kind === "ready") ready.resolve(message.urls);
         else if (message.kind === "failed") failed.resolve(failure(message.reason, message.message));
-        else if (message.kind === "log") this.write(log, message);
+        else if (message.kind === "log") this.write(message);
         else if (message.kind === "health") this.noteStatus(message.status);
         else if (message.kind === "kept-vote") this.handoverFailure = message.message;
         else if (message.kind === "unsaved") this.unsaved = message;
@@ -149,7 +151,7 @@ export class MemberHandle {
     systemClock.afterTask(this.onStatus);
   }
 
-  private write(log: ServerLog, { level, message, fields }: Extract<FromThread, { kind: "log" }>): void {
+  private write({ level, message, fields }: Extract<FromThread, { kind: "log" }>): void {
     // Every retry with a wrong secret fails a handshake, and that line does not name the cause. Nor does a resumption.
     const isVague =
       fields["event"] === "data-resumed" ||
@@ -157,8 +159,13 @@ export class MemberHandle {
     // An outage says more than the warnings that it causes.
     const isExplained = this.status.state === "unavailable" && this.status.members.length > 0;
     if (isWaiting(fields) || (level === "warn" && !isVague && !isExplained)) this.lastWarning = message;
+    this.log(level, message, fields);
+  }
+
+  /** Writes a line to the application's log. Never throws. */
+  log(...line: Parameters<ServerLog["write"]>): void {
     try {
-      log.write(level, message, fields);
+      this.destination.write(...line);
     } catch {
       // The responses behind this line must still be delivered.
     }

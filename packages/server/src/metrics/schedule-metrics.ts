@@ -4,7 +4,7 @@
 
 import { bucketsBy, countsBy, type MetricSet } from "./metric-set.ts";
 
-/** An attempt that has ended, skipped slots, or the creation of a schedule. */
+/** An attempt that has ended, skipped slots, the creation of a schedule, or its change to `failing` or `working`. */
 export type ScheduleSample = {
   readonly schedule: string;
   readonly status: string;
@@ -20,6 +20,7 @@ const namesMax = 200;
 /** See the top of this file. */
 export class ScheduleMetrics {
   private readonly names = new Set<string>();
+  private readonly failing = new Set<string>();
   private readonly runs = countsBy(["schedule", "status"], []);
   private readonly lateness = bucketsBy(["schedule"], latenessBounds);
 
@@ -28,6 +29,11 @@ export class ScheduleMetrics {
       "quorate_schedule_runs_total",
       "Attempts of scheduled jobs that have ended, and skips.",
       () => this.runs,
+    );
+    metricSet.gauge(
+      "quorate_schedule_failing",
+      "Whether a schedule's latest run, or half of its last ten, did not succeed.",
+      () => [...this.names].map((schedule) => [{ schedule }, Number(this.failing.has(schedule))]),
     );
     metricSet.histogram(
       "quorate_schedule_lateness_seconds",
@@ -40,6 +46,8 @@ export class ScheduleMetrics {
   note({ schedule, status, latenessMs }: ScheduleSample): void {
     if (this.names.size < namesMax) this.names.add(schedule);
     const label = this.names.has(schedule) ? schedule : "";
+    if (status === "failing" && label !== "") this.failing.add(label);
+    else if (status === "working") this.failing.delete(label);
     for (const known of statuses) this.runs.of(label, known).count += Number(known === status);
     const lateness = this.lateness.of(label);
     if (latenessMs !== null) lateness.observe(latenessMs / 1_000);

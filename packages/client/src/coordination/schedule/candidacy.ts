@@ -12,6 +12,7 @@ import { beginTxn, compare } from "../../keys/txn.ts";
 import type { Lease } from "../../leases/lease.ts";
 import type { LeaseUse } from "../../leases/shared-leases.ts";
 import type { Coordinator } from "../coordinator.ts";
+import { readReplica } from "../key-layout.ts";
 import { ScheduleHub } from "./schedule-hub.ts";
 import { type ActiveRun, scheduleKeys } from "./schedule-state.ts";
 import type { Write } from "./write-batcher.ts";
@@ -54,10 +55,15 @@ export class Candidacy {
     return this.keys.has(this.name);
   }
 
-  /** The number of candidates that try before this one. */
-  get rank(): number {
-    const isAhead = (name: string): boolean => name.startsWith(scheduleKeys.candidates) && name < this.name;
-    return [...this.keys.keys()].filter(isAhead).length;
+  /** The number of candidates that try before this one. Those of the `failed` replicas come last, in that order. */
+  rank(failed: readonly string[]): number {
+    const own = failed.indexOf(this.coordinator.replica);
+    const isAhead = ([name, key]: readonly [string, KeyValue]): boolean => {
+      if (!name.startsWith(scheduleKeys.candidates)) return false;
+      const place = failed.length === 0 ? own : failed.indexOf(readReplica(key));
+      return place < own || (place === own && name < this.name);
+    };
+    return [...this.keys].filter(isAhead).length;
   }
 
   /** Whether a claim may still appear in the mirror. */

@@ -6,7 +6,7 @@ import { onAbort } from "../../abort.ts";
 import { ClientError } from "../../client-error.ts";
 import type { Lease } from "../../leases/lease.ts";
 import type { Coordinator } from "../coordinator.ts";
-import { messageOf } from "../errors.ts";
+import { messageWithCauses } from "../errors.ts";
 import { createHold, type Hold, isCausedByAbort, type OwnedHold } from "../hold.ts";
 import type { ScheduleSettings } from "./schedule-options.ts";
 import type { RunOutcome } from "./schedule-rules.ts";
@@ -79,7 +79,7 @@ export class LocalRun {
     } catch (error) {
       if (hold.signal.aborted && isCausedByAbort(error, hold.signal)) return this.finish("lost", "");
       deps.report(error);
-      this.finish("failed", messageOf(error));
+      this.finish("failed", messageWithCauses(error));
     }
   }
 

@@ -49,6 +49,7 @@ export type Step = {
   readonly wakeAtMs: number | null;
 };
 
+const overlapReason = "the previous run had not ended";
 const historyMax = 10;
 /** With `overlap: "allow"`, further slots wait. */
 const activeMax = 64;
@@ -93,6 +94,29 @@ export function doneUntil({ cursor, active }: ScheduleState, { delivery }: Sched
   return delivery === "at-most-once" ? cursor : Math.min(cursor, ...active.map(({ slot }) => slot - 1));
 }
 
+/** Whether a run did not succeed, or slots were missed. A skip because of an overlap is what the schedule's options ask for. */
+export function isFailure({ status, detail }: { readonly status: string; readonly detail: string }): boolean {
+  return status !== "succeeded" && !(status === "skipped" && detail.startsWith(overlapReason));
+}
+
+/** Whether the latest run, or at least half of the recorded ones, are failures. */
+export function isFailing({ history }: ScheduleState): boolean {
+  const runs = history.filter((run) => run.status === "succeeded" || isFailure(run));
+  const [latest] = runs;
+  return (
+    latest !== undefined &&
+    (isFailure(latest) || (runs.length > 2 && 2 * runs.filter(isFailure).length >= runs.length))
+  );
+}
+
+/** The replicas whose latest recorded attempt has failed, the most recent last. They try after the others, in this order. */
+export function failedReplicas({ history }: ScheduleState): readonly string[] {
+  const attempts = history.filter(({ status }) => status === "failed" || status === "succeeded");
+  return [...Map.groupBy(attempts, ({ replica }) => replica)]
+    .flatMap(([replica, [latest]]) => (latest?.status === "failed" ? [replica] : []))
+    .toReversed();
+}
+
 function lost(endedAt: number): RunOutcome {
   return { status: "lost", detail: "", endedAt };
 }
@@ -122,13 +146,7 @@ function endRun(
     (rules.slots.next(state.cursor) ?? 0) > startedAt;
   const rest = { ...recorded, active };
   return isOverlap
-    ? skip(
-        rest,
-        rules,
-        outcome.endedAt,
-        { replica, nowMs: outcome.endedAt },
-        "the previous run had not ended",
-      )
+    ? skip(rest, rules, outcome.endedAt, { replica, nowMs: outcome.endedAt }, overlapReason)
     : rest;
 }
 

@@ -2,7 +2,7 @@
  * The loop in which one replica follows a schedule's record, claims what is due and records its runs.
  *
  * There is no elected scheduler: any replica may claim a slot by compare-and-swap when its own clock says so. A failed
- * transaction costs a log entry too, so each waits a little for the candidates before it. That order decides only the cost.
+ * transaction costs a log entry too, so each waits a little for the candidates before it. That order decides the cost, and moves the work away from a replica where it has failed.
  * A job starts only when the mirror shows this replica's claim, so a lost response neither drops nor repeats it.
  */
 
@@ -19,7 +19,7 @@ import { Candidacy } from "./candidacy.ts";
 import { type Job, LocalRun, type RunDeps } from "./local-run.ts";
 import { ScheduleHub } from "./schedule-hub.ts";
 import type { ScheduleSettings } from "./schedule-options.ts";
-import { doneUntil, newState, nextStep, type Step } from "./schedule-rules.ts";
+import { doneUntil, failedReplicas, isFailing, newState, nextStep, type Step } from "./schedule-rules.ts";
 import {
   type ActiveRun,
   formatState,
@@ -34,6 +34,7 @@ import { type Write, writeTimeoutMs } from "./write-batcher.ts";
 /** What the loop needs from its schedule. */
 export type RunnerDeps = {
   readonly coordinator: Coordinator;
+  readonly name: string;
   readonly subject: string;
   readonly prefix: string;
   readonly settings: ScheduleSettings;
@@ -65,7 +66,12 @@ export class ScheduleRunner {
   private readonly running: Promise<void>;
   private readonly remove: () => void;
   private candidacy: Candidacy | null = null;
-  private parsed: { readonly stored: KeyValue; readonly state: ScheduleState } | null = null;
+  private parsed: {
+    readonly stored: KeyValue;
+    readonly state: ScheduleState;
+    readonly failed: readonly string[];
+  } | null = null;
+  private wasFailing = false;
   private isRegistered = false;
   private doneMs = 0;
   /** Since when a write has been due, on the monotonic clock. */
@@ -89,6 +95,7 @@ export class ScheduleRunner {
     const unfollow = this.hub.follow(prefix, () => this.wake());
     const forget = onAbort(coordinator.caller.lifetime, () => this.closing.abort());
     onAbort(this.closed, () => {
+      this.noteHealth(false);
       forget();
       unfollow();
       this.wake();
@@ -145,7 +152,7 @@ export class ScheduleRunner {
     const { coordinator, subject } = this.deps;
     for (let failures = 0; ; ) {
       const { candidacy, runs } = this;
-      await this.hub.admit(candidacy?.hasUnseenClaims === true || (runs.size === 0 && candidacy?.rank === 0));
+      await this.hub.admit(candidacy?.hasUnseenClaims === true || (runs.size === 0 && this.rank === 0));
       if (closed.aborted) return;
       try {
         if (!(await this.advance())) return;
@@ -166,6 +173,10 @@ export class ScheduleRunner {
         await this.until(() => this.stopping !== stopping, backOffMs(++failures, coordinator.random));
       }
     }
+  }
+
+  private get rank(): number {
+    return this.candidacy?.rank(this.parsed?.failed ?? []) ?? ranksMax;
   }
 
   private get isDrained(): boolean {
@@ -238,7 +249,7 @@ export class ScheduleRunner {
     if (!this.isRegistered || step.ended.some((run) => this.localOf(run) !== undefined)) return 0;
     const { missed, graceMs } = this.deps.settings.rules;
     const delayMs = missed === "skip" ? Math.min(rankDelayMs, graceMs / (ranksMax + 1)) : rankDelayMs;
-    return this.dueSinceMs + Math.min(ranksMax, this.candidacy?.rank ?? ranksMax) * delayMs - nowMs;
+    return this.dueSinceMs + Math.min(ranksMax, this.rank) * delayMs - nowMs;
   }
 
   /** Writes a step unless the record has changed, and waits until the mirror shows whichever write has won. */
@@ -325,8 +336,19 @@ export class ScheduleRunner {
   private readState(): ScheduleState | null {
     const stored = this.hub.keysOf(this.deps.prefix).get(scheduleKeys.state);
     if (stored === undefined) return null;
-    if (this.parsed?.stored !== stored) this.parsed = { stored, state: this.stateOf(stored) };
+    if (this.parsed?.stored !== stored) {
+      const state = this.stateOf(stored);
+      this.parsed = { stored, state, failed: failedReplicas(state) };
+      this.noteHealth(isFailing(state));
+    }
     return this.parsed.state;
+  }
+
+  private noteHealth(isFailingNow: boolean): void {
+    const { coordinator, name } = this.deps;
+    // A failure is repeated with every change, because the member forgets it when it restarts.
+    if (isFailingNow || this.wasFailing) coordinator.observer?.onScheduleHealth(name, isFailingNow);
+    this.wasFailing = isFailingNow;
   }
 
   private checkClock({ cursor, history }: ScheduleState, nowMs: number): void {

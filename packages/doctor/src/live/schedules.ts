@@ -1,0 +1,30 @@
+/**
+ * The rule about the scheduled jobs of `join()` replicas.
+ */
+
+import type { Cluster, Draft } from "./cluster.ts";
+
+const metric = "quorate_schedule_failing";
+const namesMax = 5;
+
+/** Schedules whose latest run, or at least half of whose recent ones, did not succeed. */
+export function failingSchedules({ responding }: Cluster): readonly Draft[] {
+  const found = responding.flatMap((member) =>
+    (member.metrics?.get(metric) ?? []).flatMap(({ labels, value }) =>
+      value > 0 ? [{ member, name: labels["schedule"] || "(others)" }] : [],
+    ),
+  );
+  const schedules = [...Map.groupBy(found, ({ name }) => name)].slice(0, namesMax);
+  return schedules.map(([name, reports]) => ({
+    rule: "failing-schedule",
+    severity: "warning",
+    confidence: "high",
+    title: `the schedule ${name} is failing`,
+    members: reports.map(({ member }) => member),
+    cause: "its latest run, or at least half of its last ten, has failed, was lost or was missed",
+    remedy: [
+      "open the dashboard's Coordination page for the runs and their errors, or read the replicas' logs",
+    ],
+    evidence: reports.map(({ member }) => [member, metric, `${name} is failing`] as const),
+  }));
+}
