@@ -263,7 +263,9 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     await context.test("lists held locks and elections, and not the keys of other primitives", async () => {
       const lock = await one.lock("orders/<i>7</i>");
       const waiting = two.lock("orders/<i>7</i>");
-      await one.rateLimit("api", { limit: 9, windowMs: 3_600_000, timeoutMs: 30_000 }).consume("visitor");
+      await one
+        .rateLimit("visitors", { limit: 9, windowMs: 3_600_000, timeoutMs: 30_000 })
+        .consume("visitor");
       await using _ = await two.campaign("primary", "<b>db-2</b>");
       const text = await sees(
         "Locks",
