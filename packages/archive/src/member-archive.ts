@@ -40,7 +40,7 @@ export class MemberArchive {
       host,
       bucket ?? openBucket(host, settings),
       settings.secrets,
-      settings.wholeSecret,
+      settings.keptSecrets,
     );
     if (`${objects.bucket.name}${sep}`.startsWith(`${resolve(member.dataDir)}${sep}`))
       throw new ArchiveError(

@@ -8,15 +8,15 @@ import { ArchiveError } from "./archive-error.ts";
 export type Secrets = {
   /** The first encrypts, and all decrypt. */
   readonly secrets: readonly string[];
-  /** The whole first text, if it has several secrets. It stays in use where it encrypts the head, because other members may know no other. */
-  readonly wholeSecret: string | null;
+  /** What release 0.4 has encrypted with. Each stays in use where it encrypts the head, because other members may know no other. */
+  readonly keptSecrets: readonly string[];
 };
 
 const lengthMin = 16;
 
 /** @throws ArchiveError `invalid` */
 export function readSecrets(given: string | readonly string[] | undefined): Secrets {
-  if (given === undefined) return { secrets: [], wholeSecret: null };
+  if (given === undefined) return { secrets: [], keptSecrets: [] };
   const texts = [given].flat().map((text) => (typeof text === "string" ? text.trim() : ""));
   const lines = texts.map(linesOf);
   // A random secret may begin with `#` too, so a line without a space is a comment only beside a line that is none.
@@ -25,7 +25,10 @@ export function readSecrets(given: string | readonly string[] | undefined): Secr
     const own = (lines[at] ?? []).filter((line) => !(hasOthers && line.startsWith("#")));
     // A key in PEM form begins with a fixed line, and wrapped Base64 may end with a short one.
     const isOne = own.length > 1 && own.some((line) => line.startsWith("-----") || line.length < lengthMin);
-    return { secrets: isOne ? [text] : own, length: text === "" ? 0 : own.join("").length || lengthMin };
+    return {
+      secrets: isOne ? [own.join("\n")] : own,
+      length: text === "" ? 0 : own.join("").length || lengthMin,
+    };
   });
   const secrets = meant.flatMap((one) => one.secrets);
   if (secrets.length === 0 || [...meant, ...secrets].some(({ length }) => length < lengthMin))
@@ -37,7 +40,7 @@ export function readSecrets(given: string | readonly string[] | undefined): Secr
   const [first = ""] = texts;
   return {
     secrets: [...new Set([...secrets, ...former])],
-    wholeSecret: /[\r\n]/.test(first) ? first : null,
+    keptSecrets: [first, ...(first.includes("-----") ? (lines[0] ?? []).slice(0, 1) : [])],
   };
 }
 
@@ -50,6 +53,8 @@ export function doubtSecret(settings: {
       ? "archive.secret is undefined, so the archive is not encrypted, and cannot be later. Set its variable and choose a new prefix, or leave the option out"
       : null;
   const [first = ""] = [settings.secret].flat().flatMap(linesOf);
+  if (first.startsWith("-----BEGIN"))
+    return "the archive's secret is in PEM form. If release 0.4 has begun this archive with such a file, only its fixed first line encrypts it. Choose a new prefix, and a secret from: openssl rand -hex 32";
   return first.startsWith("#") && first !== readSecrets(settings.secret).secrets[0]
     ? "the first line of the archive's secret begins with #, and is taken for a comment. If release 0.4 has written this archive, that line opens its older objects: choose a new prefix. Then put a space after the #"
     : null;

@@ -16,8 +16,8 @@ const bucket = new MemoryBucket().client();
 const keyedWith = (secret: string): Objects => new Objects(host, bucket, [secret]);
 
 function objectsOf(text: string): Objects {
-  const { secrets, wholeSecret } = readSecrets(text);
-  return new Objects(host, bucket, secrets, wholeSecret);
+  const { secrets, keptSecrets } = readSecrets(text);
+  return new Objects(host, bucket, secrets, keptSecrets);
 }
 
 for (const [title, text, encrypting] of [
@@ -69,4 +69,17 @@ scenario("secrets: a follower with another secret confirms nothing", async (site
   await follower.start();
   const revision = await archiveKey(leader, "a");
   await assert.rejects(follower.client.maintenance.waitForArchive(revision, { timeoutMs: 3000 }));
+});
+
+test("secrets: an archive that is encrypted with the first line of a PEM file stays readable for its older members", () => {
+  const [objects, former] = [objectsOf(pem), keyedWith("-----BEGIN PRIVATE KEY-----")];
+  objects.decode("head", former.encode("head", []));
+  assert.equal(objects.secretId, former.secretId);
+});
+
+test("secrets: comments and line endings do not change a secret of several lines", () => {
+  assert.equal(
+    objectsOf(`# a note\r\n${pem.replaceAll("\n", "\r\n")}\r\n`).secretId,
+    objectsOf(pem).secretId,
+  );
 });

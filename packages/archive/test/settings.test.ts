@@ -90,6 +90,7 @@ test("settings: a doubtful location or an undefined secret is reported, and noth
     "/mnt/undefined",
   ])
     assert.match(warningsFor(text), /is taken for the directory/, text);
+  assert.match(warningsFor({ url, secret: `-----BEGIN KEY-----\n${"a".repeat(16)}` }), /in PEM form/);
   assert.match(warningsFor({ url, secret: undefined }), /not encrypted/);
   assert.match(warningsFor({ url, secret: `#production-archive\n${"a".repeat(16)}` }), /taken for a comment/);
   for (const given of [url, "./archive", { url }, { url, secret: `#${"a".repeat(16)}` }, s3("s3://bucket")])

@@ -40,7 +40,7 @@ export class Objects {
   readonly bucket: Bucket;
   readonly host: Pick<StoreHost, "clock" | "wallNow" | "random">;
   private readonly keys: readonly Key[];
-  private readonly wholeKey: Key | undefined;
+  private readonly keptKeys: readonly Key[];
   private encrypting: Key | undefined;
   /** A large buffer that lives for a whole request is freed only by a full garbage collection, so these are reused. */
   private readonly spare: Buffer[] = [];
@@ -50,7 +50,7 @@ export class Objects {
     host: Objects["host"],
     bucket: Bucket,
     secrets: readonly string[],
-    wholeSecret: string | null = null,
+    keptSecrets: readonly string[] = [],
   ) {
     this.host = host;
     this.bucket = bucket;
@@ -58,7 +58,7 @@ export class Objects {
       const derived = Buffer.from(hkdfSync("sha256", secret, "", "quorate archive 1", idBytes + 32));
       return { id: derived.subarray(0, idBytes), key: derived.subarray(idBytes) };
     });
-    this.wholeKey = this.keys[secrets.indexOf(wholeSecret ?? "")];
+    this.keptKeys = this.keys.filter((_, at) => keptSecrets.includes(secrets[at] ?? ""));
     this.encrypting = this.keys[0];
   }
 
@@ -177,7 +177,7 @@ export class Objects {
       decipher.setAAD(encodeText(key)).setAuthTag(bytes.subarray(end - tagBytes, end));
       const body = decipher.update(bytes.subarray(encryptedHeadBytes, end - tagBytes));
       decipher.final();
-      if (key === headKey && found === this.wholeKey) this.encrypting = found;
+      if (key === headKey && this.keptKeys.includes(found)) this.encrypting = found;
       return body;
     } catch {
       throw this.damaged(key, "was altered");

@@ -66,8 +66,8 @@ export class ArchiveReader {
     bucket?: Bucket,
   ): Promise<ArchiveReader> {
     const settings = completeSettings(access);
-    const { secrets, wholeSecret } = settings;
-    const objects = new Objects(host, bucket ?? openBucket(host, settings, signal), secrets, wholeSecret);
+    const { secrets, keptSecrets } = settings;
+    const objects = new Objects(host, bucket ?? openBucket(host, settings, signal), secrets, keptSecrets);
     return new ArchiveReader(host, await readCatalog(objects, signal));
   }
 
