@@ -168,6 +168,24 @@ describe("memory network", () => {
     assert.equal(Buffer.compare(sink.complete.get("snapshot-1") ?? new Uint8Array(0), source.content), 0);
   });
 
+  for (const when of ["before", "during"])
+    it(`a sender that stops ${when} a read that never ends frees the receiver's writer`, async () => {
+      const sink = new MemorySink();
+      const source = new MemorySource(contentOf(1000));
+      const open = source.open.bind(source);
+      source.open = async (peer, snapshot) => {
+        if (when === "before") await one.transport.close();
+        return { ...(await open(peer, snapshot)), read: () => new Promise(() => undefined) };
+      };
+      const { network, one } = await pair({ source, sink });
+      one.transport.send([snapshotMessage(1, 2)]);
+      void network.deliverSnapshot(network.inFlight()[0] as Envelope);
+      await iterations(2);
+      await one.transport.close();
+      await iterations(2);
+      assert.deepEqual([sink.offsets, sink.openWriters], [[0], 0]);
+    });
+
   it("a receiver that stops while it waits for its disk fails the transfer, as a connection would", async () => {
     const sink = new MemorySink();
     const writing = Promise.withResolvers<void>();

@@ -16,6 +16,7 @@ import type {
   RequestOptions,
   SnapshotSink,
   SnapshotSource,
+  SnapshotWriter,
   Transport,
   TransportHandlers,
 } from "../transport.ts";
@@ -76,6 +77,8 @@ export class MemoryTransport implements Transport, LinkReceiver {
   private readonly unreachable: Set<NodeId> = new Set();
   /** Each aborts one incoming snapshot transfer. */
   private readonly incoming: Set<() => void> = new Set();
+  /** The receivers' writers of the snapshots that this end is sending. */
+  private readonly outgoing: Set<SnapshotWriter> = new Set();
   private handlers: TransportHandlers | null = null;
   private cancelTick: CancelTimer = () => {};
   private isolated = false;
@@ -191,6 +194,9 @@ export class MemoryTransport implements Transport, LinkReceiver {
     this.cancelTick();
     this.requests.failAll("the transport was closed");
     this.endIncoming();
+    // A source that is waiting for its disk does not settle when its process exits, but the connection closes.
+    for (const writer of this.outgoing) writer.close().catch(() => {});
+    this.outgoing.clear();
     this.onClosed();
   }
 
@@ -263,6 +269,8 @@ export class MemoryTransport implements Transport, LinkReceiver {
           return stored < cutAtBytes && receiver.takes(this.self);
         },
         cutAtBytes,
+        writers: this.outgoing,
+        isSenderClosed: () => this.closed,
       });
       // A sink that is waiting for its disk does not settle when its process exits, but the connection closes.
       ok = await Promise.race([poured, cut.promise]);
@@ -470,6 +478,9 @@ type StreamOptions = {
   readonly chunkBytes: number;
   /** No chunk goes beyond this byte. */
   readonly cutAtBytes: number;
+  /** Holds the writer while the stream waits for the source. Whoever takes it out closes it. */
+  readonly writers: Set<SnapshotWriter>;
+  isSenderClosed(): boolean;
   /** Called with the stored size after every chunk; returning false breaks the stream there. */
   goesOn(storedBytes: number, totalBytes: number): boolean;
 };
@@ -490,12 +501,21 @@ async function streamSnapshot(
   try {
     const { id, totalBytes, checksum } = reader;
     const writer = await sink.begin(from, { id, totalBytes, checksum: checksum.slice(), snapshot });
+    let isOurs = true;
     try {
       let stored = writer.receivedBytes;
       while (stored < totalBytes) {
         const endBytes = Math.min(totalBytes, options.cutAtBytes, stored + options.chunkBytes);
         if (endBytes > stored) {
-          const bytes = await reader.read(stored, endBytes - stored);
+          if (options.isSenderClosed()) return false;
+          let bytes: Uint8Array;
+          options.writers.add(writer);
+          try {
+            bytes = await reader.read(stored, endBytes - stored);
+          } finally {
+            isOurs = options.writers.delete(writer);
+          }
+          if (!isOurs) return false;
           await writer.write(bytes.slice());
           stored += bytes.length;
         }
@@ -504,7 +524,7 @@ async function streamSnapshot(
       await writer.finish();
       return true;
     } finally {
-      await writer.close();
+      if (isOurs) await writer.close();
     }
   } finally {
     await reader.close();
