@@ -224,7 +224,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The schedule {{ $labels.schedule }} is failing: its latest run, or half of its last ten, did not succeed."
-          description: "The dashboard's Coordination page has the runs and their errors."
+          description: "Run `quorate schedule list` beside a replica for the runs and their errors."
 
   - name: quorate-info
     rules:

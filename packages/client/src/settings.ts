@@ -2,6 +2,7 @@
  * Client options, their defaults and their validation.
  */
 
+import type { Socket } from "node:net";
 import { hostname } from "node:os";
 import type { Clock } from "@quorate/foundation";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
@@ -114,7 +115,13 @@ export const clientOptionNames: OptionNames<ClientOptions> = {
 };
 
 /** An endpoint's address in the form that the gRPC library takes. */
-export type EndpointAddress = { readonly url: string; readonly target: string; readonly isSecure: boolean };
+export type EndpointAddress = {
+  readonly url: string;
+  readonly target: string;
+  readonly isSecure: boolean;
+  /** Runs on each new connection without TLS, before HTTP/2 begins. @internal */
+  readonly prepare?: (socket: Socket) => Promise<void>;
+};
 
 /** Creates the connection to one endpoint. */
 export type Dial = (address: EndpointAddress, settings: Settings) => Connection;
@@ -136,6 +143,8 @@ export type Settings = {
   readonly clock: Clock;
   readonly random: Random;
   readonly dial: Dial;
+  /** The value of a lock's key. */
+  readonly lockValue: string;
   readonly coordination: Required<Omit<CoordinationOptions, "keepRevisions" | "onRun">> & {
     readonly onRun: CoordinationOptions["onRun"];
     readonly keepRevisions: number | null;
@@ -151,7 +160,12 @@ export function resolveSettings(options: ClientOptions, defaultDial: Dial): Sett
     throw invalid('no endpoints were given; pass a list, such as endpoints: ["127.0.0.1:2379"]');
   const { onEvent, dial } = options;
   const settings: Settings = {
-    addresses: options.endpoints.map((url: string) => parseEndpoint(url, options.tls !== undefined)),
+    addresses: options.endpoints.map((url: string) =>
+      // The command line dials these itself.
+      dial !== undefined && url.startsWith("replica://")
+        ? { url, target: url, isSecure: false }
+        : parseEndpoint(url, options.tls !== undefined),
+    ),
     tls: options.tls ?? null,
     credentials: options.credentials ?? null,
     dialTimeoutMs: positive("dialTimeoutMs", options.dialTimeoutMs ?? 5_000),
@@ -166,6 +180,7 @@ export function resolveSettings(options: ClientOptions, defaultDial: Dial): Sett
     random: options.random ?? Math.random,
     dial: dial === undefined ? defaultDial : ({ url }) => dial(url),
     coordination: resolveCoordination(options.coordination ?? {}),
+    lockValue: "",
     hasEventListener: onEvent !== undefined,
     emit(event) {
       try {

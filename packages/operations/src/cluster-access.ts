@@ -13,6 +13,10 @@ export type ClusterConnection = RpcClient & { readonly client: Client; close(): 
 /** How an operation reaches members. Implement it to add logging or to obtain credentials on demand. */
 export type ClusterAccess = {
   readonly endpoints: readonly string[];
+  /** The endpoints of each member. Default: its client URLs. @internal */
+  endpointsOf?(
+    members: readonly { readonly name: string; readonly clientUrls: readonly string[] }[],
+  ): Promise<(readonly string[])[]>;
   connectTo(endpoints: readonly string[]): Promise<ClusterConnection>;
   /** @throws OperationError if there is no response */
   request(request: MemberRequest): Promise<MemberResponse>;

@@ -37,7 +37,7 @@ export function requestMember(
   { credentials, tls = {} }: Pick<ClientOptions, "credentials" | "tls">,
   baseUrl: string,
   { endpoint, path, timeoutMs, body = null, signal }: MemberRequest & { readonly timeoutMs: number },
-  sockets?: StoreHost["sockets"],
+  sockets?: Pick<NonNullable<StoreHost["sockets"]>, "connect">,
 ): Promise<MemberResponse> {
   const url = new URL(path, baseUrl);
   // Node's timers take 24 days at most.

@@ -2,6 +2,7 @@
  * The handle of a running server, and the options for observing one. `@quorate/daemon` assembles it.
  */
 
+import type { Socket } from "node:net";
 import type { MemoryBudget } from "@quorate/foundation";
 import type { Member, MemberTracer, ReplicaRole, SourcedEvent, StartLimits } from "@quorate/member";
 import type { RegistryApi, RegistryHost } from "@quorate/registry-server";
@@ -110,6 +111,11 @@ export class Server {
     peer?: string,
   ): CallReceiver | null {
     return this.deps.rpc.acceptLocalCall(path, rawHeaders, wire, peer);
+  }
+
+  /** Serves a connection from another source as one to a client port without TLS. @internal */
+  acceptLocalConnection(socket: Socket): void {
+    this.deps.rpc.acceptLocalConnection(socket);
   }
 
   /** Reloads the certificates for client connections. On failure it logs the cause, keeps the old ones and returns false. */

@@ -2,11 +2,18 @@
  * The context of a running command: its output, and connections that are opened on first use.
  */
 
+import type { Socket } from "node:net";
 import type { ClusterAccess, MemberResponse } from "@quorate/operations";
 import { CommandFailure, clientExitCode, messageOf } from "./command-failure.ts";
 import type { CommandIo } from "./command-io.ts";
 import type { Connection } from "./connection.ts";
-import { type ConnectionFlags, type ConnectionSettings, readConnectionSettings } from "./connection-flags.ts";
+import {
+  type ConnectionFlags,
+  type ConnectionSettings,
+  readConnectionSettings,
+  replicaScheme,
+} from "./connection-flags.ts";
+import { EndpointChoice, type ListedUrls, type ReplicaFallback } from "./endpoint-choice.ts";
 import { toCommandFailure } from "./operation-failure.ts";
 import { Output, parseOutputFormat } from "./output/output.ts";
 import { promptPassword } from "./users/password-prompt.ts";
@@ -16,10 +23,16 @@ export type CommandContext = {
   readonly io: CommandIo;
   readonly settings: ConnectionSettings;
   readonly output: Output;
+  /** The endpoints in use. They differ from those of the settings if a replica of `join()` serves the command. */
+  readonly endpoints: () => Promise<readonly string[]>;
+  /** The endpoints of each of a cluster's members. */
+  readonly endpointsOf: (members: readonly ListedUrls[]) => Promise<(readonly string[])[]>;
+  /** Opens a connection to the client API of a replica's endpoint. @throws Error with the reason */
+  readonly openToReplica: (endpoint: string) => Promise<Socket>;
   /** The connection to all endpoints. */
   readonly connect: () => Promise<Connection>;
   /** A connection to the given endpoints only. It is closed with the others unless it is closed earlier. */
-  readonly connectTo: (endpoints: readonly string[]) => Promise<Connection>;
+  readonly connectTo: (endpoints: readonly string[], isAnonymous?: boolean) => Promise<Connection>;
   /** Sends an HTTP request to an endpoint, and resolves with the response body. @throws OperationError */
   readonly fetch: (endpoint: string, path: string, timeoutMs?: number) => Promise<Uint8Array>;
   /**
@@ -41,18 +54,26 @@ export type CommandContext = {
 const postTimeoutMs = 20_000;
 
 /** Creates a context from the flags. Throws {@link CommandFailure} if they are invalid. */
-export function createContext(io: CommandIo, flags: ConnectionFlags): CommandContext {
+export function createContext(
+  io: CommandIo,
+  flags: ConnectionFlags,
+  fallback: ReplicaFallback = "never",
+): CommandContext {
   const settings = readConnectionSettings(flags);
   const output = new Output(io.stdout, parseOutputFormat(flags["write-out"]), flags.hex);
   const log = flags.debug ? (line: string): void => void io.stderr.write(`debug: ${line}\n`) : null;
   const open = new Set<Connection>();
   let user: Promise<{ readonly name: string; readonly password: string } | null> | null = null;
   let shared: Promise<Connection> | null = null;
-  const connectTo = async (endpoints: readonly string[]): Promise<Connection> => {
-    user ??= completeUser(settings, io);
+  const choice = new EndpointChoice(io, settings, fallback);
+  const resolveAll = (given: readonly string[]): Promise<string[]> =>
+    Promise.all(given.map((endpoint) => choice.resolve(endpoint)));
+  const connectTo = async (given: readonly string[], isAnonymous = false): Promise<Connection> => {
+    const known = isAnonymous ? null : await (user ??= completeUser(settings, io));
+    const endpoints = await resolveAll(given);
     // Loaded lazily: usage errors and the help need no network code.
     const { openConnection } = await import("./connection.ts");
-    const opened = openConnection({ ...settings, endpoints, user: await user, log });
+    const opened = openConnection({ ...settings, endpoints, user: known, log, routes: choice.routes });
     const connection: Connection = {
       ...opened,
       async close() {
@@ -65,25 +86,37 @@ export function createContext(io: CommandIo, flags: ConnectionFlags): CommandCon
   };
   const cluster: ClusterAccess = {
     endpoints: settings.endpoints,
+    endpointsOf: (members) => choice.ofMembers(members),
     async connectTo(endpoints) {
       const connection = await connectTo(endpoints);
       return { client: connection.client, rpc: connection.call, close: () => connection.close() };
     },
     async request(request) {
-      const { endpoint, path, body = null } = request;
+      const { path, body = null } = request;
       const known = await (user ??= completeUser(settings, io));
+      const endpoint = await choice.resolve(request.endpoint);
       const { clientOptions, urlOf } = await import("./connection.ts");
       const { requestMember } = await import("@quorate/operations/http");
       log?.(`${body === null ? "GET" : "POST"} ${path} at ${endpoint}`);
       const timeoutMs = request.timeoutMs ?? (body === null ? settings.commandTimeoutMs : postTimeoutMs);
       const options = clientOptions({ ...settings, user: known, log: null });
-      return requestMember(options, urlOf(endpoint, settings.usesTls), { ...request, timeoutMs });
+      if (!endpoint.startsWith(replicaScheme))
+        return requestMember(options, urlOf(endpoint, settings.usesTls), { ...request, timeoutMs });
+      const socket = await choice.open(endpoint).catch(async (cause: unknown) => {
+        const { OperationError } = await import("@quorate/operations");
+        throw new OperationError("failed", `${endpoint}: ${messageOf(cause)}`);
+      });
+      const sockets = { connect: () => socket };
+      return requestMember(options, "http://localhost", { ...request, endpoint, timeoutMs }, sockets);
     },
   };
   return {
     io,
     settings,
     output,
+    endpoints: () => resolveAll(settings.endpoints),
+    endpointsOf: (members) => choice.ofMembers(members),
+    openToReplica: (endpoint) => choice.open(endpoint),
     connect: () => (shared ??= connectTo(settings.endpoints)),
     connectTo,
     cluster,

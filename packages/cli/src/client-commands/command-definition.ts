@@ -40,6 +40,8 @@ export type CommandDefinition<F extends Flags> = {
   readonly flags: F;
   /** The arguments that may contain arbitrary bytes, such as keys and values. All others must be UTF-8. */
   readonly bytes?: ByteArguments;
+  /** For a command that is meant for a `join()` application, and so does not wait for a server at the default endpoint. */
+  readonly replicaFallback?: "at-once";
   run(input: CommandInput<F>, context: CommandContext): Promise<void>;
 };
 
@@ -98,7 +100,10 @@ export function defineCommand<const F extends Flags>(
     let context: CommandContext | null = null;
     io.prepare();
     try {
-      context = createContext(io, readConnectionFlags(command, io.env));
+      const hasEndpoints =
+        (givenValue(command, "endpoints") ?? flagFromEnvironment("endpoints", io.env)) !== undefined;
+      const fallback = hasEndpoints ? "never" : (definition.replicaFallback ?? "after-timeout");
+      context = createContext(io, readConnectionFlags(command, io.env), fallback);
       const input = { args, dashAt: dashPlaces.get(command) ?? -1, flags: readFlags(command, flags) };
       rejectInvalidText(command, args, definition.bytes, { ...connectionFlags, ...flags });
       await definition.run(input, context);

@@ -10,9 +10,17 @@ import { normalizePem } from "@quorate/bytes";
 import { badArguments, CommandFailure, clientExitCode } from "./command-failure.ts";
 import { duration, type Flags, type FlagValues, parseFlagValue, text, toggle, wantedOf } from "./flags.ts";
 
+export const defaultEndpoint = "127.0.0.1:2379";
+/** The start of an endpoint that is reached through a replica of `join()`; see `replica-routes.ts`. */
+export const replicaScheme = "replica://";
+
 /** Flags of every command that talks to a cluster. */
 export const connectionFlags = {
-  endpoints: text("list", "gRPC endpoints, separated by commas", { initial: "127.0.0.1:2379", adds: true }),
+  endpoints: text(
+    "list",
+    "gRPC endpoints, separated by commas, or replica:// for a local replica of join()",
+    { initial: defaultEndpoint, adds: true },
+  ),
   "dial-timeout": duration(2000, "timeout for opening a connection"),
   "command-timeout": duration(5000, "timeout for a short command, excluding the time to connect"),
   "keepalive-time": duration(2000, "interval between keepalive pings to an idle server"),
@@ -67,6 +75,7 @@ export type TlsSettings = {
 /** Derives the settings from the flags, and reads the certificate files. Throws {@link CommandFailure}. */
 export function readConnectionSettings(flags: ConnectionFlags): ConnectionSettings {
   if (flags["discovery-srv"] !== "") {
+    // The flag is parsed only so that a script for etcdctl gets this remedy. Clients take no endpoints from DNS.
     throw badArguments(
       "--discovery-srv is not implemented; name the members with --endpoints host:2379,host:2379",
     );
@@ -96,6 +105,7 @@ export function parseEndpoints(list: string, flag: string): string[] {
     );
   }
   for (const endpoint of endpoints) {
+    if (endpoint.startsWith(replicaScheme)) continue;
     const address = endpoint.replace(/^https?:\/\//, "");
     if (/^unixs?:/.test(address))
       throw badArguments(`${flag} ${endpoint}: Unix sockets are not supported; give host:port`);

@@ -11,6 +11,7 @@ import {
 } from "@quorate/client";
 import { type Method, watchService } from "@quorate/etcd-api";
 import type { ConnectionSettings } from "./connection-flags.ts";
+import type { ReplicaRoutes } from "./replica-routes.ts";
 
 /** Go's gRPC raises shorter intervals to this, because servers close connections that ping more often. */
 const keepaliveTimeMsMin = 10_000;
@@ -48,6 +49,8 @@ export type ConnectionOptions = Omit<ConnectionSettings, "user"> & {
   readonly user: { readonly name: string; readonly password: string } | null;
   /** Receives debug messages; null to disable them. */
   readonly log: ((line: string) => void) | null;
+  /** Needed for the endpoints of replicas. */
+  readonly routes?: ReplicaRoutes | null;
 };
 
 /** Creates a connection, which dials on first use. Throws ClientError if an endpoint is invalid. */
@@ -82,13 +85,13 @@ export function openConnection(options: ConnectionOptions): Connection {
 
 /** The endpoint as a URL. If it has no scheme, the flags determine one. */
 export function urlOf(endpoint: string, usesTls: boolean): string {
-  return /^https?:\/\//.test(endpoint) ? endpoint : `${usesTls ? "https" : "http"}://${endpoint}`;
+  return /^(?:https?|replica):\/\//.test(endpoint) ? endpoint : `${usesTls ? "https" : "http"}://${endpoint}`;
 }
 
 /** The options of the client library for these settings. */
 export function clientOptions(options: ConnectionOptions): ClientOptions {
-  const { tls, user, log, usesTls } = options;
-  return {
+  const { tls, user, log, usesTls, routes = null } = options;
+  const direct: ClientOptions = {
     endpoints: options.endpoints.map((endpoint) => urlOf(endpoint, usesTls)),
     tls: {
       ...(tls.ca === null ? {} : { ca: tls.ca }),
@@ -103,6 +106,7 @@ export function clientOptions(options: ConnectionOptions): ClientOptions {
     keepaliveTimeoutMs: options.keepaliveTimeoutMs,
     ...(log === null ? {} : { onEvent: (event) => log(JSON.stringify(event, showError)) }),
   };
+  return routes === null ? direct : { ...direct, dial: (url) => routes.dial(url, direct) };
 }
 
 function showError(_name: string, value: unknown): unknown {

@@ -3,6 +3,10 @@
  */
 
 import type { Command } from "commander";
+import { addDashboardCommand } from "./application/dashboard-command.ts";
+import { addHoldersCommand } from "./application/holders-command.ts";
+import { addMapCommands } from "./application/map-commands.ts";
+import { addScheduleCommands } from "./application/schedule-commands.ts";
 import { addArchiveCommands } from "./archive/archive-commands.ts";
 import { prepareProgram } from "./command-definition.ts";
 import { type CommandIo, processIo, withEscapedStderr } from "./command-io.ts";
@@ -48,6 +52,10 @@ export function registerClientCommands(program: Command, streams: CommandIo = pr
   addLeaseCommands(program, io);
   addLockCommand(program, io);
   addElectCommand(program, io);
+  addScheduleCommands(program, io);
+  addHoldersCommand(program, io);
+  addMapCommands(program, io);
+  addDashboardCommand(program, io);
   addMemberCommands(program, io);
   addEndpointCommands(program, io);
   addStepDownCommand(program, io);

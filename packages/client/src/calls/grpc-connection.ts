@@ -398,11 +398,11 @@ function timeoutError(method: { readonly name: string }, timeoutMs: number, endp
 }
 
 function channelCredentials(
-  { isSecure }: EndpointAddress,
+  { isSecure, prepare }: EndpointAddress,
   { tls }: Settings,
   expectedIp: string | null,
 ): ChannelCredentials {
-  if (!isSecure) return credentials.createInsecure();
+  if (!isSecure) return prepare === undefined ? credentials.createInsecure() : preparedBy(prepare);
   const verify = {
     ...(tls?.isServerUnchecked === true && { rejectUnauthorized: false }),
     ...(expectedIp !== null && {
@@ -411,6 +411,18 @@ function channelCredentials(
     }),
   };
   return credentials.createSsl(pem(tls?.ca), pem(tls?.key), pem(tls?.certificate), verify);
+}
+
+/** The library's only hook between a new socket and HTTP/2 is the one in which it sets up TLS. */
+function preparedBy(prepare: NonNullable<EndpointAddress["prepare"]>): ChannelCredentials {
+  const plain = credentials.createInsecure();
+  const hook = "_createSecureConnector";
+  const createConnector = plain[hook].bind(plain);
+  plain[hook] = (...args) => ({
+    ...createConnector(...args),
+    connect: (socket) => prepare(socket).then(() => ({ socket, secure: false })),
+  });
+  return plain;
 }
 
 function pem(text: string | Uint8Array | undefined): Buffer | null {

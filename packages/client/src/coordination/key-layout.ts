@@ -85,3 +85,15 @@ function fieldsOf(entry: QueueEntry): Readonly<Record<string, unknown>> {
     return {};
   }
 }
+
+/** Why a map with the default prefix would not see this value under this key; empty if it would, or if the key is no map's. */
+export function mapEntryProblem(key: Uint8Array, value: Uint8Array): string {
+  const decoder = new TextDecoder();
+  if (!/^\/quorate\/map\/[^/]+\/./s.test(decoder.decode(key))) return "";
+  try {
+    JSON.parse(decoder.decode(value));
+    return "";
+  } catch {
+    return 'this key is an entry of a map, whose values must be JSON; write a text in quotes, as in "blue"';
+  }
+}

@@ -2,6 +2,7 @@
  * The dialog that creates, edits or deletes one key. Every change is a compare-and-swap against the version that the user saw.
  */
 
+import { mapEntryProblem } from "@quorate/client/key-layout";
 import { errorMessage } from "@quorate/foundation";
 import { sizeText } from "../assessment.ts";
 import { type Api, ApiError } from "./api.ts";
@@ -161,6 +162,8 @@ export class KeyEditor {
     const key = draft.key ?? bytesOf(draft.name);
     const value = draft.kind === "delete" ? null : valueIn(draft);
     draft.failure = draft.kind === "delete" ? "" : problemOf(value);
+    const entryProblem = draft.failure === "" && value !== null ? mapEntryProblem(key, value) : "";
+    if (entryProblem !== "") draft.failure = `Nothing was changed: ${entryProblem}.`;
     draft.isRunning = draft.failure === "";
     this.redraw();
     if (!draft.isRunning) return;

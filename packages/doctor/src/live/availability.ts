@@ -10,6 +10,7 @@ import {
   connectedTo,
   countMajority,
   type Draft,
+  examineStep,
   isSettled,
   isUp,
   type Member,
@@ -200,7 +201,10 @@ export function downMembers(cluster: Cluster): readonly Draft[] {
         title: `${member.name} does not respond to ${namesOf(witnesses(cluster, member))}`,
         members: [member],
         cause: "it is not running, or the network between them is broken",
-        remedy: ["quorate doctor --cluster   # examines it directly", readLogsStep([member])],
+        remedy: [
+          examineStep(cluster, [member], "quorate doctor --cluster   # examines it directly"),
+          readLogsStep([member]),
+        ],
         evidence: witnesses(cluster, member).map((peer) => [
           peer,
           "metrics",

@@ -258,3 +258,14 @@ export function subjectOf(members: readonly Member[], singular: string, plural: 
 export function readLogsStep(members: readonly Member[]): string {
   return `quorate doctor --logs FILE…   # the ${members.length === 1 ? "log" : "logs"} of ${namesOf(members)}`;
 }
+
+/** The step that examines these members. It cannot be `--cluster` alone if one has no client URL of its own. */
+export function examineStep({ listed }: Cluster, members: readonly Member[], usual: string): string {
+  const hasOwnUrl = (member: ListedMember): boolean =>
+    member.clientUrls.some((url) =>
+      listed.every((other) => other === member || !other.clientUrls.includes(url)),
+    );
+  return listed.some((one) => members.some(({ id }) => id === one.id) && !hasOwnUrl(one))
+    ? "open /dashboard at this endpoint, or run the doctor where a replica of join() runs; servers need distinct --advertise-client-urls"
+    : usual;
+}

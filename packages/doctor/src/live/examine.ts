@@ -5,7 +5,15 @@
 import { type Doubt, type Judgement, judge } from "../judgement.ts";
 import { hangsUp } from "./availability.ts";
 import { handshakeAdvice } from "./certificates.ts";
-import { type Cluster, clusterOf, connectedTo, namesOf, readLogsStep, subjectOf } from "./cluster.ts";
+import {
+  type Cluster,
+  clusterOf,
+  connectedTo,
+  examineStep,
+  namesOf,
+  readLogsStep,
+  subjectOf,
+} from "./cluster.ts";
 import type { Reading } from "./reading.ts";
 import { withRecentLogs } from "./recent-logs.ts";
 import { applyRules, responseEvidence } from "./rules.ts";
@@ -102,7 +110,9 @@ function coverageDoubts(cluster: Cluster): readonly Doubt[] {
     {
       reason: `${subject} not examined${known}`,
       evidence: [],
-      collect: ["quorate doctor --cluster   # or name every member with --endpoints"],
+      collect: [
+        examineStep(cluster, others, "quorate doctor --cluster   # or name every member with --endpoints"),
+      ],
     },
   ];
 }

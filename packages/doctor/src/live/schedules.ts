@@ -23,7 +23,7 @@ export function failingSchedules({ responding }: Cluster): readonly Draft[] {
     members: reports.map(({ member }) => member),
     cause: "its latest run, or at least half of its last ten, has failed, was lost or was missed",
     remedy: [
-      "open the dashboard's Coordination page for the runs and their errors, or read the replicas' logs",
+      `quorate schedule list${/^\w[\w./-]*$/.test(name) ? ` ${name}` : ""}   # the errors; the replicas' logs have their stacks`,
     ],
     evidence: reports.map(({ member }) => [member, metric, `${name} is failing`] as const),
   }));

@@ -78,9 +78,16 @@ async function compareStates(access: ClusterAccess, signal: AbortSignal): Promis
   const first = given.find(({ error }) => error === null);
   if (first === undefined)
     throw new OperationError("failed", `no member responds: ${messageOf(given[0]?.error)}`);
-  const { members } = await withConnection(access, [first.endpoint], (client) =>
+  const listed = await withConnection(access, [first.endpoint], (client) =>
     client.rpc(clusterService.methods.memberList, MemberListRequest.create(), { signal }),
   );
+  const urls = await access.endpointsOf?.(
+    listed.members.map(({ name, clientURLs }) => ({ name, clientUrls: clientURLs })),
+  );
+  const members = listed.members.map((member, at) => ({
+    ...member,
+    clientURLs: urls?.[at] ?? member.clientURLs,
+  }));
   const known = new Map(given.flatMap(({ value }) => (value === null ? [] : [[value.id, value] as const])));
   const others = members.filter(({ id }) => !known.has(id)).flatMap(({ clientURLs }) => clientURLs);
   const found = await readRevisions(access, others, signal);

@@ -18,6 +18,7 @@ import {
   readU32be,
   writeU32be,
 } from "@quorate/bytes";
+import { systemClock } from "@quorate/foundation/system-clock";
 import type { ClusterStatus } from "./cluster-status.ts";
 import type { CallRequest, CallResponse, ScheduleSample } from "./messages.ts";
 
@@ -38,6 +39,12 @@ export type Note = {
   readonly declinesInvitations?: boolean;
   /** From a guest, for the member's metrics. A caller's other notes are empty. */
   readonly sample?: ScheduleSample;
+  /** In a caller's first note: after the reply, the socket is a connection to this member's client API. See `operator-relay.ts`. */
+  readonly connectTo?: string;
+  /** In that reply: why there is no such connection, or empty if there is one. */
+  readonly refusal?: string;
+  /** In that reply: the option `peers`. */
+  readonly peers?: readonly string[];
 };
 
 export type LinkMessage =
@@ -50,6 +57,8 @@ const lengthBytes = 4;
 const copiedBytesMax = 1024 * 1024;
 /** Above the largest response that any memory budget allows. */
 const messageBytesMax = 2 ** 31;
+/** Longer than two relays take to give up on a member. */
+const replyWaitMs = 4000;
 
 export class CallLink {
   /** Resolves when the socket has closed, for any reason. */
@@ -62,6 +71,8 @@ export class CallLink {
   private incoming: Buffer[] = [];
   private incomingBytes = 0;
   private neededBytes = lengthBytes;
+  private readonly onEnd = (): void => this.close();
+  private readonly onData = (bytes: Buffer): void => this.read(bytes);
 
   constructor(socket: Socket, onMessage: (message: LinkMessage) => void) {
     this.socket = socket;
@@ -70,8 +81,12 @@ export class CallLink {
       ? Promise.resolve()
       : new Promise((resolve) => socket.once("close", () => resolve()));
     socket.on("error", () => undefined);
-    socket.on("end", () => this.close());
-    socket.on("data", (bytes: Buffer) => this.read(bytes));
+    socket.on("end", this.onEnd).on("data", this.onData);
+  }
+
+  /** Stops reading, so that the socket can carry another protocol. */
+  detach(): void {
+    this.socket.off("end", this.onEnd).off("data", this.onData);
   }
 
   /** The messages of one task leave in one write, unless that would copy a large frame. */
@@ -124,6 +139,23 @@ export class CallLink {
       return null;
     }
   }
+}
+
+/** Asks a replica to connect the socket to a member's client API. Resolves to its reply, or to null if there is none. */
+export async function requestConnection(
+  socket: Socket,
+  connectTo: string,
+): Promise<(Note & { readonly refusal: string }) | null> {
+  const { promise, resolve } = Promise.withResolvers<Note | null>();
+  const link = new CallLink(socket, (message) => resolve(message.kind === "note" ? message.note : null));
+  const cancelTimer = systemClock.setTimer(() => resolve(null), replyWaitMs);
+  void link.closed.then(() => resolve(null));
+  // An earlier release takes the caller for a client, and greets it.
+  link.note({ connectTo, declinesInvitations: true });
+  const reply = await promise;
+  cancelTimer();
+  link.detach();
+  return reply && { refusal: `${reply.name} runs an earlier release of Quorate; deploy this one`, ...reply };
 }
 
 /** Encodes all of a message but its frame, which comes last. */

@@ -5,9 +5,9 @@
 import * as fs from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { DataPaths } from "@quorate/storage";
-import { closedPrefix, isPrivate, namesIn, resumablePrefix, vacantName } from "./resumable-directory.ts";
+import { namesIn, randomPrefix, resumablePrefix } from "./replica-directories.ts";
+import { closedPrefix, isPrivate, vacantName } from "./resumable-directory.ts";
 import { SharedDirectory } from "./shared-directory.ts";
-import { randomPrefix } from "./temporary-directory.ts";
 
 /** Far longer than a supervisor waits between two restarts. */
 const keptMs = 3_600_000;

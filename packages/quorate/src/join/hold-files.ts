@@ -10,7 +10,7 @@ import * as fs from "node:fs";
 import { join } from "node:path";
 import { DataPaths } from "@quorate/storage";
 import type { LeftHolds } from "./messages.ts";
-import { namesIn } from "./resumable-directory.ts";
+import { namesIn } from "./replica-directories.ts";
 import { SharedDirectory } from "./shared-directory.ts";
 import { removeTree } from "./temporary-directory.ts";
 

@@ -14,6 +14,7 @@ import { ClientRole } from "./client-role.ts";
 import { type ClusterStatus, stateOf, statusOf, withoutMember } from "./cluster-status.ts";
 import { HoldLapse } from "./hold-lapse.ts";
 import { LocalCalls } from "./local-calls.ts";
+import { findRoute, type RelayDeps } from "./operator-relay.ts";
 import { ServedLinks } from "./served-links.ts";
 
 export type ReplicaDeps = Pick<ReplicaRole, "isTemporary" | "asClient"> & {
@@ -51,6 +52,7 @@ export class Replica {
   private readonly stopping = new AbortController();
   /** The member while it serves this process. */
   private member: Member<unknown> | null = null;
+  private server: Server | null = null;
   /** Whether that member has caught up. */
   private isCurrent = false;
   private isReady = false;
@@ -73,6 +75,18 @@ export class Replica {
     this.lapse = new HoldLapse(deps.clock, (status) => this.publish(status, []));
     this.links = new ServedLinks(deps.router, deps.clock);
     this.links.publish({ name: deps.name });
+  }
+
+  /** Connects the command line to the members from now on. */
+  serveCommands(peers: readonly string[], openTunnel: RelayDeps["openTunnel"]): void {
+    const deps: RelayDeps = {
+      ...{ name: this.deps.name, openTunnel },
+      server: () => this.server,
+      knownMembers: () => this.client?.members ?? [],
+      explain: () => this.status.message || "no member responds",
+    };
+    this.links.publish({ peers });
+    this.links.findRoute = (note) => findRoute(deps, note);
   }
 
   /** Runs until {@link stop}. Resolves to null, or to why the member has kept its vote. Rejects if a start or the member fails. */
@@ -116,7 +130,7 @@ export class Replica {
     const client = new ClientRole(router, clock, (status) => this.followMember(status));
     const replica: ReplicaRole = {
       ...{ isTemporary, asClient },
-      serve: (tunnel) => (this.isCurrent ? this.links.accept(tunnel, "client") : void tunnel.destroy()),
+      serve: (tunnel) => this.links.accept(tunnel, this.isCurrent ? "client" : null),
       actAsClient: (members, openTunnel) => client.act(members, openTunnel),
       knownMembers: () => client.members,
       knownTerms: () => this.lapse.terms,
@@ -167,6 +181,7 @@ export class Replica {
     });
     const over = new AbortController();
     this.member = member;
+    this.server = server;
     this.readTokenFloor = () => 0;
     this.checkpointLeases = () => storeMember.checkpointLeases();
     if (this.isExiting) member.handover?.exit();
@@ -204,6 +219,7 @@ export class Replica {
       this.publish({ ...withoutMember("this replica's member is restarting"), holds }, []);
     }
     this.member = null;
+    this.server = null;
     this.isCurrent = false;
     this.cancelRefresh();
     router.drop(calls);

@@ -11,9 +11,9 @@ import { join } from "node:path";
 import { DataDirectory, DataPaths, NodeDisk } from "@quorate/storage";
 import type { JoinErrorCode } from "./join-error.ts";
 import type { Place } from "./messages.ts";
+import { namesIn, resumablePrefix } from "./replica-directories.ts";
 import { removeTree, unusableFolder, uselessDataCodes } from "./temporary-directory.ts";
 
-export const resumablePrefix = "quorate-replica-";
 /** The start of the name of a directory that is about to be deleted. */
 export const closedPrefix = "quorate-closed-";
 /** A neighbor creates this file when it finds no owner, and the next owner removes it. */
@@ -203,15 +203,6 @@ export function isPrivate(path: string): boolean {
     return true;
   } catch {
     return false;
-  }
-}
-
-/** Empty if the folder cannot be listed. */
-export function namesIn(folder: string): readonly string[] {
-  try {
-    return fs.readdirSync(folder);
-  } catch {
-    return [];
   }
 }
 

@@ -17,6 +17,19 @@ import type { FromThread, Outbox, ThreadData } from "./messages.ts";
 
 const pollEveryMs = 500;
 
+/** Reaches the members' peer ports with the cluster's credentials, but not as a member. The caller closes it. */
+export function openOutsiderDiscovery(
+  settings: ReturnType<typeof completeSettings>,
+): ReturnType<typeof openDiscovery> {
+  const { join: names = [], advertisePeerUrls, joinClusterId, clusterToken } = settings;
+  const host = makeNodeHost();
+  const listen = peerAddress(advertisePeerUrls[0] ?? "");
+  return openDiscovery(host, { ...peerAccess(settings), listen }, names, {
+    clusterId: joinClusterId ?? clusterIdOf(clusterToken),
+    memberId: 1 + host.random.below(2 ** 48),
+  });
+}
+
 /** Runs until the signal is aborted. */
 export async function runClient(
   data: ThreadData,
@@ -25,13 +38,10 @@ export async function runClient(
   signal: AbortSignal,
 ): Promise<void> {
   const settings = completeSettings(data.settings);
-  const { join: names = [], advertisePeerUrls, joinClusterId, clusterToken } = settings;
+  const { join: names = [], advertisePeerUrls } = settings;
   const host = makeNodeHost();
   const listen = peerAddress(advertisePeerUrls[0] ?? "");
-  const discovery = openDiscovery(host, { ...peerAccess(settings), listen }, names, {
-    clusterId: joinClusterId ?? clusterIdOf(clusterToken),
-    memberId: 1 + host.random.below(2 ** 48),
-  });
+  const discovery = openOutsiderDiscovery(settings);
   const unserved = `this process has clientOnly, and no replica at ${names.join(", ")} serves it`;
   let isReady = false;
   const publish = (status: ClusterStatus): void =>

@@ -3,6 +3,7 @@
  */
 
 import {
+  completeSettings,
   EventLog,
   failureReasonOf,
   prepareDirectories,
@@ -25,6 +26,7 @@ import { arePeersLocal, mayBeTest } from "./join-options.ts";
 import type { FromThread, Outbox, ScheduleSample, ThreadData } from "./messages.ts";
 import { Replica, type ReplicaDeps } from "./replica.ts";
 import { markAsLeft, type ResumableDirectory } from "./resumable-directory.ts";
+import { openOutsiderDiscovery } from "./run-client.ts";
 import type { SharedDirectory } from "./shared-directory.ts";
 
 export type OwnerContext = ThreadData & {
@@ -184,11 +186,13 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
       if (isAvailable) void removeSetAside(dataDir, "old");
     }, cleanUpEveryMs);
   }
-  if (!isTemporary || resumable !== null) {
-    const error = await directory.listen((socket) => replica.links.accept(socket, "guest"));
-    if (error !== null)
-      write("configuration-note", `other processes cannot share this member: ${error.message}`);
-  }
+  replica.serveCommands([settings.join ?? []].flat(), async (address) => {
+    const discovery = openOutsiderDiscovery(completeSettings(settings));
+    return discovery.openTunnel(address).finally(() => discovery.close());
+  });
+  const error = await directory.listen((socket) => replica.links.accept(socket, "guest"));
+  if (error !== null && (!isTemporary || resumable !== null))
+    write("configuration-note", `other processes cannot share this member: ${error.message}`);
   context.samples.send = (sample) => replica.links.onSample(sample);
   void context.departure.then((isPermanent) => {
     run.isStranded = !isAvailable;

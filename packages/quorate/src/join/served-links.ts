@@ -7,6 +7,7 @@ import { type Clock, pause } from "@quorate/foundation";
 import { CallLink, type Note } from "./call-link.ts";
 import { type CallRouter, retirementMs } from "./call-router.ts";
 import type { ScheduleSample } from "./messages.ts";
+import type { Route } from "./operator-relay.ts";
 
 /** A guest is a process with the same data directory. */
 export type LinkKind = "guest" | "client";
@@ -14,6 +15,8 @@ export type LinkKind = "guest" | "client";
 export class ServedLinks {
   /** Receives the samples of guests. */
   onSample: (sample: ScheduleSample) => void = () => undefined;
+  /** Finds the route for a caller that asks for a member's client API. */
+  findRoute: (note: Note) => Promise<Route> = () => Promise.resolve("this replica serves no commands");
   private readonly router: CallRouter;
   private readonly clock: Clock;
   /** The links whose callers have spoken, in the order in which they are invited. */
@@ -33,11 +36,15 @@ export class ServedLinks {
     return [...this.links.values()].includes(kind);
   }
 
-  accept(socket: Socket, kind: LinkKind): void {
+  /** Without a `kind`, only the command line is served. */
+  accept(socket: Socket, kind: LinkKind | null): void {
     const peer = `${socket.remoteAddress ?? "same-directory"}:${socket.remotePort ?? ++this.count}`;
     const caller = this.router.connect((response) => link.send(response), peer);
     const link = new CallLink(socket, (message) => {
-      if (message.kind === "note") {
+      if (message.kind === "note" && message.note.connectTo !== undefined && !this.links.has(link))
+        void this.handOver(link, socket, message.note);
+      else if (kind === null) link.close();
+      else if (message.kind === "note") {
         link.note(this.links.has(link) ? {} : this.greeting());
         this.links.set(link, kind);
         if (message.note.declinesInvitations === true) this.declining.add(link);
@@ -76,6 +83,15 @@ export class ServedLinks {
     void Promise.all([...this.all].map(({ closed }) => closed)).then(() => left.abort());
     await pause(this.clock, timeoutMs, left.signal);
     for (const link of this.all) link.close();
+  }
+
+  private async handOver(link: CallLink, socket: Socket, note: Note): Promise<void> {
+    link.detach();
+    this.all.delete(link);
+    const route = await this.findRoute(note);
+    link.note({ ...this.state, refusal: typeof route === "string" ? route : "" });
+    // The note leaves in a microtask.
+    queueMicrotask(() => (typeof route === "string" ? socket.end() : route(socket)));
   }
 
   /** Each caller gets the first two members in another order, so that they do not all move to the same one. */

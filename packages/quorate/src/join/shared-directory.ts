@@ -105,7 +105,8 @@ export class SharedDirectory {
     return closedDir;
   }
 
-  private path(): string {
+  /** The address of the socket. */
+  path(): string {
     this.socketPath ??= this.choosePath();
     return this.socketPath;
   }

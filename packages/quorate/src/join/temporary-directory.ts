@@ -9,9 +9,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { errorMessage } from "@quorate/foundation";
 import { JoinError, type JoinErrorCode } from "./join-error.ts";
-
-/** The start of a random directory's name. Every release removes such a directory as soon as its owner is gone. */
-export const randomPrefix = "quorate-temporary-";
+import { randomPrefix } from "./replica-directories.ts";
 
 /** The failures after which a temporary replica's data are of no use. */
 export const uselessDataCodes: readonly JoinErrorCode[] = [

@@ -159,6 +159,24 @@ export class Listener {
     return listener;
   }
 
+  /** A listener without a port, which gets its connections from {@link take}. */
+  static withoutPort(target: ListenerTarget): Listener {
+    const listener = new Listener(
+      { url: "the private socket", isTls: false, place: { path: "" } },
+      target,
+      null,
+    );
+    listener.limitConnections();
+    // An HTTP server enforces its timeouts from this event on.
+    listener.acceptor.emit("listening");
+    return listener;
+  }
+
+  /** Serves a connection that was accepted elsewhere. */
+  take(socket: Socket): void {
+    this.server.emit("connection", socket);
+  }
+
   /** The URL with the real port. */
   get url(): string {
     const bound = this.acceptor.address();

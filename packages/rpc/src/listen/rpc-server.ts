@@ -36,6 +36,8 @@ export type HttpHandlers = {
   readonly upgrade?: UpgradeHandler;
 };
 
+type PlainHandlers = { readonly http: HttpHandler; readonly upgrade: UpgradeHandler };
+
 /** Options of {@link RpcServer.start}. */
 export type RpcServerOptions = {
   /** The URLs that serve gRPC and plain HTTP. */
@@ -111,6 +113,8 @@ export class RpcServer {
   private readonly places = new Map<string, Listener>();
   /** Connections that wait for `open`. */
   private readonly waiting = new Map<Socket, () => void>();
+  /** Comes last in `listeners`, once it is needed. */
+  private portless: Listener | null = null;
   private credentials: TlsCredentials | null = null;
   private isStopping = false;
   private isDismissing = false;
@@ -171,8 +175,9 @@ export class RpcServer {
 
   /** The metrics URLs, with the ports that were actually bound. */
   get metricsUrls(): readonly string[] {
-    const { urls, httpUrls = [] } = this.options;
-    return this.listeners.slice(urls.length + httpUrls.length).map((listener) => listener.url);
+    const { urls, httpUrls = [], metricsUrls = [] } = this.options;
+    const first = urls.length + httpUrls.length;
+    return this.listeners.slice(first, first + metricsUrls.length).map((listener) => listener.url);
   }
 
   /** The number of open connections. */
@@ -248,6 +253,20 @@ export class RpcServer {
     );
   }
 
+  /** Serves gRPC and HTTP, without TLS, on a connection that was accepted elsewhere. @internal */
+  acceptLocalConnection(socket: Socket): void {
+    if (this.isStopping || socket.destroyed) {
+      socket.destroy();
+      return;
+    }
+    if (this.portless === null) {
+      const { client, upgrade = noUpgrades } = this.http;
+      this.portless = Listener.withoutPort(this.handlersOf({ http: client, upgrade }, true));
+      this.listeners.push(this.portless);
+    }
+    this.portless.take(socket);
+  }
+
   /** Ends all streams with `status`, except those whose method path `goesOn` accepts. */
   endStreams(status: RpcError, staysOpen: (path: string) => boolean): void {
     for (const stream of [...this.environment.gate.streams]) if (!staysOpen(stream.path)) stream.end(status);
@@ -316,16 +335,14 @@ export class RpcServer {
       await this.openListener(address, { http: metrics, upgrade: noUpgrades }, false, true);
   }
 
-  private async openListener(
-    address: ListenUrl,
-    { http, upgrade }: { readonly http: HttpHandler; readonly upgrade: UpgradeHandler },
+  private handlersOf(
+    { http, upgrade }: PlainHandlers,
     withRpc: boolean,
     isForProbes = false,
-  ): Promise<void> {
+  ): ListenerTarget {
     const onPlainStream = servePlainWith(http, this.limits, this.environment);
     const target = { ...this.target, onPlainStream, router: withRpc ? this.target.router : null };
-    const host = this.places.get(placeOf(address, !address.isTls)) ?? null;
-    const handlers: ListenerTarget = {
+    return {
       seams: this.seams,
       limits: this.limits,
       emit: this.emit,
@@ -334,6 +351,16 @@ export class RpcServer {
       onUpgrade: upgrade,
       isForProbes,
     };
+  }
+
+  private async openListener(
+    address: ListenUrl,
+    plain: PlainHandlers,
+    withRpc: boolean,
+    isForProbes = false,
+  ): Promise<void> {
+    const host = this.places.get(placeOf(address, !address.isTls)) ?? null;
+    const handlers = this.handlersOf(plain, withRpc, isForProbes);
     const credentials = address.isTls ? this.credentials : null;
     const early = this.options.earlyPorts?.take(address) ?? null;
     const listener = await Listener.open(address, handlers, credentials, host, early);

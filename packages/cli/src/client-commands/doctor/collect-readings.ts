@@ -24,7 +24,7 @@ import { connectionErrorOf } from "@quorate/foundation";
 import type { MemberResponse } from "@quorate/operations";
 import type { CommandContext } from "../command-context.ts";
 import { messageOf } from "../command-failure.ts";
-import { type Connection, openConnection } from "../connection.ts";
+import type { Connection } from "../connection.ts";
 import { bytesOf } from "../keys/key-range.ts";
 import { hex } from "../output/go-text.ts";
 
@@ -101,6 +101,7 @@ async function collect(context: CommandContext, probed: Probe): Promise<Collecte
     calls?.members ?? (mayBeRoot ? listNodes(context, endpoint) : undefined),
     mayBeRoot ? getJson<Pick<Reading, "log" | "limits">>(context, endpoint, "/debug/report") : null,
   ]);
+  const urls = await context.endpointsOf(members ?? []);
   // A user without access to the key was served by a working member too.
   const isDenied = readError.includes("permission denied") && status !== null && status.leader !== "";
   const reading: Reading = {
@@ -110,7 +111,9 @@ async function collect(context: CommandContext, probed: Probe): Promise<Collecte
     metrics,
     ...(isDenied ? { readMs: Date.now() - startMs } : { readMs: probed.readMs, readError }),
     ...(isRejected ? { accessError: readError } : {}),
-    ...(members === undefined ? {} : { members }),
+    ...(members === undefined
+      ? {}
+      : { members: members.map((member, at) => ({ ...member, clientUrls: urls[at] ?? [] })) }),
     ...(report === null ? {} : { log: report.log ?? [], limits: report.limits ?? [] }),
     ...(page?.certificateExpiryMs === undefined ? {} : { certificateExpiryMs: page.certificateExpiryMs }),
     ...(page?.dateMs === undefined ? {} : { clock: clockOf(page.dateMs, startMs, page.endMs) }),
@@ -151,7 +154,7 @@ async function callMember(
   // A rejected password is not tried again: members limit failed logins.
   const own = isRejected && settings.user !== null ? null : await callWith(connection, !isRejected);
   if (own !== null || settings.user === null) return own;
-  const anonymous = openConnection({ ...settings, endpoints: [endpoint], user: null, log: null });
+  const anonymous = await context.connectTo([endpoint], true);
   const calls = await callWith(anonymous, false);
   await anonymous.close();
   return calls;

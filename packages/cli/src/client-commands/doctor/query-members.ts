@@ -5,12 +5,15 @@
 import { type Examination, examine, isSameAddress, type Reading } from "@quorate/doctor";
 import { HashKVRequest, maintenanceService } from "@quorate/etcd-api";
 import type { CommandContext } from "../command-context.ts";
+import { replicaScheme } from "../connection-flags.ts";
 import { queryEach } from "../members/endpoint-selection.ts";
 import { type Collected, collectReadings } from "./collect-readings.ts";
 
-/** Examines the endpoints, and with `isCluster` every member that they list. */
-export async function examineCluster(context: CommandContext, isCluster: boolean): Promise<Examination> {
-  const given = await collectReadings(context, context.settings.endpoints);
+/** Examines the endpoints, and every member that they list if asked to, or if a replica of `join()` serves the command. */
+export async function examineCluster(context: CommandContext, asksForAll: boolean): Promise<Examination> {
+  const endpoints = await context.endpoints();
+  const isCluster = asksForAll || endpoints.some((endpoint) => endpoint.startsWith(replicaScheme));
+  const given = await collectReadings(context, endpoints);
   const collected = isCluster ? await withOtherMembers(context, given) : given;
   const hashes = await confirmedHashes(context, collected);
   const readings = collected.map(

@@ -2,6 +2,7 @@
  * Builds requests from the flags of `get`, `put` and `del`. Transaction scripts use the same flags.
  */
 
+import { mapEntryProblem } from "@quorate/client/key-layout";
 import { DeleteRangeRequest, PutRequest, RangeRequest, SortOrder, SortTarget } from "@quorate/etcd-api";
 import { badArguments, badFeature } from "../command-failure.ts";
 import { type FlagValues, integer, text, toggle } from "../flags.ts";
@@ -132,4 +133,10 @@ export function buildDeleteRequest(
 ): DeleteRangeRequest {
   const range = readKeyRange("del", args, { prefix: flags.prefix, fromKey: flags["from-key"] });
   return DeleteRangeRequest.create({ ...range, prevKv: flags["prev-kv"] });
+}
+
+/** Rejects a put that would make an entry of a map vanish. */
+export function checkMapEntry({ key, value, ignoreValue }: PutRequest): void {
+  const problem = ignoreValue ? "" : mapEntryProblem(key, value);
+  if (problem !== "") throw badArguments(`${Buffer.from(key).toString()}: ${problem}; see quorate map set`);
 }

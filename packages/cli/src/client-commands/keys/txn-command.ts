@@ -10,6 +10,7 @@ import type { CommandIo } from "../command-io.ts";
 import { toggle } from "../flags.ts";
 import { LineReader } from "../line-reader.ts";
 import { showTxn } from "./kv-output.ts";
+import { checkMapEntry } from "./kv-requests.ts";
 import { readTxnScript } from "./txn-script.ts";
 
 const details = `Standard input has three sections, each ended by an empty line: the comparisons, the requests to run if all
@@ -36,6 +37,8 @@ export function addTxnCommand(program: Command, io: CommandIo): void {
       try {
         const prompt = flags.interactive ? (text: string) => output.line(text) : () => {};
         const request = await readTxnScript(lines, prompt);
+        for (const { request: one } of [...request.success, ...request.failure])
+          if (one?.case === "requestPut") checkMapEntry(one.value);
         const connection = await connect();
         showTxn(output, await connection.call(kvService.methods.txn, request));
       } finally {

@@ -13,6 +13,7 @@ import {
 } from "@quorate/etcd-api";
 import { formatDuration } from "@quorate/foundation";
 import type { Command } from "commander";
+import type { CommandContext } from "../command-context.ts";
 import { defineCommand, defineGroup, rejectExtraArguments } from "../command-definition.ts";
 import { CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 import type { CommandIo } from "../command-io.ts";
@@ -153,7 +154,8 @@ function addHealth(group: Command, io: CommandIo): void {
     flags: groupFlags,
     async run({ args, flags }, context) {
       rejectExtraArguments(args, 0, "endpoint health takes no arguments; name endpoints with --endpoints");
-      const endpoints = await selectEndpoints(context, flags.cluster);
+      const skipped: string[] = [];
+      const endpoints = await selectEndpoints(context, flags.cluster, (name) => skipped.push(name));
       const startMs = new Map(endpoints.map((endpoint) => [endpoint, performance.now()]));
       const results = await queryEach(context, endpoints, (connection) => checkHealth(connection));
       const healths = results.map(({ endpoint, value, error }): Health => {
@@ -161,12 +163,28 @@ function addHealth(group: Command, io: CommandIo): void {
         const took = formatDuration(tookMs * 1e6);
         return { endpoint, isHealthy: error === null, took, error: error === null ? "" : messageOf(error) };
       });
+      healths.push(...(await unreachableAmong(context, skipped)));
       showHealth(context.output, healths);
       const bad = healths.filter(({ isHealthy }) => !isHealthy).map(({ endpoint }) => endpoint);
       if (bad.length === 0) return;
       throw new CommandFailure(clientExitCode.failure, `unhealthy cluster: check ${bad.join(", ")}`);
     },
   });
+}
+
+/** A member that cannot be queried is unhealthy if the responding one has no contact with it. etcd does not report that. */
+async function unreachableAmong({ cluster }: CommandContext, names: readonly string[]): Promise<Health[]> {
+  if (names.length === 0) return [];
+  const { readNodes } = await import("@quorate/operations/operator-requests");
+  const nodes = await readNodes(cluster).catch(() => []);
+  return nodes
+    .filter(({ name, status }) => status === "unreachable" && names.includes(name))
+    .map(({ name }) => ({
+      endpoint: name,
+      isHealthy: false,
+      took: "0s",
+      error: "the other members cannot reach it",
+    }));
 }
 
 /** Reads an arbitrary key. "permission denied" also shows that the member is healthy. */

@@ -1,0 +1,66 @@
+/**
+ * `dashboard`: gives a replica of `join()` a client port on loopback, for as long as the command runs.
+ */
+
+import { once } from "node:events";
+import { type AddressInfo, createServer, type Socket } from "node:net";
+import type { Command } from "commander";
+import { defineCommand, rejectExtraArguments } from "../command-definition.ts";
+import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
+import { type CommandIo, interruptSignal, untilOver } from "../command-io.ts";
+import { replicaScheme } from "../connection-flags.ts";
+import { integer } from "../flags.ts";
+
+/** Adds the command. */
+export function addDashboardCommand(program: Command, io: CommandIo): void {
+  defineCommand(program, io, {
+    name: "dashboard",
+    usage: "",
+    summary: "serve the dashboard and metrics of a running join() application on loopback",
+    details: `Runs until it is interrupted. Like the option clientPort, the port also serves etcd's API to every user of this
+machine. For a server, which has such a port, the command only prints the dashboard's URL.`,
+    examples: ["quorate dashboard", "quorate dashboard --port 9000"],
+    flags: { port: integer("port", 2390, "the port on 127.0.0.1; 0 chooses a free one") },
+    replicaFallback: "at-once",
+    async run({ args, flags: { port } }, context) {
+      rejectExtraArguments(args, 0, "dashboard takes no arguments");
+      if (port < 0 || port > 65_535) throw badArguments(`--port ${port}: give a number from 0 to 65535`);
+      const [endpoint = ""] = await context.endpoints();
+      await context.fetch(endpoint, "/dashboard").catch((cause: unknown) => {
+        const text = `found no dashboard (${messageOf(cause)}); run the command where a replica of join() runs, or give --endpoints`;
+        throw new CommandFailure(clientExitCode.badConnection, text, { cause });
+      });
+      if (!endpoint.startsWith(replicaScheme)) {
+        const { urlOf } = await import("../connection.ts");
+        return context.output.line(new URL("/dashboard", urlOf(endpoint, context.settings.usesTls)).href);
+      }
+      const { splice } = await import("@quorate/quorate/local-replicas");
+      const sockets = new Set<Socket>();
+      let reported = "";
+      const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
+        sockets.add(socket.on("error", () => undefined).once("close", () => sockets.delete(socket)));
+        context.openToReplica(endpoint).then(
+          (upstream) => splice(socket, upstream),
+          (error: unknown) => {
+            socket.destroy();
+            if (messageOf(error) !== reported) io.stderr.write(`Warning: ${messageOf(error)}\n`);
+            reported = messageOf(error);
+          },
+        );
+      });
+      await once(server.listen(port, "127.0.0.1"), "listening").catch((cause: unknown) => {
+        throw new CommandFailure(clientExitCode.failure, `${messageOf(cause)}; choose another --port`, {
+          cause,
+        });
+      });
+      const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+      const interrupt = interruptSignal(io);
+      context.output.line(`${origin}/dashboard`);
+      io.stderr.write(`The metrics are at ${origin}/metrics. Stop with Ctrl-C.\n`);
+      await untilOver(interrupt.signal);
+      interrupt.dispose();
+      server.close();
+      for (const socket of sockets) socket.destroy();
+    },
+  });
+}

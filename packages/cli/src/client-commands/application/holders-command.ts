@@ -1,0 +1,111 @@
+/**
+ * `holders`: who holds each singleton, semaphore, lock and election.
+ */
+
+import { readReplica, readRequests } from "@quorate/client/key-layout";
+import type { Command } from "commander";
+import type { Column } from "../../terminal/table.ts";
+import type { CommandContext } from "../command-context.ts";
+import { defineCommand, rejectExtraArguments } from "../command-definition.ts";
+import { messageOf } from "../command-failure.ts";
+import type { CommandIo } from "../command-io.ts";
+import { prefixFlags, prefixOf, readPrimitives, showRows } from "./primitive-keys.ts";
+
+type Hold = {
+  readonly kind: "singleton" | "semaphore" | "lock";
+  readonly name: string;
+  /** A replica's name, or the value of a lock's key. */
+  readonly holder: string;
+  readonly lease: string;
+  readonly fencingToken: number;
+  /** The number of keys that wait. A client has one, however many of its tasks wait for a lock. */
+  readonly waiting: number;
+};
+
+const holderLengthMax = 200;
+
+const columns: readonly Column<Hold>[] = [
+  { title: "KIND", cell: ({ kind }) => kind },
+  { title: "NAME", cell: ({ name }) => name },
+  { title: "HOLDER", cell: ({ holder }) => holder || "-" },
+  { title: "WAITING", isNumber: true, cell: ({ waiting }) => String(waiting) },
+  { title: "LEASE", isExtra: true, cell: ({ lease }) => lease },
+  { title: "TOKEN", isNumber: true, isExtra: true, cell: ({ fencingToken }) => String(fencingToken) },
+];
+
+/** Adds the command. */
+export function addHoldersCommand(program: Command, io: CommandIo): void {
+  defineCommand(program, io, {
+    name: "holders",
+    usage: "",
+    summary: "show who holds each singleton, semaphore, lock and election",
+    details: `An election is shown as a lock, with the leader's value as its holder. A replica that has died stays the holder
+until its lease expires.`,
+    examples: ["quorate holders", "quorate holders -w json"],
+    flags: prefixFlags,
+    replicaFallback: "at-once",
+    async run({ args, flags }, context) {
+      rejectExtraArguments(args, 0, "holders takes no arguments");
+      const rows: Hold[] = [];
+      for (const [name, keys] of await readPrimitives(context, prefixOf(flags, "singleton")))
+        for (const { keyValue } of keys.slice(0, 1))
+          rows.push({
+            ...{ kind: "singleton", name, holder: readReplica(keyValue), lease: keyValue.lease.toString(16) },
+            ...{ fencingToken: keyValue.createRevision, waiting: keys.length - 1 },
+          });
+      for (const [name, keys] of await readPrimitives(context, prefixOf(flags, "semaphore"))) {
+        const held = readRequests(keys.map(({ keyValue }) => keyValue)).filter(({ isHeld }) => isHeld);
+        for (const [at, { replica, fencingToken }] of held.entries())
+          rows.push({
+            ...{
+              kind: "semaphore",
+              name,
+              holder: replica,
+              lease: keys[at]?.keyValue.lease.toString(16) ?? "",
+            },
+            ...{ fencingToken, waiting: keys.length - held.length },
+          });
+      }
+      const kinds = ["singleton", "semaphore", "schedule", "map", "rate-limit"] as const;
+      rows.push(
+        ...(await readLocks(
+          context,
+          kinds.map((kind) => prefixOf(flags, kind)),
+        )),
+      );
+      showRows(context, { columns, rows, whenEmpty: "Nothing is held" });
+    },
+  });
+}
+
+/** Locks can be anywhere in the key space, so a member searches its index of the keys with a lease. */
+async function readLocks(context: CommandContext, except: readonly string[]): Promise<Hold[]> {
+  const { io } = context;
+  const { client } = await context.connect();
+  const query = new URLSearchParams(except.map((prefix): [string, string] => ["except", prefix]));
+  const found = await context.fetch(client.endpoint, `/dashboard/locks?${query.toString()}`).then(
+    (body) => JSON.parse(Buffer.from(body).toString()) as { keys: string[]; isComplete: boolean },
+    (error: unknown) => {
+      io.stderr.write(
+        `Warning: locks are not listed, because that needs the dashboard: ${messageOf(error)}\n`,
+      );
+      return { keys: [], isComplete: true };
+    },
+  );
+  if (!found.isComplete) io.stderr.write("Warning: there are more locks than are listed\n");
+  const keys = found.keys.map((key) => Buffer.from(key, "base64").toString("latin1"));
+  const queues = new Set(keys.map((key) => key.slice(0, key.lastIndexOf("/") + 1)));
+  const holds: Hold[] = [];
+  for (const queue of queues) {
+    const prefix = Buffer.from(queue, "latin1");
+    const first = { sortBy: "createRevision", limit: 1 } as const;
+    const { keyValues, count } = await client.range({ prefix }, first);
+    for (const { value, lease, createRevision } of keyValues)
+      holds.push({
+        ...{ kind: "lock", name: prefix.toString().slice(0, -1) },
+        holder: Buffer.from(value.subarray(0, holderLengthMax)).toString(),
+        ...{ lease: lease.toString(16), fencingToken: createRevision, waiting: count - 1 },
+      });
+  }
+  return holds;
+}

@@ -1,0 +1,154 @@
+/**
+ * `map get|set`: the entries of an application's shared maps.
+ */
+
+import { escapeName } from "@quorate/client/key-layout";
+import type { Command } from "commander";
+import { defineCommand, defineGroup, rejectEmpty, rejectExtraArguments } from "../command-definition.ts";
+import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";
+import { type CommandIo, readAll } from "../command-io.ts";
+import { toggle } from "../flags.ts";
+import { rejectOtherFormats } from "../output/simple-or-json.ts";
+import { prefixFlags, prefixOf, readPrimitives, showRows } from "./primitive-keys.ts";
+
+/** Adds the commands. */
+export function addMapCommands(program: Command, io: CommandIo): void {
+  const group = defineGroup(program, io, "map", "get and set the entries of an application's maps");
+  addGet(group, io);
+  addSet(group, io);
+}
+
+function addGet(group: Command, io: CommandIo): void {
+  defineCommand(group, io, {
+    name: "get",
+    usage: "[map] [key]",
+    summary: "print an entry as JSON, or list a map's entries, or list the maps",
+    examples: ["quorate map get", "quorate map get flags", "quorate map get flags beta"],
+    flags: prefixFlags,
+    replicaFallback: "at-once",
+    async run({ args, flags }, context) {
+      rejectExtraArguments(args, 2, "give a map's name and a key");
+      rejectEmpty(args, "a map's name and a key");
+      const [name, key] = args;
+      const maps = prefixOf(flags, "map");
+      if (name === undefined)
+        return showRows(context, {
+          columns: [
+            { title: "MAP", cell: ({ map }) => map },
+            { title: "ENTRIES", isNumber: true, cell: ({ entries }) => String(entries) },
+          ],
+          rows: Array.from(await readPrimitives(context, maps, true), ([map, { length }]) => ({
+            map,
+            entries: length,
+          })),
+          whenEmpty: `There are no maps with entries under ${maps}`,
+        });
+      const prefix = `${maps}${escapeName(name)}/`;
+      const { client } = await context.connect();
+      const stored = key === undefined ? await client.getAll(prefix) : [await client.get(prefix + key)];
+      const rows = stored.flatMap((keyValue) => {
+        if (keyValue === null) return [];
+        const row = { key: keyValue.keyText().slice(prefix.length), json: keyValue.text() };
+        if (parse(row.json) !== undefined) return row;
+        io.stderr.write(
+          `Warning: the value of "${row.key}" is not JSON, so the application does not see it\n`,
+        );
+        return [];
+      });
+      const { output } = context;
+      if (key === undefined && output.format === "json")
+        return output.line(JSON.stringify(Object.fromEntries(rows.map((row) => [row.key, parse(row.json)]))));
+      if (key === undefined)
+        return showRows(context, {
+          columns: [
+            { title: "KEY", cell: (row) => row.key },
+            { title: "VALUE", cell: ({ json }) => JSON.stringify(parse(json)) },
+          ],
+          ...{ rows, whenEmpty: `The map ${name} has no entries; see quorate map get` },
+        });
+      if (rows[0] === undefined)
+        throw new CommandFailure(
+          clientExitCode.failure,
+          `the map "${name}" has no entry "${key}"; see quorate map get`,
+        );
+      output.line(JSON.stringify(parse(rows[0].json)));
+    },
+  });
+}
+
+function addSet(group: Command, io: CommandIo): void {
+  defineCommand(group, io, {
+    name: "set",
+    usage: "<map> <key> [json]",
+    summary: "write an entry, which keeps its remaining lifetime",
+    details: `If the value is omitted, it is read from standard input. The command cannot check the map's schema: the application
+treats a value that fails it as missing. A value of another type than the present one is therefore rejected without --force.`,
+    examples: [
+      "quorate map set flags beta true",
+      `quorate map set flags color '"blue"'`,
+      "quorate map set limits api < api.json",
+    ],
+    flags: { ...prefixFlags, force: toggle("allow a value of another type") },
+    replicaFallback: "at-once",
+    async run({ args, flags }, { connect, output }) {
+      rejectExtraArguments(args, 3, "give a map's name, a key and one JSON value in quotes");
+      const [name = "", key = "", given] = args;
+      if (name === "" || key === "") throw badArguments("give a map's name, a key and a JSON value");
+      rejectOtherFormats(output);
+      if (given === undefined && io.stdin.isTTY === true)
+        io.stderr.write("reading the value from the terminal; end it with Ctrl-D\n");
+      const value = parse(given ?? decodeInput(await readAll(io.stdin)));
+      if (value === undefined)
+        throw badArguments(
+          `the value of "${key}" is not JSON; a text needs quotes inside the shell's, as in '"blue"'`,
+        );
+      const { createClient } = await import("@quorate/client");
+      const client = createClient({
+        ...(await connect()).clientOptions(),
+        coordination: { prefix: flags.prefix },
+      });
+      try {
+        // Other entries may be invalid, which is no reason to fail.
+        const map = await client.map(name, { onError: () => undefined });
+        if (map.size === 0) io.stderr.write(`Warning: the map "${name}" had no entries; check its name\n`);
+        let previous: unknown;
+        await map.update(key, (current) => {
+          const [before, after] = [typeOf(current), typeOf(value)];
+          if (!flags.force && current !== undefined && before !== after)
+            throw badArguments(
+              `"${key}" is ${before}, and the new value is ${after}; add --force if the application expects that`,
+            );
+          previous = current;
+          return value;
+        });
+        output.line(output.format === "json" ? JSON.stringify({ key, value, previous }) : "OK");
+      } finally {
+        await client.close();
+      }
+    },
+  });
+}
+
+/** Undefined if the text is not JSON. */
+function parse(json: string): unknown {
+  try {
+    return JSON.parse(json);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Drops the byte order mark that some editors write. */
+function decodeInput(bytes: Uint8Array): string {
+  try {
+    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
+  } catch {
+    throw badArguments("standard input is not valid UTF-8; save the value in that encoding");
+  }
+}
+
+function typeOf(value: unknown): string {
+  if (value === null) return "null";
+  if (typeof value === "object") return Array.isArray(value) ? "an array" : "an object";
+  return `a ${typeof value}`;
+}

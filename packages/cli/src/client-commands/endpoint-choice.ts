@@ -1,0 +1,107 @@
+/**
+ * Decides which endpoints a command uses: those given, the default server, or a replica of `join()` on this machine.
+ */
+
+import { connect, type Socket } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { CommandIo } from "./command-io.ts";
+import { type ConnectionSettings, defaultEndpoint, replicaScheme } from "./connection-flags.ts";
+import type { ReplicaRoutes } from "./replica-routes.ts";
+
+/**
+ * What happens if no endpoint is given and the default one refuses connections. With `after-timeout`, a local replica is used only when
+ * the command would otherwise fail, so that it still reaches a server that is starting.
+ */
+export type ReplicaFallback = "never" | "after-timeout" | "at-once";
+
+/** A member, as its cluster lists it. */
+export type ListedUrls = { readonly name: string; readonly clientUrls: readonly string[] };
+
+const retryMs = 100;
+
+export class EndpointChoice {
+  /** Null until an endpoint needs a replica. */
+  routes: ReplicaRoutes | null = null;
+  private readonly io: CommandIo;
+  private readonly settings: ConnectionSettings;
+  private readonly fallback: ReplicaFallback;
+  private defaultChoice: Promise<string> | null = null;
+
+  constructor(io: CommandIo, settings: ConnectionSettings, fallback: ReplicaFallback) {
+    this.io = io;
+    this.settings = settings;
+    // Certificates are meant for a server.
+    this.fallback = settings.usesTls ? "never" : fallback;
+  }
+
+  /** The endpoint to use in place of the given one. @throws CommandFailure if it needs a replica, and none serves */
+  async resolve(endpoint: string): Promise<string> {
+    if (endpoint.startsWith(replicaScheme)) return (await this.loadRoutes()).add(endpoint);
+    if (endpoint !== defaultEndpoint || this.fallback === "never") return endpoint;
+    return (this.defaultChoice ??= this.chooseDefault());
+  }
+
+  /** The endpoints of each member. Replicas have no client URLs, or all the same one on loopback, and are reached through a local one. */
+  async ofMembers(members: readonly ListedUrls[]): Promise<(readonly string[])[]> {
+    const names = members.flatMap(({ name }) => (name === "" ? [] : name));
+    const isViaReplica = (await this.resolve(this.settings.endpoints[0] ?? "")).startsWith(replicaScheme);
+    const needsReplica = (member: ListedUrls): boolean =>
+      member.name !== "" && (isViaReplica || !hasOwnUrl(member, members));
+    const isReached = members.some(needsReplica) && (await (await this.loadRoutes()).reaches(names));
+    return members.map((member) =>
+      isReached && needsReplica(member) ? [replicaScheme + member.name] : member.clientUrls,
+    );
+  }
+
+  /** Opens a connection to a resolved endpoint of a replica. @throws Error with the reason */
+  async open(endpoint: string): Promise<Socket> {
+    return (await this.loadRoutes()).open(endpoint);
+  }
+
+  private async chooseDefault(): Promise<string> {
+    const { findDirectories } = await import("@quorate/quorate/replica-directories");
+    if (findDirectories().length === 0 || !(await isRefused())) return defaultEndpoint;
+    const routes = await this.loadRoutes();
+    if ((await routes.replicas()).length === 0) return defaultEndpoint;
+    if (this.fallback === "after-timeout") {
+      const { commandTimeoutMs } = this.settings;
+      this.io.stderr.write(
+        `Waiting ${commandTimeoutMs / 1000} s for a server at ${defaultEndpoint}. To use the local replica at once, set QUORATE_ENDPOINTS=${replicaScheme}\n`,
+      );
+      for (
+        const endMs = performance.now() + commandTimeoutMs;
+        performance.now() < endMs;
+        await sleep(retryMs)
+      )
+        if (!(await isRefused())) return defaultEndpoint;
+    }
+    const endpoint = await routes.add(replicaScheme);
+    this.io.stderr.write(`Using ${endpoint}\n`);
+    return endpoint;
+  }
+
+  private async loadRoutes(): Promise<ReplicaRoutes> {
+    const { ReplicaRoutes } = await import("./replica-routes.ts");
+    return (this.routes ??= new ReplicaRoutes());
+  }
+}
+
+/** Whether a member has a client URL that no other member has too. */
+export function hasOwnUrl(member: ListedUrls, members: readonly ListedUrls[]): boolean {
+  return member.clientUrls.some((url) =>
+    members.every((other) => other === member || !other.clientUrls.includes(url)),
+  );
+}
+
+/** Whether nothing listens at the default endpoint. */
+function isRefused(): Promise<boolean> {
+  const [host = "", port] = defaultEndpoint.split(":");
+  return new Promise((resolve) => {
+    const socket = connect({ host, port: Number(port), timeout: 1000 });
+    const end = (error?: NodeJS.ErrnoException): void => {
+      socket.destroy();
+      resolve(error?.code === "ECONNREFUSED");
+    };
+    socket.on("connect", end).on("timeout", end).on("error", end);
+  });
+}

@@ -1,0 +1,117 @@
+/**
+ * Reaches the members of a `join()` cluster through the private socket of a replica on this machine. The endpoints are `replica://`
+ * for that replica, `replica://NAME` for any member of its cluster, and `replica://DIRECTORY` for the replica with that `dataDir`.
+ */
+
+import { once } from "node:events";
+import { connect, type Socket } from "node:net";
+import { isAbsolute, resolve } from "node:path";
+import type { ClientOptions } from "@quorate/client";
+import { dialGrpc } from "@quorate/client/grpc-dial";
+import { describeReplica, type LocalReplica, requestConnection } from "@quorate/quorate/local-replicas";
+import { findDirectories } from "@quorate/quorate/replica-directories";
+import { CommandFailure, clientExitCode } from "./command-failure.ts";
+import { replicaScheme } from "./connection-flags.ts";
+
+type Route = { readonly socketPath: string; readonly member: string };
+
+/** The routes of one command. */
+export class ReplicaRoutes {
+  private readonly routes = new Map<string, Route>();
+  private found: Promise<readonly LocalReplica[]> | null = null;
+  /** The replica of the first route. Later ones stay in its cluster. */
+  private chosen: LocalReplica | null = null;
+
+  /** The replicas that run on this machine. */
+  replicas(): Promise<readonly LocalReplica[]> {
+    this.found ??= Promise.all(findDirectories().map(describeReplica)).then((all) =>
+      all.filter((replica) => replica !== null),
+    );
+    return this.found;
+  }
+
+  /** Whether a local replica belongs to the cluster with these members. If so, it is used from now on. */
+  async reaches(members: readonly string[]): Promise<boolean> {
+    this.chosen ??=
+      (await this.replicas()).find((replica) => members.every((name) => replica.members.includes(name))) ??
+      null;
+    return this.chosen !== null;
+  }
+
+  /** Finds the route of an endpoint, and resolves to the endpoint with its member's name. @throws CommandFailure */
+  async add(endpoint: string): Promise<string> {
+    if (this.routes.has(endpoint)) return endpoint;
+    const wanted = endpoint.slice(replicaScheme.length);
+    const isDirectory = isAbsolute(wanted) || wanted.startsWith(".");
+    const replica = isDirectory ? await inDirectory(wanted) : (this.chosen ?? (await this.choose(wanted)));
+    const member = isDirectory || wanted === "" ? replica.name : wanted;
+    this.chosen ??= replica;
+    this.routes.set(replicaScheme + member, { socketPath: replica.socketPath, member });
+    return replicaScheme + member;
+  }
+
+  /** The client's option `dial`, for endpoints that were added and for those of servers. */
+  dial(url: string, options: ClientOptions): ReturnType<typeof dialGrpc> {
+    const route = this.routes.get(url);
+    if (route === undefined) return dialGrpc(url, options);
+    const prepare = (socket: Socket): Promise<void> => connectToMember(socket, route.member);
+    return dialGrpc("localhost", options, {
+      url,
+      target: `unix:${route.socketPath}`,
+      isSecure: false,
+      prepare,
+    });
+  }
+
+  /** Opens a connection to the client API of an endpoint that was added. @throws Error with the reason */
+  async open(endpoint: string): Promise<Socket> {
+    const { socketPath, member } = this.routes.get(endpoint) as Route;
+    const socket = connect(socketPath);
+    await once(socket, "connect");
+    await connectToMember(socket, member);
+    return socket;
+  }
+
+  private async choose(name: string): Promise<LocalReplica> {
+    const all = await this.replicas();
+    if (all.length === 0)
+      throw failure(
+        `no replica of join() was found on this machine. Run the command in the application's container, as its user or as root, or name its dataDir: --endpoints ${replicaScheme}/path`,
+      );
+    const named = all.filter((replica) => replica.name === name || replica.members.includes(name));
+    const fitting = named.length > 0 ? named : all;
+    if (new Set(fitting.map(({ deployment }) => deployment)).size > 1)
+      throw failure(
+        "replicas of several clusters run on this machine; choose one:",
+        fitting.map((replica) => `  --endpoints ${replicaScheme}${replica.dataDir}   # ${replica.name}`),
+      );
+    const serving = fitting.filter(({ refusal }) => refusal === "");
+    return (
+      serving.find((replica) => replica.name === name) ?? serving[0] ?? usable(fitting[0] as LocalReplica)
+    );
+  }
+}
+
+async function inDirectory(path: string): Promise<LocalReplica> {
+  const replica = await describeReplica(resolve(path));
+  if (replica !== null) return usable(replica);
+  throw failure(
+    `no replica of join() responds in ${path}; give the dataDir of a running one, and run the command as its user or as root`,
+  );
+}
+
+function usable(replica: LocalReplica): LocalReplica {
+  if (replica.refusal === "") return replica;
+  throw failure(`the replica ${replica.name} reaches no member: ${replica.refusal}`);
+}
+
+async function connectToMember(socket: Socket, member: string): Promise<void> {
+  const reply = await requestConnection(socket, member);
+  if (reply?.refusal === "") return;
+  socket.destroy();
+  throw new Error(reply?.refusal ?? "the request to the local replica timed out");
+}
+
+function failure(message: string, details: readonly string[] = []): CommandFailure {
+  return new CommandFailure(clientExitCode.badConnection, message, { details });
+}

@@ -1,0 +1,298 @@
+/**
+ * The commands for a running `join()` application, and how they reach its replicas.
+ */
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { join as joinPath, resolve } from "node:path";
+import { suite, type TestContext, test } from "node:test";
+import { join, startServer } from "@quorate/quorate";
+import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
+import { runCommand, startCommand } from "../support/run-client-command.ts";
+
+const root = resolve(import.meta.dirname, "../..");
+const secret = "7c1e9a40b35d48f2a6c08e17d92b5f63";
+
+async function alone(context: TestContext, options = {}) {
+  const dataDir = scratch(context);
+  const cluster = await join({ dataDir, name: "app", log: { write() {} }, ...options });
+  context.after(() => cluster.close());
+  const endpoints = `--endpoints=replica://${dataDir}`;
+  return { cluster, endpoints, run: (...args: string[]) => runCommand([...args, endpoints]) };
+}
+
+/** Three members. `optionsOf` gets a replica's port. */
+async function three(context: TestContext, optionsOf = (_port: number): object => ({})) {
+  const ports = await freePorts(3);
+  const dirs = ports.map(() => scratch(context));
+  const names = ports.map((port) => `app-${port}`);
+  const common = { peers: ports.map((port) => `127.0.0.1:${port}`), expect: 3, secret, host: "127.0.0.1" };
+  const replicas = await Promise.all(
+    ports.map((port, at) =>
+      join({ ...common, port, name: names[at], dataDir: dirs[at], log: { write() {} }, ...optionsOf(port) }),
+    ),
+  );
+  context.after(() => replicas.forEach((replica) => replica.destroy()));
+  return { replicas, names, dirs, common };
+}
+
+suite("schedule", { timeout: 60_000 }, () => {
+  test("lists runs with their errors, and runs a paused job once", async (context) => {
+    const { cluster, run } = await alone(context, { coordination: { prefix: "/shop" } });
+    const job = () => Promise.reject(new Error("no \u001b[31mmail"));
+    const schedule = cluster.schedule("a/b", "0 0 1 1 *", job, { onError() {} });
+    const list = async () =>
+      JSON.parse((await run("schedule", "list", "--prefix=/shop", "-w=json")).stdout) as {
+        runs: { status: string }[];
+      }[];
+    await until(async () => (await list()).length === 1);
+    assert.equal((await run("schedule", "pause", "a/b", "--prefix=/shop")).stdout, "Paused a/b\n");
+    assert.equal((await schedule.status()).isPaused, true);
+    await run("schedule", "run", "a/b", "--prefix=/shop");
+    await until(async () => (await list())[0]?.runs[0]?.status === "failed");
+    const { stdout } = await run("schedule", "list", "--prefix=/shop");
+    assert.match(stdout, /^a\/b +0 0 1 1 \* UTC +paused +failed +1 of 1 +no \\u001b\[31mmail$/m);
+    await run("schedule", "resume", "a/b", "--prefix=/shop");
+    assert.equal((await schedule.status()).isPaused, false);
+    await schedule.stop();
+    assert.match(
+      (await run("schedule", "run", "a/b", "--prefix=/shop")).stderr,
+      /no running replica has the job/,
+    );
+  });
+
+  test("rejects an unknown name, and creates nothing", async (context) => {
+    const { cluster, run } = await alone(context);
+    for (const verb of ["list", "run", "pause", "resume"]) {
+      const { code, stderr } = await run("schedule", verb, "reprot");
+      assert.deepEqual(
+        [code, stderr],
+        [1, 'Error: there is no schedule "reprot"; see quorate schedule list\n'],
+      );
+    }
+    assert.equal(await cluster.count({ prefix: "/quorate/" }), 0);
+  });
+});
+
+test("holders names the replica that has each singleton, permit and lock, once", {
+  timeout: 60_000,
+}, async (context) => {
+  const { cluster, run } = await alone(context);
+  const singleton = Promise.withResolvers<void>();
+  cluster.singleton("consumer", ({ signal }) => (singleton.resolve(), once(signal, "abort")));
+  await singleton.promise;
+  await cluster.semaphore("pdf", { limit: 2 }).acquire();
+  const lock = await cluster.lock("order/1");
+  await cluster.campaign("mayor", "alice");
+  const rows = JSON.parse((await run("holders", "-w=json")).stdout) as Record<string, string | number>[];
+  assert.deepEqual(
+    rows.map(({ kind, name, holder }) => `${kind} ${name} ${holder}`),
+    ["singleton consumer app", "semaphore pdf app", "lock mayor alice", "lock order/1 app"],
+  );
+  assert.equal(rows[3]?.["fencingToken"], lock.fencingToken);
+});
+
+suite("map", { timeout: 60_000 }, () => {
+  test("sets an entry that the application sees, and keeps its lifetime", async (context) => {
+    const { cluster, run, endpoints } = await alone(context);
+    const map = await cluster.map("limits", { ttlSeconds: 600 });
+    await map.set("api/v1", { max: 1 });
+    await runCommand(["map", "set", "limits", "api/v1", endpoints], { stdin: '\ufeff{ "max": 2 }\r\n' });
+    await map.sync();
+    assert.deepEqual(map.get("api/v1"), { max: 2 });
+    assert.notEqual((await cluster.get("/quorate/map/limits/api/v1"))?.lease, 0n);
+    assert.equal((await run("map", "get", "limits", "api/v1")).stdout, '{"max":2}\n');
+    assert.equal((await run("map", "get", "limits", "-w=json")).stdout, '{"api/v1":{"max":2}}\n');
+    assert.match((await run("map", "get")).stdout, /^limits +1$/m);
+    assert.equal((await run("map", "get", "limits", "other")).code, 1);
+  });
+
+  test("no command makes a flag vanish, or changes its type by accident", async (context) => {
+    const { cluster, run, endpoints } = await alone(context);
+    const flags = await cluster.map("flags");
+    await flags.set("beta", false);
+    const key = "/quorate/map/flags/beta";
+    for (const [result, message] of [
+      [await run("map", "set", "flags", "beta", "on"), /not JSON/],
+      [
+        await run("map", "set", "flags", "beta", '"true"'),
+        /is a boolean, and the new value is a string; add --force/,
+      ],
+      [await run("put", key, "on"), /values must be JSON/],
+      [await runCommand(["txn", endpoints], { stdin: `\nput ${key} on\n\n\n` }), /values must be JSON/],
+    ] as const) {
+      assert.match(result.stderr, message);
+      assert.notEqual(result.code, 0);
+    }
+    await flags.sync();
+    assert.equal(flags.get("beta"), false);
+    await run("map", "set", "flags", "beta", '"half"', "--force");
+    await flags.sync();
+    assert.equal(flags.get("beta"), "half");
+  });
+});
+
+suite("the private socket", { timeout: 120_000 }, () => {
+  test("needs a login if authentication is enabled", async (context) => {
+    const { cluster, run } = await alone(context);
+    await cluster.put("key", "private");
+    for (const line of ["user add root:password", "user grant-role root root", "auth enable"])
+      await run(...line.split(" "));
+    assert.match((await run("get", "key")).stderr, /user name is empty/);
+    assert.equal((await run("get", "key", "--user=root:password")).stdout, "key\nprivate\n");
+    assert.deepEqual(await run("holders", "--user=root:password"), {
+      code: 0,
+      stdout: "",
+      stderr: "Nothing is held\n",
+    });
+  });
+
+  test("carries the dashboard, which rejects a foreign page", async (context) => {
+    const { endpoints } = await alone(context);
+    const [port] = await freePorts(1);
+    const command = startCommand(["dashboard", `--port=${port}`, endpoints]);
+    context.after(() => command.interrupt());
+    await command.printed((text) => text === `http://127.0.0.1:${port}/dashboard\n`);
+    const put = (headers = {}) =>
+      fetch(`http://127.0.0.1:${port}/v3/kv/put`, { method: "POST", body: '{"key":"YQ=="}', headers });
+    assert.deepEqual(
+      [(await put()).status, (await put({ origin: "http://example.com" })).status],
+      [200, 403],
+    );
+    assert.match(
+      (await runCommand(["dashboard", `--port=${port}`, endpoints])).stderr,
+      /choose another --port/,
+    );
+    command.interrupt();
+    assert.equal((await command.result).code, 0);
+  });
+
+  test("reaches every member, and reports one that has stopped", async (context) => {
+    const { replicas, names, dirs } = await three(context);
+    const run = (...args: string[]) => runCommand([...args, `--endpoints=replica://${dirs[0]}`]);
+    const { stdout } = await run("doctor");
+    for (const name of names) assert.match(stdout, new RegExp(`^ {2}${name} +app-\\d+ .* ms `, "m"));
+    assert.match((await run("verify")).stdout, /All members hold the same data/);
+    assert.equal((await run("endpoint", "health", "--cluster")).code, 0);
+    await replicas[2]?.close();
+    const health = await run("endpoint", "health", "--cluster", "--command-timeout=1s");
+    assert.deepEqual(
+      [health.code, health.stderr],
+      [1, `Error: unhealthy cluster: check replica://${names[2]}\n`],
+    );
+  });
+
+  test("of a replica without data leads to every member", async (context) => {
+    const { names, common } = await three(context, () => ({ expect: 1, dataDir: undefined }));
+    const [port] = await freePorts(1);
+    const name = `client-${port}`;
+    await using client = await join({ ...common, expect: 1, port, name, log: { write() {} } });
+    assert.equal(client.status().role, "client");
+    const { stdout } = await runCommand(["endpoint", "health", "--cluster", `--endpoints=replica://${name}`]);
+    assert.deepEqual(stdout.match(/app-\d+(?= is healthy)/g)?.toSorted(), names.toSorted());
+  });
+
+  test("of a replica that waits for others says what it waits for", async (context) => {
+    const [port, other] = await freePorts(2);
+    const dataDir = scratch(context);
+    const stop = new AbortController();
+    const options = {
+      peers: `127.0.0.1:${other}`,
+      expect: 3,
+      port,
+      dataDir,
+      log: { write() {} },
+      signal: stop.signal,
+    };
+    const joining = join(options).catch(() => undefined);
+    context.after(() => (stop.abort(), joining));
+    const get = () => runCommand(["map", "get", `--endpoints=replica://${dataDir}`]);
+    await until(async () => /reaches no member: this replica is starting/.test((await get()).stderr));
+  });
+
+  test("serves --cluster if all members advertise one client URL", async (context) => {
+    const server = { advertiseClientUrls: ["http://127.0.0.1:1"] };
+    const { replicas, names } = await three(context, () => ({ clientPort: 0, server }));
+    const { stdout, code } = await runCommand([
+      "endpoint",
+      "health",
+      "--cluster",
+      `--endpoints=${replicas[0]?.urls[0]}`,
+    ]);
+    assert.deepEqual([code, stdout.match(/app-\d+/g)?.toSorted()], [0, names.toSorted()]);
+  });
+});
+
+test("--cluster notices a stopped server whose client URL is that of another", {
+  timeout: 60_000,
+}, async (context) => {
+  const ports = await freePorts(6);
+  const urls = ports.map((port) => `http://127.0.0.1:${port}`);
+  const servers = await Promise.all(
+    [0, 1, 2].map((at) =>
+      startServer({
+        ...{ name: `server-${ports[at]}`, dataDir: scratch(context), bootstrapExpect: 3 },
+        join: ports.slice(3).map((port) => `127.0.0.1:${port}`),
+        ...{ listenClientUrls: urls.slice(at, at + 1), advertiseClientUrls: urls.slice(0, 1) },
+        ...{ listenPeerUrls: urls.slice(at + 3, at + 4), advertisePeerUrls: urls.slice(at + 3, at + 4) },
+      }),
+    ),
+  );
+  context.after(() => Promise.all(servers.map((server) => server.stop())));
+  const run = (...args: string[]) => runCommand([...args, "--cluster", `--endpoints=${urls[0]}`]);
+  await until(async () => (await run("endpoint", "health")).code === 0);
+  assert.match((await run("doctor")).stdout, /collect +open \/dashboard at this endpoint/);
+  await servers[2]?.stop();
+  await until(async () => (await run("endpoint", "health")).stderr.endsWith(`check server-${ports[2]}\n`));
+});
+
+const isolated = ["--user", "--map-root-user", "--net"];
+const cannotIsolate =
+  spawnSync("unshare", [...isolated, "ip", "link", "set", "lo", "up"]).status !== 0 &&
+  "needs unshare, ip and the permission to create a network namespace";
+
+test("without --endpoints, a command uses a server, or else the only application", {
+  timeout: 120_000,
+  skip: cannotIsolate,
+}, async (context) => {
+  const folder = scratch(context);
+  const from = (path: string): string => JSON.stringify(joinPath(root, path));
+  writeFileSync(
+    joinPath(folder, "program.mjs"),
+    `import { join, startServer } from ${from("packages/quorate/src/index.ts")};
+    import { runCommand, startCommand } from ${from("tests/support/run-client-command.ts")};
+    const show = ({ code, stdout, stderr }) => console.log(JSON.stringify([code, stdout, stderr.split("\\n").at(-2)]));
+    const app = await join({ name: "shop", dataDir: "shop" });
+    await app.put("where", "application");
+    show(await runCommand(["get", "where", "--command-timeout=1s"]));
+    show(await runCommand(["get", "where", "--command-timeout=1s", "--endpoints=127.0.0.1:2379"]));
+
+    const early = startCommand(["put", "where", "server", "--command-timeout=60s"]);
+    await early.reported((text) => text.includes("Waiting"));
+    const server = await startServer({ dataDir: "server" });
+    await early.result;
+    show(await runCommand(["get", "where"]));
+    console.log((await app.get("where")).text());
+    await server.stop();
+
+    await join({ name: "blog" });
+    show(await runCommand(["map", "set", "flags", "beta", "true"]));
+    process.exit();`,
+  );
+  const script = `ip link set lo up && exec "$0" program.mjs`;
+  const options = { cwd: folder, env: { ...process.env, TMPDIR: folder }, test: context };
+  const program = new Subprocess(["unshare", ...isolated, "sh", "-c", script, process.execPath], options);
+  await program.ended;
+  const [viaReplica, given, viaServer, inApplication, ambiguous] = program.stdout;
+  assert.equal(
+    viaReplica,
+    JSON.stringify([0, "where\napplication\n", "Using replica://shop"]),
+    program.output,
+  );
+  assert.match(given ?? "", /ECONNREFUSED 127.0.0.1:2379/);
+  assert.equal(viaServer, JSON.stringify([0, "where\nserver\n", null]));
+  assert.equal(inApplication, "application");
+  assert.match(ambiguous ?? "", /^\[2,""," {2}--endpoints replica:\/\/\/.* # (?:shop|blog)"\]$/);
+});
