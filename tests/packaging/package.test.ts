@@ -29,6 +29,7 @@ import { rows } from "../compatibility/released.ts";
 import { describeArchive } from "./archive.ts";
 import { describeClientPackage } from "./client-package.ts";
 import { describeHosts } from "./hosts.ts";
+import { describeOperating } from "./operating.ts";
 import { describeReplicatedApp } from "./replicated-app.ts";
 import { compileSnippets, documents, runSnippets, snippetText } from "./snippets.ts";
 
@@ -428,6 +429,7 @@ describeClientPackage(context);
 describeHosts(context);
 describeArchive(context, unpack);
 describeReplicatedApp(context, unpack);
+describeOperating(context, unpack);
 
 function importOfEveryName(): string {
   const statements = readApiList(root).map(({ specifier, names }, index) => {
