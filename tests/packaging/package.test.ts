@@ -31,7 +31,7 @@ import { describeClientPackage } from "./client-package.ts";
 import { describeHosts } from "./hosts.ts";
 import { describeOperating } from "./operating.ts";
 import { describeReplicatedApp } from "./replicated-app.ts";
-import { compileSnippets, documents, runSnippets, snippetText } from "./snippets.ts";
+import { compileSnippets, documents, runServices, runSnippets, snippetText } from "./snippets.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 const exec = promisify(execFile);
@@ -288,6 +288,11 @@ describe("installed from the packed file", () => {
   test("every complete snippet runs, and prints the output in its comments", { timeout: 120_000 }, async () =>
     runSnippets({ folder, env }, await freePorts(6)),
   );
+
+  test("the snippets that run until a signal do their work, and exit at SIGINT", async () => {
+    const others = majors.map((major) => join(folder, "node_modules", `node${major}`, "bin", "node"));
+    for (const node of [process.execPath, ...others]) await runServices({ folder, env }, node);
+  });
 
   test("the guide's state machine is simulated, also where the package is not installed beside it", {
     timeout: 120_000,

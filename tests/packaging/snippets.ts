@@ -22,14 +22,12 @@ export const documents: readonly string[] = globSync(
 );
 
 const cluster = `declare const cluster: import("quorate").Client;`;
-const work = "(options: object) => Promise<void>";
 
 /** The code that surrounds a fragment, by document and snippet number. */
 const surroundings: Readonly<Record<string, string>> = {
   "README.md#1": "// It runs until it gets a signal.",
-  "docs/guide-leader-election.md#1": `${cluster} declare const consumeBatch: ${work};`,
-  "docs/guide-cron.md#1": `${cluster} declare const sendReport: ${work};`,
-  "docs/guide-distributed-lock.md#1": `${cluster} declare const exportOrders: ${work};`,
+  "docs/guide-leader-election.md#1": "// It runs until it gets a signal.",
+  "docs/guide-cron.md#1": "// It runs until it gets a signal.",
   "docs/guide-rate-limit.md#2": cluster,
   "docs/guide-deploying-replicas.md#1": "// It waits for other replicas.",
   "docs/guide-deploying-replicas.md#2": `import { join } from "quorate";`,
@@ -63,6 +61,16 @@ const surroundings: Readonly<Record<string, string>> = {
     export { events };`,
 };
 
+/** The snippets that run until they get a signal, and a line that each prints. */
+const services: Readonly<Record<string, string>> = {
+  "README.md#1": "one replica runs",
+  "docs/guide-leader-election.md#1": "consuming a batch",
+  "docs/guide-cron.md#1": "sending the report",
+};
+
+/** The snippets that leave their client open, for the reader's own code. */
+const unclosed = ["docs/coordination.md#2", "docs/guide-cron.md#2"];
+
 /** A snippet of a document, as a module. */
 type Snippet = { readonly name: string; readonly file: string; readonly text: string };
 
@@ -70,7 +78,8 @@ const snippets: readonly Snippet[] = documents.flatMap((document) => {
   const text = readFileSync(join(root, document), "utf8");
   return [...text.matchAll(/^```ts\n(.*?)\n```$/gms)].map(([, block = ""], at) => {
     const name = `${document}#${at + 1}`;
-    const module = `${surroundings[name] ?? ""}\n${block}\nexport {};\n`;
+    const ending = unclosed.includes(name) ? "await cluster.close();" : "";
+    const module = `${surroundings[name] ?? ""}\n${block}\n${ending}\nexport {};\n`;
     return { name, file: `${name.replaceAll(/[^a-z0-9]+/gi, "-")}.ts`, text: module };
   });
 });
@@ -112,6 +121,18 @@ export async function compileSnippets({ folder, env }: Project): Promise<string>
     ({ stdout }) => stdout,
     (error: unknown) => (error as { readonly stdout?: string }).stdout || String(error),
   );
+}
+
+/** Runs each snippet that waits for a signal as `app.mjs`, and interrupts it when it has printed its line. */
+export async function runServices({ folder, env }: Project, node: string): Promise<void> {
+  for (const [name, line] of Object.entries(services)) {
+    writeFileSync(join(folder, "app.mjs"), snippetText(name));
+    await using app = new Subprocess([node, "app.mjs"], { cwd: folder, env });
+    await app.line(line);
+    app.child.kill("SIGINT");
+    await app.ended;
+    assert.equal(app.child.exitCode, 0, name);
+  }
 }
 
 /** Runs modules in one process, because loading the package takes longest, and prints which one starts. */

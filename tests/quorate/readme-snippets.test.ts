@@ -4,11 +4,12 @@
  */
 
 import assert from "node:assert/strict";
-import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { globSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { scratch } from "@quorate/testkit";
 import { onlyMember } from "@quorate/testkit/fixtures/processes";
+import { transform } from "esbuild";
 import { API } from "typescript/unstable/sync";
 import { rows } from "../compatibility/released.ts";
 import { runCommand } from "../support/run-client-command.ts";
@@ -41,6 +42,28 @@ test("released workspace exports still compile, except the aliases of higher pac
   // Only this file is checked, because `npm run check` covers the sources that it imports.
   const file = join(folder, "released-names.ts");
   assert.deepEqual([...program.getSyntacticDiagnostics(file), ...program.getSemanticDiagnostics(file)], []);
+});
+
+test("the examples of the README and the guides use no syntax that Node 22 lacks", async () => {
+  const pages = globSync(["README.md", "docs/{coordination,client,guide-*}.md"], { cwd: root });
+  assert.ok(pages.length >= 10);
+  for (const page of pages) {
+    const blocks = [...readFileSync(join(root, page), "utf8").matchAll(/^```[jt]s\n(.*?)\n```$/gms)];
+    for (const [at, [, code = ""]] of blocks.entries()) {
+      // Readers paste these into `app.mjs`, where types are errors. `quorate sim` compiles the files of its guide.
+      const isPasted = page === "README.md" || (at === 0 && !page.includes("simulating"));
+      const options = { loader: isPasted ? "js" : "ts", sourcefile: `${page}#${at + 1}` } as const;
+      // esbuild rewrites only the syntax that its target lacks.
+      const rewritten = await transform(code, { ...options, target: "node22.15" });
+      const unchanged = await transform(code, { ...options, target: "esnext" });
+      assert.ok(rewritten.code === unchanged.code, `${options.sourcefile} needs a later Node than 22.15`);
+    }
+  }
+});
+
+test("the README installs the file that npm packs", () => {
+  const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { version: string };
+  assert.ok(readFileSync(join(root, "README.md"), "utf8").includes(`/quorate-${version}.tgz`));
 });
 
 /** The commands for `quorate` in a document's blocks. */
