@@ -518,7 +518,7 @@ onBothServers("shared leases", { timeout: 120_000 }, (start) => {
         await (await acquire(client, "outage", { waitMs: 0 })).release();
       });
 
-      test(`the key of a ${kind} that returns after its release is deleted`, async (context) => {
+      test(`a released ${kind}: the client deletes its key if it reappears`, async (context) => {
         // No time passes, so the lease outlives the release.
         const client = await open(context, { clock: new TestClock() });
         const options = { ttlSeconds: 8 };

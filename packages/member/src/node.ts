@@ -205,7 +205,7 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
     forming !== null &&
     settings.id === undefined &&
     (await readIntactIdentity(disk, settings.dataDir)) === null;
-  const passOn = (event: TransportEvent): void => {
+  const reportEvent = (event: TransportEvent): void => {
     linkErrors.note(event);
     settings.onEvent?.({ source: "transport", event });
     settings.tracer?.note({ source: "transport", event });
@@ -232,7 +232,7 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
     onTunnel: forming?.replica && ((socket) => forming.replica?.serve(socket)),
     isExpected: (peer, addresses) => guard?.isExpected(peer, addresses) ?? false,
     onEvent: (event) => {
-      if (!guard?.take(event)) passOn(event);
+      if (!guard?.take(event)) reportEvent(event);
       else if (event.kind !== "refused-by-peer") linkErrors.note(event);
     },
   });
@@ -254,7 +254,7 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
     ...{ id: memberId, isStatic: forming === null, life, transport, discovery, clock, wallNow },
     isNew: isNew || settings.origin !== undefined,
     emit: (event) => settings.onEvent?.({ source: "member", event }),
-    onRemoved: passOn,
+    onRemoved: reportEvent,
   });
   const links = {
     transport,

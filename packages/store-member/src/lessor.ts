@@ -81,7 +81,7 @@ export class Lessor {
   /** Leases whose grant or revocation is committed and was not applied when it was examined, with its index. */
   private readonly changing = new Map<bigint, number>();
   private examinedIndex = 0;
-  private isTakingOffice = false;
+  private isAwaitingConfirmation = false;
   private isExpiring = false;
   private isCheckpointing = false;
   private notBeforeMs = 0;
@@ -100,13 +100,13 @@ export class Lessor {
 
   stop(): void {
     this.isStopped = true;
-    this.leaveOffice();
+    this.endTerm();
   }
 
   /** Leadership may have changed. Must not be called from inside the member's loop. */
   noteLeadership(): void {
-    if (this.term !== 0 && !leadsIn(this.deps.member, this.term)) this.leaveOffice();
-    if (this.deps.member.isLeader && this.term === 0) void this.takeOffice();
+    if (this.term !== 0 && !leadsIn(this.deps.member, this.term)) this.endTerm();
+    if (this.deps.member.isLeader && this.term === 0) void this.beginOnceConfirmed();
   }
 
   /** The process stalled. Keep-alives may be waiting in the sockets, and are processed before anything expires. */
@@ -119,7 +119,7 @@ export class Lessor {
   noteEvent(event: StoreEvent): void {
     if (this.term === 0) return;
     if (event.kind === "lease-removed") this.forget(event.id);
-    else if (event.kind === "restored") this.leaveOffice();
+    else if (event.kind === "restored") this.endTerm();
     else if (event.kind === "lease-changed" && this.deadlines.get(event.lease.id) === undefined) {
       this.deadlines.set(event.lease.id, this.deps.clock.now() + event.lease.ttlSeconds * 1000);
     }
@@ -197,9 +197,10 @@ export class Lessor {
 
   // --- leadership
 
-  private async takeOffice(): Promise<void> {
-    if (this.isTakingOffice || this.isStopped) return;
-    this.isTakingOffice = true;
+  /** Starts to expire leases when a quorum has confirmed this member's leadership. */
+  private async beginOnceConfirmed(): Promise<void> {
+    if (this.isAwaitingConfirmation || this.isStopped) return;
+    this.isAwaitingConfirmation = true;
     try {
       while (!this.isStopped && leaderTerm(this.deps.member) !== 0) {
         const term = await this.confirmOrPause();
@@ -208,7 +209,7 @@ export class Lessor {
         return;
       }
     } finally {
-      this.isTakingOffice = false;
+      this.isAwaitingConfirmation = false;
     }
   }
 
@@ -238,7 +239,7 @@ export class Lessor {
     }
   }
 
-  private leaveOffice(): void {
+  private endTerm(): void {
     this.term = 0;
     this.deadlines.clear();
     this.revoking.clear();

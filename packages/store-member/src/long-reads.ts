@@ -186,7 +186,7 @@ export class LongReads {
       }
     } finally {
       this.running.delete(account);
-      passOn(pool);
+      releaseSlot(pool);
       if (pool.running === 0) this.clients.delete(client);
     }
   }
@@ -284,12 +284,12 @@ export class LongReads {
   }
 
   private release(kind: LongReadKind): void {
-    passOn(this.poolOf(kind));
+    releaseSlot(this.poolOf(kind));
   }
 }
 
 /** Gives a slot to the call that has waited longest, or frees it. */
-function passOn(pool: Pool): void {
+function releaseSlot(pool: Pool): void {
   for (const call of pool.waiting) {
     if (call.isSettled()) continue;
     call.resolve();

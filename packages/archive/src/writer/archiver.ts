@@ -260,14 +260,14 @@ export class Archiver {
     const { member } = this.storeMember;
     const failingMs = this.failureLog.noteFailure(error, startMs);
     // Another member may reach the bucket.
-    const mayPassOn =
+    const mayTransfer =
       member.isLeader && !this.isStopping && member.members().length > 1 && !hasCode(error, "conflict");
     const hasTried = this.now() - this.followedAtMs >= leaseMs / 6;
-    if (mayPassOn && leaseMs > 0 && failingMs >= leaseMs / 3 && hasTried) this.passOn();
+    if (mayTransfer && leaseMs > 0 && failingMs >= leaseMs / 3 && hasTried) this.transferLeadership();
   }
 
   /** The voters take turns by ID, so that each of them gets to try. */
-  private passOn(): void {
+  private transferLeadership(): void {
     const { member } = this.storeMember;
     const others = member.health().healthyVoters.filter((id) => id !== member.id);
     others.sort((one, other) => one - other);

@@ -165,16 +165,19 @@ export class Uploader {
     const { objects, ownership, settings, marks } = this.deps;
     const { clock } = objects.host;
     const { snapshot, registry } = this;
+    // Hold a finished snapshot back while the registry's copy is still uploading.
     const uploaded = registry?.upload.outcome === null ? null : (snapshot?.uploaded ?? null);
     const copy = registry?.upload.uploaded ?? null;
     const { index: lastIndex } = marks.latest;
-    // A long backlog must not delay the lease, or the progress that a restore can use.
+    // Append segments until `endMs`, and at least one: a long backlog must not delay the lease, or the progress that a restore can use.
     const endMs = clock.now() + Math.min(settings.lagMs, settings.leaseMs / 8 || settings.lagMs);
     let next = head;
     while (this.canContinue(next) && next.tip.index < lastIndex && (next === head || clock.now() < endMs))
       next = await this.appendSegment(next, lastIndex);
+    // Record the snapshot once the segments have reached it, or at once if they cannot continue the archived log.
     const isAfterGap = !this.canContinue(next);
     const isSnapshotNext = uploaded !== null && (isAfterGap || uploaded.mark.index <= next.tip.index);
+    // Record the registry's copy too. In a predecessor's archive, it waits for this cluster's first snapshot.
     const isCopyNext = copy !== null && (isOwn(head) || isSnapshotNext);
     if (!isOwn(head) && isSnapshotNext) next = { ...next, hasRegistry: false };
     if (registry !== null && isCopyNext && (copy.bytes > 0 || next.hasRegistry))
@@ -185,6 +188,7 @@ export class Uploader {
       };
     if (snapshot !== null && isSnapshotNext) next = await this.appendSnapshot(next, snapshot, uploaded);
     if (next.last.sequence === 0) return true;
+    // Write the head only if its records, its retention or its lease change.
     const isNeeded =
       next.last !== head.last ||
       this.maintenance.fromMs > head.fromMs ||
@@ -195,6 +199,7 @@ export class Uploader {
       if (!(await (action === "keep" ? ownership.write(next) : ownership.renew(next, settings.leaseMs))))
         return false;
     }
+    // Forget the uploads that the head now includes, unless they were replaced meanwhile.
     if (isCopyNext && this.registry === registry && registry !== null) {
       this.registry = null;
       this.registryVersion = registry.version;

@@ -208,22 +208,28 @@ export class Handover {
     return engine.clock.now() - (wallNow() - (added?.proposedAtMs ?? 0));
   }
 
-  /** Whether there is anything to wait for. */
+  /** Whether waiting longer can advance the handover. If not, the member stops waiting, and keeps any vote that it has. */
   private mayProgress(): boolean {
     const { node, replica, conditions, clock } = this.deps.engine;
     const { autopilot } = replica.roster;
     const own = replica.roster.get(this.self.id);
     const { exitAtMs } = this;
+    // Give up if an exiting process has used its time or lost the majority.
     if (exitAtMs !== null && (clock.now() - exitAtMs >= exitTiming.limitMs || !this.hasMajority()))
       return false;
     const mustPassVote = (this.departure === "permanent" || this.mayResume) && this.isVoter;
     const isUnmanaged = own !== undefined && own.placement === undefined;
+    // Give up if no autopilot manages this member, or if it may keep its vote and has no majority to move it.
     if (autopilot === null || isUnmanaged || (!mustPassVote && !this.hasMajority())) return false;
+    // Wait until the leader has recorded the departure, unless it runs a release that does not.
     if (!this.isRecorded && (this.oldLeader === none || this.oldLeader !== node.lead)) return true;
     if (!this.isVoter || autopilot.isPaused) return false;
+    // Wait for a change of the voters that is in progress.
     if (node.config.votersOutgoing.length > 0) return true;
+    // A member that will return waits only if another can take its vote or its leadership.
     if (!mustPassVote)
       return this.mayPassVote() || (node.role === Role.leader && conditions.bestSuccessor() !== none);
+    // An exiting process waits only for a member that stays, or for a newcomer.
     if (exitAtMs !== null)
       return (
         this.others.some((other) => this.stays(other)) ||

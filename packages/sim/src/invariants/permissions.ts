@@ -264,7 +264,7 @@ class PermissionIndex {
     return this.begins.find((one) => one.revision >= revision)?.index ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Versions that held behind any of these entries. */
+  /** The versions that were current after any entry from `from` to `to`, inclusive. */
   private versionsIn(from: number, to: number): readonly Version[] {
     const { versions } = this;
     return versions.filter(

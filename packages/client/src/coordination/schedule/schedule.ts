@@ -70,7 +70,7 @@ export class Schedule implements AsyncDisposable {
       cursor,
       isPaused = false,
     } = runner.stateOf(
-      await this.explained(get(coordinator.caller, this.key, { signal: runner.closed }), false),
+      await this.mapError(get(coordinator.caller, this.key, { signal: runner.closed }), false),
     );
     const running = active
       .filter(({ lease }) => lease !== null)
@@ -144,7 +144,7 @@ export class Schedule implements AsyncDisposable {
     const endMs = clock.now() + caller.settings.requestTimeoutMs;
     for (let conflicts = 0; clock.now() < endMs; conflicts++) {
       if (conflicts > 1) await pause(clock, backOffMs(1, random), runner.closed);
-      const stored = await this.explained(get(caller, key, options), conflicts > 0);
+      const stored = await this.mapError(get(caller, key, options), conflicts > 0);
       const before = runner.stateOf(stored);
       const state = change(before);
       if (state === before) return state;
@@ -152,12 +152,12 @@ export class Schedule implements AsyncDisposable {
         .if(compare.modRevision(key).equals(stored?.modRevision ?? 0))
         .do(op.put(key, formatState(state)))
         .commit({ ...options, repeatable: true });
-      if ((await this.explained(write, true)).succeeded) return state;
+      if ((await this.mapError(write, true)).succeeded) return state;
     }
     throw busyError(`${this.subject} could not be changed, because other replicas kept changing it`);
   }
 
-  private async explained<Result>(call: Promise<Result>, isWrite: boolean): Promise<Result> {
+  private async mapError<Result>(call: Promise<Result>, isWrite: boolean): Promise<Result> {
     try {
       return await call;
     } catch (error) {
