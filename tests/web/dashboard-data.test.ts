@@ -98,6 +98,14 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
       assert.equal(await textOf("colour"), "<b>grün</b>\n");
     });
 
+    await context.test("rejects an entry of a map that is not JSON", async () => {
+      await typeNewKey("/quorate/map/flags/beta", "on");
+      await submit("Create");
+      await browser.sees(/values must be JSON/, "dialog");
+      await submitAndClose("Cancel");
+      assert.equal(await textOf("/quorate/map/flags/beta"), undefined);
+    });
+
     await context.test("shows a concurrent change, and overwrites it only on request", async () => {
       await begin("colour", "Edit");
       await typeValue("mine");
