@@ -4,11 +4,12 @@
  */
 
 import { createHmac } from "node:crypto";
+import { readClusterSecrets } from "@quorate/foundation";
 
 /** What a node needs in order to join its peers. */
 export type Deployment = {
-  /** Empty if there is none. */
-  readonly secret: string;
+  /** Empty if there is none. Of several, the first makes the label, and the label of each is accepted. */
+  readonly secret: string | readonly string[];
   readonly token: string;
   /** One text for each CA that the node trusts now. */
   readonly authorities: () => readonly string[];
@@ -16,7 +17,8 @@ export type Deployment = {
   readonly peers: readonly string[];
 };
 
-export function labelOf({ secret, token, authorities, peers }: Deployment): string {
+export function labelOf({ secret: given, token, authorities, peers }: Deployment): string {
+  const [secret = ""] = readClusterSecrets(given);
   // 32 bits tell deployments apart, and are too few to confirm a guess of the secret.
   const hash = (text: string): string => createHmac("sha256", secret).update(text).digest("hex").slice(0, 8);
   const traits =
@@ -28,8 +30,10 @@ export function labelOf({ secret, token, authorities, peers }: Deployment): stri
 
 /** With mutual TLS, one common CA or name is enough, so that a deployment can replace its CA, or move. */
 export function hasLabel(deployment: Deployment, label: string): boolean {
-  const [ownHash, ...own] = labelOf(deployment).split(" ");
   const [hash, ...traits] = label.split(" ");
-  const usesTls = [...own, ...traits].some((trait) => trait.startsWith("ca:"));
-  return hash === ownHash && (!usesTls || own.some((trait) => traits.includes(trait)));
+  return readClusterSecrets(deployment.secret).some((secret) => {
+    const [ownHash, ...own] = labelOf({ ...deployment, secret: [secret] }).split(" ");
+    const usesTls = [...own, ...traits].some((trait) => trait.startsWith("ca:"));
+    return hash === ownHash && (!usesTls || own.some((trait) => traits.includes(trait)));
+  });
 }

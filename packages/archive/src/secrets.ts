@@ -3,6 +3,7 @@
  * whole, so both readings decrypt.
  */
 
+import { isSecretComment, isWrappedSecret, secretLengthMin, secretLinesOf } from "@quorate/foundation";
 import { ArchiveError } from "./archive-error.ts";
 
 export type Secrets = {
@@ -12,31 +13,29 @@ export type Secrets = {
   readonly keptSecrets: readonly string[];
 };
 
-const lengthMin = 16;
-
 /** @throws ArchiveError `invalid` */
 export function readSecrets(given: string | readonly string[] | undefined): Secrets {
   if (given === undefined) return { secrets: [], keptSecrets: [] };
   const texts = [given].flat().map((text) => (typeof text === "string" ? text.trim() : ""));
-  const lines = texts.map(linesOf);
+  const lines = texts.map(secretLinesOf);
   // A random secret may begin with `#` too, so a line without a space is a comment only beside a line that is none.
   const hasOthers = lines.flat().some((line) => !line.startsWith("#"));
   const meant = texts.map((text, at) => {
     const own = (lines[at] ?? []).filter((line) => !(hasOthers && line.startsWith("#")));
-    // A key in PEM form begins with a fixed line, and wrapped Base64 may end with a short one.
-    const isOne = own.length > 1 && own.some((line) => line.startsWith("-----") || line.length < lengthMin);
     return {
-      secrets: isOne ? [own.join("\n")] : own,
-      length: text === "" ? 0 : own.join("").length || lengthMin,
+      secrets: isWrappedSecret(own) ? [own.join("\n")] : own,
+      length: text === "" ? 0 : own.join("").length || secretLengthMin,
     };
   });
   const secrets = meant.flatMap((one) => one.secrets);
-  if (secrets.length === 0 || [...meant, ...secrets].some(({ length }) => length < lengthMin))
+  if (secrets.length === 0 || [...meant, ...secrets].some(({ length }) => length < secretLengthMin))
     throw new ArchiveError(
       "invalid",
-      `the archive's secret must have at least ${lengthMin} characters; create one with: openssl rand -hex 32`,
+      `the archive's secret must have at least ${secretLengthMin} characters; create one with: openssl rand -hex 32`,
     );
-  const former = [...texts, ...lines.flat()].filter((text) => text.length >= lengthMin && !isComment(text));
+  const former = [...texts, ...lines.flat()].filter(
+    (text) => text.length >= secretLengthMin && !isSecretComment(text),
+  );
   const [first = ""] = texts;
   return {
     secrets: [...new Set([...secrets, ...former])],
@@ -52,21 +51,10 @@ export function doubtSecret(settings: {
     return "secret" in settings
       ? "archive.secret is undefined, so the archive is not encrypted, and cannot be later. Set its variable and choose a new prefix, or leave the option out"
       : null;
-  const [first = ""] = [settings.secret].flat().flatMap(linesOf);
+  const [first = ""] = [settings.secret].flat().flatMap(secretLinesOf);
   if (first.startsWith("-----BEGIN"))
     return "the archive's secret is in PEM form. If release 0.4 has begun this archive with such a file, only its fixed first line encrypts it. Choose a new prefix, and a secret from: openssl rand -hex 32";
   return first.startsWith("#") && first !== readSecrets(settings.secret).secrets[0]
     ? "the first line of the archive's secret begins with #, and is taken for a comment. If release 0.4 has written this archive, that line opens its older objects: choose a new prefix. Then put a space after the #"
     : null;
-}
-
-function linesOf(text: string): readonly string[] {
-  return text
-    .split(/[\r\n]+/)
-    .map((line) => line.trim())
-    .filter((line) => line !== "" && !isComment(line));
-}
-
-function isComment(text: string): boolean {
-  return /^#+$|^#.*[ \t]/.test(text);
 }

@@ -20,3 +20,15 @@ for (const [title, other, isSame] of [
     const owner = node(["old"], "app");
     assert.deepEqual([hasLabel(other, labelOf(owner)), hasLabel(owner, labelOf(other))], [isSame, isSame]);
   });
+
+test("deployment: a node with several secrets writes the label of the first, and accepts that of each", () => {
+  const [old, next] = ["0a".repeat(32), "1b".repeat(32)];
+  const having = (secret: string): Deployment => ({ ...node([], "app"), secret });
+  const both = having(`${next}\n${old}`);
+  assert.equal(labelOf(both), labelOf(having(next)));
+  assert.deepEqual(
+    [old, next, "2c".repeat(32)].map((secret) => hasLabel(both, labelOf(having(secret)))),
+    [true, true, false],
+  );
+  assert.equal(hasLabel(having(next), labelOf(having(old))), false);
+});

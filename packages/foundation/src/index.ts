@@ -25,6 +25,13 @@ export { bytesText, median } from "./measurements.ts";
 export { nearest } from "./nearest.ts";
 export { nodeVersionProblem } from "./node-version.ts";
 export { RisingMap } from "./rising-map.ts";
+export {
+  isSecretComment,
+  isWrappedSecret,
+  readClusterSecrets,
+  secretLengthMin,
+  secretLinesOf,
+} from "./secrets.ts";
 export { shellWord } from "./shell-word.ts";
 export { describeMember, settingName, useJoinTerms } from "./terms.ts";
 export { errorMessage, errorStack, isError, toError } from "./thrown.ts";

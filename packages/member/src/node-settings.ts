@@ -32,8 +32,9 @@ export type StartSettings<Result> = MemberSettings<Result> & {
   /**
    * A random text of at least 16 characters that all members know. It authenticates and encrypts their links, in place of `tls`.
    * Joining by name needs one of the two, unless `listen` is a loopback address. Default: none.
+   * Several, as an array or one per line, are all accepted; see "Rotating secrets" in docs/security.md.
    */
-  readonly secret?: string;
+  readonly secret?: string | readonly string[];
   /** Limits of the peer links. */
   readonly linkLimits?: Partial<TcpLimits>;
   /** Size of a log segment in bytes, a multiple of 512. Default 64 MiB. */

@@ -343,7 +343,7 @@ export type LookUpSettings = Pick<LookUpQuestion, "addresses" | "self" | "onWait
   /** The same TLS files as for the peer links. */
   readonly tls?: TlsFiles;
   /** The members' shared secret, if they use one. */
-  readonly secret?: string;
+  readonly secret?: string | readonly string[];
   /** How long to keep retrying. Default 10 s. */
   readonly timeoutMs?: number;
 };

@@ -196,3 +196,13 @@ test("the mark of a replica that has handed its data over lasts until a later on
     [false, false],
   ]);
 });
+
+test("a replica with several secrets finds the directory of each, and prefers one with data", async (context) => {
+  const folder = scratch(context);
+  const secret = ["1b".repeat(32), common.secret] as const;
+  const { path } = await start(folder);
+  // A start with only the new secret leaves this behind.
+  await choose(folder, { secret: secret[0] }).adopt("second", () => undefined);
+  for (const one of [secret, secret.toReversed(), secret.join("\n")])
+    assert.equal(choose(folder, { secret: one }).path, path);
+});

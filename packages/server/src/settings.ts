@@ -39,8 +39,11 @@ export type ServerSettings = HandedSettings &
      * or SRV records. Wildcard addresses in the advertised URLs are then replaced with this machine's. Default: none.
      */
     readonly join?: readonly string[];
-    /** A random text of at least 16 characters that authenticates and encrypts peer links, in place of `peerTls`. Default: none. */
-    readonly peerSecret?: string;
+    /**
+     * A random text of at least 16 characters that authenticates and encrypts peer links, in place of `peerTls`. Several, as an array or
+     * one per line, are all accepted; see "Rotating secrets" in docs/security.md. Default: none.
+     */
+    readonly peerSecret?: string | readonly string[];
     readonly listenPeerUrls: readonly string[];
     readonly advertisePeerUrls: readonly string[];
     readonly listenClientUrls: readonly string[];

@@ -1,19 +1,21 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import type { AddressInfo } from "node:net";
+import { type AddressInfo, connect, createServer as createTcpServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { createServer } from "node:tls";
 import { inspect } from "node:util";
 import { MessageType } from "@quorate/raft";
 import { until } from "@quorate/testkit";
+import { parseAddress } from "../src/address.ts";
 import { keepSelfSigned } from "../src/certificates/certificate-maker.ts";
 import { makeNodeClock, nodeWallClock } from "../src/node-seams.ts";
 import { Inquirer } from "../src/tcp/inquiry.ts";
 import { heartbeat } from "./messages.ts";
-import { clusterId, TcpNetwork } from "./tcp-network.ts";
+import { clusterId, type TcpMember, TcpNetwork } from "./tcp-network.ts";
 
 const secret = "the secret of these members";
 
@@ -128,4 +130,106 @@ test("without a shared secret, an unlisted address is accepted only for a leader
   assert.deepEqual(returning.tcp.addressesOf(2), ["127.0.0.1:1"]);
   moved.transport.send([heartbeat(2, 1, 0)]);
   await until(() => returning.transport.stats(2)?.connected === true);
+});
+
+const [old, next] = ["0a".repeat(32), "1b".repeat(32)];
+const wrapped = `${"Wx+/".repeat(16)}\n${"Yz+/".repeat(5)}Yw==`;
+
+/** One secret uses the handshake of release 0.4, on both sides. */
+for (const [what, own, other, isAccepted] of [
+  ["a list, and its first secret", `${old}\n${next}`, old, true],
+  ["a list, and its second secret", `${old}\n${next}`, next, true],
+  ["lists in opposite orders", [old, next], `# rotated in May\r\n${next}\r\n${old}\r\n`, true],
+  ["lists with only the last secret in common", [secret, wrapped, old], [next, old], true],
+  ["a list with a sentence, and that sentence", `${secret}, too\n${next}`, `${secret}, too`, true],
+  ["a list, and its whole text as one secret", `${old}\n${next}`, [`${old}\n${next}`], true],
+  ["a list, and a secret that it has dropped", [next, secret], old, false],
+  ["a list, and its comment", `#a-comment-without-spaces\n${old}`, "#a-comment-without-spaces", false],
+  ["wrapped Base64, and its first line", wrapped, wrapped.slice(0, 64), false],
+  ["two sentences, and the first", `${secret}\nand its second line`, secret, false],
+  [
+    "a PEM key, and its header",
+    `-----BEGIN KEY-----\n${old}\n-----END KEY-----`,
+    "-----BEGIN KEY-----",
+    false,
+  ],
+  ["a secret with a comma, and its first part", `${old},${next}`, old, false],
+  ["a secret with a space, and its first part", `${old} ${next}`, old, false],
+] as const)
+  test(`shared secret: nodes with ${what} ${isAccepted ? "connect" : "reject each other"}`, {
+    timeout: 30_000,
+  }, async (context) => {
+    const network = networkFor(context);
+    const nodes = [await network.add(1, { secret: own }), await network.add(2, { secret: other })] as const;
+    for (const [secret, { address }] of [
+      [own, nodes[1]],
+      [other, nodes[0]],
+    ] as const) {
+      const seams = { clock: makeNodeClock(), wallNow: nodeWallClock };
+      const inquirer = await Inquirer.open({ clusterId, tls: null, secret, ...seams });
+      const response = await inquirer.ask(address, Uint8Array.of(1), 20_000);
+      assert.match(
+        response.ok ? "accepted" : response.text,
+        isAccepted ? /^accepted$/ : /another shared secret.*To change the secret/,
+      );
+    }
+    for (const { transport } of nodes) transport.setPeers(network.addresses());
+    const failures = (node: TcpMember): number => node.of("dial-failed").length;
+    await until(() => {
+      // The time stands still, so a redial needs this.
+      for (const node of nodes) if (failures(node) > 0) node.clock.advance(20);
+      return nodes.every((node) =>
+        isAccepted ? node.transport.stats(3 - node.id)?.connected : failures(node) > 8,
+      );
+    });
+    assert.equal(
+      nodes.some((node) => node.of("connected").length > 0),
+      isAccepted,
+    );
+    assert.doesNotMatch(inspect(nodes, { depth: 8 }), /0a0a0a0a|1b1b1b1b/);
+  });
+
+test("shared secret: a node with a list finds the key of a hello that arrives in pieces", {
+  timeout: 30_000,
+}, async (context) => {
+  const { address } = await networkFor(context).add(1, { secret: [old, next] });
+  const forward = async (client: Socket): Promise<void> => {
+    const server = connect(parseAddress(address)).setNoDelay(true);
+    for (const socket of [client, server]) socket.on("error", () => undefined);
+    server.pipe(client);
+    const [hello] = (await once(client, "data")) as [Buffer];
+    for (const byte of hello) {
+      server.write(Uint8Array.of(byte));
+      await setImmediate();
+    }
+    client.pipe(server);
+  };
+  const relay = createTcpServer((client) => void forward(client)).listen(0, "127.0.0.1");
+  context.after(() => relay.close());
+  await once(relay, "listening");
+  const seams = { clock: makeNodeClock(), wallNow: nodeWallClock };
+  const inquirer = await Inquirer.open({ clusterId, tls: null, secret: next, ...seams });
+  const { port } = relay.address() as AddressInfo;
+  const response = await inquirer.ask(`127.0.0.1:${port}`, Uint8Array.of(1), 20_000);
+  assert.equal(response.ok, true);
+});
+
+test("shared secret: a node with a list drops connections that are not TLS, or have an empty hello", {
+  timeout: 30_000,
+}, async (context) => {
+  const node = await networkFor(context).add(1, { secret: [old, next] });
+  for (const bytes of ["GET / HTTP/1.1\r\n\r\n", "\x16\x03\x01\x00\x00", "\x16\x03"])
+    await once(
+      connect(parseAddress(node.address))
+        .on("error", () => undefined)
+        .end(bytes)
+        .resume(),
+      "close",
+    );
+  await until(() => node.of("stranger-dropped").length === 3);
+});
+
+test("shared secret: an empty list, and one with a short secret, are rejected", async (context) => {
+  for (const secret of [[], [old, "hunter2"]])
+    await assert.rejects(networkFor(context).add(1, { secret }), { code: "config" });
 });

@@ -20,7 +20,7 @@ export const largest: Random = { below: (bound) => bound - 1 };
 export type TcpMemberOptions = ContractMemberOptions & {
   readonly clusterId?: bigint;
   readonly tls?: TlsOptions;
-  readonly secret?: string;
+  readonly secret?: string | readonly string[];
   readonly followsMoves?: boolean;
   readonly versions?: TcpTransportOptions["versions"];
   readonly port?: number;

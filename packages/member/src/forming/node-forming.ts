@@ -32,7 +32,7 @@ export type PeerAccess = {
   readonly listen?: string;
   readonly advertise?: readonly string[];
   readonly tls?: TlsOptions;
-  readonly secret?: string;
+  readonly secret?: string | readonly string[];
 };
 
 const portDefault = 2380;

@@ -8,6 +8,7 @@ import { hostname, tmpdir } from "node:os";
 import { basename, resolve } from "node:path";
 import type { ClientOptions } from "@quorate/client";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
+import { readClusterSecrets, secretLengthMin } from "@quorate/foundation";
 import { describeUnknownOptions, type OptionNames } from "@quorate/foundation/options";
 import type { ServerLog } from "@quorate/server";
 import { type LevelLog, toServerLog } from "./application-log.ts";
@@ -51,8 +52,11 @@ export type JoinOptions = GivenClientOptions & {
    * `peers`; setting it vouches for that. Default 35000, and a survivor must then also have seen the voters' processes end.
    */
   readonly recoverAfterMs?: number | undefined;
-  /** A random text of at least 16 characters that authenticates and encrypts the links between replicas. Required beyond loopback. */
-  readonly secret?: string | undefined;
+  /**
+   * A random text of at least 16 characters that authenticates and encrypts the links between replicas. Required beyond loopback.
+   * Several, as an array or one per line, are all accepted; see "Rotating secrets" in docs/security.md.
+   */
+  readonly secret?: string | readonly string[] | undefined;
   /** The port for the other replicas. Default 2380, or a free one without `peers`. */
   readonly port?: number | undefined;
   /** The address on which `port` is opened. Default: all IPv4 interfaces with `peers` and a secret, otherwise 127.0.0.1. */
@@ -115,7 +119,6 @@ const optionNames: OptionNames<JoinOptions> = {
 
 /** The history that a member keeps by default. */
 export const keptRevisions = 10_000;
-const secretLengthMin = 16;
 
 /** The member's settings. `dataDir` is missing if it should be temporary. Throws JoinError `bad-configuration`. */
 export function serverSettingsOf(options: JoinOptions): StartServerSettings & { readonly name: string } {
@@ -141,7 +144,9 @@ export function serverSettingsOf(options: JoinOptions): StartServerSettings & { 
   return {
     ...(dataDir === undefined ? {} : { dataDir: resolve(dataDir) }),
     ...(peers === null ? {} : { join: peers, bootstrapExpect: expect ?? 0, zone: zone ?? "" }),
-    ...(secret === undefined ? {} : { peerSecret: secret.trim() }),
+    ...(secret === undefined
+      ? {}
+      : { peerSecret: typeof secret === "string" ? secret.trim() : secret.map((one) => one.trim()) }),
     ...(options.archive === undefined ? {} : { archive: options.archive }),
     listenPeerUrls: peerUrls,
     advertisePeerUrls: peerUrls,
@@ -160,21 +165,29 @@ export function serverSettingsOf(options: JoinOptions): StartServerSettings & { 
 export function placeOf(options: JoinOptions, settings: StartServerSettings): Place | null {
   const { join, listenPeerUrls = [], archive, walDir = null } = settings;
   if (join === undefined || walDir !== null || /:0+\/?$/.test(String(listenPeerUrls))) return null;
-  const key = JSON.stringify([
-    [[join].flat().toSorted(), settings.peerSecret, settings.peerTls?.caFile],
-    [
-      settings.clusterToken,
-      settings.joinClusterId?.toString(),
-      typeof archive === "string" ? archive : archive?.url,
-    ],
-    [hostname(), listenPeerUrls, settings.advertisePeerUrls, options.server?.name ?? options.name],
-  ]);
+  const keyOf = (secret: string | undefined): string =>
+    JSON.stringify([
+      [[join].flat().toSorted(), secret, settings.peerTls?.caFile],
+      [
+        settings.clusterToken,
+        settings.joinClusterId?.toString(),
+        typeof archive === "string" ? archive : archive?.url,
+      ],
+      [hostname(), listenPeerUrls, settings.advertisePeerUrls, options.server?.name ?? options.name],
+    ]);
+  const [first, ...others] = readClusterSecrets(settings.peerSecret ?? []);
   // One file may be both the server and its migration. The arguments may hold secrets, so only their hash is stored.
   const [, file = "", ...args] = process.argv;
   const program = basename(file) + (args.length === 0 ? "" : ` ${hash("sha256", JSON.stringify(args))}`);
   const folder = resolve(tmpdir());
   const keepsData = settings.autopilot?.recoverAfterMs === Number.POSITIVE_INFINITY;
-  return { folder, key, program, fillingBytes: keepsData ? undefined : halfOfVolume(folder) };
+  return {
+    folder,
+    key: keyOf(first),
+    otherKeys: others.map(keyOf),
+    program,
+    fillingBytes: keepsData ? undefined : halfOfVolume(folder),
+  };
 }
 
 /** Whether the peers are local, and no recovery is asked for. A test that has failed expects an empty store in its next run. */
@@ -265,8 +278,9 @@ function checkNames(options: JoinOptions): void {
 
 function checkTypes(options: JoinOptions): void {
   if (options.zone !== undefined && typeof options.zone !== "string") reject("zone must be a string");
+  const isList = Array.isArray(options.secret);
   for (const name of ["dataDir", "secret", "host", "name", "clientHost"] as const) {
-    const value = options[name];
+    const value = name === "secret" && isList ? undefined : options[name];
     if (value !== undefined && (typeof value !== "string" || value === ""))
       reject(`${name} must be a string that is not empty`);
   }
@@ -288,8 +302,12 @@ function checkTypes(options: JoinOptions): void {
       `${name} must be an integer from ${least} to ${most}${mayBeInfinite ? " or Infinity" : ""}, not ${typeof value === "string" ? `the string ${JSON.stringify(value)}` : value}`,
     );
   }
-  if (options.secret !== undefined && options.secret.trim().length < secretLengthMin)
-    reject(`secret must have at least ${secretLengthMin} characters. Create one with: openssl rand -hex 32`);
+  const secrets: readonly unknown[] = [options.secret].flat();
+  const isShort = (one: unknown): boolean => typeof one !== "string" || one.trim().length < secretLengthMin;
+  if (options.secret !== undefined && (secrets.length === 0 || secrets.some(isShort)))
+    reject(
+      `${isList ? "each " : ""}secret must have at least ${secretLengthMin} characters. Create one with: openssl rand -hex 32`,
+    );
 }
 
 function checkObjects(options: JoinOptions): void {

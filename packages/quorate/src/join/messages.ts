@@ -14,6 +14,8 @@ export type Place = {
   readonly folder: string;
   /** Everything that two processes must have in common to be the same replica. It includes the secret. */
   readonly key: string;
+  /** The same for each further secret. */
+  readonly otherKeys?: readonly string[];
   /** The file name of the application's entry, and a hash of its arguments. */
   readonly program: string;
   /** Data above this size are themselves the cause if the disk is full. Absent if they are never given up for that. */

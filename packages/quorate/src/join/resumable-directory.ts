@@ -2,12 +2,13 @@
  * A temporary replica's directory that outlives its process, so that a restart in the same place continues as the same member.
  *
  * Its name is `quorate-replica-KEY-N`. KEY is a slow hash of the deployment and the place. N passes over what other users have created,
- * and over the directories of running replicas that differ only in their network namespace.
+ * and over the directories of running replicas that differ only in their network namespace. KEY covers the secret, so a replica with several
+ * secrets looks under each, and renames its directory for the first.
  */
 
 import { pbkdf2Sync } from "node:crypto";
 import * as fs from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { DataDirectory, DataPaths, NodeDisk } from "@quorate/storage";
 import type { JoinErrorCode } from "./join-error.ts";
 import type { Place } from "./messages.ts";
@@ -52,6 +53,7 @@ export class ResumableDirectory {
   hasLeftCopy = false;
   private readonly place: Place;
   private readonly prefix: string;
+  private readonly otherPrefixes: readonly string[];
   private readonly network = networkNamespace();
   private readonly foreign = new Set<string>();
   private record: OwnerRecord | null = null;
@@ -60,7 +62,8 @@ export class ResumableDirectory {
 
   constructor(place: Place) {
     this.place = place;
-    this.prefix = `${resumablePrefix}${pbkdf2Sync(place.key, resumablePrefix, hashRounds, 16, "sha256").toString("hex", 0, 8)}-`;
+    this.prefix = prefixOf(place.key);
+    this.otherPrefixes = (place.otherKeys ?? []).map(prefixOf);
   }
 
   get isOwned(): boolean {
@@ -71,10 +74,15 @@ export class ResumableDirectory {
   choose(): string {
     const { folder } = this.place;
     const isUsable = (path: string): boolean => !this.foreign.has(path) && isPrivate(path);
-    const existing = namesIn(folder)
-      .filter((name) => name.startsWith(this.prefix))
+    const hasLog = (dataDir: string): number =>
+      Number(fs.existsSync(new DataPaths({ dataDir }).identityFile));
+    const names = namesIn(folder);
+    // A start with the wrong secret leaves a directory without data.
+    const existing = [this.prefix, ...this.otherPrefixes]
+      .flatMap((prefix) => names.filter((name) => name.startsWith(prefix)))
       .map((name) => join(folder, name))
-      .filter(isUsable);
+      .filter(isUsable)
+      .sort((one, other) => hasLog(other) - hasLog(one));
     let chosen = existing.find((path) => readRecord(path)?.network === this.network) ?? existing[0];
     for (let number = 0; chosen === undefined; number++) {
       const path = join(folder, this.prefix + number);
@@ -88,6 +96,16 @@ export class ResumableDirectory {
     }
     this.path = chosen;
     return chosen;
+  }
+
+  /** Where the chosen directory must move to be found with the first secret alone; null if it is there. */
+  pathForFirstSecret(): string | null {
+    if (basename(this.path).startsWith(this.prefix)) return null;
+    const { folder } = this.place;
+    const names = namesIn(folder);
+    let number = 0;
+    while (names.includes(this.prefix + number)) number++;
+    return join(folder, this.prefix + number);
   }
 
   /** Call while another process owns the directory. If that is a separate replica, the directory is not chosen again. */
@@ -210,6 +228,10 @@ export function isPrivate(path: string): boolean {
 export function markAsLeft(closedDir: string): void {
   for (const name of namesIn(closedDir)) removeTree(join(closedDir, name));
   fs.writeFileSync(join(closedDir, leftName), "", { mode: 0o600 });
+}
+
+function prefixOf(key: string): string {
+  return `${resumablePrefix}${pbkdf2Sync(key, resumablePrefix, hashRounds, 16, "sha256").toString("hex", 0, 8)}-`;
 }
 
 /** The space that a directory's files take; 0 if it cannot be read. */

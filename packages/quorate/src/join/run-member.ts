@@ -119,11 +119,15 @@ async function tryToOwn(): Promise<boolean> {
   // Its owner may remove the directory meanwhile.
   const isSame = (): boolean => isPrivate(directory.dataDir) && inode() === chosen;
   try {
-    return (await directory.tryToOwn()) && isSame();
+    if (!((await directory.tryToOwn()) && isSame())) return false;
+    const path = resumable.pathForFirstSecret();
+    if (path === null) return true;
+    await directory.moveAway(path);
   } catch (error) {
     if (isSame()) throw error;
     return false;
   }
+  return tryToOwn();
 }
 
 /** Uses the owner's member until one of the two processes stops. Resolves to whether the owner has responded. */

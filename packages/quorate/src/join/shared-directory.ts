@@ -95,14 +95,15 @@ export class SharedDirectory {
   }
 
   /** Renames a temporary directory under its lock, and releases it. Resolves to the new path. */
-  async moveAway(): Promise<string> {
-    const closedDir = join(dirname(this.dataDir), closedPrefix + randomBytes(6).toString("hex"));
+  async moveAway(
+    path = join(dirname(this.dataDir), closedPrefix + randomBytes(6).toString("hex")),
+  ): Promise<string> {
     this.closeSocket();
     // Windows cannot rename a directory that has open files.
     if (process.platform === "win32") await this.release();
-    fs.renameSync(this.dataDir, closedDir);
+    fs.renameSync(this.dataDir, path);
     await this.release();
-    return closedDir;
+    return path;
   }
 
   /** The address of the socket. */

@@ -2,6 +2,7 @@
  * How members authenticate each other and encrypt their links: with certificates, or with a shared secret. Both use TLS 1.3.
  */
 
+import type { Socket } from "node:net";
 import type {
   ConnectionOptions,
   TlsOptions as NodeTlsOptions,
@@ -10,15 +11,20 @@ import type {
 } from "node:tls";
 import type { CertificateRejection } from "./certificate-rejection.ts";
 
+/** `onError` takes the error of the connection. */
+export type DialOptions = ConnectionOptions & { readonly onError?: (error: Error) => void };
+
 export type LinkSecurity = {
   /** The options of the listening socket. */
   readonly acceptOptions: NodeTlsOptions;
-  /** The options for dialing a host. Null stands for any member, whatever host its certificate names. */
-  dialOptions(host: string | null): ConnectionOptions;
+  /** How many credentials a dialer can try, one per connection. Default 1. */
+  readonly credentialCount?: number;
+  /** The options for dialing a host at `address`. Null stands for any member, whatever host its certificate names. */
+  dialOptions(host: string | null, address: string): DialOptions;
   /** Sets the listener that is called when the credentials are replaced. */
   onSwap(listener: (options: SecureContextOptions) => void): void;
-  /** Resolves when the credentials are current. Await it before a handshake. Never rejects. */
-  look(): Promise<void>;
+  /** Resolves when the credentials are current. Await it before a handshake, with the socket if that was accepted. Never rejects. */
+  look(accepted?: Socket): Promise<void>;
   /** Why a peer that has connected is rejected; null if it is accepted. */
   checkClientCertificate(socket: TLSSocket): CertificateRejection | null;
   /** Why a peer that was dialed is rejected; null if it is accepted. */

@@ -12,8 +12,8 @@ import { TlsIdentity, type TlsOptions } from "./tls-identity.ts";
 type SecurityOptions = {
   /** Certificates. Without them or a secret, links are plain TCP. */
   readonly tls?: TlsOptions | null;
-  /** A random text of at least 16 characters that all members know, in place of certificates. */
-  readonly secret?: string | null;
+  /** A random text of at least 16 characters that all members know, in place of certificates. Of several, any is accepted. */
+  readonly secret?: string | readonly string[] | null;
 };
 
 /** Null for plain TCP. @throws TransportError `config` */

@@ -5,7 +5,7 @@
 import type { Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import type { NodeId } from "@quorate/raft";
-import { parseAddress } from "../address.ts";
+import { formatAddress, parseAddress } from "../address.ts";
 import type { LinkSecurity } from "../certificates/link-security.ts";
 import type { DisconnectCause } from "../event.ts";
 import { connectOptions, type Destination, type Sockets } from "../sockets.ts";
@@ -194,10 +194,11 @@ export function openSocket(
   host: string | null = to.host,
 ): Socket {
   if (tls === null) return sockets.connect(to, onReady);
+  const { onError = () => {}, ...credentials } = tls.dialOptions(host, formatAddress(to.host, to.port));
   // The peer is verified below, where the error can be more specific.
   const options = {
     ...connectOptions(to),
-    ...tls.dialOptions(host),
+    ...credentials,
     minVersion: "TLSv1.3",
     rejectUnauthorized: false,
   } as const;
@@ -206,5 +207,6 @@ export function openSocket(
     if (refusal === null) onReady();
     else socket.destroy(new Error(refusal));
   });
+  socket.once("error", onError);
   return socket;
 }

@@ -139,7 +139,7 @@ export class Acceptor {
       stranger.listen(socket);
       return;
     }
-    void tls.look().then(() => {
+    void tls.look(socket).then(() => {
       if (!socket.destroyed) this.beginTls(socket);
     });
   }

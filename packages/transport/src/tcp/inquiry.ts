@@ -8,6 +8,7 @@ import { type Clock, errorMessage, type WallClock } from "@quorate/foundation";
 import { parseAddress } from "../address.ts";
 import type { LinkSecurity } from "../certificates/link-security.ts";
 import { loadSecurity } from "../certificates/load-security.ts";
+import { isKeyRejected } from "../certificates/shared-secret.ts";
 import type { TlsOptions } from "../certificates/tls-identity.ts";
 import { type RefusalCauseName, refusalCauseName } from "../connections/admission.ts";
 import { openSocket } from "../connections/dial.ts";
@@ -35,7 +36,7 @@ export type InquirerOptions = {
   /** Null for plain TCP. Members that use TLS require the same kind of certificate as from another member. */
   readonly tls: TlsOptions | null;
   /** The members' shared secret, if they use one. */
-  readonly secret?: string | null;
+  readonly secret?: string | readonly string[] | null;
   /** Accepts any member's certificate, for addresses from DNS, which certificates rarely name. Default false. */
   readonly anyHost?: boolean;
   readonly clock: Clock;
@@ -114,6 +115,7 @@ export class Inquirer {
     bytes: Uint8Array,
     timeoutMs: number,
     keep?: (socket: Socket) => void,
+    attemptsLeft = this.tls?.credentialCount ?? 1,
   ): Promise<InquiryResponse> {
     const { clusterId, clock, sockets = nodeSockets, anyHost = false } = this.options;
     const question = encodeHandshake({ kind, clusterId, versions: protocolVersions, bytes });
@@ -122,6 +124,7 @@ export class Inquirer {
     const socket = openSocket(sockets, to, this.tls, () => socket.write(question), anyHost ? null : to.host);
     let isConnected = false;
     let hasHeard = false;
+    let mayRetry = false;
     const fail = (text: string, contact: "stalled" | "rejected", code = ""): void =>
       resolve({
         ...{ ok: false, cause: null, text, ...(isConnected && { contact }) },
@@ -131,9 +134,10 @@ export class Inquirer {
     for (const event of ["secureConnect", "data"]) socket.once(event, () => (hasHeard = true));
     const cancel = clock.setTimer(() => fail(`no response within ${timeoutMs} ms`, "stalled"), timeoutMs);
     socket.on("connect", () => (isConnected = true));
-    socket.on("error", (error: NodeJS.ErrnoException) =>
-      fail(this.tls?.explain(error) ?? error.message, "rejected", error.code),
-    );
+    socket.on("error", (error: NodeJS.ErrnoException) => {
+      mayRetry = attemptsLeft > 1 && isKeyRejected(error);
+      fail(this.tls?.explain(error) ?? error.message, "rejected", error.code);
+    });
     socket.on("close", () => fail("the connection was closed without a response", "rejected", "ECONNRESET"));
     listen(socket, (response) =>
       response.ok || response.cause !== null ? resolve(response) : fail(response.text, "rejected"),
@@ -142,7 +146,7 @@ export class Inquirer {
     cancel();
     if (response.ok && keep !== undefined) keep(socket);
     else socket.destroy();
-    return response;
+    return mayRetry ? this.exchange(kind, address, bytes, timeoutMs, keep, attemptsLeft - 1) : response;
   }
 
   /** Stops watching the certificate files. */

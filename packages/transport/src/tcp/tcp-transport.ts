@@ -53,8 +53,8 @@ export type TcpTransportOptions = {
   readonly sockets?: Sockets;
   /** Null for plain TCP. */
   readonly tls?: TlsOptions | null;
-  /** A random text of at least 16 characters that all members know. It authenticates and encrypts links in place of `tls`. */
-  readonly secret?: string | null;
+  /** A random text of at least 16 characters that all members know. It authenticates and encrypts links in place of `tls`. Of several, any is accepted. */
+  readonly secret?: string | readonly string[] | null;
   /** Whether a known peer is dialed at the addresses in its latest hello. Use it only if peers are authenticated. Default false. */
   readonly followsMoves?: boolean;
   /** Decides on a hello from an unknown ID, or from a known one at new addresses. Default: all are admitted. @internal */

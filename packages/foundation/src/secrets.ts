@@ -1,0 +1,39 @@
+/**
+ * Reads secrets from a text, which may be the contents of a file: one per line, with comments.
+ */
+
+export const secretLengthMin = 16;
+
+/** The trimmed lines of a text, without empty ones and certain comments. */
+export function secretLinesOf(text: string): readonly string[] {
+  return text
+    .split(/[\r\n]+/)
+    .map((line) => line.trim())
+    .filter((line) => line !== "" && !isSecretComment(line));
+}
+
+/** A random secret may begin with `#` too, so only a space makes it certain. */
+export function isSecretComment(text: string): boolean {
+  return /^#+$|^#.*[ \t]/.test(text);
+}
+
+/** Whether lines are the parts of one secret. A key in PEM form begins with a fixed line, and wrapped Base64 may end with a short one. */
+export function isWrappedSecret(lines: readonly string[]): boolean {
+  return lines.length > 1 && lines.some((line) => line.startsWith("-----") || line.length < secretLengthMin);
+}
+
+/**
+ * The secrets that members accept from each other, the preferred one first. Each item of an array is one secret.
+ *
+ * Release 0.4 took every text as one secret. So a text is a list only if it has a line of hexadecimal digits, as from `openssl rand
+ * -hex 32`, which prose and Base64 do not. The whole text then stays valid too.
+ */
+export function readClusterSecrets(given: string | readonly string[]): readonly string[] {
+  if (typeof given !== "string") return given;
+  const lines = secretLinesOf(given).filter((line) => !line.startsWith("#"));
+  const isList =
+    /[\r\n]/.test(given.trim()) &&
+    !isWrappedSecret(lines) &&
+    lines.some((line) => /^[\da-f]{32,}$/i.test(line));
+  return isList ? [...new Set([...lines, given])] : [given];
+}
