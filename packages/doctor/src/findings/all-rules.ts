@@ -67,5 +67,24 @@ const rules: readonly Rule[] = [
 export function findProblems(history: History): readonly LogFinding[] {
   const found: LogFinding[] = [];
   for (const rule of rules) found.push(...rule(history, found).filter((finding) => finding !== null));
-  return found;
+  return withLaterStallsBehindLinks(found);
+}
+
+/** A broken link is dated from the last contact, which may be this much earlier than the stall that has broken it. */
+const lastContactMs = 1000;
+
+/** The first finding is read as the cause, and a stall cannot have broken a link before it began. */
+function withLaterStallsBehindLinks(found: readonly LogFinding[]): readonly LogFinding[] {
+  const placeOf = (finding: LogFinding, at: number): number => {
+    if (finding.rule !== "held-up") return at;
+    const link = found.findLastIndex(
+      ({ rule, fromMs }) =>
+        (rule === "cut-off" || rule === "one-way-link") && fromMs + lastContactMs < finding.fromMs,
+    );
+    return Math.max(at, link + 0.5);
+  };
+  return found
+    .map((finding, at) => ({ finding, place: placeOf(finding, at) }))
+    .sort((one, other) => one.place - other.place)
+    .map(({ finding }) => finding);
 }

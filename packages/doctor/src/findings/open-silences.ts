@@ -95,6 +95,12 @@ export function isConfirmed(history: History, silence: Silence): boolean {
   );
 }
 
+/** Whether the silent member was stalled when a silence began. The pauses of etcd are inferred, and have no exact start. */
+export function beganInPause(history: History, silence: Silence): boolean {
+  const toMs = history.product === "etcd" ? silence.toMs : silence.fromMs;
+  return history.isPaused(silence.silent, { fromMs: lastContactOf(silence), toMs });
+}
+
 function isOrdinary(history: History, silence: Silence): boolean {
   const { hearer, silent, fromMs, toMs, end } = silence;
   const isShort = lengthOf(silence) <= reconnectMs;
@@ -105,5 +111,9 @@ function isOrdinary(history: History, silence: Silence): boolean {
   if (end === "interrupted" && isShort && toMs >= history.shutdownMs) return true;
   const onset = { fromMs: lastContactOf(silence), toMs: Math.min(toMs, fromMs + beforeExitMs) };
   if (isShort && history.isPaused(hearer, { fromMs: onset.fromMs - afterPauseMs, toMs: fromMs })) return true;
-  return history.isAway(silent, onset) && history.isAway(silent, around(toMs, reconnectMs, 0));
+  // A stall during a silence is not its cause.
+  const awayFromMs = history.awayIn(silent, onset)?.fromMs;
+  if (awayFromMs === undefined) return false;
+  if (history.isPaused(silent, around(awayFromMs)) && !beganInPause(history, silence)) return false;
+  return history.isAway(silent, around(toMs, reconnectMs, 0));
 }

@@ -10,6 +10,7 @@ import type { Silence } from "../history/silences.ts";
 import { around, firstIn, groupsWithin, lengthOf, SpanSet } from "../history/spans.ts";
 import { hasWarningsOnly } from "../history/warnings-only.ts";
 import { clientOf, replaceMember } from "../problems/remedies.ts";
+import { beganInPause, unexplainedSilences } from "./open-silences.ts";
 import { Explained, strangersIn } from "./rule.ts";
 
 /** Members that keep exiting while they start, without logging an error. */
@@ -209,17 +210,21 @@ const stallsMin = 3;
 
 /** Processes that stalled. */
 export function stalledMember(history: History): readonly (LogFinding | null)[] {
+  // A silence that outlasts a stall by far belongs to another finding. Those of etcd may lack the line that ends them.
+  const unexplained = new Set(history.product === "etcd" ? [] : unexplainedSilences(history));
   return Array.from(
     Map.groupBy(history.pauses, ({ member }) => member),
     ([name, pauses]) => {
       const reports = pauses.map(({ event }) => event);
       const isReported = reports.some(({ kind }) => kind === "held-up");
-      const silences = history.silencesAbout(name).filter((silence) => history.isPaused(name, silence));
+      const silences = history
+        .silencesAbout(name)
+        .filter((silence) => beganInPause(history, silence) && !unexplained.has(silence));
       const times = isReported ? countOf(reports) : pauses.length;
       const hadEffect =
         silences.length > 0 ||
         history.leaderChanges.some(
-          ({ previous, event }) => previous === name && history.isPaused(name, around(event.atMs, 1000)),
+          ({ previous, event }) => previous === name && history.isPaused(name, around(event.atMs, 1000, 0)),
         );
       if (!hadEffect && times < stallsMin && maxOf(pauses, lengthOf) < longStallMs) return null;
       return makeFinding("held-up", {
