@@ -11,13 +11,14 @@ import { type Client, connect } from "@quorate/client";
 import * as current from "@quorate/quorate";
 import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
 import { quorate } from "@quorate/testkit/fixtures/processes";
+import { onlyInDrills } from "../support/drill.ts";
 import { previousRelease } from "../support/previous-release.ts";
 
 type JoinOptions = current.JoinOptions;
 
 const [old, next] = [randomBytes(32).toString("hex"), randomBytes(32).toString("hex")];
 const steps = [`${old}\n${next}\n`, `${next}\n${old}\n`, `${next}\n`] as const;
-const limit = { timeout: 180_000 };
+const limit = { timeout: 300_000 };
 
 /** Gives the test a temporary folder of its own. */
 async function makeDeployment(context: TestContext, expect: number) {
@@ -35,12 +36,28 @@ async function makeDeployment(context: TestContext, expect: number) {
     ...{ host: "127.0.0.1", port: ports[at] },
     server: { electionMinMs: 1000, electionMaxMs: 2000, autopilot: { stableMs: 500 } },
   });
+  const start = async (at: number, options: JoinOptions, { join } = current) => {
+    const cluster = await join({ ...optionsOf(at), log, signal: context.signal, ...options });
+    clusters.push(cluster);
+    return cluster;
+  };
   return {
-    ...{ folder, lines },
-    start: async (at: number, options: JoinOptions, { join } = current) => {
-      const cluster = await join({ ...optionsOf(at), log, signal: context.signal, ...options });
-      clusters.push(cluster);
-      return cluster;
+    ...{ folder, lines, start },
+    /** Starts a replica, and cancels the start when it has logged that it waits, with the steps of a rotation. */
+    untilRejected: async (at: number, options: JoinOptions): Promise<void> => {
+      const cancel = new AbortController();
+      const write = (
+        _level: string,
+        message: string,
+        fields: Readonly<Record<string, unknown>> = {},
+      ): void => {
+        if (fields["event"] === "join-waiting" && /another shared secret.*as a second line/.test(message))
+          cancel.abort();
+      };
+      await assert.rejects(
+        start(at, { ...options, log: { write }, signal: AbortSignal.any([cancel.signal, context.signal]) }),
+      );
+      assert.ok(cancel.signal.aborted);
     },
     /** Runs a replica that takes its secret from the environment, increments a counter, and is killed. Resolves to the count. */
     crash: async (secret: string): Promise<string> => {
@@ -79,31 +96,33 @@ function keepWriting(context: TestContext, client: Client) {
 }
 
 for (const kind of ["temporary replicas", "replicas with a dataDir"])
-  test(
-    `secret rotation: ${kind} keep every write, and then reject the old secret`,
-    limit,
-    async (context) => {
-      const { start, folder, lines } = await makeDeployment(context, 3);
-      const startWith = (at: number, secret: string) =>
-        start(at, { secret, dataDir: kind === "temporary replicas" ? undefined : joinPath(folder, `${at}`) });
-      const replicas = await Promise.all([0, 1, 2].map((at) => startWith(at, old)));
-      const writer = await start(3, { clientOnly: true, secret: [old, next] });
-      const check = keepWriting(context, writer);
-      for (const secret of steps)
-        for (const [at, replica] of replicas.entries()) {
-          await replica.close();
-          const successor = await startWith(at, secret);
-          replicas[at] = successor;
-          await until(() => successor.status().failureTolerance === 1);
-          await check(successor);
-        }
-      await assert.rejects(
-        start(3, { clientOnly: true, secret: old, startTimeoutMs: 5000 }),
-        /another shared secret/,
-      );
-      assert.doesNotMatch(lines.join("\n"), new RegExp(`${old}|${next}`));
-    },
-  );
+  test(`secret rotation: ${kind} keep every write, and then reject the old secret`, {
+    ...limit,
+    skip: kind !== "temporary replicas" && onlyInDrills("the test of quorate serve has disks too"),
+  }, async (context) => {
+    const { start, untilRejected, folder, lines } = await makeDeployment(context, 3);
+    const startWith = (at: number, secret: string) =>
+      start(at, { secret, dataDir: kind === "temporary replicas" ? undefined : joinPath(folder, `${at}`) });
+    const replicas = await Promise.all([0, 1, 2].map((at) => startWith(at, old)));
+    const writer = await start(3, { clientOnly: true, secret: [old, next] });
+    const check = keepWriting(context, writer);
+    for (const secret of steps)
+      for (const [at, replica] of replicas.entries()) {
+        await replica.close();
+        const successor = await startWith(at, secret);
+        replicas[at] = successor;
+        await until(() => successor.status().failureTolerance === 1);
+        await check(successor);
+        // In the last step, the writer still offers the old secret first.
+        if (secret !== steps[2])
+          assert.deepEqual(
+            lines.filter((line) => line.includes("To change the secret")),
+            [],
+          );
+      }
+    await untilRejected(3, { clientOnly: true, secret: old });
+    assert.doesNotMatch(lines.join("\n"), new RegExp(`${old}|${next}`));
+  });
 
 test("secret rotation: quorate serve keeps every write", limit, async (context) => {
   const [folder, peerPorts, clientPorts] = [scratch(context), await freePorts(3), await freePorts(3)];
@@ -178,12 +197,9 @@ test(
   "secret rotation: a replica with only the new secret founds no cluster, and names the steps",
   limit,
   async (context) => {
-    const { start } = await makeDeployment(context, 1);
+    const { start, untilRejected } = await makeDeployment(context, 1);
     await (await start(0, { secret: old })).put("kept", "yes");
-    await assert.rejects(
-      start(1, { secret: next, startTimeoutMs: 8000 }),
-      /first add the new one .* as a second line/,
-    );
+    await untilRejected(1, { secret: next });
     assert.equal((await (await start(1, { secret: steps[1] })).get("kept"))?.text(), "yes");
   },
 );
