@@ -155,7 +155,7 @@ export const schema = [
         name: "peer-secret-file",
         kind: "path",
         feeds: "peerSecret",
-        help: "file with a random secret of at least 16 characters that all members share; it authenticates and encrypts peer traffic in place of certificates; to rotate it, list several, one per line",
+        help: "file with a random secret of at least 16 characters that all members share; it authenticates and encrypts peer traffic in place of certificates",
       },
       {
         name: "leader-priority",
