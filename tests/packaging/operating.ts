@@ -43,10 +43,10 @@ await cluster.close();
 
 /** Registers the test. `install` puts the package into a project. */
 export function describeOperating(
-  { project, env: userEnv, freePorts }: PackageTestContext,
+  { project, env: userEnv, freePorts, isShort }: PackageTestContext,
   install: (folder: string) => Promise<void>,
 ): void {
-  const skip = !isInstalled("openssl") && "needs openssl";
+  const skip = isShort || (!isInstalled("openssl") && "needs openssl");
   test("the guide to operating join() works as written", { timeout: 300_000, skip }, async (context) => {
     const cwd = project("operating", { "app.js": app });
     await install(cwd);
