@@ -204,6 +204,18 @@ describe("a service that is registered from its member's host", () => {
   });
 });
 
+describe("service maintenance", () => {
+  it("gets 404 if the member that checks the instance has removed it", async () => {
+    const hosts = await Hosts.started();
+    await hosts.register(1, hostA, { Address: hostA });
+    hosts.registry.cutOneWay(2, 3);
+    hosts.member(2).node.deregister("default", "w", "client", "a client");
+    await hosts.wait(100);
+    assert.equal(await hosts.offered(3), "10.0.0.1:80");
+    assert.equal(await hosts.put(3, hostA, "service/maintenance/w?enable=true"), 404);
+  });
+});
+
 describe("node maintenance", () => {
   it("hides the node's own services, and no floating one that moved from or to it", async () => {
     const hosts = await Hosts.started();

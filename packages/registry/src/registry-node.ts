@@ -202,6 +202,9 @@ export class RegistryNode {
       links,
       clock,
       timing,
+      otherChecker: (key) => this.ownership.otherChecker(key),
+      isChange: (beat) => this.changesStatus(beat),
+      pull: (member, keys) => this.pull(member, keys),
       take: (beat) => this.healthChecker.beat(beat),
       adopt: (key) => this.ownership.adopt(key),
       onSilence: (owner, error) => this.gossip.noteSilence(owner, error),
@@ -337,28 +340,32 @@ export class RegistryNode {
    */
   async report(beats: readonly Beat[]): Promise<readonly BeatVerdict[]> {
     const atMs = this.awake.now;
-    const changing = new Set(
-      beats.filter((beat) => changesStatus(beat, this.recordStore.instance(beat.key))),
-    );
-    const verdicts = await this.beats.report(beats, (key) => this.ownership.ownerOf(key));
+    const changing = new Set<Beat>();
+    const verdicts = await this.beats.report(beats, (beat) => {
+      if (this.changesStatus(beat)) changing.add(beat);
+      return this.ownership.ownerOf(beat.key);
+    });
     for (const [place, beat] of beats.entries()) {
       const instance = verdicts[place] === "taken" ? this.recordStore.instance(beat.key) : null;
       if (instance !== null) this.recentReports.note(beat.key, beat.fence ?? instance.fence, beat, atMs);
     }
     if (changing.size === 0) return verdicts;
     const changed = beats.filter((beat, place) => changing.has(beat) && verdicts[place] === "taken");
-    await Promise.allSettled(changed.map(({ key }) => this.commitStatus(key)));
+    await Promise.allSettled(changed.map(({ key }) => this.commits.commit(key)));
     return verdicts;
   }
 
-  private async commitStatus(key: string): Promise<void> {
-    const checker = this.ownership.otherChecker(key);
-    if (checker !== null && !this.liveness.isLost(checker)) await this.pull(checker, key);
-    await this.commits.commit(key);
+  private changesStatus(beat: Beat): boolean {
+    const isChanged = ({ id, probe, status }: Check): boolean =>
+      probe.kind === "ttl" && id === (beat.check ?? id) && status !== beat.status;
+    return this.recordStore.instance(beat.key)?.checks.some(isChanged) === true;
   }
 
-  private async pull(peer: NodeId, key: string): Promise<void> {
-    for (const record of await this.gossip.fetch(peer, [key])) this.recordStore.receive(record, peer);
+  private async pull(peer: NodeId, keys: readonly string[]): Promise<void> {
+    for (let at = 0; at < keys.length; at += recordsPerMessageMax) {
+      const records = await this.gossip.fetch(peer, keys.slice(at, at + recordsPerMessageMax));
+      for (const record of records) this.recordStore.receive(record, peer);
+    }
   }
 
   /** The connection of an instance's client broke: the instance is probed now. */
@@ -534,7 +541,7 @@ export class RegistryNode {
         await this.seams.catchUp?.();
         return encodeMessage({});
       case "beats":
-        return encodeMessage({ verdicts: question.beats.map((beat) => this.healthChecker.beat(beat)) });
+        return encodeMessage({ verdicts: this.beats.answer(question.beats) });
       case "order":
         return encodeMessage({ isKnown: this.obey(question.key, question.order) });
       case "release":
@@ -639,7 +646,7 @@ export class RegistryNode {
         await this.seams.links.request(checker, question, this.timing.requestTimeoutMs),
       );
       if (!answer.flag("isKnown")) return false;
-      await this.pull(checker, key);
+      await this.pull(checker, [key]);
       return true;
     } catch (error) {
       this.gossip.noteSilence(checker, error);
@@ -699,12 +706,6 @@ const recheckMs = 1000;
 const lostFollowerMs = 15_000;
 /** Twice the longest pause between a client's attempts to connect. */
 const reconnectMs = 4000;
-
-function changesStatus(beat: Beat, instance: Instance | null): boolean {
-  const isChanged = ({ id, probe, status }: Check): boolean =>
-    probe.kind === "ttl" && id === (beat.check ?? id) && status !== beat.status;
-  return instance?.checks.some(isChanged) === true;
-}
 
 function isMeant(instance: Instance | null, { fence }: Order): instance is Instance {
   return instance !== null && instance.fence === (fence ?? instance.fence);

@@ -135,10 +135,7 @@ export class Registrar {
   find(id: string, caller: RegistryCaller): Instance {
     const instance = this.identities.service(id, caller.address);
     if (instance !== null) return instance;
-    throw new ConsulError(
-      404,
-      `Unknown service ID ${JSON.stringify(id)}. Ensure that the service ID is passed, not the service name.`,
-    );
+    throw unknownService(id);
   }
 
   /** Takes the state that a client reports of a check. @throws ConsulError 404: it is registered no more, or never was */
@@ -188,11 +185,9 @@ export class Registrar {
     const ofNode = isTakenOver(instance)
       ? null
       : (nodes.record(nodes.of(instance).Node)?.maintenance ?? null);
-    await this.maintain(
-      instance,
-      reason ?? (ofNode === null ? null : nodeMaintenancePrefix + ofNode),
-      caller,
-    );
+    const marked = reason ?? (ofNode === null ? null : nodeMaintenancePrefix + ofNode);
+    // The member that checks the instance may know that it is gone.
+    if (!(await this.maintain(instance, marked, caller))) throw unknownService(id);
   }
 
   /** The same for this node. Its services are marked too, because the registry's other clients know no nodes. */
@@ -387,14 +382,21 @@ export class Registrar {
     }
   }
 
-  private async maintain(instance: Instance, reason: string | null, caller: RegistryCaller): Promise<void> {
-    await this.api.setMaintenance(instance.namespace, instance.id, reason, permitted(instance, caller));
+  private maintain(instance: Instance, reason: string | null, caller: RegistryCaller): Promise<boolean> {
+    return this.api.setMaintenance(instance.namespace, instance.id, reason, permitted(instance, caller));
   }
 
   private async remove(instance: Instance, caller: RegistryCaller): Promise<void> {
     const { namespace, id } = instance;
     await this.api.deregister(namespace, id, { by: byConsul(caller) }, permitted(instance, caller));
   }
+}
+
+function unknownService(id: string): ConsulError {
+  return new ConsulError(
+    404,
+    `Unknown service ID ${JSON.stringify(id)}. Ensure that the service ID is passed, not the service name.`,
+  );
 }
 
 /** Whether a member connects to the instance for this check. */

@@ -149,7 +149,7 @@ export class HealthChecker {
     this.protector.tick(changedServices);
   }
 
-  /** Applies a heartbeat for an instance that this member checks. */
+  /** Applies a heartbeat for an instance that this member checks, or whose checker cannot be reached. */
   beat(beat: Beat): BeatVerdict {
     const { recordStore, awake } = this.deps;
     const record = recordStore.catalog.get(beat.key);
@@ -160,13 +160,38 @@ export class HealthChecker {
       beat.check === null ? probe.kind === "ttl" : id === beat.check && probe.kind === "ttl",
     );
     if (checks.length === 0 && beat.check !== null) return "unknown-check";
+    if (!this.states.has(beat.key)) {
+      this.writeStatus(record, checks, beat);
+      return "taken";
+    }
     this.heartbeats.noteHeartbeat(awake.now);
     for (const { id } of checks) {
       const output =
         beat.output ?? recordStore.instance(beat.key)?.checks.find((check) => check.id === id)?.output ?? "";
-      this.report(beat.key, id, { status: beat.status, output, isSilent: false });
+      this.report(beat.key, id, { status: beat.status, output, isSilent: false }, beat);
     }
+    // A repeated failure must win over a recovery that this member has not heard of yet.
+    const isRepeated = beat.fence === null && checks.length > 0 && recordStore.instance(beat.key) === record;
+    if (isRepeated && beat.status !== "passing" && record.stamps !== undefined)
+      recordStore.repeat(record, withStatusStamp(record, recordStore.nowUs(), true).stamps ?? record.stamps);
     return "taken";
+  }
+
+  /** Writes a new status of a host-bound instance that this member cannot adopt. Its own member gets it with the record. */
+  private writeStatus(instance: Instance, reported: readonly Check[], beat: Beat): void {
+    const { recordStore } = this.deps;
+    const { status, output, fence } = beat;
+    const changed = reported.filter((check) => check.isSilent || check.status !== status);
+    if (changed.length === 0) return;
+    const checks = instance.checks.map((check) =>
+      changed.includes(check)
+        ? { ...check, status, output: output ?? check.output, sinceMs: this.wallMs(), isSilent: false }
+        : check,
+    );
+    const protection = checks.some(({ isSilent }) => isSilent) ? instance.protection : null;
+    recordStore.write(
+      withStatusStamp({ ...instance, checks, protection }, recordStore.nowUs(), fence === null),
+    );
   }
 
   /** An instance that this member checks was registered: its TTLs start over. */
@@ -480,7 +505,7 @@ export class HealthChecker {
   // --- results
 
   /** Applies the result of a probe or a heartbeat. */
-  private report(key: string, id: string, result: ProbeResult): void {
+  private report(key: string, id: string, result: ProbeResult, beat: Beat | null = null): void {
     const { awake, recordStore } = this.deps;
     const state = this.states.get(key);
     const known = state?.checks.get(id);
@@ -506,7 +531,7 @@ export class HealthChecker {
     const checks = replaced(instance.checks, { ...check, status, output: result.output, sinceMs, isSilent });
     state.changedAtMs = nowMs;
     const changed = this.protector.judge(instance, { ...instance, checks }, result);
-    this.change(check.probe.kind === "ttl" ? withStatusStamp(changed, recordStore.nowUs()) : changed);
+    this.change(beat === null ? changed : withStatusStamp(changed, recordStore.nowUs(), beat.fence === null));
   }
 
   private noteOutput(

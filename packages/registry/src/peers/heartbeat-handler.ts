@@ -1,6 +1,6 @@
 /**
  * Routes heartbeats to the member that checks their instance. Most are handled locally; the rest are forwarded in one
- * batch per member.
+ * batch per member. If that member no longer checks an instance, the sender fetches its record and forwards again.
  */
 
 import type { Clock } from "@quorate/foundation";
@@ -13,7 +13,13 @@ export type HeartbeatHandlerDeps = {
   readonly links: RegistryLinks;
   readonly clock: Clock;
   readonly timing: { readonly gatherMs: number; readonly requestTimeoutMs: number };
-  /** Processes a heartbeat of an instance that this member owns. */
+  /** The member that checks an instance; null: this one does, or there is no such instance. */
+  readonly otherChecker: (key: string) => NodeId | null;
+  /** Whether a heartbeat would change a status in this member's record. */
+  readonly isChange: (beat: Beat) => boolean;
+  /** Merges another member's records of these instances. */
+  readonly pull: (member: NodeId, keys: readonly string[]) => Promise<void>;
+  /** Processes a heartbeat at this member. */
   readonly take: (beat: Beat) => BeatVerdict;
   /** Makes this member take over an instance whose owner does not respond. */
   readonly adopt: (key: string) => void;
@@ -21,9 +27,16 @@ export type HeartbeatHandlerDeps = {
   readonly onSilence: (owner: NodeId, error: unknown) => void;
 };
 
-type Waiting = { readonly beat: Beat; readonly settle: (verdict: BeatVerdict) => void };
+type Waiting = {
+  readonly beat: Beat;
+  /** Null: another member checks the instance, and this member has fetched the record that names it. */
+  readonly settle: (verdict: BeatVerdict | null) => void;
+};
 
-const verdicts = ["taken", "gone", "unknown-instance", "unknown-check"] as const;
+/** `moved`: the receiver does not check the instance. An earlier release reads that as `unknown-instance`. */
+const verdicts = ["taken", "gone", "unknown-instance", "unknown-check", "moved"] as const;
+/** How often a heartbeat is forwarded before this member processes it itself. */
+const forwardsMax = 3;
 
 /** Accepts heartbeats on behalf of all members. */
 export class HeartbeatHandler {
@@ -34,26 +47,37 @@ export class HeartbeatHandler {
     this.deps = deps;
   }
 
-  /** Processes heartbeats. `ownerOf` returns the member that checks an instance, or null for this one. */
-  report(beats: readonly Beat[], ownerOf: (key: string) => NodeId | null): Promise<readonly BeatVerdict[]> {
+  /** Processes heartbeats. `route` returns the member that checks the instance, or null for this one, before each attempt. */
+  report(beats: readonly Beat[], route: (beat: Beat) => NodeId | null): Promise<readonly BeatVerdict[]> {
     return Promise.all(
       beats.map(async (beat) => {
-        const owner = ownerOf(beat.key);
-        return owner === null ? this.deps.take(beat) : this.pass(owner, beat);
+        for (let forwards = 0; forwards < forwardsMax; forwards++) {
+          const owner = route(beat);
+          if (owner === null) return this.deps.take(beat);
+          const verdict = await this.pass(owner, beat);
+          if (verdict !== null) return verdict;
+        }
+        return this.takeHere(beat);
       }),
     );
+  }
+
+  /** Processes heartbeats that another member has forwarded. */
+  answer(beats: readonly Beat[]): readonly (typeof verdicts)[number][] {
+    const { otherChecker, take } = this.deps;
+    return beats.map((beat) => (otherChecker(beat.key) === null ? take(beat) : "moved"));
   }
 
   /** Processes the queued heartbeats locally, because they can no longer be forwarded. */
   stop(): void {
     for (const [owner, waiting] of this.queues) {
       this.queues.delete(owner);
-      this.takeHere(waiting);
+      for (const { beat, settle } of waiting) settle(this.takeHere(beat));
     }
   }
 
-  private pass(owner: NodeId, beat: Beat): Promise<BeatVerdict> {
-    const { promise, resolve } = Promise.withResolvers<BeatVerdict>();
+  private pass(owner: NodeId, beat: Beat): Promise<BeatVerdict | null> {
+    const { promise, resolve } = Promise.withResolvers<BeatVerdict | null>();
     const queue = this.queues.get(owner);
     if (queue === undefined) {
       this.queues.set(owner, [{ beat, settle: resolve }]);
@@ -67,25 +91,40 @@ export class HeartbeatHandler {
   private async send(owner: NodeId): Promise<void> {
     const waiting = this.queues.get(owner) ?? [];
     this.queues.delete(owner);
-    const { links, timing } = this.deps;
+    const { links, timing, isChange, otherChecker, pull } = this.deps;
     for (let at = 0; at < waiting.length; at += beatsPerMessageMax) {
-      const some = waiting.slice(at, at + beatsPerMessageMax);
+      let open = waiting.slice(at, at + beatsPerMessageMax);
       try {
-        const question = encodeMessage({ kind: "beats", beats: some.map(({ beat }) => beat) });
+        const question = encodeMessage({ kind: "beats", beats: open.map(({ beat }) => beat) });
         const answer = fieldsOf(await links.request(owner, question, timing.requestTimeoutMs));
-        const said = answer.list("verdicts", some.length, (value) => verdicts.find((word) => word === value));
-        for (const [place, { settle }] of some.entries()) settle(said[place] ?? "unknown-instance");
+        const said = answer.list("verdicts", open.length, (value) => verdicts.find((word) => word === value));
+        // The heartbeats of an instance stay together, so that a repeated one does not overtake a later one.
+        const moved = keysOf(open.filter((_, place) => said[place] === "moved"));
+        const changed = keysOf(open.filter(({ beat }, place) => said[place] === "taken" && isChange(beat)));
+        open = open.filter(({ beat: { key }, settle }, place) => {
+          const verdict = said[place] ?? "unknown-instance";
+          if (verdict === "moved" || (verdict === "taken" && changed.has(key))) return true;
+          settle(verdict);
+          return false;
+        });
+        await pull(owner, [...keysOf(open)]);
+        // An earlier release responds with `taken` also if it no longer checks the instance.
+        const dropped = keysOf(open.filter(({ beat }) => otherChecker(beat.key) !== owner && isChange(beat)));
+        for (const { beat, settle } of open)
+          settle(moved.has(beat.key) || dropped.has(beat.key) ? null : "taken");
       } catch (error) {
         this.deps.onSilence(owner, error);
-        this.takeHere(some);
+        for (const { beat, settle } of open) settle(this.takeHere(beat));
       }
     }
   }
 
-  private takeHere(waiting: readonly Waiting[]): void {
-    for (const { beat, settle } of waiting) {
-      this.deps.adopt(beat.key);
-      settle(this.deps.take(beat));
-    }
+  private takeHere(beat: Beat): BeatVerdict {
+    this.deps.adopt(beat.key);
+    return this.deps.take(beat);
   }
+}
+
+function keysOf(waiting: readonly Waiting[]): ReadonlySet<string> {
+  return new Set(waiting.map(({ beat }) => beat.key));
 }

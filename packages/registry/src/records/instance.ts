@@ -142,8 +142,10 @@ export type Stamps = {
   readonly drainUs?: number;
   /** The last drain that named no incarnation. */
   readonly idDrainUs?: number;
-  /** The last heartbeat that changed the status of a check. */
+  /** The last heartbeat that changed the status of a check, or that repeated a failure without naming an incarnation. */
   readonly statusUs?: number;
+  /** The last such heartbeat that named no incarnation. */
+  readonly idStatusUs?: number;
 };
 
 /** Why the removal of a silent instance is delayed. */

@@ -4,7 +4,7 @@
  * The order of records (version.ts) cannot promise that: a removal outranks every record of its incarnation, and a few changes of
  * health outrank a change of maintenance. That order is fixed, because members of release 0.2.0 use it. So records carry the
  * times of the explicit operations that they contain. A member at which the winner by order meets a record with a later operation
- * reissues that operation above the winner. A status that a client reports is kept in the same way within its incarnation,
+ * reissues that operation above the winner. A status that a client reports is kept in the same way,
  * but no heartbeat or health check ever revives anything.
  *
  * A time is above all times of the record that it follows. Wall clocks therefore decide only between operations of which neither
@@ -91,11 +91,12 @@ export function reissue(winner: RegistryRecord, loser: RegistryRecord): Registry
   return above(winner, loser, merged, stamps, winner.fence);
 }
 
-/** An instance whose client has just reported a new status, at `nowUs` microseconds since 1970. */
-export function withStatusStamp(instance: Instance, nowUs: number): Instance {
+/** An instance whose client has just reported a status, at `nowUs` microseconds since 1970. `isForId`: the report had no fence. */
+export function withStatusStamp(instance: Instance, nowUs: number, isForId: boolean): Instance {
   const { stamps } = instance;
   if (stamps === undefined) return instance;
-  return { ...instance, stamps: { ...stamps, statusUs: Math.max(nowUs, (stamps.statusUs ?? 0) + 1) } };
+  const statusUs = Math.max(nowUs, (stamps.statusUs ?? 0) + 1);
+  return { ...instance, stamps: { ...stamps, statusUs, ...(isForId ? { idStatusUs: statusUs } : null) } };
 }
 
 /** `instance` with the state of the TTL checks of `other`, the same incarnation, if its client reported a new status there later. */
@@ -110,11 +111,11 @@ function withLaterStatus(instance: Instance, other: Instance): Instance {
   return { ...instance, checks, protection: other.protection };
 }
 
-/** `record` with the later maintenance and drain of another incarnation, unless that one belongs to another host. */
+/** `record` with the later maintenance, drain and report of another incarnation, unless that one belongs to another host. */
 function withLaterOrders(record: RegistryRecord, other: RegistryRecord): RegistryRecord {
   return areOfDifferentHosts(record, other)
     ? record
-    : withLaterDrain(withLaterMaintenance(record, other), other);
+    : withLaterReport(withLaterDrain(withLaterMaintenance(record, other), other), other);
 }
 
 /** Maintenance is addressed to the ID: if it was set after `record` was registered, it also holds when `other` is another incarnation. */
@@ -135,7 +136,26 @@ function withLaterDrain(record: RegistryRecord, other: RegistryRecord): Registry
   return { ...record, isDraining: true, stamps: { ...stamps, drainUs: idDrainUs, idDrainUs } };
 }
 
-const stampNames = ["idUs", "contentUs", "maintenanceUs", "drainUs", "idDrainUs", "statusUs"] as const;
+/** The same for a reported status that named no incarnation. The silence of the other incarnation does not count. */
+function withLaterReport(record: RegistryRecord, other: RegistryRecord): RegistryRecord {
+  const { stamps } = record;
+  const { statusUs = 0, idStatusUs = 0 } = other.stamps ?? {};
+  if (record.kind === "removal" || other.kind === "removal" || stamps === undefined) return record;
+  if (idStatusUs < statusUs || idStatusUs <= Math.max(stamps.idUs, stamps.statusUs ?? 0)) return record;
+  const checks = other.checks.filter(({ isSilent }) => !isSilent);
+  const reported = withLaterStatus(record, { ...other, checks, protection: record.protection });
+  return { ...reported, stamps: { ...stamps, statusUs, idStatusUs } };
+}
+
+const stampNames = [
+  "idUs",
+  "contentUs",
+  "maintenanceUs",
+  "drainUs",
+  "idDrainUs",
+  "statusUs",
+  "idStatusUs",
+] as const;
 
 function joined(one: Stamps, other: Stamps): Stamps {
   const stamps: { -readonly [Name in keyof Stamps]: Stamps[Name] } = { ...one };

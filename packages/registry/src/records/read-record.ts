@@ -197,6 +197,7 @@ function readStamps(value: unknown, path: string): { readonly stamps: Stamps } {
       ...rare("drainUs"),
       ...rare("idDrainUs"),
       ...rare("statusUs"),
+      ...rare("idStatusUs"),
     },
   };
 }

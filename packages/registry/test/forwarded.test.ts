@@ -1,0 +1,124 @@
+/** A report that is acknowledged takes effect, also at a member that does not know which member checks the instance. */
+
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { lookedAt, RegistryCluster, reporting } from "@quorate/testkit/fixtures/registry-cluster";
+import { type Beat, type Health, hostMemberAttribute, keyOf, type Registration } from "../src/index.ts";
+
+const { checks: ttlChecks, ...described } = reporting("a", 600_000);
+const web = { ...described, checks: ttlChecks.map((check) => ({ ...check, removeAfterMs: null })) };
+const beat = (status: Health, fence: number | null = null): Beat => ({
+  key: keyOf(web),
+  fence,
+  check: "ttl",
+  status,
+  output: null,
+});
+
+async function registeredAt(member: number, registration: Registration = web): Promise<RegistryCluster> {
+  const cluster = new RegistryCluster(3);
+  cluster.node(member).register(registration);
+  await cluster.clock.advance(3000);
+  return cluster;
+}
+
+function report(cluster: RegistryCluster, at: number, reported: Beat): Promise<readonly string[]> {
+  return cluster.clock.run(cluster.node(at).report([reported]));
+}
+
+function statusAt(cluster: RegistryCluster, member: number): Health | undefined {
+  return cluster.node(member).instance("default", "a")?.checks[0]?.status;
+}
+
+async function statusesAfterHealing(cluster: RegistryCluster): Promise<string> {
+  cluster.heal();
+  await cluster.clock.advance(6000);
+  return [1, 2, 3].map((member) => statusAt(cluster, member)).join(" ");
+}
+
+describe("a report that is forwarded to the former checker", { timeout: 60_000 }, () => {
+  /** The instance has moved from member 1 to member 2, and member 3 has not heard of that. */
+  async function moved(): Promise<RegistryCluster> {
+    const cluster = await registeredAt(1);
+    cluster.cutOneWay(2, 3);
+    cluster.node(2).register(web);
+    await cluster.clock.advance(100);
+    cluster.heal();
+    assert.equal(cluster.node(3).instance("default", "a")?.owner, 1);
+    return cluster;
+  }
+
+  test("reaches the present one before it is acknowledged, and does not move the instance", async () => {
+    const cluster = await moved();
+    assert.deepEqual(await report(cluster, 3, beat("critical")), ["taken"]);
+    for (const member of [1, 2, 3]) assert.equal(statusAt(cluster, member), "critical");
+    assert.equal(cluster.node(3).instance("default", "a")?.owner, 2);
+  });
+
+  test("is forwarded again if that member, of an earlier release, responds as if it had applied it", async () => {
+    const cluster = await moved();
+    const request = cluster.request.bind(cluster);
+    cluster.request = async (...sent) =>
+      Buffer.from(
+        Buffer.from(await request(...sent))
+          .toString()
+          .replace('"moved"', '"taken"'),
+      );
+    assert.deepEqual(await report(cluster, 3, beat("critical")), ["taken"]);
+    assert.equal(statusAt(cluster, 2), "critical");
+  });
+
+  test("takes effect if the present one does not respond", async () => {
+    const cluster = await moved();
+    cluster.isolate(2);
+    assert.deepEqual(await report(cluster, 3, beat("critical")), ["taken"]);
+    assert.equal(await statusesAfterHealing(cluster), "critical critical critical");
+  });
+});
+
+describe("a report at a member that cannot reach the checker", { timeout: 60_000 }, () => {
+  for (const apartMs of [0, 6000]) {
+    test(`takes effect for a host-bound instance with a probe (after ${apartMs} ms)`, async () => {
+      const checks = [...web.checks, ...lookedAt("a").checks];
+      const cluster = await registeredAt(1, { ...web, checks, attributes: { [hostMemberAttribute]: "1" } });
+      cluster.isolate(1);
+      await cluster.clock.advance(apartMs);
+      assert.deepEqual(await report(cluster, 2, beat("critical")), ["taken"]);
+      assert.equal(statusAt(cluster, 3), "critical");
+      assert.equal(await statusesAfterHealing(cluster), "critical critical critical");
+    });
+  }
+});
+
+describe("a failure that is reported to a checker that has been replaced", { timeout: 60_000 }, () => {
+  test("applies to the new incarnation, unless it has the old one's fence", async () => {
+    for (const isFenced of [false, true]) {
+      const cluster = await registeredAt(3);
+      const fence = isFenced ? (cluster.node(3).instance("default", "a")?.fence ?? 0) : null;
+      cluster.isolate(3);
+      cluster.node(2).register(web, { isNewLife: true });
+      await cluster.clock.advance(100);
+      await report(cluster, 3, beat("critical", fence));
+      const status = isFenced ? "passing" : "critical";
+      assert.equal(await statusesAfterHealing(cluster), `${status} ${status} ${status}`);
+    }
+  });
+
+  test("does not apply to an incarnation that began after it", async () => {
+    const cluster = await registeredAt(3);
+    cluster.isolate(3);
+    await report(cluster, 3, beat("critical"));
+    cluster.node(2).register(web, { isNewLife: true });
+    assert.equal(await statusesAfterHealing(cluster), "passing passing passing");
+  });
+
+  test("wins over an earlier recovery that this checker has not heard of", async () => {
+    const cluster = await registeredAt(3);
+    await report(cluster, 3, beat("critical"));
+    cluster.isolate(3);
+    cluster.node(2).register(web);
+    await report(cluster, 2, beat("passing"));
+    await report(cluster, 3, beat("critical"));
+    assert.equal(await statusesAfterHealing(cluster), "critical critical critical");
+  });
+});
