@@ -18,6 +18,7 @@ export {
   type KeyVersion,
   namespacePrefix,
   namespacesPrefix,
+  outOfServiceKey,
   readEndpoint,
   removalKey,
   removalsPrefix,

@@ -62,6 +62,11 @@ export function removalKey(namespace: string, id: string): string {
   return `${removalsPrefix}${namespace}/${id}`;
 }
 
+/** The key that keeps an instance's maintenance and drain after its own key has expired. */
+export function outOfServiceKey(namespace: string, id: string): string {
+  return `quorate/registry/out-of-service/${namespace}/${id}`;
+}
+
 /** The value of an instance: the address that resolvers read, with the other fields in its metadata. */
 export function encodeEndpoint(instance: Omit<Instance, "fence" | "seq" | "owner" | "changedUs">): string {
   const { address, port } = instance;

@@ -21,7 +21,7 @@ import {
 import { reissue, stampsAfter } from "./records/later-wins.ts";
 import { clipText } from "./records/read-record.ts";
 import { freshIndexes, lastIndexOf, nextIndexes } from "./records/record-indexes.ts";
-import { compareMarks, markOf } from "./records/version.ts";
+import { compareMarks, isFinal, markOf } from "./records/version.ts";
 import type { RegistryJournal } from "./seams.ts";
 
 /** A client's fence that is more than a day ahead is ignored, so that an invented one cannot exhaust an ID's fences. */
@@ -93,9 +93,12 @@ export class RecordStore {
     if (draft.kind === "instance") return this.keep({ ...stored(draft), ...version });
     const stamps = draft.stamps ?? former?.stamps;
     const by = clipText(draft.by, "textChars");
+    const isVerdict = draft.reason === "expired" || draft.reason === "critical";
+    const maintenance = isVerdict && stamps?.maintenanceUs !== undefined ? former?.maintenance : undefined;
     return this.keep({
       ...draft,
       ...version,
+      ...(maintenance === undefined ? null : { maintenance }),
       ...inheritedClaim(former),
       by,
       ...(stamps === undefined ? null : { stamps }),
@@ -128,7 +131,11 @@ export class RecordStore {
     const order = held === undefined ? 0 : compareMarks(markOf(record), markOf(held));
     const reissued =
       held === undefined || order === 0 ? null : order > 0 ? reissue(record, held) : reissue(held, record);
-    return reissued === null ? this.merge(record, from) : this.merge(reissued, null);
+    if (reissued === null) return this.merge(record, from);
+    // Listeners get a peer's verdict as it is, because this member may have heard the instance and overrule it.
+    const isVerdict = order > 0 && reissued.kind === "removal" && !isFinal(reissued);
+    if (isVerdict && this.merge(record, from) && this.instance(keyOf(record)) !== null) return true;
+    return this.merge(reissued, null);
   }
 
   /** Shows host-bound instances as critical while the member that checks them is lost, and as they were when it is back. */

@@ -40,7 +40,7 @@ import {
   type Registration,
   type RegistryRecord,
 } from "./records/instance.ts";
-import { registrationSteps, stampsAfter } from "./records/later-wins.ts";
+import { registrationSteps, resumed, stampsAfter } from "./records/later-wins.ts";
 import { needsPacking } from "./records/packed-tags.ts";
 import { clipText } from "./records/read-record.ts";
 import type { Mark } from "./records/version.ts";
@@ -57,7 +57,7 @@ import {
 export type RegisterOptions = {
   /** Starts a new incarnation, after which requests for the previous one are rejected. Default false. */
   readonly isNewLife?: boolean;
-  /** The client re-registers automatically after finding the instance gone. Default false. */
+  /** The client re-registers automatically after finding the instance gone, so a drain and maintenance stay. Default false. */
   readonly isAutomatic?: boolean;
   /** Removes existing checks that the registration omits. Default true. */
   readonly replacesChecks?: boolean;
@@ -288,9 +288,11 @@ export class RegistryNode {
       return { ok: true, instance: former };
     }
     // An incarnation that has ended, or that its client ends, is followed by one with a fence of its own.
-    if (former === null)
-      this.recordStore.begin({ ...draft, stamps: { idUs: stamps.idUs, contentUs: stamps.contentUs } }, atUs);
-    else this.recordStore.write({ ...draft, stamps }, registrationSteps);
+    if (former === null) {
+      const { idUs, contentUs } = stamps;
+      const kept = options.isAutomatic === true ? resumed(known, options.formerFence ?? 0, idUs) : null;
+      this.recordStore.begin({ ...draft, stamps: { idUs, contentUs }, ...kept }, atUs);
+    } else this.recordStore.write({ ...draft, stamps }, registrationSteps);
     this.healthChecker.hear(key);
     const instance = this.recordStore.instance(key);
     if (instance === null) throw new RangeError(`${key} was removed during its registration`);

@@ -146,6 +146,8 @@ export type Stamps = {
   readonly statusUs?: number;
   /** The last such heartbeat that named no incarnation. */
   readonly idStatusUs?: number;
+  /** If `idUs` is that of an automatic registration: the last registration of the same process that was not automatic. */
+  readonly firstUs?: number;
 };
 
 /** Why the removal of a silent instance is delayed. */
@@ -197,6 +199,8 @@ export type Removal = Version & {
   readonly by: string;
   /** The removed instance's claim to the ID, if it had one; see `id-claim.ts`. */
   readonly attributes?: Registration["attributes"];
+  /** The maintenance of an instance that expired, for its automatic re-registration. Absent if it was never set, and up to 0.4.0. */
+  readonly maintenance?: string | null;
   /** Absent in records of release 0.2.0. */
   readonly stamps?: Stamps;
 };

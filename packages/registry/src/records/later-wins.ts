@@ -7,6 +7,8 @@
  * reissues that operation above the winner. A status that a client reports is kept in the same way,
  * but no heartbeat or health check ever revives anything.
  *
+ * An automatic re-registration is not a restart: it keeps the maintenance and the drain of the incarnation before it.
+ *
  * A time is above all times of the record that it follows. Wall clocks therefore decide only between operations of which neither
  * member knew the other.
  */
@@ -40,8 +42,10 @@ export function stampsAfter(operation: Operation, former: RegistryRecord | undef
   const atUs = Math.max(nowUs, Math.max(contentUs, maintenanceUs, drainUs, former?.fence ?? 0) + 1);
   switch (operation) {
     case "register":
-    case "deregister":
-      return { ...known, idUs: atUs, contentUs: atUs };
+    case "deregister": {
+      const { firstUs: _ended, ...kept }: Stamps = known;
+      return { ...kept, idUs: atUs, contentUs: atUs };
+    }
     case "update":
     case "deregister-incarnation":
       return { ...known, contentUs: atUs };
@@ -55,6 +59,38 @@ export function stampsAfter(operation: Operation, former: RegistryRecord | undef
 }
 
 /**
+ * What an incarnation that is registered automatically at `idUs` keeps of `known`, the record of its ID. `formerFence` is the last
+ * fence that its process got. A record with a higher one is from a registration whose response was lost, or from a successor.
+ */
+export function resumed(
+  known: RegistryRecord | undefined,
+  formerFence: number,
+  idUs: number,
+): Pick<Instance, "maintenance" | "isDraining"> & { readonly stamps: Stamps } {
+  const stamps = { idUs, contentUs: idUs };
+  const fresh = { maintenance: null, isDraining: false };
+  if (known === undefined || known.fence < formerFence)
+    return { ...fresh, stamps: formerFence === 0 ? stamps : { ...stamps, firstUs: formerFence } };
+  if (isFinal(known)) return { ...fresh, stamps };
+  const former = known.stamps ?? { idUs: known.fence, contentUs: known.fence };
+  const { firstUs = former.idUs, maintenanceUs, drainUs = 0, idDrainUs = 0 } = former;
+  const isForId = idDrainUs > former.idUs;
+  const isDraining = isForId || (known.fence === formerFence && drainUs > former.idUs);
+  return {
+    maintenance: known.maintenance ?? null,
+    isDraining,
+    stamps: {
+      ...stamps,
+      firstUs,
+      ...(maintenanceUs === undefined ? null : { maintenanceUs }),
+      // A drain is in force while it is later than the registration.
+      ...(isDraining ? { drainUs: idUs + 1 } : null),
+      ...(isForId ? { idDrainUs: idUs + 1 } : null),
+    },
+  };
+}
+
+/**
  * A record above `winner` that holds the later operations of `loser`; null if it has none. Members that hold the same two records
  * get the same result. Records without stamps were written or relayed by an earlier release, and keep their order.
  */
@@ -63,24 +99,25 @@ export function reissue(winner: RegistryRecord, loser: RegistryRecord): Registry
   const { stamps: lost } = loser;
   if (won === undefined || lost === undefined) return null;
   const isNamedLater = lost.idUs > won.idUs;
+  const withOrders = (): RegistryRecord | null => {
+    const kept = withLaterOrders(winner, loser);
+    return kept === winner ? null : above(winner, loser, kept, kept.stamps ?? won, winner.fence);
+  };
   if (loser.kind === "removal") {
     // A member's verdict is no operation.
-    if (!isFinal(loser)) return null;
+    if (!isFinal(loser)) return withOrders();
     const isLater = isNamedLater || (isFinal(winner) && lost.contentUs > won.contentUs);
     return isLater ? above(winner, loser, loser, joined(won, lost), winner.fence) : null;
   }
   if (isFinal(winner) || loser.fence !== winner.fence) {
-    if (lost.idUs <= (isFinal(winner) ? won.contentUs : won.idUs)) {
-      const kept = withLaterOrders(winner, loser);
-      return kept === winner ? null : above(winner, loser, kept, kept.stamps ?? won, winner.fence);
-    }
+    if (lost.idUs <= (isFinal(winner) ? won.contentUs : won.idUs)) return withOrders();
     // The loser's incarnation has ended, so its registration begins another.
     const begun = withLaterOrders(loser, winner);
     return above(winner, loser, begun, begun.stamps ?? lost, Math.max(winner.fence + 1, lost.idUs));
   }
   const stamps = joined(won, lost);
   if (winner.kind === "removal")
-    return lost.contentUs > won.contentUs ? above(winner, loser, loser, stamps, winner.fence) : null;
+    return lost.contentUs > won.contentUs ? above(winner, loser, loser, stamps, winner.fence) : withOrders();
   const isLater = (name: keyof Stamps): boolean => (lost[name] ?? 0) > (won[name] ?? 0);
   if (!stampNames.some(isLater)) return null;
   const merged: Instance = {
@@ -113,7 +150,7 @@ function withLaterStatus(instance: Instance, other: Instance): Instance {
 
 /** `record` with the later maintenance, drain and report of another incarnation, unless that one belongs to another host. */
 function withLaterOrders(record: RegistryRecord, other: RegistryRecord): RegistryRecord {
-  return areOfDifferentHosts(record, other)
+  return isFinal(record) || isFinal(other) || areOfDifferentHosts(record, other)
     ? record
     : withLaterReport(withLaterDrain(withLaterMaintenance(record, other), other), other);
 }
@@ -122,8 +159,8 @@ function withLaterOrders(record: RegistryRecord, other: RegistryRecord): Registr
 function withLaterMaintenance(record: RegistryRecord, other: RegistryRecord): RegistryRecord {
   const { stamps } = record;
   const maintenanceUs = other.stamps?.maintenanceUs ?? 0;
-  if (record.kind === "removal" || other.kind === "removal" || stamps === undefined) return record;
-  if (maintenanceUs <= Math.max(stamps.idUs, stamps.maintenanceUs ?? 0)) return record;
+  if (other.maintenance === undefined || stamps === undefined) return record;
+  if (maintenanceUs <= Math.max(stamps.firstUs ?? stamps.idUs, stamps.maintenanceUs ?? 0)) return record;
   return { ...record, maintenance: other.maintenance, stamps: { ...stamps, maintenanceUs } };
 }
 
@@ -131,9 +168,15 @@ function withLaterMaintenance(record: RegistryRecord, other: RegistryRecord): Re
 function withLaterDrain(record: RegistryRecord, other: RegistryRecord): RegistryRecord {
   const { stamps } = record;
   const idDrainUs = other.stamps?.idDrainUs ?? 0;
-  if (record.kind === "removal" || other.kind === "removal" || stamps === undefined) return record;
-  if (idDrainUs <= Math.max(stamps.idUs, stamps.drainUs ?? 0)) return record;
-  return { ...record, isDraining: true, stamps: { ...stamps, drainUs: idDrainUs, idDrainUs } };
+  if (stamps === undefined) return record;
+  if (idDrainUs <= Math.max(stamps.firstUs ?? stamps.idUs, stamps.drainUs ?? 0)) return record;
+  // The drain has ended if the other record was registered after it.
+  if (idDrainUs <= (other.stamps?.idUs ?? 0)) return record;
+  const drainUs = Math.max(idDrainUs, stamps.idUs + 1);
+  const drained = { ...stamps, drainUs, idDrainUs: drainUs };
+  return record.kind === "removal"
+    ? { ...record, stamps: drained }
+    : { ...record, isDraining: true, stamps: drained };
 }
 
 /** The same for a reported status that named no incarnation. The silence of the other incarnation does not count. */
@@ -159,6 +202,7 @@ const stampNames = [
 
 function joined(one: Stamps, other: Stamps): Stamps {
   const stamps: { -readonly [Name in keyof Stamps]: Stamps[Name] } = { ...one };
+  if (other.idUs > one.idUs) delete stamps.firstUs;
   for (const name of stampNames) {
     const atUs = other[name] ?? 0;
     if (atUs > (one[name] ?? 0)) stamps[name] = atUs;

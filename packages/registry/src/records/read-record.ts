@@ -122,6 +122,9 @@ export function readRecord(value: unknown, path = "record"): RegistryRecord {
       ...fields.optional("attributes", () => ({
         attributes: fields.map("attributes", limits.attributes, readText),
       })),
+      ...("maintenance" in (value as object)
+        ? { maintenance: fields.optional("maintenance", readNote) }
+        : null),
       ...fields.optional("stamps", readStamps),
     };
   }
@@ -198,6 +201,7 @@ function readStamps(value: unknown, path: string): { readonly stamps: Stamps } {
       ...rare("idDrainUs"),
       ...rare("statusUs"),
       ...rare("idStatusUs"),
+      ...rare("firstUs"),
     },
   };
 }

@@ -7,6 +7,9 @@
  * The fence of an instance is the create revision of its key. A role is a second key on the same lease, and it is
  * granted only together with a newly created instance key, so each holder of a role has a higher fence than all before
  * it.
+ *
+ * An instance that an operator has taken out of service also has a note: a key that outlasts it by a day, and from which its
+ * automatic re-registration gets the drain and the maintenance.
  */
 
 import { definiteError, type MemberClock } from "@quorate/member";
@@ -14,11 +17,13 @@ import {
   type Beat,
   type BeatVerdict,
   type Check,
+  clipText,
   type Directory,
   encodeEndpoint,
   type Instance,
   instanceKey,
   namespacesPrefix,
+  outOfServiceKey,
   type Registration,
   readEndpoint,
   readRegistration,
@@ -100,6 +105,9 @@ export type ConsistentNamespacesDeps = {
 
 /** An instance and its key. */
 type Stored = { readonly instance: Instance; readonly kv: KeyValue };
+
+/** Whether an incarnation is out of service. */
+type Note = Pick<Instance, "fence" | "maintenance" | "isDraining">;
 
 type Order = Pick<Instance, "fence" | "seq">;
 
@@ -207,8 +215,10 @@ export class ConsistentNamespaces {
     const roles = await this.rolesOf(instance);
     if (byHand !== null) await this.noteRemoval(namespace, id, byHand);
     const changed = await this.change([sameIncarnation(kv)], [deleteRangeRequest({ key: kv.key })], caller);
-    if (changed.succeeded) await this.release(stored, roles, caller);
-    return changed.succeeded;
+    if (!changed.succeeded) return false;
+    await this.release(stored, roles, caller);
+    if (isOutOfService(instance)) await this.revoke((await this.findNote(instance))?.lease ?? 0n, asServer);
+    return true;
   }
 
   /** Renews the lease of an instance, and writes its status if that has changed. The reports of an instance take effect in order. */
@@ -237,9 +247,12 @@ export class ConsistentNamespaces {
       const stored = await this.locate(namespace, id, fence, caller);
       if (stored === null) return false;
       const { instance, kv } = stored;
-      const value = Buffer.from(encodeEndpoint(change(instance)));
-      const put = putRequest({ key: kv.key, value, lease: kv.lease });
-      if ((await this.change([unchanged(kv)], [put], caller)).succeeded) return true;
+      const changed = change(instance);
+      const put = putRequest({ key: kv.key, value: Buffer.from(encodeEndpoint(changed)), lease: kv.lease });
+      if (!(await this.change([unchanged(kv)], [put], caller)).succeeded) continue;
+      // A change with a fence is the process's own, and a process that drains itself does not register again.
+      if (fence === null) await this.writeNote(changed);
+      return true;
     }
   }
 
@@ -282,8 +295,14 @@ export class ConsistentNamespaces {
     const held = roles.find(({ modRevision }) => isSameService && modRevision >= kept.fence);
     const heldRole = held === undefined ? "" : textOf(held.key).slice(roleKey(namespace, service, "").length);
     const role = isUpdate ? options.role || heldRole : (options.role ?? heldRole);
+    const isResumed = options.isAutomatic === true && kept === null;
+    const note = isResumed ? (former?.instance ?? readNote(await this.findNote(registration))) : null;
+    const resumed = note !== null && note.fence >= (formerFence ?? 0) ? note : null;
     const write = {
-      draft: toDraft(registration, kept, options, Math.round(this.deps.wallNow())),
+      draft: {
+        ...toDraft(registration, kept, options, Math.round(this.deps.wallNow())),
+        ...(resumed === null ? null : { maintenance: resumed.maintenance, isDraining: resumed.isDraining }),
+      },
       former,
       role: role === "" ? null : await this.freeRole(registration, role, caller),
     };
@@ -291,7 +310,42 @@ export class ConsistentNamespaces {
       former !== null && isSameService && role === heldRole
         ? await this.rewrite(write, former, caller)
         : await this.create(write, roles, caller);
-    return order === null ? null : { ...write.draft, ...order, owner: 0, changedUs: 0 };
+    if (order === null) return null;
+    const instance = { ...write.draft, ...order, owner: 0, changedUs: 0 };
+    const wasOut = former !== null && isOutOfService(former.instance);
+    if (!isUpdate && (wasOut || isOutOfService(instance))) await this.writeNote(instance);
+    return instance;
+  }
+
+  private findNote({ namespace, id }: Pick<Instance, "namespace" | "id">): Promise<KeyValue | null> {
+    return this.find(outOfServiceKey(namespace, id), asServer);
+  }
+
+  /** Makes the note of an ID agree with its instance, or with `written` if that has expired since. */
+  private async writeNote(written: Instance): Promise<void> {
+    const { namespace, id } = written;
+    const key = Buffer.from(outOfServiceKey(namespace, id));
+    for (;;) {
+      const stored = await this.locate(namespace, id, null, asServer);
+      const known = await this.findNote(written);
+      const { fence, maintenance, isDraining } = stored?.instance ?? written;
+      const note: Note = { fence, maintenance, isDraining };
+      // An instance without a lease does not expire.
+      const isNeeded = isOutOfService(note) && stored?.kv.lease !== 0n;
+      if (!isNeeded && known === null) return;
+      const lease = isNeeded ? await this.grantLease(noteSeconds, asServer) : 0n;
+      const { succeeded } = await this.change(
+        [known === null ? absent(key) : unchanged(known), ...(stored === null ? [] : [unchanged(stored.kv)])],
+        [
+          isNeeded
+            ? putRequest({ key, value: Buffer.from(JSON.stringify(note)), lease })
+            : deleteRangeRequest({ key }),
+        ],
+        asServer,
+      );
+      await this.revoke(succeeded ? (known?.lease ?? 0n) : lease, asServer);
+      if (succeeded) return;
+    }
   }
 
   /** Changes an incarnation in place and restarts its TTL. Another TTL needs another lease. */
@@ -403,6 +457,7 @@ export class ConsistentNamespaces {
         return "gone";
       if (beat.check !== null && !instance.checks.some((check) => check.id === beat.check))
         return "unknown-check";
+      if (isOutOfService(instance)) await this.keepAlive((await this.findNote(instance))?.lease ?? 0n);
       if (await this.keepAlive(lease)) return instance;
       ended = lease;
     }
@@ -521,6 +576,8 @@ export class ConsistentNamespaces {
 
 /** How long automatic re-registration is blocked after an operator's removal. */
 const banSeconds = 60;
+/** How long a note outlasts the last heartbeat of its instance: as long as an AP namespace remembers a removal. */
+const noteSeconds = 24 * 3600;
 /** How long a role stays reserved for an instance without a lease, if its registration stops halfway. */
 const reservationSeconds = 10;
 /** Attempts of a registration that meets concurrent changes. */
@@ -556,6 +613,23 @@ const noKey: KeyValue = {
 function toStored(namespace: string, kv: KeyValue): Stored | null {
   const instance = readEndpoint(namespace, textOf(kv.key), textOf(kv.value), kv);
   return instance === null ? null : { instance, kv };
+}
+
+function isOutOfService({ maintenance, isDraining }: Note): boolean {
+  return maintenance !== null || isDraining;
+}
+
+/** Null if there is no key, or if another program has overwritten it. */
+function readNote(kv: KeyValue | null): Note | null {
+  if (kv === null) return null;
+  try {
+    const { fence, maintenance, isDraining } = JSON.parse(textOf(kv.value)) as Record<keyof Note, unknown>;
+    if (typeof fence !== "number") return null;
+    const reason = typeof maintenance === "string" ? clipText(maintenance, "textChars") : null;
+    return { fence, maintenance: reason, isDraining: isDraining === true };
+  } catch {
+    return null;
+  }
 }
 
 /** The record to write. The checks of `kept` keep their state, as they do in a namespace that is always available. */
