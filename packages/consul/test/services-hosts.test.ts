@@ -204,6 +204,21 @@ describe("a service that is registered from its member's host", () => {
   });
 });
 
+describe("a check definition", () => {
+  it("may omit the host, and keeps the TLS settings of an http: URL for a redirect", async () => {
+    const hosts = await Hosts.started();
+    const probes = [{ TCP: ":80" }, { GRPC: ":81/web" }, { HTTP: "http://:82/", TLSSkipVerify: true }];
+    await hosts.register(1, local, { Checks: probes.map((each) => ({ ...each, Interval: "1s" })) });
+    const targets = hosts
+      .member(1)
+      .node.instance("default", "w")
+      ?.checks.map(({ probe: each }) =>
+        each.kind === "http" ? [each.url, each.tls?.skipVerify] : "target" in each && each.target,
+      );
+    assert.deepEqual(targets, ["0.0.0.0:80", "0.0.0.0:81", ["http://0.0.0.0:82/", true]]);
+  });
+});
+
 describe("service maintenance", () => {
   it("gets 404 if the member that checks the instance has removed it", async () => {
     const hosts = await Hosts.started();

@@ -115,7 +115,12 @@ function readProbe(fields: Fields, kind: string): Probe {
     if (ttlMs <= 0) throw invalid("TTL must be > 0 for TTL checks");
     return { kind: "ttl", ttlMs };
   }
-  const target = textOf(fields, kind);
+  const given = textOf(fields, kind);
+  // In Go, an address without a host is the wildcard address.
+  const target =
+    kind === "AliasService"
+      ? given
+      : given.replace(/^(https?:\/\/)?(?=:\d)/i, (scheme) => `${scheme}0.0.0.0`);
   switch (kind) {
     case "HTTP": {
       const url = URL.parse(target);
@@ -130,7 +135,11 @@ function readProbe(fields: Fields, kind: string): Probe {
         headers: fields.lists("Header") ?? {},
         body: textOf(fields, "Body"),
         followsRedirects: fields.flag("DisableRedirects") !== true,
-        tls: url.protocol === "https:" ? readTls(fields, url.hostname) : null,
+        // An http: URL may redirect to an https: one.
+        tls:
+          url.protocol === "https:" || fields.isSet("TLSSkipVerify") || fields.isSet("TLSServerName")
+            ? readTls(fields, url.hostname)
+            : null,
       };
     }
     case "GRPC": {

@@ -11,8 +11,12 @@ import { connect, isIP, type Socket } from "node:net";
 import { checkServerIdentity, connect as connectTls } from "node:tls";
 import type { Sockets } from "@quorate/member/node";
 import type { ProbeTls } from "@quorate/registry";
+import { canonicalAddress } from "./address-policy.ts";
 import type { NameResolver } from "./name-resolver.ts";
 import { ProbeError } from "./probe-outcome.ts";
+
+/** The addresses with which a server listens on all interfaces. */
+const wildcards: ReadonlySet<string | null> = new Set(["0.0.0.0", "::"]);
 
 /** The target of a connection. */
 export type Place = { readonly host: string; readonly port: number };
@@ -24,6 +28,10 @@ export type ProbeDialerTls = ProbeTls & { readonly protocols: readonly string[] 
 export type ProbeDialerDeps = {
   /** Returns why the check may not connect to an IP address, or null if it may. */
   readonly refusal: (address: string) => string | null;
+  /** Whether an IP address is an allowed one of the host that registered the instance. */
+  readonly isOwn: (address: string) => boolean;
+  /** The addresses that a wildcard address stands for; empty if the registering host is unknown. */
+  readonly ownAddresses: () => readonly string[];
   readonly resolver: NameResolver;
   /** Simulated sockets, which reach only the first approved address. Null selects Node's. */
   readonly sockets: Sockets | null;
@@ -31,10 +39,10 @@ export type ProbeDialerDeps = {
   readonly authorities: readonly string[] | undefined;
 };
 
-/** Opens the connections of one health check to one target. */
+/** Opens the connections of one health check: to its target, and after a redirect to the same or the registering host. */
 export class ProbeDialer {
   private readonly deps: ProbeDialerDeps;
-  private addresses: LookupAddress[] | null = null;
+  private target: { readonly host: string; readonly addresses: LookupAddress[] } | null = null;
   private socket: Socket | null = null;
   private readonly over = new AbortController();
 
@@ -52,7 +60,14 @@ export class ProbeDialer {
    * @throws ProbeError, or Node's socket error
    */
   async connect({ host, port }: Place, tls: ProbeDialerTls | null): Promise<Socket> {
-    const addresses = (this.addresses ??= await this.resolve(host));
+    this.target ??= { host, addresses: await this.resolve(host, this.deps.refusal) };
+    const { host: first, addresses: approved } = this.target;
+    const redirectRefusal = (address: string): string | null =>
+      this.deps.isOwn(address) ||
+      approved.some((each) => canonicalAddress(each.address) === canonicalAddress(address))
+        ? null
+        : `${address} is another host than ${first}, and health checks do not follow redirects there`;
+    const addresses = host === first ? approved : await this.resolve(host, redirectRefusal);
     if (this.over.signal.aborted) throw new ProbeError("the health check has ended");
     this.socket?.destroy();
     const socket =
@@ -78,9 +93,12 @@ export class ProbeDialer {
   }
 
   /** The addresses of a host to which a check may go. */
-  private async resolve(host: string): Promise<LookupAddress[]> {
-    const { refusal, resolver } = this.deps;
-    const found = await resolver.resolve(host, this.over.signal);
+  private async resolve(host: string, refusal: ProbeDialerDeps["refusal"]): Promise<LookupAddress[]> {
+    const own = wildcards.has(canonicalAddress(host)) ? this.deps.ownAddresses() : [];
+    const found =
+      own.length > 0
+        ? own.map((address) => ({ address, family: isIP(address) }))
+        : await this.deps.resolver.resolve(host, this.over.signal);
     const refusals = found.map(({ address }) => refusal(address));
     const allowed = found.filter((_address, at) => refusals[at] === null);
     if (allowed.length > 0) return allowed;

@@ -104,15 +104,23 @@ export function makeCheckRunnerOn(
 ): CheckRunner {
   const { clock, sockets } = seams ?? { clock: systemClock, sockets: null };
   const policy = new AddressPolicy(allowedNetworks);
+  const ownHostPolicy = new AddressPolicy([]);
   const resolver = seams === null ? new NameResolver() : new NameResolver(resolveNothing);
   return async (instance, check) => {
     const refusal = (address: string): string | null => refusalOf(address, instance, policy, host);
-    const dialer = new ProbeDialer({ refusal, resolver, authorities, sockets });
-    const late = Promise.withResolvers<null>();
-    const cancelTimeout = clock.setTimer(() => late.resolve(null), check.timeoutMs);
+    const isOwn = (address: string): boolean => refusalOf(address, instance, ownHostPolicy, host) === null;
+    const ownAddresses = (): readonly string[] => ownAddressesOf(instance, host);
+    const dialer = new ProbeDialer({ refusal, isOwn, ownAddresses, resolver, authorities, sockets });
+    /** The outcome so far, which counts if the time is up before the body of a response has ended. */
+    let partial: ProbeOutcome | null = null;
+    const noteProgress = (outcome: ProbeOutcome): void => {
+      partial = outcome;
+    };
+    const late = Promise.withResolvers<ProbeOutcome | null>();
+    const cancelTimeout = clock.setTimer(() => late.resolve(partial), check.timeoutMs);
     const beganMs = clock.now();
     try {
-      const outcome = await Promise.race([runCheck(check, dialer), late.promise]);
+      const outcome = await Promise.race([runCheck(check, dialer, noteProgress), late.promise]);
       if (outcome === null) {
         const output = `no response within ${check.timeoutMs} ms`;
         return { status: "critical", output, isSilent: true, isHeard: false, answer: "" };
@@ -162,10 +170,24 @@ function refusalOf(
   return `${to} means the host of the member that accepted the registration, and another member runs this check; register the instance again, or check an address that all members reach`;
 }
 
-async function runCheck({ probe }: Pick<Check, "probe">, dialer: ProbeDialer): Promise<ProbeOutcome> {
+/** The addresses at which a member reaches the host that registered an instance. */
+function ownAddressesOf(instance: Probed, host: ProberSettings["host"]): readonly string[] {
+  const from = instance.attributes["registeredFrom"];
+  if (from === undefined) return [];
+  const isLocal =
+    isLocalhost(from) || (hostMemberOf(instance) !== null && host?.addresses.has(from) === true);
+  const address = canonicalAddress(from);
+  return isLocal ? ["127.0.0.1", "::1"] : address === null ? [] : [address];
+}
+
+async function runCheck(
+  { probe }: Pick<Check, "probe">,
+  dialer: ProbeDialer,
+  onProgress: (outcome: ProbeOutcome) => void,
+): Promise<ProbeOutcome> {
   switch (probe.kind) {
     case "http":
-      return probeHttp(probe, dialer);
+      return probeHttp(probe, dialer, onProgress);
     case "tcp": {
       await dialer.connect(
         parsePlace(probe.target),
