@@ -42,11 +42,19 @@ export type PrometheusRoutesDeps = Pick<CatalogRoutesDeps, "catalog" | "callerOf
 
 /** `GET /prometheus/targets` and `GET /eureka/apps`. */
 export function prometheusRoutes({ catalog, api, callerOf }: PrometheusRoutesDeps): readonly Route[] {
-  const { nodes } = catalog;
+  const { nodes, ids } = catalog;
   const describe = (instance: Instance, failsOpen: boolean): Target => {
     const node = nodes.of(instance);
-    const checks = [...nodes.checksOf(instance), ...describeServiceChecks(instance, node.Node, failsOpen)];
-    return { instance, node, service: describeService(instance, node), health: aggregatedStatus(checks) };
+    const checks = [
+      ...nodes.checksOf(instance),
+      ...describeServiceChecks(instance, ids.of(instance), node.Node, failsOpen),
+    ];
+    return {
+      instance,
+      node,
+      service: describeService(instance, ids.of(instance), node),
+      health: aggregatedStatus(checks),
+    };
   };
   /**
    * The instances that match the requested services, tags, nodes and health. Without a filter, all except the members.

@@ -24,7 +24,6 @@ import type { ServiceCatalog } from "./catalog.ts";
 import { healthOfWord, readCheck, shortened, textOf } from "./check-definition.ts";
 import {
   aggregatedStatus,
-  consulIdOf,
   describeService,
   describeServiceChecks,
   type HealthCheck,
@@ -110,31 +109,31 @@ export function agentRoutes({ catalog, registrar, api, callerOf }: AgentRoutesDe
       if (status === null) throw badRequest(`Invalid check status: ${JSON.stringify(word)}`);
       await registrar.report(request.name, status, shortened(textOf(fields, "Output")), caller);
     }),
-    get("/v1/agent/services", (request) => {
-      const own = ownServices(catalog);
-      const services = own.map((instance) => describeService(instance, catalog.nodes.of(instance)));
-      const kept = new Set(keep(request, shapes.service, services));
-      const entries = own.map((instance, at) => [instance, services[at]] as const);
-      return registryResponse(
-        request,
-        byId(entries.filter(([, service]) => service !== undefined && kept.has(service))),
+    get("/v1/agent/services", (request, caller) => {
+      const own = ownServices(catalog).map((instance) =>
+        describeService(instance, registrar.listedId(instance, caller), catalog.nodes.of(instance)),
       );
+      const services = keep(request, shapes.service, own);
+      return registryResponse(request, Object.fromEntries(services.map((service) => [service.ID, service])));
     }),
     get("/v1/agent/service/:id", (request, caller) => oneService(catalog, registrar, request, caller)),
-    get("/v1/agent/checks", (request) => {
-      const checks = keep(request, shapes.check, ownChecks(catalog));
+    get("/v1/agent/checks", (request, caller) => {
+      const own = ownChecks(catalog, (instance) => registrar.listedId(instance, caller));
+      const checks = keep(request, shapes.check, own);
       return registryResponse(request, Object.fromEntries(checks.map((check) => [check.CheckID, check])));
     }),
     get("/v1/agent/health/service/id/:id", (request, caller) => {
       const instance = knownService(registrar, named(request, "service ID"), caller);
-      return healthAnswer(request, instance === null ? [] : [healthOf(catalog, instance)], ([only]) => only);
+      const found =
+        instance === null ? [] : [healthOf(catalog, instance, registrar.listedId(instance, caller))];
+      return healthAnswer(request, found, ([only]) => only);
     }),
-    get("/v1/agent/health/service/name/:name", (request) => {
+    get("/v1/agent/health/service/name/:name", (request, caller) => {
       const name = named(request, "service name");
       const own = ownServices(catalog).filter(({ service }) => service === name);
       return healthAnswer(
         request,
-        own.map((instance) => healthOf(catalog, instance)),
+        own.map((instance) => healthOf(catalog, instance, registrar.listedId(instance, caller))),
         (all) => all,
       );
     }),
@@ -143,7 +142,7 @@ export function agentRoutes({ catalog, registrar, api, callerOf }: AgentRoutesDe
 
 /** The sizes of `agent/services` and `agent/checks`. */
 export function countOwn(catalog: ServiceCatalog): { readonly services: number; readonly checks: number } {
-  return { services: ownServices(catalog).length, checks: ownChecks(catalog).length };
+  return { services: ownServices(catalog).length, checks: ownChecks(catalog, ({ id }) => id).length };
 }
 
 /** The services bound to this host and the floating ones that this member owns, without those of `catalog/register`. */
@@ -154,21 +153,14 @@ function ownServices(catalog: ServiceCatalog): readonly Instance[] {
 }
 
 /** The checks of this agent's services and host, excluding those that exist only in the catalog. */
-function ownChecks(catalog: ServiceCatalog): readonly HealthCheck[] {
+function ownChecks(catalog: ServiceCatalog, idOf: (instance: Instance) => string): readonly HealthCheck[] {
   const { nodes } = catalog;
   const { Node } = nodes.self;
   const ofNode = nodes.checks(Node, true).filter(({ CheckID }) => CheckID !== "serfHealth");
-  return [...ownServices(catalog).flatMap((instance) => describeServiceChecks(instance, Node)), ...ofNode];
-}
-
-/** Indexes by the IDs that clients know. A duplicate uses its registry ID. */
-function byId<Value>(entries: readonly (readonly [Instance, Value])[]): Readonly<Record<string, Value>> {
-  const values = new Map<string, Value>();
-  for (const [instance, value] of entries) {
-    const id = consulIdOf(instance);
-    values.set(values.has(id) ? instance.id : id, value);
-  }
-  return Object.fromEntries(values);
+  return [
+    ...ownServices(catalog).flatMap((instance) => describeServiceChecks(instance, idOf(instance), Node)),
+    ...ofNode,
+  ];
 }
 
 /** One service. A blocking query waits for its definition to change, by hash instead of index. */
@@ -181,7 +173,11 @@ function oneService(
   const id = named(request, "service ID");
   const describe = (): { readonly service: object; readonly hash: string } => {
     const instance = registrar.find(id, caller);
-    const service = describeService(instance, catalog.nodes.of(instance));
+    const service = describeService(
+      instance,
+      registrar.listedId(instance, caller),
+      catalog.nodes.of(instance),
+    );
     const definition = JSON.stringify({ ...service, CreateIndex: 0, ModifyIndex: 0 });
     return { service, hash: createHash("sha256").update(definition).digest("hex").slice(0, 16) };
   };
@@ -209,13 +205,13 @@ type ServiceHealth = {
   readonly Checks: readonly HealthCheck[];
 };
 
-function healthOf(catalog: ServiceCatalog, instance: Instance): ServiceHealth {
+function healthOf(catalog: ServiceCatalog, instance: Instance, id: string): ServiceHealth {
   const node = catalog.nodes.of(instance);
   const ofNode = catalog.nodes.checksOf(instance).filter(({ CheckID }) => CheckID !== "serfHealth");
-  const checks = [...describeServiceChecks(instance, node.Node), ...ofNode];
+  const checks = [...describeServiceChecks(instance, id, node.Node), ...ofNode];
   return {
     AggregatedStatus: aggregatedStatus(checks),
-    Service: describeService(instance, node),
+    Service: describeService(instance, id, node),
     Checks: checks,
   };
 }

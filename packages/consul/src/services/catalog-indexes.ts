@@ -103,15 +103,20 @@ export class CatalogIndexes {
     return subscribers;
   }
 
-  /** An instance has changed. `index` is that of its record; 0: there is none. */
-  noteInstance(former: Instance | null, present: Instance | null, index: number): void {
+  /** An instance has changed. `ids`: its listed ID before and after. `index` is that of its record; 0: there is none. */
+  noteInstance(
+    former: Instance | null,
+    present: Instance | null,
+    ids: readonly [string, string],
+    index: number,
+  ): void {
     const { nodes } = this.deps;
-    const views = [former, present].map((instance) =>
-      instance === null ? null : viewOfInstance(instance, nodes.of(instance)),
+    const views = [former, present].map((instance, at) =>
+      instance === null ? null : viewOfInstance(instance, ids[at] ?? "", nodes.of(instance)),
     );
     const [before, after] = [views[0] ?? hidden, views[1] ?? hidden];
     const { isRedefined, hasOtherChecks, raised } = compare(before, after);
-    if (isRedefined && ownDefinition(former, nodes) !== ownDefinition(present, nodes))
+    if (isRedefined && ownDefinition(former, ids[0], nodes) !== ownDefinition(present, ids[1], nodes))
       raised.add(topics.serviceNames);
     // `health/service` also shows the node's checks as they apply to this instance, and the states by which calls are routed.
     const routing = (instance: Instance | null): string =>
@@ -157,7 +162,7 @@ export class CatalogIndexes {
       raised.add(topics.serviceHealth(instance.service));
       if (isRedefined) raised.add(topics.service(instance.service));
       if (isMoved) raised.add(topics.serviceNames);
-      const checks = isMoved ? describeServiceChecks(instance, name) : [];
+      const checks = isMoved ? describeServiceChecks(instance, instance.id, name) : [];
       if (checks.length > 0) raised.add(topics.serviceChecks(instance.service)).add(topics.nodeChecks(name));
       addStates(raised, checks);
     }
@@ -189,23 +194,23 @@ function named(kind: string, name: string): string {
   return `${kind} ${name.toLowerCase()}`.slice(0, topicCharsMax);
 }
 
-function viewOfInstance(instance: Instance, node: CatalogNode): InstanceView {
+function viewOfInstance(instance: Instance, id: string, node: CatalogNode): InstanceView {
   return {
     instance,
     node: node.Node,
-    definition: [node.Node, instance.isDraining, describeService(instance, node)],
-    checks: describeServiceChecks(instance, node.Node),
+    definition: [node.Node, instance.isDraining, describeService(instance, id, node)],
+    checks: describeServiceChecks(instance, id, node.Node),
   };
 }
 
 /** An instance as it was registered. As in Consul, a new address that it inherits is a change of its node only. */
-function ownDefinition(instance: Instance | null, nodes: Nodes): string {
+function ownDefinition(instance: Instance | null, id: string, nodes: Nodes): string {
   if (instance === null) return "";
   const node = { ...nodes.of(instance), Address: instance.address };
   return JSON.stringify([
     node.Node,
     instance.isDraining,
-    { ...describeService(instance, node), ModifyIndex: 0 },
+    { ...describeService(instance, id, node), ModifyIndex: 0 },
   ]);
 }
 

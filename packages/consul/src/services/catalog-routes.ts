@@ -58,7 +58,7 @@ const checksMax = 256;
 /** All of `/v1/catalog` and `/v1/health`. */
 export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
   const { catalog, registrar, callerOf } = deps;
-  const { nodes } = catalog;
+  const { nodes, ids } = catalog;
 
   const get = (path: string, read: (request: ConsulRequest) => Read): Route => ({
     method: "GET",
@@ -72,7 +72,7 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
     spellings.flatMap((name) => catalog.instances(name));
 
   const serviceChecks = (instance: Instance): readonly HealthCheck[] =>
-    describeServiceChecks(instance, nodes.of(instance).Node);
+    describeServiceChecks(instance, ids.of(instance), nodes.of(instance).Node);
   const hostChecks = (node: CatalogNode): readonly HealthCheck[] => {
     const there = catalog.on(node);
     return [
@@ -110,7 +110,7 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
   ): { readonly node: CatalogNode; readonly services: readonly AgentService[] } | null => {
     const node = nodes.find(nodes.spelling(request.name));
     if (node === null) return null;
-    const services = catalog.on(node).map((instance) => describeService(instance, node));
+    const services = catalog.on(node).map((instance) => describeService(instance, ids.of(instance), node));
     return { node, services: keep(request, shapes.service, services) };
   };
 
@@ -128,7 +128,7 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
             .flatMap(([name]) => catalog.instances(name))
             .map((instance) => [instance, nodes.of(instance)] as const)
             .filter(([, node]) => hasNodeMeta(request, node))
-            .map(([instance, node]) => describeCatalogService(instance, node));
+            .map(([instance, node]) => describeCatalogService(instance, ids.of(instance), node));
           const kept = keep(request, shapes.catalogService, described) as readonly {
             readonly ServiceName: string;
             readonly ServiceTags: readonly string[];
@@ -151,7 +151,9 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
           keep(
             request,
             shapes.catalogService,
-            wanted(request, spellings).map(([instance, node]) => describeCatalogService(instance, node)),
+            wanted(request, spellings).map(([instance, node]) =>
+              describeCatalogService(instance, ids.of(instance), node),
+            ),
           ),
       };
     }),
@@ -200,8 +202,11 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
         value: (spellings) => {
           const all = wanted(request, spellings).map(([instance, node]) => ({
             Node: node,
-            Service: describeService(instance, node),
-            Checks: [...nodes.checksOf(instance), ...describeServiceChecks(instance, node.Node, isPassing)],
+            Service: describeService(instance, ids.of(instance), node),
+            Checks: [
+              ...nodes.checksOf(instance),
+              ...describeServiceChecks(instance, ids.of(instance), node.Node, isPassing),
+            ],
           }));
           const well = ({ Checks }: { readonly Checks: readonly HealthCheck[] }): boolean =>
             Checks.every(({ Status }) => Status === "passing");

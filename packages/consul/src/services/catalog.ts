@@ -14,12 +14,14 @@ import {
   isLocalhost,
   keyOf,
   lastIndexOf,
+  nameCharsMax,
   originOf,
   type RegistryNode,
 } from "@quorate/registry";
 import { CatalogIndexes } from "./catalog-indexes.ts";
 import { ChangeNotifier } from "./change-notifier.ts";
-import { type CatalogNode, consulIdOf, withoutAddress } from "./description.ts";
+import { type CatalogNode, consulIdOf, findCheck, withoutAddress } from "./description.ts";
+import { ListedIds } from "./listed-ids.ts";
 import { type ClusterView, Nodes, nodeNamespace } from "./nodes.ts";
 import { attributeNames, serviceNamespace } from "./service-definition.ts";
 
@@ -41,6 +43,7 @@ export class ServiceCatalog {
   readonly nodes: Nodes;
   readonly directory: Directory;
   readonly indexes: CatalogIndexes;
+  readonly ids: ListedIds;
   private readonly deps: CatalogDeps;
   /** Instances' keys by what else they are called. */
   private readonly keys = new Map<string, Set<string>>();
@@ -56,6 +59,10 @@ export class ServiceCatalog {
     this.deps = deps;
     this.directory = registry.directory;
     this.nodes = new Nodes(deps);
+    this.ids = new ListedIds(this.directory, this.nodes);
+    for (const service of this.directory.services(serviceNamespace))
+      for (const instance of this.directory.instances(serviceNamespace, service))
+        this.ids.note(null, instance);
     for (const namespace of [serviceNamespace, nodeNamespace])
       for (const service of this.directory.services(namespace))
         for (const instance of this.directory.instances(namespace, service)) this.rename(null, instance);
@@ -108,6 +115,15 @@ export class ServiceCatalog {
     return found.sort((one, other) => (keyOf(one) < keyOf(other) ? -1 : 1));
   }
 
+  /** The instances with a check whose ID is `id` once it has the suffix of their long ID. */
+  withListedCheck(id: string): readonly Instance[] {
+    // The check's own ID and the suffix may both contain more than one `@`.
+    const checks = [...id.slice(0, nameCharsMax + 1).matchAll(/@/g)].map(({ index }) => id.slice(0, index));
+    return checks.flatMap((check) =>
+      this.named(`check ${check}`).filter((each) => findCheck(each, id)?.id === check),
+    );
+  }
+
   /** Whether a host gave up `id ID` or `check ID` while another host had it too. Forgotten when no instance has the name. */
   wasSharedWith(name: string, origin: string): boolean {
     return this.formerOrigins.get(name)?.has(origin) ?? false;
@@ -145,7 +161,11 @@ export class ServiceCatalog {
       if (present === null) this.deps.clock.defer(() => this.nodes.restoreSelf());
       this.indexes.noteNode(instance.id, index, () => this.dependentsOf(instance.id, member));
     } else {
-      this.indexes.noteInstance(former, present, index);
+      const formerId = this.ids.of(former ?? instance);
+      const relisted = this.ids.note(former, present);
+      this.indexes.noteInstance(former, present, [formerId, this.ids.of(instance)], index);
+      for (const { instance: other, formerId: id } of relisted)
+        this.indexes.noteInstance(other, other, [id, this.ids.of(other)], index);
     }
     this.changeCount++;
     this.notifier.ring();
@@ -156,7 +176,11 @@ export class ServiceCatalog {
     const changed = this.nodes.refresh();
     if (changed.length === 0) return;
     for (const { id, names } of changed)
-      for (const name of names) this.indexes.noteNode(name, index, () => this.dependentsOf(name, id));
+      for (const name of names) {
+        // A member's new name may be that of a node which has instances already.
+        for (const instance of this.named(`host ${name}`)) this.ids.note(instance, instance);
+        this.indexes.noteNode(name, index, () => this.dependentsOf(name, id));
+      }
     this.hostChangeCount++;
     this.changeCount++;
     this.notifier.ring();

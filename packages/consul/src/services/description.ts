@@ -7,6 +7,7 @@ import { formatDuration } from "@quorate/foundation";
 import {
   type Check,
   type Endpoint,
+  fallbackIdAttribute,
   type Health,
   hostMemberOf,
   type Instance,
@@ -75,9 +76,30 @@ export type HealthCheck = {
   readonly ModifyIndex: number;
 };
 
-/** The ID by which Consul's clients know an instance. */
+/** The ID with which its client registered an instance. */
 export function consulIdOf({ id, attributes }: Instance): string {
   return attributes[attributeNames.consulId] ?? id;
+}
+
+/** An ID that no other host's instance has. An instance that was not registered through Consul's API has only its own ID. */
+export function longIdOf(instance: Instance): string {
+  const { id, attributes } = instance;
+  return id === consulIdOf(instance) ? (attributes[fallbackIdAttribute] ?? id) : id;
+}
+
+/** The ID of a check of an instance that is listed as `id`: it gets the same suffix. */
+export function listedCheckId(check: string, instance: Instance, id: string): string {
+  const given = consulIdOf(instance);
+  return id.startsWith(given) ? check + id.slice(given.length) : `${check}@${id}`;
+}
+
+/** The check of an instance that a client means by its registered or its listed ID. */
+export function findCheck(instance: Instance, id: string): Check | undefined {
+  const { checks } = instance;
+  return (
+    checks.find((check) => check.id === id) ??
+    checks.find((check) => listedCheckId(check.id, instance, longIdOf(instance)) === id)
+  );
 }
 
 /** The ID that a client gave, from a registry ID with an appended address. */
@@ -85,15 +107,19 @@ export function withoutAddress(id: string): string {
   return id.split("@", 1)[0] ?? id;
 }
 
-/** `nodeAddress` is the address of the node under which the response lists the service. */
-export function describeService(instance: Instance, { Address, Datacenter }: CatalogNode): AgentService {
+/** A service, with the ID and under the node with which the response lists it. */
+export function describeService(
+  instance: Instance,
+  id: string,
+  { Address, Datacenter }: CatalogNode,
+): AgentService {
   const { attributes, weights, zone } = instance;
   const taggedAddresses = taggedAddressesOf(instance);
   const { socketPath, region = "", kind, proxy, connect } = attributes;
   // An address that the registration omitted is left out while it is the node's.
   const isNodes = attributes[attributeNames.addressOf] === "node" && instance.address === Address;
   return {
-    ID: consulIdOf(instance),
+    ID: id,
     Service: instance.service,
     Tags: instance.tags,
     Meta: instance.meta,
@@ -130,8 +156,8 @@ function taggedAddressesOf({
 }
 
 /** An instance in `catalog/service`: one flat object with the fields of the node and the service. */
-export function describeCatalogService(instance: Instance, node: CatalogNode): object {
-  const service = describeService(instance, node);
+export function describeCatalogService(instance: Instance, id: string, node: CatalogNode): object {
+  const service = describeService(instance, id, node);
   return {
     ID: node.ID,
     Node: node.Node,
@@ -161,16 +187,21 @@ export function describeCatalogService(instance: Instance, node: CatalogNode): o
 /**
  * The checks of a service. Maintenance and flap damping appear as checks too.
  *
+ * @param id the ID with which the response lists the service
  * @param failsOpen for queries that select instances to call: a silent check that protection keeps offered has its last good status
  */
 export function describeServiceChecks(
   instance: Instance,
+  id: string,
   node: string,
   failsOpen = false,
 ): readonly HealthCheck[] {
-  const id = consulIdOf(instance);
   const of = { Node: node, ServiceID: id, ServiceName: instance.service, ServiceTags: instance.tags };
-  const checks = instance.checks.map((check) => ({ ...describeCheck(check, instance, failsOpen), ...of }));
+  const checks = instance.checks.map((check) => ({
+    ...describeCheck(check, instance, failsOpen),
+    ...of,
+    CheckID: listedCheckId(check.id, instance, id),
+  }));
   const held: HealthCheck[] = [];
   // A host-bound service always has its node's checks, and `_node_maintenance` among them.
   const isOfNode = hostMemberOf(instance) !== null && instance.maintenance?.startsWith(nodeMaintenancePrefix);

@@ -20,7 +20,7 @@ import {
 } from "@quorate/registry";
 import { badRequest } from "../http/response.ts";
 import type { ServiceCatalog } from "./catalog.ts";
-import { type CatalogNode, consulIdOf, withoutAddress } from "./description.ts";
+import { type CatalogNode, consulIdOf, longIdOf, withoutAddress } from "./description.ts";
 import { attributeNames, serviceNamespace } from "./service-definition.ts";
 
 /** Where a registration goes in the registry. */
@@ -69,12 +69,32 @@ export class Identities {
 
   /** The service or node with the check that a caller means; null: none. @throws ConsulError 400 if it may mean several */
   check(id: string, from: string): Instance | null {
-    return this.choose(this.visible(`check ${id}`, from), `Check ID ${JSON.stringify(id)}`);
+    const found = this.visible(`check ${id}`, from);
+    return this.choose(
+      found.length > 0 ? found : this.catalog.withListedCheck(id),
+      `Check ID ${JSON.stringify(id)}`,
+    );
+  }
+
+  /** The ID with which the agent API lists an instance. As at a Consul agent, a caller finds its own under the ID that it gave. */
+  listedId(instance: Instance, from: string): string {
+    const { ids, nodes } = this.catalog;
+    const id = consulIdOf(instance);
+    if (!ids.isShared(instance)) return id;
+    const { Node } = nodes.of(instance);
+    const own = this.registeredBy(`id ${id}`, this.originsOf(from)).find(
+      (each) => nodes.of(each).Node === Node,
+    );
+    if (own === undefined || longIdOf(this.instance(id) ?? own) === id) return ids.of(instance);
+    return own.id === instance.id ? id : longIdOf(instance);
   }
 
   /** The service of a node. The node's own comes before floating ones. @throws ConsulError 400 if it may mean several */
   onNode(node: CatalogNode, id: string): Instance | null {
     const { catalog } = this;
+    const exact = this.instance(id);
+    if (exact !== null && catalog.ids.of(exact) === id && catalog.nodes.of(exact).Node === node.Node)
+      return exact;
     const member = catalog.nodes.ofCluster.find((each) => each.node.Node === node.Node);
     const own = [
       ...catalog.named(`id ${id} on ${node.Node}`),

@@ -21,7 +21,7 @@ import { type RegistryApi, type RegistryCaller, RpcCode, RpcError } from "@quora
 import { badRequest, ConsulError } from "../http/response.ts";
 import type { CatalogDeps, ServiceCatalog } from "./catalog.ts";
 import type { DefinedCheck } from "./check-definition.ts";
-import { nodeMaintenancePrefix } from "./description.ts";
+import { findCheck, nodeMaintenancePrefix } from "./description.ts";
 import { hasNodeAddress, Identities } from "./identity.ts";
 import { isTakenOver, nodeNamespace, nodeRegistration } from "./nodes.ts";
 import { attributeNames, checked, serviceNamespace } from "./service-definition.ts";
@@ -138,6 +138,11 @@ export class Registrar {
     throw unknownService(id);
   }
 
+  /** The ID with which the agent API lists an instance for a caller. */
+  listedId(instance: Instance, caller: RegistryCaller): string {
+    return this.identities.listedId(instance, caller.address);
+  }
+
   /** Takes the state that a client reports of a check. @throws ConsulError 404: it is registered no more, or never was */
   async report(check: string, status: Health, output: string, caller: RegistryCaller): Promise<void> {
     const instance = this.identities.check(check, caller.address);
@@ -146,7 +151,7 @@ export class Registrar {
     if (instance === null) throw new ConsulError(404, unknown);
     const { namespace, id } = instance;
     const [verdict] = await this.api.report(
-      [{ namespace, id, fence: null, check, status, output }],
+      [{ namespace, id, fence: null, check: findCheck(instance, check)?.id ?? check, status, output }],
       permitted(instance, caller),
     );
     if (verdict === "unknown-check")
@@ -251,7 +256,8 @@ export class Registrar {
 
   /** Takes the state of a check of a service that a host has. @throws ConsulError 400 */
   async reportAt(host: string, service: string, check: DefinedCheck, caller: RegistryCaller): Promise<void> {
-    await this.change(this.serviceAt(host, service), [check], caller);
+    const instance = this.serviceAt(host, service);
+    await this.change(instance, [{ ...check, id: findCheck(instance, check.id)?.id ?? check.id }], caller);
   }
 
   /** A node's service by its ID. @throws ConsulError 400 */
@@ -269,7 +275,7 @@ export class Registrar {
     if (check !== "") {
       const node = nodes.find(host);
       const there = [nodes.record(host), ...(node === null ? [] : this.catalog.on(node))];
-      const instance = there.find((each) => each?.checks.some(({ id }) => id === check)) ?? null;
+      const instance = there.find((each) => each !== null && findCheck(each, check) !== undefined) ?? null;
       if (instance !== null) await this.dropCheck(instance, check, caller);
       return;
     }
@@ -350,7 +356,8 @@ export class Registrar {
   }
 
   private async dropCheck(instance: Instance, check: string, caller: RegistryCaller): Promise<void> {
-    await this.update(instance, { checks: instance.checks.filter(({ id }) => id !== check) }, caller, true);
+    const dropped = findCheck(instance, check);
+    await this.update(instance, { checks: instance.checks.filter((each) => each !== dropped) }, caller, true);
   }
 
   /** Changes a registration. Its binding and its origin stay, whoever calls at whichever member. */
@@ -423,7 +430,10 @@ function overridden(known: Instance, given: Registration): Partial<Registration>
     meta: isEmpty(given.meta) ? known.meta : given.meta,
     taggedAddresses: isEmpty(given.taggedAddresses) ? known.taggedAddresses : given.taggedAddresses,
     weights: given.weights.passing === 1 && given.weights.warning === 1 ? known.weights : given.weights,
-    checks: merged(known.checks, given.checks),
+    checks: merged(
+      known.checks,
+      given.checks.map((check) => ({ ...check, id: findCheck(known, check.id)?.id ?? check.id })),
+    ),
     attributes: { ...(given.address === "" ? known.attributes : addressed), ...given.attributes },
   };
 }

@@ -6,7 +6,7 @@ import { homeMemberOf, type Instance } from "@quorate/registry";
 import type { SessionChecks, SessionHealth } from "../store/sessions.ts";
 import type { ServiceCatalog } from "./catalog.ts";
 import type { HealthCheck } from "./description.ts";
-import { describeServiceChecks } from "./description.ts";
+import { consulIdOf, describeServiceChecks, findCheck, longIdOf } from "./description.ts";
 import { isTakenOver, type MemberNode } from "./nodes.ts";
 
 /** The catalog's view of health for sessions. */
@@ -40,7 +40,7 @@ export class CatalogHealth implements SessionHealth {
     // The leases of a member's sessions show whether it is alive.
     const ofNode = nodes.checks(node, true);
     const ofServices = this.services(node, [...nodeChecks, ...serviceChecks]).flatMap((instance) =>
-      describeServiceChecks(instance, node),
+      [consulIdOf(instance), longIdOf(instance)].flatMap((id) => describeServiceChecks(instance, id, node)),
     );
     // Of two checks with one ID the first counts.
     const byId = (checks: readonly HealthCheck[]): ReadonlyMap<string, HealthCheck> =>
@@ -57,7 +57,7 @@ export class CatalogHealth implements SessionHealth {
   isUnchecked({ node, nodeChecks, serviceChecks }: SessionChecks): boolean {
     const ids = new Set([...nodeChecks, ...serviceChecks]);
     return [this.catalog.nodes.record(node), ...this.services(node, [...ids])].some(
-      (each) => each?.isHostLost === true && each.checks.some(({ id }) => ids.has(id)),
+      (each) => each?.isHostLost === true && hasAny(each, ids),
     );
   }
 
@@ -76,15 +76,20 @@ export class CatalogHealth implements SessionHealth {
     const wanted = new Set(checks);
     // Describing every service of a large node would take as much memory again as the registry.
     const there = (found === null ? [] : catalog.on(found)).filter(
-      (each) =>
-        each.maintenance !== null || each.flapping !== null || each.checks.some(({ id }) => wanted.has(id)),
+      (each) => each.maintenance !== null || each.flapping !== null || hasAny(each, wanted),
     );
     const known = new Set(there.flatMap((each) => each.checks.map(({ id }) => id)));
     const moved = [...wanted]
-      .flatMap((id) => (known.has(id) ? [] : catalog.named(`check ${id}`)))
+      .flatMap((id) =>
+        known.has(id) ? [] : [...catalog.named(`check ${id}`), ...catalog.withListedCheck(id)],
+      )
       .filter((each) => isTakenOver(each) && homeMemberOf(each) === member?.id);
     return [...there, ...moved];
   }
+}
+
+function hasAny(instance: Instance, checks: ReadonlySet<string>): boolean {
+  return [...checks].some((id) => findCheck(instance, id) !== undefined);
 }
 
 function troubleOf(id: string, check: HealthCheck | undefined): string | null {
