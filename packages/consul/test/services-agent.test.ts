@@ -324,7 +324,7 @@ describe("an ID that equals the service's name", () => {
       from("10.0.0.3"),
     );
     await cluster.registry.clock.advance(100);
-    assert.equal(await a.ids("GET /v1/health/service/web"), "web web web");
+    assert.equal(await a.ids("GET /v1/health/service/web"), "web web@10.0.0.2:80 web@10.0.0.3:80");
     await b.value("PUT /v1/agent/check/pass/service:web", undefined, from("10.0.0.2"));
     await a.value("PUT /v1/agent/check/pass/service:web", undefined, from("10.0.0.1"));
     await cluster.registry.clock.advance(100);
