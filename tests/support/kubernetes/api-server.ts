@@ -2,52 +2,26 @@
  * Kubernetes' API server as a process on loopback, for the drill and the benchmark.
  */
 
-import { spawnSync } from "node:child_process";
 import { generateKeyPairSync, randomUUID } from "node:crypto";
-import { existsSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { Agent, request } from "node:https";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { freePort, isInstalled, Subprocess, scratch, until } from "@quorate/testkit";
+import { freePort, Subprocess, scratch, until } from "@quorate/testkit";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
-import { programPath } from "../../server/go-client.ts";
-
-/** The executable, or the reason why there is none. */
-export type FoundApiServer =
-  | { readonly program: string; readonly missing: false }
-  | { readonly program: null; readonly missing: string };
+import { type FoundProgram, findProgram } from "../conda-program.ts";
 
 export type ApiResponse = { readonly status: number; readonly body: string };
 
-const installMsMax = 600_000;
-
 /** Takes `$KUBE_APISERVER` or the PATH's `kube-apiserver`, or else installs conda-forge's into the cache folder. */
-export function findApiServer(): FoundApiServer {
-  const named = process.env["KUBE_APISERVER"] ?? "";
-  if (named !== "" && !isInstalled(named))
-    return { program: null, missing: `KUBE_APISERVER is ${named}, which is not an executable` };
-  const prefix = programPath("kubernetes");
-  const cached = join(prefix, "bin/kube-apiserver");
-  const program = [named, "kube-apiserver", cached].find((each) => each !== "" && isInstalled(each));
-  if (program !== undefined) return { program, missing: false };
-  const absent = "kube-apiserver is not in KUBE_APISERVER or on the PATH";
-  if (!isInstalled("micromamba"))
-    return { program: null, missing: `${absent}, and micromamba, which would install it, is missing` };
-  process.stderr.write("installing conda-forge's kubernetes-server with micromamba\n");
-  const args = [
-    "create",
-    "-qy",
-    "-p",
-    prefix,
-    "--override-channels",
-    "-c",
-    "conda-forge",
-    "kubernetes-server",
-  ];
-  const { status, stderr } = spawnSync("micromamba", args, { encoding: "utf8", timeout: installMsMax });
-  if (status === 0 && existsSync(cached)) return { program: cached, missing: false };
-  return { program: null, missing: `${absent}, and micromamba failed: ${stderr.trim().split("\n").at(-1)}` };
+export function findApiServer(): FoundProgram {
+  return findProgram({
+    command: "kube-apiserver",
+    variable: "KUBE_APISERVER",
+    condaPackage: "kubernetes-server",
+    folder: "kubernetes",
+  });
 }
 
 /** An API server with one administrator. It keeps its port and credentials across restarts. */
