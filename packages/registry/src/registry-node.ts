@@ -39,6 +39,7 @@ import {
   keyOf,
   type Registration,
   type RegistryRecord,
+  type Stamps,
 } from "./records/instance.ts";
 import { registrationSteps, resumed, stampsAfter } from "./records/later-wins.ts";
 import { needsPacking } from "./records/packed-tags.ts";
@@ -204,6 +205,7 @@ export class RegistryNode {
       timing,
       otherChecker: (key) => this.ownership.otherChecker(key),
       isChange: (beat) => this.changesStatus(beat),
+      timeoutUs: () => this.timeoutUs(),
       pull: (member, keys) => this.pull(member, keys),
       take: (beat) => this.healthChecker.beat(beat),
       adopt: (key) => this.ownership.adopt(key),
@@ -542,10 +544,20 @@ export class RegistryNode {
       case "catch-up":
         await this.seams.catchUp?.();
         return encodeMessage({});
-      case "beats":
-        return encodeMessage({ verdicts: this.beats.answer(question.beats) });
-      case "order":
-        return encodeMessage({ isKnown: this.obey(question.key, question.order) });
+      case "beats": {
+        const isOvertaken = (beat: Beat): boolean =>
+          this.changesStatus(beat) && this.isOvertaken(beat.key, "statusUs", question.timeoutUs);
+        return encodeMessage({ verdicts: this.beats.answer(question.beats, isOvertaken) });
+      }
+      case "order": {
+        const { key, order, timeoutUs } = question;
+        const isOvertaken = this.isOvertaken(
+          key,
+          order.maintenance === undefined ? "idUs" : "maintenanceUs",
+          timeoutUs,
+        );
+        return encodeMessage({ isKnown: isOvertaken || this.obey(key, order), isOvertaken });
+      }
       case "release":
         return encodeMessage({ released: this.healthChecker.release(question.namespace, question.service) });
       case "indexes":
@@ -643,17 +655,31 @@ export class RegistryNode {
 
   private async forward(checker: NodeId, key: string, order: Order): Promise<boolean> {
     try {
-      const question = encodeMessage({ kind: "order", key, order });
+      const question = encodeMessage({ kind: "order", key, order, timeoutUs: this.timeoutUs() });
       const answer = fieldsOf(
         await this.seams.links.request(checker, question, this.timing.requestTimeoutMs),
       );
       if (!answer.flag("isKnown")) return false;
       await this.pull(checker, [key]);
-      return true;
+      return (
+        answer.optional("isOvertaken", () => answer.flag("isOvertaken")) !== true || this.obey(key, order)
+      );
     } catch (error) {
       this.gossip.noteSilence(checker, error);
       return this.obey(key, order);
     }
+  }
+
+  private timeoutUs(): number {
+    return this.recordStore.nowUs() + Math.round(this.timing.requestTimeoutMs * 1000);
+  }
+
+  /**
+   * Whether an operation was made after a forwarded one had timed out. Its sender has acknowledged that one by then, so it must not
+   * be applied again. If only the sender's clock is behind, the sender is still waiting, and applies it itself.
+   */
+  private isOvertaken(key: string, stamp: keyof Stamps, timeoutUs: number | null): boolean {
+    return timeoutUs !== null && (this.recordStore.instance(key)?.stamps?.[stamp] ?? 0) > timeoutUs;
   }
 
   private obey(key: string, order: Order): boolean {

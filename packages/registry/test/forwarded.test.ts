@@ -122,3 +122,61 @@ describe("a failure that is reported to a checker that has been replaced", { tim
     assert.equal(await statusesAfterHealing(cluster), "critical critical critical");
   });
 });
+
+describe("a forwarded operation that arrives after its sender has applied it", { timeout: 60_000 }, () => {
+  /** The requests of member 3 take two seconds. */
+  async function withSlowMember(): Promise<RegistryCluster> {
+    const cluster = await registeredAt(1);
+    const request = cluster.request.bind(cluster);
+    cluster.request = async (from, to, bytes, timeoutMs) => {
+      if (from !== 3) return request(from, to, bytes, timeoutMs);
+      cluster.clock.setTimer(() => void cluster.node(to).answer(from, bytes), 2000);
+      await cluster.delay(timeoutMs);
+      throw new Error("timeout");
+    };
+    return cluster;
+  }
+
+  test("does not undo a later report", async () => {
+    const cluster = await withSlowMember();
+    cluster.isolate(3);
+    await report(cluster, 3, beat("passing"));
+    await cluster.clock.advance(10);
+    await report(cluster, 2, beat("critical"));
+    await cluster.clock.advance(1000);
+    assert.equal(await statusesAfterHealing(cluster), "critical critical critical");
+  });
+
+  test("does not undo later maintenance", async () => {
+    const cluster = await withSlowMember();
+    await cluster.clock.run(cluster.node(3).setMaintenance("default", "a", null));
+    await cluster.clock.advance(10);
+    await cluster.clock.run(cluster.node(2).setMaintenance("default", "a", "upgrade"));
+    await cluster.clock.advance(6000);
+    for (const { node } of cluster.members)
+      assert.equal(node.instance("default", "a")?.maintenance, "upgrade");
+  });
+
+  test("does not drain a later incarnation", async () => {
+    const cluster = await withSlowMember();
+    const drained = cluster.node(3).drain("default", "a", 0);
+    await cluster.clock.advance(1100);
+    cluster.node(1).register(web, { isNewLife: true });
+    await cluster.clock.run(drained);
+    await cluster.clock.advance(6000);
+    for (const { node } of cluster.members) assert.equal(node.instance("default", "a")?.isDraining, false);
+  });
+
+  test("is not confused with an operation of a member whose clock is behind", async () => {
+    const cluster = await registeredAt(1);
+    cluster.member(3).clockAheadMs = -600_000;
+    await cluster.clock.run(cluster.node(1).setMaintenance("default", "a", "upgrade"));
+    await report(cluster, 1, beat("warning"));
+    await report(cluster, 3, beat("critical"));
+    cluster.node(1).register(web);
+    await cluster.clock.advance(100);
+    assert.ok(await cluster.clock.run(cluster.node(3).setMaintenance("default", "a", null)));
+    assert.equal(await statusesAfterHealing(cluster), "critical critical critical");
+    for (const { node } of cluster.members) assert.equal(node.instance("default", "a")?.maintenance, null);
+  });
+});

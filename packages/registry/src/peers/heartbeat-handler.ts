@@ -17,6 +17,8 @@ export type HeartbeatHandlerDeps = {
   readonly otherChecker: (key: string) => NodeId | null;
   /** Whether a heartbeat would change a status in this member's record. */
   readonly isChange: (beat: Beat) => boolean;
+  /** When a request that is sent now times out, in microseconds since 1970. */
+  readonly timeoutUs: () => number;
   /** Merges another member's records of these instances. */
   readonly pull: (member: NodeId, keys: readonly string[]) => Promise<void>;
   /** Processes a heartbeat at this member. */
@@ -29,11 +31,11 @@ export type HeartbeatHandlerDeps = {
 
 type Waiting = {
   readonly beat: Beat;
-  /** Null: another member checks the instance, and this member has fetched the record that names it. */
+  /** Null: it was not applied, and this member has fetched the record that says where to send it. */
   readonly settle: (verdict: BeatVerdict | null) => void;
 };
 
-/** `moved`: the receiver does not check the instance. An earlier release reads that as `unknown-instance`. */
+/** `moved`: the receiver has a newer record, and has not applied the heartbeat. An earlier release reads that as `unknown-instance`. */
 const verdicts = ["taken", "gone", "unknown-instance", "unknown-check", "moved"] as const;
 /** How often a heartbeat is forwarded before this member processes it itself. */
 const forwardsMax = 3;
@@ -62,10 +64,13 @@ export class HeartbeatHandler {
     );
   }
 
-  /** Processes heartbeats that another member has forwarded. */
-  answer(beats: readonly Beat[]): readonly (typeof verdicts)[number][] {
+  /** Processes heartbeats that another member has forwarded. `isOvertaken`: whether one would undo a later report. */
+  answer(beats: readonly Beat[], isOvertaken: (beat: Beat) => boolean): readonly (typeof verdicts)[number][] {
     const { otherChecker, take } = this.deps;
-    return beats.map((beat) => (otherChecker(beat.key) === null ? take(beat) : "moved"));
+    const returned = new Set(
+      beats.filter((beat) => otherChecker(beat.key) !== null || isOvertaken(beat)).map(({ key }) => key),
+    );
+    return beats.map((beat) => (returned.has(beat.key) ? "moved" : take(beat)));
   }
 
   /** Processes the queued heartbeats locally, because they can no longer be forwarded. */
@@ -95,7 +100,11 @@ export class HeartbeatHandler {
     for (let at = 0; at < waiting.length; at += beatsPerMessageMax) {
       let open = waiting.slice(at, at + beatsPerMessageMax);
       try {
-        const question = encodeMessage({ kind: "beats", beats: open.map(({ beat }) => beat) });
+        const question = encodeMessage({
+          kind: "beats",
+          beats: open.map(({ beat }) => beat),
+          timeoutUs: this.deps.timeoutUs(),
+        });
         const answer = fieldsOf(await links.request(owner, question, timing.requestTimeoutMs));
         const said = answer.list("verdicts", open.length, (value) => verdicts.find((word) => word === value));
         // The heartbeats of an instance stay together, so that a repeated one does not overtake a later one.

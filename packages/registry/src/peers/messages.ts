@@ -79,9 +79,10 @@ export type PeerRequest =
       readonly to: number;
     }
   | { readonly kind: "fetch"; readonly keys: readonly string[] }
-  | { readonly kind: "beats"; readonly beats: readonly Beat[] }
+  /** At `timeoutUs`, in microseconds since 1970, the sender stops waiting and applies them itself. Null up to release 0.4.0. */
+  | { readonly kind: "beats"; readonly beats: readonly Beat[]; readonly timeoutUs: number | null }
   /** Changes an instance that the receiver owns. */
-  | { readonly kind: "order"; readonly key: string; readonly order: Order }
+  | { readonly kind: "order"; readonly key: string; readonly order: Order; readonly timeoutUs: number | null }
   /** Releases the protected instances of this service that the receiver owns. */
   | { readonly kind: "release"; readonly namespace: string; readonly service: string }
   /** Requests the time since the receiver last heard from this member. */
@@ -136,12 +137,17 @@ export function readQuestion(bytes: Uint8Array): PeerRequest | null {
     case "fetch":
       return { kind, keys: fields.list("keys", recordsPerMessageMax, readKey) };
     case "beats":
-      return { kind, beats: fields.list("beats", beatsPerMessageMax, readBeat) };
+      return {
+        kind,
+        beats: fields.list("beats", beatsPerMessageMax, readBeat),
+        timeoutUs: fields.optional("timeoutUs", readCount),
+      };
     case "order":
       return {
         kind,
         key: fields.text("key", keyCharsMax),
         order: readOrder(fields.optional("order", (value) => value)),
+        timeoutUs: fields.optional("timeoutUs", readCount),
       };
     case "release":
       return {
