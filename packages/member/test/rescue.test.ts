@@ -4,12 +4,14 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ConfChangeTransition, EntryType, encodeConfChangeV2 } from "@quorate/raft";
 import { LogStore, MemoryDisk } from "@quorate/storage";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import { logDirectory, type VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import { better, clusterIdOf, memberIdOf, rescue, type Survey, survey } from "../src/index.ts";
 import { Replica } from "../src/replica/replica.ts";
+import { encodeChangeContext } from "../src/replica/roster.ts";
 import { restoreReplica } from "../src/replica/state-loading.ts";
 
 const sessionsMax = 100;
@@ -79,6 +81,33 @@ test("entries that were not known to be committed are kept: one of them may have
   const machine = new Tally();
   await cluster.run(rescue(source, await newLog(self.id), machine, self, sessionsMax));
   assert.deepEqual(machine.texts, ["before", "perhaps"]);
+});
+
+test("a setting of the autopilot that the survivor has only in its log is kept", async () => {
+  const cluster = await VirtualCluster.started();
+  for (const host of cluster.hosts.values()) host.crash();
+  const source = await openLogOf(cluster, cluster.host("b"));
+  const { lastIndex, term } = await cluster.run(survey(source, new Tally()));
+  const autopilot = { voters: 5, isPaused: false };
+  const origin = { member: 1, nonce: 0, serial: 0 };
+  const context = encodeChangeContext({ members: [], autopilot, by: "an operator", atMs: 0, origin });
+  const data = encodeConfChangeV2({ transition: ConfChangeTransition.auto, changes: [], context });
+  await cluster.run(
+    source.append({
+      hardState: null,
+      entries: [{ index: lastIndex + 1, term, type: EntryType.confChangeV2, data }],
+      mustSync: true,
+    }),
+  );
+
+  const self = { id: memberIdOf("second", "b"), name: "b", addresses: ["b:7000"] };
+  const target = await newLog(self.id);
+  await cluster.run(rescue(source, target, new Tally(), self, sessionsMax));
+  const snapshot = target.storage.snapshot();
+  assert.ok(typeof snapshot !== "string");
+  const replica = new Replica<number>(new Tally(), sessionsMax);
+  await cluster.run(restoreReplica(replica, target, snapshot));
+  assert.deepEqual(replica.roster.autopilot, autopilot);
 });
 
 test("rescue prefers the survivor with the higher last term, then the longer log", () => {

@@ -179,7 +179,7 @@ function describe<Result>({ storage }: MemberLog, replica: Replica<Result>): Sur
   };
 }
 
-/** Applies every entry after the snapshot. Of membership changes, only the member data is used. */
+/** Applies every entry after the snapshot. Of membership changes, only the member data and the autopilot's settings are used. */
 async function applyAll<Result>(
   replica: Replica<Result>,
   log: MemberLog,
@@ -208,4 +208,5 @@ function noteMembers<Result>(replica: Replica<Result>, entry: Entry): void {
   if (entry.type === EntryType.normal) return;
   const context = contextOfChange(entry);
   for (const member of context?.members ?? []) replica.roster.learn(member);
+  replica.roster.autopilot = context?.autopilot ?? replica.roster.autopilot;
 }
