@@ -103,3 +103,11 @@ export function adaptedWindow(
   const scale = lowTicks / timing.electionTicks;
   return { lowTicks, spreadTicks: Math.max(1, Math.round(timing.electionSpreadTicks * scale)) };
 }
+
+/**
+ * By how much to widen the window after `terms` elections without a leader. Votes split when timeouts end within one link's delay of each
+ * other (thesis §9.2), which is likely if a bare majority is up and far apart.
+ */
+export function splitVoteFactor({ adaptionMax }: TickTiming, terms: number): number {
+  return Math.floor(Math.min(adaptionMax, 3, 1 + terms / 3));
+}

@@ -133,3 +133,26 @@ test("a stable leader is elected even if the round trip exceeds the configured e
     assert.deepEqual([lead.running.isLeader, lead.running.term], [true, term]);
   }
 });
+
+test("members wait for more varied times after several elections without a leader", async () => {
+  const cluster = await VirtualCluster.started();
+  (await cluster.leader()).crash();
+  const [observed] = cluster.up();
+  assert.ok(observed);
+  // Pre-votes pass, and votes do not.
+  cluster.loses = ({ kind, from }) =>
+    kind === "message" &&
+    cluster.up().some((host) => host.id === from && host.running.status().role === "candidate");
+  const { high } = observed.running.status().electionMs;
+  const latestTerm = () => Math.max(...cluster.up().map((host) => host.running.status().term));
+  const gapsMs: number[] = [];
+  for (let count = 0; count < 40; count++) {
+    const [startMs, term] = [cluster.clock.now(), latestTerm()];
+    assert.ok(await cluster.clock.until(() => latestTerm() > term, 10_000), cluster.describe());
+    gapsMs.push(cluster.clock.now() - startMs);
+  }
+  const meanMs = gapsMs.slice(20).reduce((sum, gapMs) => sum + gapMs) / 20;
+  assert.ok(meanMs > high, `an election every ${meanMs} ms`);
+  cluster.loses = () => false;
+  await cluster.leader();
+});

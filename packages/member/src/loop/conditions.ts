@@ -8,7 +8,7 @@ import type { PeerStats } from "@quorate/transport";
 import { definiteError, type MemberError } from "../member-error.ts";
 import { requestKind } from "../peer-requests.ts";
 import { describeMember } from "../replica/roster.ts";
-import { adaptedWindow, type LinkTiming, tickMs } from "../timing.ts";
+import { adaptedWindow, type LinkTiming, splitVoteFactor, tickMs } from "../timing.ts";
 import { AddressBook } from "./address-book.ts";
 import type { LoopContext } from "./context.ts";
 import { FailureDetector, type PeerHealth } from "./failure-detector.ts";
@@ -69,6 +69,9 @@ export class Conditions {
   private diskVarMs = 0;
   private windowLowTicks: number;
   private windowSpreadTicks: number;
+  private spreadFactor = 1;
+  /** The last term in which a leader was known, or that of the start. */
+  private ledTerm: number | null = null;
   /** Peers whose wall clocks are off. */
   private readonly clocksOff = new Set<NodeId>();
   /** Members whose activity this incarnation has already proposed. */
@@ -340,10 +343,16 @@ export class Conditions {
       this.diskMs + 4 * this.diskVarMs,
       this.windowLowTicks,
     );
-    if (lowTicks === this.windowLowTicks) return;
+    const { node } = this.loop;
+    if (node.lead !== none || this.ledTerm === null) this.ledTerm = node.term;
+    const factor = splitVoteFactor(timing, node.term - this.ledTerm);
+    const isSame = lowTicks === this.windowLowTicks;
+    if (isSame && factor === this.spreadFactor) return;
+    this.spreadFactor = factor;
+    node.setElectionWindow(lowTicks, spreadTicks * factor);
+    if (isSame) return;
     this.windowLowTicks = lowTicks;
     this.windowSpreadTicks = spreadTicks;
-    this.loop.node.setElectionWindow(lowTicks, spreadTicks);
     this.loop.emit({
       kind: "election-window",
       lowMs: lowTicks * tickMs,
