@@ -18,6 +18,7 @@ import { forgetfulMark, inquireNobody } from "./cluster/isolation.ts";
 import type { Inquired } from "./cluster/look-up.ts";
 import { PeerServer } from "./cluster/peer-server.ts";
 import { publish } from "./cluster/publisher.ts";
+import { sendRemovalNotice } from "./cluster/removal-notice.ts";
 import type { SourcedEvent } from "./event.ts";
 import type { IdentityGuard } from "./forming/identity-guard.ts";
 import { decodePromises, decodeQuestion, encodeMessage } from "./forming/messages.ts";
@@ -309,7 +310,9 @@ async function assemble<Result>(
       },
     });
     const damage = new DamageWatch(engine, seams.repairs ?? null);
-    void engine.conditions.removal.promise.then(() => outcome.resolve({ kind: "removed" }));
+    void engine.conditions.removal.promise
+      .then(() => sendRemovalNotice(engine))
+      .then(() => outcome.resolve({ kind: "removed" }));
     if (life !== undefined)
       life.running = { isIsolated: () => engine.conditions.isIsolated, isDamaged: () => damage.isStopping };
     tracer?.attach(id, (peer, type, bytes) => seams.transport.note(peer, type, bytes));

@@ -32,6 +32,7 @@ export {
   type PeerStatus,
 } from "./cluster/member-status.ts";
 export type { AddedAs } from "./cluster/membership-checks.ts";
+export { decodeRemovalNotice } from "./cluster/removal-notice.ts";
 export {
   better,
   type NewBeginning,
@@ -93,6 +94,7 @@ export {
 export { definiteError, indeterminateError, MemberError, type MemberErrorCode } from "./member-error.ts";
 export type { LogPlace, MemberLog } from "./member-log.ts";
 export { type MemberLimits, memberLimitsDefault } from "./options.ts";
+export { requestKind } from "./peer-requests.ts";
 export {
   placeOfState,
   type ReconstructionHelp,

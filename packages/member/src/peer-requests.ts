@@ -22,6 +22,8 @@ export const requestKind = {
   repair: 6,
   /** Where does your log end? See `tail-survey.ts`. */
   tail: 7,
+  /** My removal is committed; see `removal-notice.ts`. */
+  removal: 8,
 } as const;
 
 /** Where proposals were put: consecutive entries of one term. */

@@ -163,6 +163,25 @@ for (const moment of ["the caller", "the removed member"]) {
   });
 }
 
+test("the others elect a leader if only the removed member has learned of the commit before the leader is lost", async () => {
+  const cluster = await VirtualCluster.started({ names: ["a", "b", "c", "d"] });
+  const lead = await cluster.leader();
+  const [removed, ...staying] = cluster.followers();
+  assert.ok(removed);
+  await cluster.advance(500);
+  lead.syncMs = 30;
+  const { lastIndex } = lead.running.status();
+  lead.running.removeMember(removed.id).catch(() => undefined);
+  assert.ok(
+    await cluster.clock.until(() => staying.every((one) => one.running.status().lastIndex > lastIndex), 5000),
+  );
+  for (const host of staying) cluster.cutOneWay(lead, host);
+  assert.deepEqual(await cluster.run(removed.running.outcome), { kind: "removed" });
+  removed.kill();
+  lead.crash();
+  assert.ok(staying.includes(await cluster.leader()));
+});
+
 test("the last voter cannot be removed", async () => {
   const cluster = await VirtualCluster.started({ names: ["a"] });
   const member = cluster.member("a");

@@ -196,6 +196,10 @@ export class Raft implements AckedIndexes, CoreView {
     if (this.tellsMessages) this.emitMessage("message-received", message);
     if (message.type === MessageType.MsgStorageAppendResp)
       this.durableTerm = Math.max(this.durableTerm, message.term);
+    if (message.type === MessageType.MsgPreVote && message.commit > message.index) {
+      this.handleCommitNotice(message);
+      return accepted;
+    }
     if (message.term > this.currentTerm) {
       if (!this.meetHigherTerm(message)) return accepted;
     } else if (message.term !== 0 && message.term < this.currentTerm) {
@@ -673,6 +677,17 @@ export class Raft implements AckedIndexes, CoreView {
     const candidateTerm = type === MessageType.MsgPreVote ? term - 1 : term;
     if (candidateTerm > this.currentTerm) this.becomeFollower(candidateTerm, none);
     this.log.commitTo(commit);
+  }
+
+  /**
+   * A pre-vote whose commit index is beyond its log asks for nothing, and only passes that index on. A candidate gives up its election,
+   * because the entries may change the voters.
+   */
+  private handleCommitNotice(message: Message): void {
+    const { committed } = this.log;
+    if (this.currentRole !== Role.leader) this.learnCommit(message);
+    if (this.log.committed > committed && this.currentRole !== Role.follower)
+      this.becomeFollower(this.currentTerm, none);
   }
 
   private voteRefusal(message: Message): VoteRefusal {

@@ -25,6 +25,7 @@ import {
 import { answerLookUp, decodeLookUpQuestion, encodeLookUpAnswer } from "./look-up.ts";
 import { MembershipChanger, type MembershipRequest, VotePromoter } from "./membership-change.ts";
 import { MembershipChecks } from "./membership-checks.ts";
+import { takeRemovalNotice } from "./removal-notice.ts";
 import { planStepDown, type StepDownOptions, stepDown } from "./step-down.ts";
 import { pause, waitFor } from "./waiting.ts";
 
@@ -193,6 +194,9 @@ export class PeerServer {
         return this.application.answer(peer, bytes);
       case requestKind.tail:
         return encodeTail(this.engine.tailGuard.tail, this.engine.incarnationGuard.incarnation);
+      case requestKind.removal:
+        takeRemovalNotice(this.engine, peer, bytes);
+        return new Uint8Array(0);
       case requestKind.repair:
         return this.answerRepair(bytes);
       default:

@@ -3,13 +3,23 @@
  * The wrappers only report and change nothing.
  */
 
-import type { Command, Member, MemberLog, PacedWriter, SourcedEvent, StateMachine } from "@quorate/member";
+import {
+  type Command,
+  decodeRemovalNotice,
+  type Member,
+  type MemberLog,
+  type PacedWriter,
+  requestKind,
+  type SourcedEvent,
+  type StateMachine,
+} from "@quorate/member";
 import {
   type ConfState,
   type CoreView,
   type Entry,
   type NodeId,
   noEntries,
+  none,
   type RaftEvent,
   type Role,
   type SnapshotMetadata,
@@ -105,6 +115,10 @@ function watchHandlers(handlers: TransportHandlers, see: See): TransportHandlers
     onMessage(message) {
       see(receivedSeen(message));
       handlers.onMessage(message);
+    },
+    onRequest(peer, kind, bytes) {
+      if (kind === requestKind.removal) see(receivedSeen(decodeRemovalNotice(peer, none, bytes).message));
+      return handlers.onRequest(peer, kind, bytes);
     },
   };
 }
