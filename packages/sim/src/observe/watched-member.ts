@@ -116,9 +116,9 @@ function watchHandlers(handlers: TransportHandlers, see: See): TransportHandlers
       see(receivedSeen(message));
       handlers.onMessage(message);
     },
-    onRequest(peer, kind, bytes) {
+    onRequest(peer, kind, bytes, ...rest) {
       if (kind === requestKind.removal) see(receivedSeen(decodeRemovalNotice(peer, none, bytes).message));
-      return handlers.onRequest(peer, kind, bytes);
+      return handlers.onRequest(peer, kind, bytes, ...rest);
     },
   };
 }
