@@ -134,6 +134,26 @@ describe("an HTTP check", { timeout: 60_000 }, () => {
     assert.match((await run(http(`${first}ftp://${loopback}/`))).output, /not http: or https:/);
     assert.equal(connections, 0);
   });
+
+  test("does not follow a redirect from another host to the member's, by address or by name", {
+    skip,
+  }, async (context) => {
+    let connections = 0;
+    const own = await listen(
+      context,
+      createServer(() => connections++),
+    );
+    const first = `http://${otherHost}:${await listen(context, redirector(), otherHost)}/?`;
+    const registrations = [
+      { registeredFrom: otherHost },
+      { registeredFrom: loopback, hostMember: "1" },
+      { registeredFrom: loopback, registeredAt: "2" },
+    ];
+    for (const attributes of registrations)
+      for (const host of [loopback, "localhost"])
+        assert.equal((await run(http(`${first}http://${host}:${own}/`), attributes)).status, "critical");
+    assert.equal(connections, 0);
+  });
 });
 
 describe("a check of a wildcard address", { timeout: 60_000 }, () => {

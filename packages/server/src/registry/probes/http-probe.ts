@@ -43,6 +43,10 @@ export async function probeHttp(
     if (redirects === redirectsMax) return critical(`${said} after ${redirectsMax} redirects`);
     // Only 307 and 308 repeat the method and the body (RFC 9110 §15.4).
     if (code < 307 && method !== "HEAD") [method, body] = ["GET", ""];
+    if (isSecure && target.protocol === "http:")
+      headers = Object.fromEntries(
+        Object.entries(headers).filter(([name]) => !/^(?:authorization|cookie)$/i.test(name)),
+      );
     if (target.hostname !== url.hostname) {
       headers = Object.fromEntries(Object.entries(headers).filter(([name]) => !boundToHost.test(name)));
       if (tls.serverName === place.host) tls = { serverName: "", skipVerify: tls.skipVerify };

@@ -39,7 +39,7 @@ export type ProbeDialerDeps = {
   readonly authorities: readonly string[] | undefined;
 };
 
-/** Opens the connections of one health check: to its target, and after a redirect to the same or the registering host. */
+/** Opens the connections of one health check: to its target, and after a redirect to the same host. */
 export class ProbeDialer {
   private readonly deps: ProbeDialerDeps;
   private target: { readonly host: string; readonly addresses: LookupAddress[] } | null = null;
@@ -62,8 +62,10 @@ export class ProbeDialer {
   async connect({ host, port }: Place, tls: ProbeDialerTls | null): Promise<Socket> {
     this.target ??= { host, addresses: await this.resolve(host, this.deps.refusal) };
     const { host: first, addresses: approved } = this.target;
+    const { isOwn } = this.deps;
+    // A target on another host must not be able to direct the probe at the registering host's ports.
     const redirectRefusal = (address: string): string | null =>
-      this.deps.isOwn(address) ||
+      (isOwn(address) && approved.every((each) => isOwn(each.address))) ||
       approved.some((each) => canonicalAddress(each.address) === canonicalAddress(address))
         ? null
         : `${address} is another host than ${first}, and health checks do not follow redirects there`;
