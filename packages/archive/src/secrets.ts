@@ -33,14 +33,26 @@ export function readSecrets(given: string | readonly string[] | undefined): Secr
       "invalid",
       `the archive's secret must have at least ${secretLengthMin} characters; create one with: openssl rand -hex 32`,
     );
-  const former = [...texts, ...lines.flat()].filter(
+  const former = [...texts.flatMap(earlierTextsOf), ...lines.flat()].filter(
     (text) => text.length >= secretLengthMin && !isSecretComment(text),
   );
   const [first = ""] = texts;
   return {
     secrets: [...new Set([...secrets, ...former])],
-    keptSecrets: [first, ...(first.includes("-----") ? (lines[0] ?? []).slice(0, 1) : [])],
+    keptSecrets: [first, withCrLf(first), ...(first.includes("-----") ? (lines[0] ?? []).slice(0, 1) : [])],
   };
+}
+
+/** A text, and what it was before a line was added at either end. The reader of files drops carriage returns, which an option kept. */
+function earlierTextsOf(text: string): readonly string[] {
+  const breaks = [text.indexOf("\n"), text.lastIndexOf("\n")] as const;
+  const shorter =
+    breaks[0] === breaks[1] ? [] : [text.slice(breaks[0]).trim(), text.slice(0, breaks[1]).trim()];
+  return [text, ...shorter].flatMap((one) => [one, withCrLf(one)]);
+}
+
+function withCrLf(text: string): string {
+  return text.replaceAll(/\r?\n/g, "\r\n");
 }
 
 /** Why the archive may be less protected than was intended; null if nothing suggests that. */

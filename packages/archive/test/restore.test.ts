@@ -506,3 +506,31 @@ scenario(
     assert.deepEqual([await warningsAt(before), await warningsAt(later)], ["", ""]);
   },
 );
+
+scenario("wait: a follower whose URL leads to another bucket of that name confirms nothing", async (site) => {
+  const [, follower, other] = await site.startThree();
+  // That bucket has no objects.
+  follower.link = async ({ method }, apply) => (method === "get" ? (null as never) : apply());
+  await assert.rejects(archiveKeys(follower, "a"), /cannot read the leader's archive/);
+  await archiveKeys(other, "b");
+});
+
+scenario("restore: warns of writes that are dated too late after a clock was 40 s fast", async (site) => {
+  const machine = await site.startAlone();
+  await site.sleep(3000);
+  const before = site.host.wallNow();
+  await site.sleep(3000);
+  machine.clock.wallOffsetMs += 40_000;
+  await archiveKeys(machine, "fast");
+  machine.clock.wallOffsetMs -= 40_000;
+  await site.sleep(3000);
+  await archiveKeys(machine, "a", "b");
+  await site.sleep(3000);
+  const warningsAt = async (atMs: number): Promise<string> => {
+    const warnings: string[] = [];
+    await site.replay({ atMs }, (text) => warnings.push(text));
+    return warnings.join();
+  };
+  assert.match(await warningsAt(site.host.wallNow()), /may lack writes/);
+  assert.equal(await warningsAt(before), "");
+});

@@ -40,6 +40,16 @@ for (const [title, text, encrypting] of [
       );
   });
 
+test("secrets: an archive of a whole text opens after a line is added, and through a file without its carriage returns", () => {
+  const three = "3".repeat(32);
+  for (const whole of [`${one}\n${two}`, `${one}\r\n${two}`, `${one}\nAA==`, `${one}\n# rotated in May`])
+    for (const text of [`${whole}\n${three}\n`, `${three}\n${whole}`, whole.replaceAll("\r", "")])
+      assert.deepEqual(
+        [...objectsOf(text).decode("log/1", keyedWith(whole).encode("log/1", [bytesOf("x")]))],
+        [120],
+      );
+});
+
 test("secrets: an archive that is encrypted with a whole text of two lines stays so", () => {
   const [objects, whole] = [objectsOf(`${one}\n${two}\n`), keyedWith(`${one}\n${two}`)];
   objects.decode("head", whole.encode("head", []));

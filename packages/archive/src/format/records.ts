@@ -16,7 +16,7 @@ import { ArchiveError } from "../archive-error.ts";
 export type Moment = { readonly revision: number; readonly atMs: number };
 
 /** A clock that is further behind an earlier time has been set back. */
-const skewMsMax = 60_000;
+export const skewMsMax = 60_000;
 
 /**
  * A time that does not precede an earlier one, so that skew between members never puts a write before a moment that lacked it. After a

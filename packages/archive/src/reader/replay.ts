@@ -18,6 +18,7 @@ import {
   readEntries,
   type SegmentHeader,
   type StreamHeader,
+  skewMsMax,
   splitBody,
   streamIdOf,
 } from "../format/records.ts";
@@ -137,6 +138,7 @@ class Replay {
         target !== null && "atMs" in target
           ? await this.indexAt(target.atMs, segments, base)
           : (segments.at(-1)?.index ?? base.index);
+      if (target !== null && "atMs" in target) await this.warnOfHeldTimes(target.atMs, after);
       const needed = store.revision < revisionMax ? segments.filter(({ first }) => first <= lastIndex) : [];
       let at = 0;
       for await (const body of this.readAll(needed.map(keyOf)))
@@ -208,6 +210,22 @@ class Replay {
       "out-of-span",
       `${this.catalog.objects.bucket.name} cannot restore ${new Date(atMs).toISOString()}, because a member's clock was wrong until after that; choose a later moment, or a revision`,
     );
+  }
+
+  /** After a clock that was slightly fast, writes keep its last time until the right clock has caught up. They may precede `atMs`. */
+  private async warnOfHeldTimes(atMs: number, segments: readonly RecordName[]): Promise<void> {
+    const soon = segments.filter((one) => one.atMs > atMs && one.atMs - atMs <= skewMsMax);
+    const held = soon.findIndex((one, at) => one.atMs === soon[at + 1]?.atMs);
+    for (const segment of held < 0 ? [] : soon.slice(held, held + 2)) {
+      // The moment before a damaged segment must not depend on it.
+      const body = await this.catalog.objects.read(keyOf(segment), this.options.signal).catch(() => null);
+      const marks = body === null ? [] : splitBody<SegmentHeader>(body).header.marks;
+      if (!marks.some((mark) => mark.atMs === segment.atMs && (mark.fromMs ?? atMs) < atMs)) continue;
+      const last = soon.findLast((one) => one.atMs === segment.atMs) ?? segment;
+      return this.options.onDamage?.(
+        `the result may lack writes: a member's clock was ahead, so those up to ${describeMoment(last)} may be dated too late. Check it, or restore a revision`,
+      );
+    }
   }
 
   private check({ index, revision, digest, atMs }: Mark, record: RecordName): void {

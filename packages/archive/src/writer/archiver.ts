@@ -150,11 +150,12 @@ export class Archiver {
     return !this.progress.archived.freeKeys.includes(id);
   }
 
-  /** Has the leader upload at once; see {@link Progress.waitFor}. */
-  waitFor(wanted: Wanted, signal: AbortSignal): Promise<void> {
+  /** Has the leader upload at once; see {@link Progress.waitFor} and {@link LeaderStatus.confirmOwnBucket}. */
+  async waitFor(wanted: Wanted, signal: AbortSignal): Promise<void> {
     const waiting = this.progress.waitFor(wanted, signal);
     this.wake();
-    return waiting;
+    await waiting;
+    await this.leader.confirmOwnBucket(signal);
   }
 
   /** Has everything archived that this member has applied, unless that takes too long. The member must still run. */

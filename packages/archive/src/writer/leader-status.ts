@@ -3,9 +3,12 @@
  */
 
 import { decodeText, encodeText } from "@quorate/bytes";
+import { pause } from "@quorate/foundation";
 import { definiteError, MemberError } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
+import { hasCode } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
+import { type Head, headKey } from "../format/head.ts";
 import type { Ownership } from "../ownership.ts";
 import type { Archived, Progress } from "./progress.ts";
 
@@ -46,6 +49,7 @@ export class LeaderStatus {
   /** The leader to which the last request went. */
   polledId = 0;
   private readonly deps: LeaderStatusDeps;
+  private confirmedLead: number | null = null;
   private followerLeaseAtMs = Number.NEGATIVE_INFINITY;
 
   /** From here on the member responds. */
@@ -90,6 +94,32 @@ export class LeaderStatus {
       this.isExempt = error instanceof MemberError && error.code === "refused";
       if (this.isExempt) this.problem = "the leader has no archive; give every member the same settings";
       return false;
+    }
+  }
+
+  /**
+   * Checks once for each leader that this member's URL leads to the leader's archive. Equal names do not show that: a directory may not be
+   * shared, and a bucket may be at another endpoint.
+   * @throws MemberError `refused` if it does not; `aborted` if the bucket has not responded in time
+   */
+  async confirmOwnBucket(signal: AbortSignal): Promise<void> {
+    const { context, storeMember, progress } = this.deps;
+    const { objects, host } = context;
+    const { lead, isLeader } = storeMember.member;
+    const { index } = progress.archived;
+    while (!isLeader && index > 0 && this.confirmedLead !== lead) {
+      if (signal.aborted) throw definiteError("aborted", `this member cannot reach ${objects.bucket.name}`);
+      const tipIndex = await objects.read(headKey, signal).then(
+        (body) => (JSON.parse(decodeText(body) ?? "") as Head).tip.index,
+        (error: unknown) => (signal.aborted || hasCode(error, "unreachable") ? null : 0),
+      );
+      if (tipIndex === null) await pause(host.clock, 1000, signal);
+      else if (tipIndex >= index) this.confirmedLead = lead;
+      else
+        throw definiteError(
+          "refused",
+          `this member cannot read the leader's archive at ${objects.bucket.name}; give every member the same bucket and access, or a directory that they share`,
+        );
     }
   }
 

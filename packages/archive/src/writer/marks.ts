@@ -30,10 +30,11 @@ export class Marks {
   /** Records the applied state. `lastIndex` is the end of the log; null without a leader. */
   note(mark: Mark, nowMs: number, lastIndex: number | null): void {
     if (mark.index > this.latest.index) {
+      const atMs = notBefore(notBefore(Math.ceil(mark.atMs), this.latest.atMs), this.archivedAtMs);
       this.latest = {
         ...mark,
-        atMs: notBefore(notBefore(Math.ceil(mark.atMs), this.latest.atMs), this.archivedAtMs),
-        ...(mark.atMs - this.currentAtMs > vagueMs && { fromMs: Math.floor(this.currentAtMs) }),
+        atMs,
+        ...(atMs - this.currentAtMs > vagueMs && { fromMs: Math.floor(this.currentAtMs) }),
       };
       if (mark.index > this.archivedIndex) this.unsaved.push({ mark: this.latest, sinceMs: this.notedAtMs });
       if (this.unsaved.length > marksMax) this.thin();
