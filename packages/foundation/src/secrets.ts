@@ -26,7 +26,8 @@ export function isWrappedSecret(lines: readonly string[]): boolean {
  * The secrets that members accept from each other, the preferred one first. Each item of an array is one secret.
  *
  * Release 0.4 took every text as one secret. So a text is a list only if it has a line of hexadecimal digits, as from `openssl rand
- * -hex 32`, which prose and Base64 do not. The whole text then stays valid too.
+ * -hex 32`, which prose and Base64 do not. The whole text then stays valid too. A line break at the end was part of a secret that a
+ * program had read from a file, so each secret is accepted with and without it.
  */
 export function readClusterSecrets(given: string | readonly string[]): readonly string[] {
   if (typeof given !== "string") return given;
@@ -35,5 +36,8 @@ export function readClusterSecrets(given: string | readonly string[]): readonly 
     /[\r\n]/.test(given.trim()) &&
     !isWrappedSecret(lines) &&
     lines.some((line) => /^[\da-f]{32,}$/i.test(line));
-  return isList ? [...new Set([...lines, given])] : [given];
+  const ending = given.slice(given.trimEnd().length);
+  return [
+    ...new Set(isList ? [...lines, ...lines.map((line) => line + ending), given] : [given, given.trimEnd()]),
+  ];
 }

@@ -144,6 +144,13 @@ for (const [what, own, other, isAccepted] of [
   ["a list with a sentence, and that sentence", `${secret}, too\n${next}`, `${secret}, too`, true],
   ["a list, and its whole text as one secret", `${old}\n${next}`, [`${old}\n${next}`], true],
   ["a list, and a secret that it has dropped", [next, secret], old, false],
+  [
+    "a list from a file, and its old secret with the file's line break",
+    `${old}\n${next}\n`,
+    [`${old}\n`],
+    true,
+  ],
+  ["a list from a file, and its new secret from a file", `${next}\n${old}\n`, `${next}\n`, true],
   ["a list, and its comment", `#a-comment-without-spaces\n${old}`, "#a-comment-without-spaces", false],
   ["wrapped Base64, and its first line", wrapped, wrapped.slice(0, 64), false],
   ["two sentences, and the first", `${secret}\nand its second line`, secret, false],
@@ -177,7 +184,7 @@ for (const [what, own, other, isAccepted] of [
     const failures = (node: TcpMember): number => node.of("dial-failed").length;
     await until(() => {
       // The time stands still, so a redial needs this.
-      for (const node of nodes) if (failures(node) > 0) node.clock.advance(20);
+      for (const node of nodes) if (failures(node) > 0) void node.clock.advance(20);
       return nodes.every((node) =>
         isAccepted ? node.transport.stats(3 - node.id)?.connected : failures(node) > 8,
       );
