@@ -325,7 +325,15 @@ describe("a check of the member's own host", () => {
   }
 
   test("recognizes the host's addresses in every notation, and no others", () => {
-    for (const own of ["127.0.0.1", "[::1]", "[::ffff:127.0.0.1]", "", "[::ffff:10.254.0.1]", "127.0.0.12"])
+    for (const own of [
+      "127.0.0.1",
+      "[::1]",
+      "[::ffff:127.0.0.1]",
+      "",
+      "[::ffff:10.254.0.1]",
+      "127.0.0.12",
+      "127.0.1.1",
+    ])
       assert.ok(addresses.has(own), own);
     for (const other of ["127.0.0.21", "10.254.0.99", "example.org"]) assert.ok(!addresses.has(other), other);
   });

@@ -35,7 +35,7 @@ export class HostAddresses {
   }
 
   /**
-   * Whether an address is 127.0.0.1, ::1, that of a network interface, or one that the member advertises to its peers. The rest of
+   * Whether an address is 127.0.0.1, 127.0.1.1, ::1, that of a network interface, or one that the member advertises to its peers. The rest of
    * 127.0.0.0/8 counts only where the member uses it. The empty address is that of a Unix socket's client.
    */
   has(address: string): boolean {
@@ -47,6 +47,8 @@ export class HostAddresses {
   private read(): void {
     const { addresses = [], clientUrls = [] } = this.member() ?? {};
     const hosts = [
+      // Debian and Ubuntu resolve the host's own name to this address.
+      "127.0.1.1",
       ...this.seams.interfaceAddresses(),
       ...addresses.map((address) => address.replace(/:\d+$/, "")),
       // Any other client URL that no interface has may be a load balancer's.
