@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { join } from "@quorate/quorate";
-import { scratch, until } from "@quorate/testkit";
+import { freePort, scratch, until } from "@quorate/testkit";
 
 const yearly = "0 2 1 1 *";
 const options = { log: { write: () => undefined }, name: "one" };
@@ -50,6 +50,22 @@ test("a job that awaits close() is recorded as succeeded before the member stops
   await using again = await join({ ...options, dataDir });
   const { runs } = await again.schedule("last", yearly, () => undefined).status();
   assert.equal(runs[0]?.status, "succeeded");
+});
+
+test("a failing job is still reported after another process has taken over the member", {
+  timeout: 60_000,
+}, async (context) => {
+  const options = { dataDir: scratch(context), clientPort: await freePort(), log: { write() {} } };
+  const [owner, guest] = [await join(options), await join(options)];
+  context.after(() => guest.close());
+  const isFailing = async (): Promise<boolean> => {
+    const response = await fetch(`${guest.urls[0]}/metrics`).catch(() => null);
+    return (await response?.text())?.includes('quorate_schedule_failing{schedule="mail"} 1') === true;
+  };
+  await guest.schedule("mail", yearly, () => Promise.reject(new Error("down")), { onError() {} }).runNow();
+  await until(isFailing);
+  await owner.close();
+  await until(isFailing);
 });
 
 test("a failing job reaches the log with its cause, and the overview until it succeeds", {

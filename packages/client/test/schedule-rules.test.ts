@@ -5,6 +5,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
+  isFailing,
+  isHung,
   nextStep,
   type ReplicaView,
   type RunOutcome,
@@ -70,9 +72,10 @@ function scheduler(
           ? { isAlive: () => false }
           : { outcomeOf: () => ({ status, detail: "", endedAt: atMinute * minute }) },
       ),
-    setPaused: (isPaused: boolean) => {
-      state = withPause(state ?? assert.fail(), isPaused);
+    setPaused: (isPaused: boolean, atMinute?: number) => {
+      state = withPause(state ?? assert.fail(), isPaused, atMinute && atMinute * minute);
     },
+    isHungAt: (atMinute: number) => isHung(state ?? assert.fail(), rules, atMinute * minute),
     request: (atMinute: number) => {
       state = withRequest(state ?? assert.fail(), atMinute * minute);
     },
@@ -88,6 +91,27 @@ test("missed slots are skipped, reduced to the latest, or all run", () => {
   assert.equal(scheduler({ missed: "latest" }).at(35), "30#1");
   const all = scheduler({ missed: "all" });
   assert.deepEqual([all.at(35), all.end(35), all.end(35), all.end(35)], ["10#1", "20#1", "30#1", null]);
+});
+
+test("slots that a pause has covered are no failure, but those missed after it are", () => {
+  const { at, setPaused, state } = scheduler();
+  at(1);
+  setPaused(true);
+  setPaused(false, 25);
+  at(25);
+  assert.match(state().history[0]?.detail ?? "", /^the schedule was paused/);
+  assert.equal(isFailing(state()), false);
+  at(35);
+  assert.equal(isFailing(state()), true);
+});
+
+test("a run is hung if it holds up a slot, and takes twice as long as any success", () => {
+  const { at, end, isHungAt } = scheduler();
+  at(10);
+  assert.deepEqual([isHungAt(19), isHungAt(21)], [false, true]);
+  end(22);
+  at(30);
+  assert.deepEqual([isHungAt(53), isHungAt(55)], [false, true]);
 });
 
 test("a slot that is due during a run is skipped, queued or run concurrently", () => {

@@ -126,7 +126,8 @@ export class ScheduleDialog {
     for (let conflicts = 0; conflicts < conflictsMax; conflicts++) {
       const before = stateOf(seen);
       if (before === null) return "Nothing was changed: the schedule's record is gone or cannot be read.";
-      const state = action === "run" ? withRequest(before, nowMs()) : withPause(before, action === "pause");
+      const state =
+        action === "run" ? withRequest(before, nowMs()) : withPause(before, action === "pause", nowMs());
       if (state === before) return "";
       const outcome = await changeKey(api, key, seen, bytesOf(formatState(state)));
       if (outcome.isApplied) return "";

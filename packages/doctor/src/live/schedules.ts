@@ -21,7 +21,8 @@ export function failingSchedules({ responding }: Cluster): readonly Draft[] {
     confidence: "high",
     title: `the schedule ${name} is failing`,
     members: reports.map(({ member }) => member),
-    cause: "its latest run, or at least half of its last ten, has failed, was lost or was missed",
+    cause:
+      "its latest run, or at least half of its last ten, has failed, was lost or was missed; or a run hangs and holds up the next",
     remedy: [
       `quorate schedule list${/^\w[\w./-]*$/.test(name) ? ` ${name}` : ""}   # the errors; the replicas' logs have their stacks`,
     ],

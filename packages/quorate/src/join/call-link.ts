@@ -37,14 +37,17 @@ export type Note = {
   readonly isDismissed?: boolean;
   /** From a client that will not become a member. */
   readonly declinesInvitations?: boolean;
-  /** From a guest, for the member's metrics. A caller's other notes are empty. */
+  /** For the member's metrics. A caller's other notes are empty. */
   readonly sample?: ScheduleSample;
   /** In a caller's first note: after the reply, the socket is a connection to this member's client API. See `operator-relay.ts`. */
   readonly connectTo?: string;
   /** In that reply: why there is no such connection, or empty if there is one. */
   readonly refusal?: string;
-  /** In that reply: the option `peers`. */
+  /** In that reply: the option `peers` with ports, and the working directory of the replica's process. */
   readonly peers?: readonly string[];
+  readonly folder?: string;
+  /** The ID of the replica's latest member, in hexadecimal. */
+  readonly memberId?: string;
 };
 
 export type LinkMessage =
@@ -57,6 +60,8 @@ const lengthBytes = 4;
 const copiedBytesMax = 1024 * 1024;
 /** Above the largest response that any memory budget allows. */
 const messageBytesMax = 2 ** 31;
+/** Follows a replica's name in a refusal. */
+export const earlierRelease = "runs an earlier release of Quorate; deploy this one";
 /** Longer than two relays take to give up on a member. */
 const replyWaitMs = 4000;
 
@@ -155,7 +160,7 @@ export async function requestConnection(
   const reply = await promise;
   cancelTimer();
   link.detach();
-  return reply && { refusal: `${reply.name} runs an earlier release of Quorate; deploy this one`, ...reply };
+  return reply && { refusal: `${reply.name} ${earlierRelease}`, ...reply };
 }
 
 /** Encodes all of a message but its frame, which comes last. */

@@ -7,6 +7,7 @@ import { type Clock, pause } from "@quorate/foundation";
 import type { Note } from "./call-link.ts";
 import type { CallRouter } from "./call-router.ts";
 import { type ClusterStatus, withoutMember } from "./cluster-status.ts";
+import type { ScheduleSample } from "./messages.ts";
 import { Upstream } from "./upstream.ts";
 
 type OpenTunnel = (address: string) => Promise<Socket | null>;
@@ -46,6 +47,11 @@ export class ClientRole {
     this.openTunnel = openTunnel;
     if (isFirst) void this.run();
     return new Promise((resolve) => (this.wake = resolve));
+  }
+
+  /** Passes a sample to the member that serves this replica, for its metrics. */
+  sendSample(sample: ScheduleSample): void {
+    this.upstream?.link.note({ sample });
   }
 
   end(): void {

@@ -5,7 +5,7 @@
 import { requestConnection } from "./call-link.ts";
 import { SharedDirectory } from "./shared-directory.ts";
 
-export { requestConnection } from "./call-link.ts";
+export { earlierRelease, requestConnection } from "./call-link.ts";
 export { splice } from "./operator-relay.ts";
 
 /** A running replica that this user may reach. */
@@ -13,8 +13,12 @@ export type LocalReplica = {
   readonly dataDir: string;
   readonly socketPath: string;
   readonly name: string;
+  /** The working directory of its process. */
+  readonly folder: string;
   /** Equal for the replicas of one cluster. */
   readonly deployment: string;
+  /** Empty unless it has run a member. */
+  readonly memberId: string;
   /** The names of its cluster's members. */
   readonly members: readonly string[];
   /** Why it serves no commands now; empty if it does. */
@@ -28,8 +32,8 @@ export async function describeReplica(dataDir: string): Promise<LocalReplica | n
   const reply = socket && (await requestConnection(socket, ""));
   socket?.destroy();
   if (reply === null) return null;
-  const { name = "", peers = [], status, refusal } = reply;
+  const { name = "", peers = [], folder = "", memberId = "", status, refusal } = reply;
   const deployment = JSON.stringify(peers.length === 0 ? dataDir : peers.toSorted());
   const members = status?.members.map((member) => member.name) ?? [];
-  return { dataDir, socketPath: directory.path(), name, deployment, members, refusal };
+  return { dataDir, socketPath: directory.path(), name, folder, memberId, deployment, members, refusal };
 }

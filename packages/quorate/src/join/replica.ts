@@ -9,11 +9,13 @@ import { type Clock, pause } from "@quorate/foundation";
 import type { Member, PeerStatus, ReplicaRole, SourcedEvent } from "@quorate/member";
 import type { Server, ServerOptions } from "@quorate/server";
 import { departuresVersion } from "@quorate/transport";
+import type { Note } from "./call-link.ts";
 import type { CallRouter } from "./call-router.ts";
 import { ClientRole } from "./client-role.ts";
 import { type ClusterStatus, stateOf, statusOf, withoutMember } from "./cluster-status.ts";
 import { HoldLapse } from "./hold-lapse.ts";
 import { LocalCalls } from "./local-calls.ts";
+import type { ScheduleSample } from "./messages.ts";
 import { findRoute, type RelayDeps } from "./operator-relay.ts";
 import { ServedLinks } from "./served-links.ts";
 
@@ -78,15 +80,21 @@ export class Replica {
   }
 
   /** Connects the command line to the members from now on. */
-  serveCommands(peers: readonly string[], openTunnel: RelayDeps["openTunnel"]): void {
+  serveCommands(place: Pick<Note, "peers" | "folder">, openTunnel: RelayDeps["openTunnel"]): void {
     const deps: RelayDeps = {
       ...{ name: this.deps.name, openTunnel },
       server: () => this.server,
       knownMembers: () => this.client?.members ?? [],
       explain: () => this.status.message || "no member responds",
     };
-    this.links.publish({ peers });
+    this.links.publish(place);
     this.links.findRoute = (note) => findRoute(deps, note);
+  }
+
+  /** Takes a sample of this process's application. */
+  noteSample(sample: ScheduleSample): void {
+    if (this.server === null) this.client?.sendSample(sample);
+    else this.server.schedules.note(sample);
   }
 
   /** Runs until {@link stop}. Resolves to null, or to why the member has kept its vote. Rejects if a start or the member fails. */
@@ -182,6 +190,7 @@ export class Replica {
     const over = new AbortController();
     this.member = member;
     this.server = server;
+    this.links.publish({ memberId: member.id.toString(16) });
     this.readTokenFloor = () => 0;
     this.checkpointLeases = () => storeMember.checkpointLeases();
     if (this.isExiting) member.handover?.exit();

@@ -13,7 +13,7 @@ import type { CallRouter } from "./call-router.ts";
 import { ClientRole } from "./client-role.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
 import { HoldLapse } from "./hold-lapse.ts";
-import type { FromThread, Outbox, ThreadData } from "./messages.ts";
+import type { FromThread, Outbox, ScheduleSample, ThreadData } from "./messages.ts";
 
 const pollEveryMs = 500;
 
@@ -36,6 +36,7 @@ export async function runClient(
   router: CallRouter,
   outbox: Outbox<FromThread>,
   signal: AbortSignal,
+  samples: { send: (sample: ScheduleSample) => void },
 ): Promise<void> {
   const settings = completeSettings(data.settings);
   const { join: names = [], advertisePeerUrls } = settings;
@@ -58,6 +59,7 @@ export async function runClient(
     outbox.send({ kind: "ready", urls: [] });
   });
   role.acceptsInvitations = false;
+  samples.send = (sample) => role.sendSample(sample);
   const search = async (): Promise<void> => {
     const { port } = parseListenAddress(listen);
     const listed = (await Promise.all(names.map((name) => resolveName(name, port).catch(() => [])))).flat();

@@ -11,7 +11,7 @@ import { CallRouter } from "./call-router.ts";
 import { withoutMember } from "./cluster-status.ts";
 import { HoldFile } from "./hold-files.ts";
 import { JoinError } from "./join-error.ts";
-import { type FromThread, Outbox, type ThreadData, type ToThread } from "./messages.ts";
+import { type FromThread, Outbox, type ScheduleSample, type ThreadData, type ToThread } from "./messages.ts";
 import { isPrivate, ResumableDirectory } from "./resumable-directory.ts";
 import type { OwnerContext } from "./run-owner.ts";
 import { SharedDirectory } from "./shared-directory.ts";
@@ -22,6 +22,7 @@ const unreachableMsMax = 30_000;
 const retryMs = 20;
 const pingEveryMs = 1000;
 const silentPingsMax = 3;
+const repeatFailureMs = 2000;
 
 if (parentPort === null) throw new Error("this file runs only as the thread of join()");
 const data = workerData as ThreadData;
@@ -45,6 +46,7 @@ const context: OwnerContext = {
   signal: stopping.signal,
   samples: { send: () => undefined },
 };
+const failureTimers = new Map<string, NodeJS.Timeout>();
 const loadOwner = () => import("./run-owner.ts");
 
 parentPort.on("message", (requests: readonly ToThread[]) => {
@@ -55,12 +57,26 @@ parentPort.on("message", (requests: readonly ToThread[]) => {
     else if (request.kind === "give-up") {
       if (resumable?.isResumed === true) exit();
     } else if (request.kind === "depart") departure.resolve(request.isPermanent);
-    else if (request.kind === "schedule") context.samples.send(request.sample);
+    else if (request.kind === "schedule") noteSample(request.sample);
     else if (request.kind === "holds") {
       if (resumable !== null) void holdFile.save(resumable.path, resumable.isOwned, request.holds);
     } else application.receive(request);
   }
 });
+
+/** A failure is repeated, because the member that serves this process may change or restart. */
+function noteSample(sample: ScheduleSample): void {
+  const { schedule, status } = sample;
+  context.samples.send(sample);
+  if (status !== "failing" && status !== "working") return;
+  clearInterval(failureTimers.get(schedule));
+  if (status === "working") failureTimers.delete(schedule);
+  else
+    failureTimers.set(
+      schedule,
+      setInterval(() => context.samples.send(sample), repeatFailureMs),
+    );
+}
 
 process.on("exit", () => {
   Atomics.store(data.ended, 0, 1);
@@ -79,7 +95,13 @@ function exit(): void {
 export async function runMember(): Promise<void> {
   try {
     if (data.isClientOnly)
-      await (await import("./run-client.ts")).runClient(data, router, outbox, stopping.signal);
+      await (await import("./run-client.ts")).runClient(
+        data,
+        router,
+        outbox,
+        stopping.signal,
+        context.samples,
+      );
     else {
       if (resumable === null && !directory.exists) await (await loadOwner()).prepare(context);
       if (await untilOwner()) await (await loadOwner()).runOwner(context, directory);

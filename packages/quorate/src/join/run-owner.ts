@@ -186,14 +186,16 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
       if (isAvailable) void removeSetAside(dataDir, "old");
     }, cleanUpEveryMs);
   }
-  replica.serveCommands([settings.join ?? []].flat(), async (address) => {
+  const port = URL.parse(settings.listenPeerUrls?.[0] ?? "")?.port ?? "";
+  const peers = [settings.join ?? []].flat().map((peer) => (/:\d+$/.test(peer) ? peer : `${peer}:${port}`));
+  replica.serveCommands({ peers, folder: process.cwd() }, async (address) => {
     const discovery = openOutsiderDiscovery(completeSettings(settings));
     return discovery.openTunnel(address).finally(() => discovery.close());
   });
   const error = await directory.listen((socket) => replica.links.accept(socket, "guest"));
   if (error !== null && (!isTemporary || resumable !== null))
     write("configuration-note", `other processes cannot share this member: ${error.message}`);
-  context.samples.send = (sample) => replica.links.onSample(sample);
+  context.samples.send = (sample) => replica.noteSample(sample);
   void context.departure.then((isPermanent) => {
     run.isStranded = !isAvailable;
     replica.depart(isPermanent);

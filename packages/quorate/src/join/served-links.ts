@@ -13,7 +13,7 @@ import type { Route } from "./operator-relay.ts";
 export type LinkKind = "guest" | "client";
 
 export class ServedLinks {
-  /** Receives the samples of guests. */
+  /** Receives the samples of the callers. */
   onSample: (sample: ScheduleSample) => void = () => undefined;
   /** Finds the route for a caller that asks for a member's client API. */
   findRoute: (note: Note) => Promise<Route> = () => Promise.resolve("this replica serves no commands");
@@ -48,7 +48,7 @@ export class ServedLinks {
         link.note(this.links.has(link) ? {} : this.greeting());
         this.links.set(link, kind);
         if (message.note.declinesInvitations === true) this.declining.add(link);
-        if (kind === "guest" && message.note.sample !== undefined) this.onSample(message.note.sample);
+        if (message.note.sample !== undefined) this.onSample(message.note.sample);
       } else if (message.kind !== "status") caller.receive(message);
     });
     this.all.add(link);

@@ -74,7 +74,7 @@ export class ServerHttp {
     this.dashboard = new Dashboard(this.metricSet, instruments, credentialsOf);
     this.backups = new BackupMetrics(this.metricSet);
     exportArchive(this.metricSet, () => this.archive);
-    this.schedules = new ScheduleMetrics(this.metricSet);
+    this.schedules = new ScheduleMetrics(this.metricSet, () => instruments.clock.now());
     this.calls = new CallMetrics({
       metricSet: this.metricSet,
       isExtensive: settings.metrics === "extensive",

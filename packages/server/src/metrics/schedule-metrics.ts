@@ -16,15 +16,19 @@ const statuses = ["succeeded", "failed", "lost", "skipped"];
 const latenessBounds = [0.05, 0.25, 1, 5, 60];
 /** Further schedules share the empty name. */
 const namesMax = 200;
+/** A process repeats `failing` every two seconds, so the report of one that has ended expires. */
+const failingForMs = 30_000;
 
 /** See the top of this file. */
 export class ScheduleMetrics {
   private readonly names = new Set<string>();
-  private readonly failing = new Set<string>();
+  private readonly failingAtMs = new Map<string, number>();
+  private readonly now: () => number;
   private readonly runs = countsBy(["schedule", "status"], []);
   private readonly lateness = bucketsBy(["schedule"], latenessBounds);
 
-  constructor(metricSet: MetricSet) {
+  constructor(metricSet: MetricSet, now: () => number) {
+    this.now = now;
     metricSet.counter(
       "quorate_schedule_runs_total",
       "Attempts of scheduled jobs that have ended, and skips.",
@@ -33,7 +37,11 @@ export class ScheduleMetrics {
     metricSet.gauge(
       "quorate_schedule_failing",
       "Whether a schedule's latest run, or half of its last ten, did not succeed.",
-      () => [...this.names].map((schedule) => [{ schedule }, Number(this.failing.has(schedule))]),
+      () =>
+        [...this.names].map((schedule) => [
+          { schedule },
+          Number(now() - (this.failingAtMs.get(schedule) ?? Number.NEGATIVE_INFINITY) < failingForMs),
+        ]),
     );
     metricSet.histogram(
       "quorate_schedule_lateness_seconds",
@@ -46,8 +54,8 @@ export class ScheduleMetrics {
   note({ schedule, status, latenessMs }: ScheduleSample): void {
     if (this.names.size < namesMax) this.names.add(schedule);
     const label = this.names.has(schedule) ? schedule : "";
-    if (status === "failing" && label !== "") this.failing.add(label);
-    else if (status === "working") this.failing.delete(label);
+    if (status === "failing" && label !== "") this.failingAtMs.set(label, this.now());
+    else if (status === "working") this.failingAtMs.delete(label);
     for (const known of statuses) this.runs.of(label, known).count += Number(known === status);
     const lateness = this.lateness.of(label);
     if (latenessMs !== null) lateness.observe(latenessMs / 1_000);

@@ -54,7 +54,7 @@ const changes = {
   resume: {
     summary: "end a pause; the option missed decides about the slots that it covered",
     done: "Resumed",
-    apply: (state: ScheduleState) => withPause(state, false),
+    apply: (state: ScheduleState) => withPause(state, false, Date.now()),
   },
 } as const;
 

@@ -50,6 +50,9 @@ export type Step = {
 };
 
 const overlapReason = "the previous run had not ended";
+const pauseReason = "the schedule was paused";
+/** A shorter run is never taken for a hung one. */
+const hungMsMin = 60_000;
 const historyMax = 10;
 /** With `overlap: "allow"`, further slots wait. */
 const activeMax = 64;
@@ -94,9 +97,12 @@ export function doneUntil({ cursor, active }: ScheduleState, { delivery }: Sched
   return delivery === "at-most-once" ? cursor : Math.min(cursor, ...active.map(({ slot }) => slot - 1));
 }
 
-/** Whether a run did not succeed, or slots were missed. A skip because of an overlap is what the schedule's options ask for. */
+/** Whether a run did not succeed, or slots were missed. A skip because of an overlap or a pause was asked for. */
 export function isFailure({ status, detail }: { readonly status: string; readonly detail: string }): boolean {
-  return status !== "succeeded" && !(status === "skipped" && detail.startsWith(overlapReason));
+  return (
+    status !== "succeeded" &&
+    !(status === "skipped" && [overlapReason, pauseReason].some((reason) => detail.startsWith(reason)))
+  );
 }
 
 /** Whether the latest run, or at least half of the recorded ones, are failures. */
@@ -107,6 +113,14 @@ export function isFailing({ history }: ScheduleState): boolean {
     latest !== undefined &&
     (isFailure(latest) || (runs.length > 2 && 2 * runs.filter(isFailure).length >= runs.length))
   );
+}
+
+/** Whether a run holds up a slot, and has taken over a minute and over twice as long as any recorded success. */
+export function isHung(state: ScheduleState, rules: ScheduleRules, nowMs: number): boolean {
+  if (state.isPaused === true || !isBlocked(state, rules) || (state.next ?? nowMs) >= nowMs) return false;
+  const usualMs = state.history.map((run) => (run.status === "succeeded" ? run.endedAt - run.startedAt : 0));
+  const limitMs = Math.max(hungMsMin, 2 * Math.max(0, ...usualMs));
+  return state.active.some(({ lease, startedAt }) => lease !== null && nowMs - startedAt > limitMs);
 }
 
 /** The replicas whose latest recorded attempt has failed, the most recent last. They try after the others, in this order. */
@@ -183,11 +197,14 @@ function claim(
   }
   if (!isDue) return { state, claimed: null };
   const slot = rules.missed === "all" ? first : (rules.slots.last(state.cursor, nowMs) ?? first);
-  const reason = "no replica could run it in time";
+  const skipUntil = (untilMs: number): ScheduleState => {
+    const isPause = (rules.slots.last(state.cursor, untilMs) ?? 0) <= (state.resumedAt ?? 0);
+    return skip(state, rules, untilMs, view, isPause ? pauseReason : "no replica could run it in time");
+  };
   if (rules.missed === "skip" && nowMs - slot > rules.graceMs)
-    return { state: skip(state, rules, slot, view, reason), claimed: null };
+    return { state: skipUntil(slot), claimed: null };
   const claimed = start(slot, 1);
-  const skipped = slot === first ? state : skip(state, rules, slot - 1, view, reason);
+  const skipped = slot === first ? state : skipUntil(slot - 1);
   return { state: { ...skipped, cursor: slot, active: [...state.active, claimed] }, claimed };
 }
 

@@ -19,7 +19,15 @@ import { Candidacy } from "./candidacy.ts";
 import { type Job, LocalRun, type RunDeps } from "./local-run.ts";
 import { ScheduleHub } from "./schedule-hub.ts";
 import type { ScheduleSettings } from "./schedule-options.ts";
-import { doneUntil, failedReplicas, isFailing, newState, nextStep, type Step } from "./schedule-rules.ts";
+import {
+  doneUntil,
+  failedReplicas,
+  isFailing,
+  isHung,
+  newState,
+  nextStep,
+  type Step,
+} from "./schedule-rules.ts";
 import {
   type ActiveRun,
   formatState,
@@ -200,6 +208,7 @@ export class ScheduleRunner {
     this.reconcileRuns(state);
     if (this.isDrained) return false;
     const nowMs = coordinator.wallMs();
+    this.noteHealth(state !== null && (isFailing(state) || isHung(state, this.deps.settings.rules, nowMs)));
     const step = this.plan(state, nowMs);
     const waitMs = this.waitBefore(step, state);
     const isListed = this.candidacy?.isListed ?? false;
@@ -339,15 +348,13 @@ export class ScheduleRunner {
     if (this.parsed?.stored !== stored) {
       const state = this.stateOf(stored);
       this.parsed = { stored, state, failed: failedReplicas(state) };
-      this.noteHealth(isFailing(state));
     }
     return this.parsed.state;
   }
 
   private noteHealth(isFailingNow: boolean): void {
     const { coordinator, name } = this.deps;
-    // A failure is repeated with every change, because the member forgets it when it restarts.
-    if (isFailingNow || this.wasFailing) coordinator.observer?.onScheduleHealth(name, isFailingNow);
+    if (isFailingNow !== this.wasFailing) coordinator.observer?.onScheduleHealth(name, isFailingNow);
     this.wasFailing = isFailingNow;
   }
 

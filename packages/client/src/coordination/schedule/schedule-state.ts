@@ -63,6 +63,8 @@ export type ScheduleState = {
   readonly history: readonly PastRun[];
   /** No slot is claimed while this is true. {@link formatState} stores it in another way. */
   readonly isPaused?: boolean;
+  /** When the latest pause has ended. The slots that it covered were not missed by accident. */
+  readonly resumedAt?: number;
   /** The latest request for an extra run. Its slot is never a whole second, as those of an expression are. */
   readonly request?: { readonly slot: number; readonly isClaimed: boolean };
 };
@@ -112,8 +114,9 @@ export function withRequest(state: ScheduleState, nowMs: number): ScheduleState 
 }
 
 /** Pauses or resumes a schedule. Returns the given record if that changes nothing. */
-export function withPause(state: ScheduleState, isPaused: boolean): ScheduleState {
-  return (state.isPaused ?? false) === isPaused ? state : { ...state, isPaused };
+export function withPause(state: ScheduleState, isPaused: boolean, nowMs?: number): ScheduleState {
+  if ((state.isPaused ?? false) === isPaused) return state;
+  return { ...state, isPaused, ...(!isPaused && nowMs !== undefined && { resumedAt: Math.floor(nowMs) }) };
 }
 
 /** The text to store. */

@@ -110,7 +110,7 @@ export class Schedule implements AsyncDisposable {
 
   /** Ends a pause. `missed` decides about the slots that were due during it. Throws ClientError `no-quorum`, `busy`, `closed`. */
   async resume(): Promise<void> {
-    await this.update((state) => withPause(state, false));
+    await this.update((state) => withPause(state, false, this.coordinator.wallMs()));
   }
 
   /**
