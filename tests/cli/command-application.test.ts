@@ -212,6 +212,25 @@ suite("the private socket", { timeout: 120_000 }, () => {
     await until(async () => /reaches no member: this replica is starting/.test((await get()).stderr));
   });
 
+  test("is not used for --cluster of another application whose members have the same names", async (context) => {
+    const server = { advertiseClientUrls: ["http://127.0.0.1:1"] };
+    const named = (extra: object) => {
+      const names = ["a", "b", "c"];
+      return () => ({ name: names.shift(), ...extra });
+    };
+    await three(context, named({}));
+    const { replicas } = await three(context, named({ clientPort: 0, server }));
+    await replicas[2]?.close();
+    const args = [
+      "endpoint",
+      "health",
+      "--cluster",
+      "--command-timeout=1s",
+      `--endpoints=${replicas[0]?.urls[0]}`,
+    ];
+    assert.equal((await runCommand(args)).stderr, "Error: unhealthy cluster: check replica://c\n");
+  });
+
   test("serves --cluster if all members advertise one client URL", async (context) => {
     const server = { advertiseClientUrls: ["http://127.0.0.1:1"] };
     const { replicas, names } = await three(context, () => ({ clientPort: 0, server }));
@@ -253,7 +272,7 @@ const cannotIsolate =
   spawnSync("unshare", [...isolated, "ip", "link", "set", "lo", "up"]).status !== 0 &&
   "needs unshare, ip and the permission to create a network namespace";
 
-test("without --endpoints, a command uses a server, or else the only application", {
+test("without --endpoints, a command uses a server, or else the only application in its directory", {
   timeout: 120_000,
   skip: cannotIsolate,
 }, async (context) => {
@@ -268,6 +287,10 @@ test("without --endpoints, a command uses a server, or else the only application
     await app.put("where", "application");
     show(await runCommand(["get", "where", "--command-timeout=1s"]));
     show(await runCommand(["get", "where", "--command-timeout=1s", "--endpoints=127.0.0.1:2379"]));
+
+    process.chdir("shop");
+    show(await runCommand(["del", "where", "--command-timeout=1s"]));
+    process.chdir("..");
 
     const early = startCommand(["put", "where", "server", "--command-timeout=60s"]);
     await early.reported((text) => text.includes("Waiting"));
@@ -285,13 +308,14 @@ test("without --endpoints, a command uses a server, or else the only application
   const options = { cwd: folder, env: { ...process.env, TMPDIR: folder }, test: context };
   const program = new Subprocess(["unshare", ...isolated, "sh", "-c", script, process.execPath], options);
   await program.ended;
-  const [viaReplica, given, viaServer, inApplication, ambiguous] = program.stdout;
+  const [viaReplica, given, elsewhere, viaServer, inApplication, ambiguous] = program.stdout;
   assert.equal(
     viaReplica,
     JSON.stringify([0, "where\napplication\n", "Using replica://shop"]),
     program.output,
   );
   assert.match(given ?? "", /ECONNREFUSED 127.0.0.1:2379/);
+  assert.match(elsewhere ?? "", /ECONNREFUSED 127.0.0.1:2379/);
   assert.equal(viaServer, JSON.stringify([0, "where\nserver\n", null]));
   assert.equal(inApplication, "application");
   assert.match(ambiguous ?? "", /^\[2,""," {2}--endpoints replica:\/\/\/.* # (?:shop|blog)"\]$/);

@@ -15,7 +15,11 @@ export type ClusterAccess = {
   readonly endpoints: readonly string[];
   /** The endpoints of each member. Default: its client URLs. @internal */
   endpointsOf?(
-    members: readonly { readonly name: string; readonly clientUrls: readonly string[] }[],
+    members: readonly {
+      readonly id: string;
+      readonly name: string;
+      readonly clientUrls: readonly string[];
+    }[],
   ): Promise<(readonly string[])[]>;
   connectTo(endpoints: readonly string[]): Promise<ClusterConnection>;
   /** @throws OperationError if there is no response */

@@ -3,6 +3,7 @@
  */
 
 import { connect, type Socket } from "node:net";
+import { homedir } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { CommandIo } from "./command-io.ts";
 import { type ConnectionSettings, defaultEndpoint, replicaScheme } from "./connection-flags.ts";
@@ -10,12 +11,17 @@ import type { ReplicaRoutes } from "./replica-routes.ts";
 
 /**
  * What happens if no endpoint is given and the default one refuses connections. With `after-timeout`, a local replica is used only when
- * the command would otherwise fail, so that it still reaches a server that is starting.
+ * the command would otherwise fail, so that it still reaches a server that is starting, and only in the replica's working directory, so
+ * that a script for a server that is down never acts on an unrelated application.
  */
 export type ReplicaFallback = "never" | "after-timeout" | "at-once";
 
-/** A member, as its cluster lists it. */
-export type ListedUrls = { readonly name: string; readonly clientUrls: readonly string[] };
+/** A member, as its cluster lists it. The ID is in hexadecimal. */
+export type ListedUrls = {
+  readonly id: string;
+  readonly name: string;
+  readonly clientUrls: readonly string[];
+};
 
 const retryMs = 100;
 
@@ -43,13 +49,17 @@ export class EndpointChoice {
 
   /** The endpoints of each member. Replicas have no client URLs, or all the same one on loopback, and are reached through a local one. */
   async ofMembers(members: readonly ListedUrls[]): Promise<(readonly string[])[]> {
-    const names = members.flatMap(({ name }) => (name === "" ? [] : name));
     const isViaReplica = (await this.resolve(this.settings.endpoints[0] ?? "")).startsWith(replicaScheme);
     const needsReplica = (member: ListedUrls): boolean =>
       member.name !== "" && (isViaReplica || !hasOwnUrl(member, members));
-    const isReached = members.some(needsReplica) && (await (await this.loadRoutes()).reaches(names));
-    return members.map((member) =>
-      isReached && needsReplica(member) ? [replicaScheme + member.name] : member.clientUrls,
+    const routes = members.some(needsReplica) ? await this.loadRoutes() : null;
+    if (routes === null || !(await routes.reaches(members.map(({ id }) => id))))
+      return members.map(({ clientUrls }) => clientUrls);
+    return Promise.all(
+      members.map(async (member) => {
+        const endpoint = replicaScheme + member.name;
+        return needsReplica(member) && !(await routes.isTooOld(endpoint)) ? [endpoint] : member.clientUrls;
+      }),
     );
   }
 
@@ -63,7 +73,16 @@ export class EndpointChoice {
     if (findDirectories().length === 0 || !(await isRefused())) return defaultEndpoint;
     const routes = await this.loadRoutes();
     if ((await routes.replicas()).length === 0) return defaultEndpoint;
+    // A supervisor and cron start unrelated programs in the same two directories.
+    const isOwnApplication =
+      !["/", homedir()].includes(process.cwd()) && (await routes.restrictTo(process.cwd()));
     if (this.fallback === "after-timeout") {
+      if (!isOwnApplication) {
+        this.io.stderr.write(
+          `A replica of join() runs on this machine. If you mean that one, add --endpoints ${replicaScheme}\n`,
+        );
+        return defaultEndpoint;
+      }
       const { commandTimeoutMs } = this.settings;
       this.io.stderr.write(
         `Waiting ${commandTimeoutMs / 1000} s for a server at ${defaultEndpoint}. To use the local replica at once, set QUORATE_ENDPOINTS=${replicaScheme}\n`,

@@ -8,9 +8,14 @@ import { connect, type Socket } from "node:net";
 import { isAbsolute, resolve } from "node:path";
 import type { ClientOptions } from "@quorate/client";
 import { dialGrpc } from "@quorate/client/grpc-dial";
-import { describeReplica, type LocalReplica, requestConnection } from "@quorate/quorate/local-replicas";
+import {
+  describeReplica,
+  earlierRelease,
+  type LocalReplica,
+  requestConnection,
+} from "@quorate/quorate/local-replicas";
 import { findDirectories } from "@quorate/quorate/replica-directories";
-import { CommandFailure, clientExitCode } from "./command-failure.ts";
+import { CommandFailure, clientExitCode, messageOf } from "./command-failure.ts";
 import { replicaScheme } from "./connection-flags.ts";
 
 type Route = { readonly socketPath: string; readonly member: string };
@@ -30,12 +35,27 @@ export class ReplicaRoutes {
     return this.found;
   }
 
-  /** Whether a local replica belongs to the cluster with these members. If so, it is used from now on. */
-  async reaches(members: readonly string[]): Promise<boolean> {
-    this.chosen ??=
-      (await this.replicas()).find((replica) => members.every((name) => replica.members.includes(name))) ??
-      null;
+  /** Leaves out the replicas that run in another working directory. Resolves to whether any remains. */
+  async restrictTo(folder: string): Promise<boolean> {
+    const remaining = (await this.replicas()).filter((replica) => replica.folder === folder);
+    if (remaining.length > 0) this.found = Promise.resolve(remaining);
+    return remaining.length > 0;
+  }
+
+  /** Whether a local replica is one of the members with these IDs. If so, it is used from now on. */
+  async reaches(ids: readonly string[]): Promise<boolean> {
+    this.chosen ??= (await this.replicas()).find(({ memberId }) => ids.includes(memberId)) ?? null;
     return this.chosen !== null;
+  }
+
+  /** Whether the member of an endpoint is too old to be reached in this way. */
+  async isTooOld(endpoint: string): Promise<boolean> {
+    try {
+      (await this.open(await this.add(endpoint))).destroy();
+      return false;
+    } catch (error) {
+      return messageOf(error).endsWith(earlierRelease);
+    }
   }
 
   /** Finds the route of an endpoint, and resolves to the endpoint with its member's name. @throws CommandFailure */
@@ -80,7 +100,7 @@ export class ReplicaRoutes {
       );
     const named = all.filter((replica) => replica.name === name || replica.members.includes(name));
     const fitting = named.length > 0 ? named : all;
-    if (new Set(fitting.map(({ deployment }) => deployment)).size > 1)
+    if (!fitting.every((one) => fitting.every((other) => isSameCluster(one, other))))
       throw failure(
         "replicas of several clusters run on this machine; choose one:",
         fitting.map((replica) => `  --endpoints ${replicaScheme}${replica.dataDir}   # ${replica.name}`),
@@ -97,6 +117,15 @@ async function inDirectory(path: string): Promise<LocalReplica> {
   if (replica !== null) return usable(replica);
   throw failure(
     `no replica of join() responds in ${path}; give the dataDir of a running one, and run the command as its user or as root`,
+  );
+}
+
+/** A replica that is starting knows no members yet. */
+function isSameCluster(one: LocalReplica, other: LocalReplica): boolean {
+  const isUnknown = one.members.length === 0 || other.members.length === 0;
+  return (
+    one.deployment === other.deployment &&
+    (isUnknown || one.members.some((name) => other.members.includes(name)))
   );
 }
 

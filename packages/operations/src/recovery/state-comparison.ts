@@ -82,7 +82,7 @@ async function compareStates(access: ClusterAccess, signal: AbortSignal): Promis
     client.rpc(clusterService.methods.memberList, MemberListRequest.create(), { signal }),
   );
   const urls = await access.endpointsOf?.(
-    listed.members.map(({ name, clientURLs }) => ({ name, clientUrls: clientURLs })),
+    listed.members.map(({ id, name, clientURLs }) => ({ id: id.toString(16), name, clientUrls: clientURLs })),
   );
   const members = listed.members.map((member, at) => ({
     ...member,

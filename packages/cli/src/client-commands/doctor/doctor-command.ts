@@ -25,7 +25,7 @@ export function addDoctorCommand(program: Command, io: CommandIo): void {
     details: `With --logs, reads the logs of Quorate or of etcd 3.2 to 3.7 from files, directories or standard input. Logs
 may be rotated, compressed, or wrapped by journald, Docker or kubectl. One member's log is often enough to find a cause;
 the verdict "healthy" needs the logs of all members. Without --logs, queries the members at --endpoints, or all members
-with --cluster. Where a replica of join() runs, it needs no flags to examine all members.
+with --cluster. In the directory of a running join() application, it needs no flags to examine all members.
 
 Exit codes: 0 healthy, 1 warning, 2 critical, 3 cannot tell.`,
     examples: [
@@ -49,7 +49,6 @@ Exit codes: 0 healthy, 1 warning, 2 critical, 3 cannot tell.`,
       }),
       cluster: toggle("use all members, at their advertised client URLs"),
     },
-    replicaFallback: "at-once",
     async run({ args, flags }, context) {
       const given = [...(flags.logs === "" ? [] : [flags.logs]), ...args];
       if (given.length === 0 && (flags.since !== "" || flags.until !== ""))

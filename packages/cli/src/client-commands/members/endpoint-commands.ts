@@ -18,6 +18,7 @@ import { defineCommand, defineGroup, rejectExtraArguments } from "../command-def
 import { CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 import type { CommandIo } from "../command-io.ts";
 import type { Connection } from "../connection.ts";
+import type { ListedUrls } from "../endpoint-choice.ts";
 import { integer, toggle } from "../flags.ts";
 import { bytesOf } from "../keys/key-range.ts";
 import { type GoJson, toGoJson } from "../output/go-json.ts";
@@ -154,8 +155,8 @@ function addHealth(group: Command, io: CommandIo): void {
     flags: groupFlags,
     async run({ args, flags }, context) {
       rejectExtraArguments(args, 0, "endpoint health takes no arguments; name endpoints with --endpoints");
-      const skipped: string[] = [];
-      const endpoints = await selectEndpoints(context, flags.cluster, (name) => skipped.push(name));
+      const skipped: ListedUrls[] = [];
+      const endpoints = await selectEndpoints(context, flags.cluster, (member) => skipped.push(member));
       const startMs = new Map(endpoints.map((endpoint) => [endpoint, performance.now()]));
       const results = await queryEach(context, endpoints, (connection) => checkHealth(connection));
       const healths = results.map(({ endpoint, value, error }): Health => {
@@ -172,18 +173,23 @@ function addHealth(group: Command, io: CommandIo): void {
   });
 }
 
-/** A member that cannot be queried is unhealthy if the responding one has no contact with it. etcd does not report that. */
-async function unreachableAmong({ cluster }: CommandContext, names: readonly string[]): Promise<Health[]> {
-  if (names.length === 0) return [];
-  const { readNodes } = await import("@quorate/operations/operator-requests");
-  const nodes = await readNodes(cluster).catch(() => []);
-  return nodes
-    .filter(({ name, status }) => status === "unreachable" && names.includes(name))
+/** A member that cannot be queried is unhealthy if the responding one has no contact with it. The metrics show that to any user. */
+async function unreachableAmong(context: CommandContext, members: readonly ListedUrls[]): Promise<Health[]> {
+  if (members.length === 0) return [];
+  const { readMetrics } = await import("@quorate/doctor");
+  const { client } = await context.connect();
+  const page = await context.fetch(client.endpoint, "/metrics").catch(() => new Uint8Array());
+  const peers = readMetrics(Buffer.from(page).toString()).get("etcd_network_active_peers") ?? [];
+  return members
+    .filter(
+      ({ id, name }) =>
+        name !== "" && peers.some(({ labels, value }) => labels["Remote"] === id && value === 0),
+    )
     .map(({ name }) => ({
       endpoint: name,
       isHealthy: false,
       took: "0s",
-      error: "the other members cannot reach it",
+      error: "another member cannot reach it",
     }));
 }
 

@@ -6,29 +6,33 @@ import { clusterService, MemberListRequest } from "@quorate/etcd-api";
 import type { CommandContext } from "../command-context.ts";
 import { CommandFailure, clientExitCode } from "../command-failure.ts";
 import type { Connection } from "../connection.ts";
-import { hasOwnUrl } from "../endpoint-choice.ts";
+import { hasOwnUrl, type ListedUrls } from "../endpoint-choice.ts";
 
 /** The endpoints. `onSkipped` gets each member that has none of its own. Throws if the cluster does not respond, or publishes none. */
 export async function selectEndpoints(
   context: CommandContext,
   isCluster: boolean,
-  onSkipped?: (name: string) => void,
+  onSkipped?: (member: ListedUrls) => void,
 ): Promise<readonly string[]> {
   if (!isCluster) return context.endpoints();
   const connection = await context.connect();
   const { members } = await connection.call(clusterService.methods.memberList, MemberListRequest.create());
   const urls = await context.endpointsOf(
-    members.map(({ name, clientURLs }) => ({ name, clientUrls: clientURLs })),
+    members.map(({ id, name, clientURLs }) => ({ id: id.toString(16), name, clientUrls: clientURLs })),
   );
-  const listed = members.map(({ id, name }, at) => ({ id, name, clientUrls: urls[at] ?? [] }));
+  const listed = members.map(({ id, name }, at) => ({
+    id: id.toString(16),
+    name,
+    clientUrls: urls[at] ?? [],
+  }));
   for (const member of listed.filter((one) => !hasOwnUrl(one, listed))) {
     const { id, name, clientUrls } = member;
     const why =
       clientUrls.length > 0
         ? `has the same client URL as another, and may be skipped; for replicas of join(), run the command where one runs`
         : `${name === "" ? "has not started" : "publishes no client URL"}, and is skipped`;
-    context.io.stderr.write(`Warning: member ${name || id.toString(16)} ${why}\n`);
-    onSkipped?.(name);
+    context.io.stderr.write(`Warning: member ${name || id} ${why}\n`);
+    onSkipped?.(member);
   }
   const endpoints = urls.flat();
   if (endpoints.length > 0) return [...new Set(endpoints)];
