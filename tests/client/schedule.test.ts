@@ -104,6 +104,32 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     assert.equal(await ran.promise, last);
   });
 
+  for (const [title, names, options] of [
+    ["a retry", ["x", "y"], { delivery: "at-least-once", attemptsMax: 8 }],
+    ["a retry among processes with one name", ["x", "x"], { delivery: "at-least-once", attemptsMax: 8 }],
+    ["a slot that has waited for a failing run", ["x", "y"], { overlap: "wait", missed: "all" }],
+  ] as const)
+    test(`${title} moves away from a broken replica`, async (context) => {
+      const { time, open, untilListed, statuses } = await setUp(context);
+      let broken: Client | undefined;
+      for (const client of await Promise.all(names.map((name) => open(name)))) {
+        const job = (): void => {
+          if ((broken ??= client) !== client) return;
+          // The next slot is due when this run ends.
+          if ("overlap" in options) time.wallMs += dayMs;
+          throw new Error("this replica is broken");
+        };
+        client.schedule("move", daily, job, { ...options, onError() {} });
+      }
+      await untilListed("move", 2);
+      time.wallMs = firstSlotMs;
+      await until(async () => {
+        const seen = await statuses("move");
+        if (seen.length > 0 && "delivery" in options) time.wallMs += 1000;
+        return seen.includes("succeeded");
+      });
+    });
+
   test("200 schedules with one slot each run once, and share log entries and a lease", async (context) => {
     const { time, replicas, observer, entries } = await setUp(context, true);
     const names = Array.from({ length: 200 }, (_, index) => `many-${index}`);

@@ -66,6 +66,13 @@ export class Candidacy {
     return [...this.keys].filter(isAhead).length;
   }
 
+  /** The replicas of the other candidates. */
+  get rivals(): readonly string[] {
+    return [...this.keys].flatMap(([name, key]) =>
+      name.startsWith(scheduleKeys.candidates) && name !== this.name ? readReplica(key) : [],
+    );
+  }
+
   /** Whether a claim may still appear in the mirror. */
   get hasUnseenClaims(): boolean {
     return this.unseen.size > 0;

@@ -80,6 +80,8 @@ export class ScheduleRunner {
     readonly failed: readonly string[];
   } | null = null;
   private wasFailing = false;
+  /** The ID of this runner's latest attempt, if that has failed. */
+  private ownFailure: string | null = null;
   private isRegistered = false;
   private doneMs = 0;
   /** Since when a write has been due, on the monotonic clock. */
@@ -184,7 +186,12 @@ export class ScheduleRunner {
   }
 
   private get rank(): number {
-    return this.candidacy?.rank(this.parsed?.failed ?? []) ?? ranksMax;
+    const { candidacy, parsed, ownFailure } = this;
+    // Processes that share a data directory may share a name, and then the record does not tell which of them has failed.
+    const hasFailed = ownFailure !== null && parsed?.state.history.some((run) => runId(run) === ownFailure);
+    if (hasFailed === true && candidacy?.rivals.includes(this.deps.coordinator.replica) === true)
+      return ranksMax;
+    return candidacy?.rank(parsed?.failed ?? []) ?? ranksMax;
   }
 
   private get isDrained(): boolean {
@@ -230,6 +237,10 @@ export class ScheduleRunner {
     this.doneMs = Math.min(nowMs, Math.max(this.doneMs, state === null ? 0 : doneUntil(state, rules)));
     // A job that ignores its aborted signal still overlaps with the next one.
     const isFree = rules.overlap === "allow" || [...runs.values()].every(({ outcome }) => outcome !== null);
+    // The write that records a failure leaves the next slot to the others.
+    const yields =
+      [...runs.values()].some(({ outcome }) => outcome?.status === "failed") &&
+      (candidacy?.rivals.length ?? 0) > 0;
     return nextStep(state, rules, {
       replica: this.deps.coordinator.replica,
       nowMs,
@@ -237,7 +248,7 @@ export class ScheduleRunner {
       doneMs: this.doneMs,
       lostUntilMs: this.deps.coordinator.lostUntilMs,
       isRegistered: this.isRegistered,
-      mayClaim: isFree && this.stopping === null,
+      mayClaim: isFree && !yields && this.stopping === null,
       lease: candidacy?.lease.id.toString(16) ?? "",
       outcomeOf: (run) => this.localOf(run)?.outcome ?? null,
       // A restored backup can bring back a claim whose job has long ended.
@@ -327,6 +338,7 @@ export class ScheduleRunner {
       const local = new LocalRun(deps, run, { key, fencingToken, lease: candidacy.lease });
       runs.set(runId(run), local);
       void local.finished.then((outcome) => {
+        this.ownFailure = outcome.status === "failed" ? runId(run) : null;
         this.wake();
         if (outcome.status !== "lost") deps.onRun({ ...run, startedAt, ...outcome });
       });
