@@ -3,7 +3,13 @@
  * whole, so both readings decrypt.
  */
 
-import { isSecretComment, isWrappedSecret, secretLengthMin, secretLinesOf } from "@quorate/foundation";
+import {
+  isSecretComment,
+  isWrappedSecret,
+  looksRandom,
+  secretLengthMin,
+  secretLinesOf,
+} from "@quorate/foundation";
 import { ArchiveError } from "./archive-error.ts";
 
 export type Secrets = {
@@ -37,9 +43,17 @@ export function readSecrets(given: string | readonly string[] | undefined): Secr
     (text) => text.length >= secretLengthMin && !isSecretComment(text),
   );
   const [first = ""] = texts;
+  // A label above the secret must not become the key. It may also be a former passphrase, which stays in use where it is.
+  const ownSecrets = meant[0]?.secrets ?? [];
+  const best = Math.max(0, ownSecrets.findIndex(looksRandom));
   return {
-    secrets: [...new Set([...secrets, ...former])],
-    keptSecrets: [first, withCrLf(first), ...(first.includes("-----") ? (lines[0] ?? []).slice(0, 1) : [])],
+    secrets: [...new Set([...ownSecrets.slice(best), ...secrets, ...former])],
+    keptSecrets: [
+      ...ownSecrets.slice(0, best),
+      first,
+      withCrLf(first),
+      ...(first.includes("-----") ? (lines[0] ?? []).slice(0, 1) : []),
+    ],
   };
 }
 
@@ -61,12 +75,17 @@ export function doubtSecret(settings: {
 }): string | null {
   if (settings.secret === undefined)
     return "secret" in settings
-      ? "archive.secret is undefined, so the archive is not encrypted, and cannot be later. Set its variable and choose a new prefix, or leave the option out"
+      ? "archive.secret is undefined or --archive-secret-file is empty, so the archive is not encrypted, and cannot be later. Set its variable and choose a new prefix, or leave the option out"
       : null;
   const [first = ""] = [settings.secret].flat().flatMap(secretLinesOf);
   if (first.startsWith("-----BEGIN"))
     return "the archive's secret is in PEM form. If release 0.4 has begun this archive with such a file, only its fixed first line encrypts it. Choose a new prefix, and a secret from: openssl rand -hex 32";
-  return first.startsWith("#") && first !== readSecrets(settings.secret).secrets[0]
-    ? "the first line of the archive's secret begins with #, and is taken for a comment. If release 0.4 has written this archive, that line opens its older objects: choose a new prefix. Then put a space after the #"
-    : null;
+  const [encrypting = ""] = readSecrets(settings.secret).secrets;
+  if (first === encrypting) return null;
+  if (first.startsWith("#"))
+    return "the first line of the archive's secret begins with #, and is taken for a comment. If release 0.4 has written this archive, that line opens its older objects: choose a new prefix. Then put a space after the #";
+  // The lines of a wrapped secret encrypt together.
+  return encrypting.includes("\n")
+    ? null
+    : "the first line of the archive's secret looks like a label, and encrypts only an archive that was begun with it. If it is a label, make it a comment with #, and choose a new prefix if release 0.4 has written this archive. If it is a former secret, move it down";
 }

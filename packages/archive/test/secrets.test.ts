@@ -6,7 +6,7 @@ import { makeNodeStoreHost } from "@quorate/store-member/node";
 import { MemoryBucket } from "@quorate/testkit/memory-bucket";
 import { bytesOf, textOf } from "@quorate/testkit/text";
 import { Objects } from "../src/format/objects.ts";
-import { readSecrets } from "../src/secrets.ts";
+import { doubtSecret, readSecrets } from "../src/secrets.ts";
 import { archiveKey, scenario } from "./site.ts";
 
 const [one, two] = ["1".repeat(32), "2".repeat(32)];
@@ -24,16 +24,15 @@ for (const [title, text, encrypting] of [
   ["one line", `${one}\n`, one],
   ["two lines", `${one}\r\n${two}\r\n`, one],
   ["a comment without a space", `#production-archive\n${one}`, one],
+  ["a label above the secret", `Archive secret of production\n${one}`, one],
+  ["a comment in another syntax", `// production archive key\n${one}`, one],
   ["one line that begins with #", `#${one}`, `#${one}`],
   ["a key in PEM form", pem, pem],
   ["Base64 with a short last line", `${one}\nAA==`, `${one}\nAA==`],
 ] as const)
   test(`secrets: ${title}`, () => {
     assert.equal(objectsOf(text).secretId, keyedWith(encrypting).secretId);
-    for (const former of [
-      text.trim(),
-      text.split(/\s/)[0] === "-----BEGIN" ? "-----BEGIN PRIVATE KEY-----" : (text.split(/\s/)[0] ?? ""),
-    ])
+    for (const former of [text.trim(), text.split(/[\r\n]/)[0] ?? ""])
       assert.equal(
         textOf(objectsOf(text).decode("k", keyedWith(former).encode("k", [bytesOf("body")]))),
         "body",
@@ -48,6 +47,14 @@ test("secrets: an archive of a whole text opens after a line is added, and throu
         [...objectsOf(text).decode("log/1", keyedWith(whole).encode("log/1", [bytesOf("x")]))],
         [120],
       );
+});
+
+test("secrets: a passphrase above a new secret still encrypts the archive that it has begun", () => {
+  const passphrase = "correct horse battery staple";
+  const [objects, former] = [objectsOf(`${passphrase}\n${one}`), keyedWith(passphrase)];
+  objects.decode("head", former.encode("head", []));
+  assert.equal(objects.secretId, former.secretId);
+  assert.match(doubtSecret({ secret: `${passphrase}\n${one}` }) ?? "", /looks like a label/);
 });
 
 test("secrets: an archive that is encrypted with a whole text of two lines stays so", () => {

@@ -28,6 +28,7 @@ export { RisingMap } from "./rising-map.ts";
 export {
   isSecretComment,
   isWrappedSecret,
+  looksRandom,
   readClusterSecrets,
   secretLengthMin,
   secretLinesOf,

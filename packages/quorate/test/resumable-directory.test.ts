@@ -203,6 +203,6 @@ test("a replica with several secrets finds the directory of each, and prefers on
   const { path } = await start(folder);
   // A start with only the new secret leaves this behind.
   await choose(folder, { secret: secret[0] }).adopt("second", () => undefined);
-  for (const one of [secret, secret.toReversed(), secret.join("\n")])
+  for (const one of [secret, secret.toReversed(), secret.join("\n# secret\n")])
     assert.equal(choose(folder, { secret: one }).path, path);
 });

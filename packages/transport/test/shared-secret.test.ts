@@ -141,7 +141,30 @@ for (const [what, own, other, isAccepted] of [
   ["a list, and its second secret", `${old}\n${next}`, next, true],
   ["lists in opposite orders", [old, next], `# rotated in May\r\n${next}\r\n${old}\r\n`, true],
   ["lists with only the last secret in common", [secret, wrapped, old], [next, old], true],
-  ["a list with a sentence, and that sentence", `${secret}, too\n${next}`, `${secret}, too`, true],
+  [
+    "a list with a marked sentence, and that sentence",
+    `# secret\n${secret}, too\n${next}`,
+    `${secret}, too`,
+    true,
+  ],
+  [
+    "a label above a secret, and that label",
+    `Cluster secret for production\n${next}`,
+    "Cluster secret for production",
+    false,
+  ],
+  [
+    "a variable above a secret, and that variable",
+    `QUORATE_ENV=production\n${next}`,
+    "QUORATE_ENV=production",
+    false,
+  ],
+  [
+    "a list with Base64, and that line",
+    `q8Zr3/Kd0xVb7+Lm2TaYw9Ee\n${next}`,
+    "q8Zr3/Kd0xVb7+Lm2TaYw9Ee",
+    true,
+  ],
   ["a list, and its whole text as one secret", `${old}\n${next}`, [`${old}\n${next}`], true],
   ["a list, and a secret that it has dropped", [next, secret], old, false],
   [

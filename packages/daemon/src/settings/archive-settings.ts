@@ -44,7 +44,8 @@ export function readArchive(values: FlagValues, readFile: ReadFile): Pick<Server
   return {
     archive: {
       url,
-      ...(path === "" ? {} : { secret: text }),
+      // An empty path usually comes from an unset variable, and an undefined secret gets a warning.
+      ...(path !== "" ? { secret: text } : values.has("archive-secret-file") && { secret: undefined }),
       lagMs: values.durationMs("archive-lag"),
       retentionMs: values.durationMs("archive-retention"),
       autoRecover: values.isOn("archive-auto-recover"),

@@ -18,7 +18,7 @@ const suite = { minVersion: "TLSv1.3", ciphers: "TLS_AES_128_GCM_SHA256" } as co
 /** Beyond this many, the oldest address is dialed with the first key again. */
 const addressesMax = 1024;
 const remedy =
-  "To change the secret, first add the new one (openssl rand -hex 32) as a second line on all members, then move it to the top, and only then remove the old one";
+  'To change the secret, first add the new one (openssl rand -hex 32) as a second line on all members, then move it to the top, and only then remove the old one. If the old one is not hexadecimal, put the line "# secret" above it';
 
 export class SharedSecret implements LinkSecurity {
   /** Private fields, so that logging a transport does not reveal the keys. */
