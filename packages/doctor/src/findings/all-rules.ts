@@ -4,6 +4,7 @@
 
 import type { LogFinding } from "../finding.ts";
 import type { History } from "../history/history.ts";
+import { around } from "../history/spans.ts";
 import { tlsFailures } from "./certificates.ts";
 import { wrongClock } from "./clocks.ts";
 import { differentData, failedBackup, noSpace } from "./data.ts";
@@ -67,19 +68,29 @@ const rules: readonly Rule[] = [
 export function findProblems(history: History): readonly LogFinding[] {
   const found: LogFinding[] = [];
   for (const rule of rules) found.push(...rule(history, found).filter((finding) => finding !== null));
-  return withLaterStallsBehindLinks(found);
+  return withLaterStallsBehindLinks(history, found);
 }
 
 /** A broken link is dated from the last contact, which may be this much earlier than the stall that has broken it. */
 const lastContactMs = 1000;
 
-/** The first finding is read as the cause, and a stall cannot have broken a link before it began. */
-function withLaterStallsBehindLinks(found: readonly LogFinding[]): readonly LogFinding[] {
+/**
+ * The first finding is read as the cause. So a stall that has not cost a member the leadership comes after the broken links that have, and
+ * after those that broke before it.
+ */
+function withLaterStallsBehindLinks(history: History, found: readonly LogFinding[]): readonly LogFinding[] {
+  const hasDeposed = ({ rule, members, fromMs, toMs }: LogFinding): boolean =>
+    history.leaderChanges.some(({ previous, event: { atMs } }) => {
+      if (previous === null || !members.includes(previous) || atMs < fromMs || atMs > toMs + lastContactMs)
+        return false;
+      return history.isPaused(previous, around(atMs, 1000, 0)) === (rule === "held-up");
+    });
   const placeOf = (finding: LogFinding, at: number): number => {
-    if (finding.rule !== "held-up") return at;
+    if (finding.rule !== "held-up" || hasDeposed(finding)) return at;
     const link = found.findLastIndex(
-      ({ rule, fromMs }) =>
-        (rule === "cut-off" || rule === "one-way-link") && fromMs + lastContactMs < finding.fromMs,
+      (one) =>
+        (one.rule === "cut-off" || one.rule === "one-way-link") &&
+        (one.fromMs + lastContactMs < finding.fromMs || hasDeposed(one)),
     );
     return Math.max(at, link + 0.5);
   };
