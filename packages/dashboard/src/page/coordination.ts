@@ -55,9 +55,10 @@ export class Coordination {
   readonly dialog: ScheduleDialog;
   private readonly deps: CoordinationDeps;
   private readonly activity: LazyResult<Activity>;
-  /** Counting the keys of a large map is expensive, so these are read only on request. */
+  /** Counting the keys of a large map is expensive, so these are read less often. */
   private readonly data: LazyResult<Data>;
   private prefix = localStorage.getItem(prefixName) ?? defaultPrefix;
+  private polls = 0;
   private typed = this.prefix;
 
   constructor(deps: CoordinationDeps) {
@@ -72,18 +73,12 @@ export class Coordination {
     const { prefix } = this;
     const { api } = this.deps;
     void this.activity.load(() => readActivity(api, prefix));
-    void this.data.load(async () => {
-      const [maps, counters, rateLimits] = await Promise.all([
-        readGroups(api, `${prefix}map/`, "count"),
-        readGroups(api, `${prefix}counter/`, "values"),
-        readGroups(api, `${prefix}rate-limit/`, "values"),
-      ]);
-      return { maps, counters, rateLimits };
-    });
+    void this.data.load(() => readData(api, prefix));
   }
 
-  /** Reads the holders and runs again. */
+  /** Reads the holders and runs again, and every fifth time the shared data. */
   poll(): void {
+    if (++this.polls % 5 === 0) void this.data.reload(() => readData(this.deps.api, this.prefix));
     void this.activity.reload(() => readActivity(this.deps.api, this.prefix));
   }
 
@@ -261,4 +256,13 @@ function rateLimitCells(group: Group): readonly Child[] {
 
 function countText(count: number, one: string, many: string): string {
   return `${count.toLocaleString("en")} ${count === 1 ? one : many}`;
+}
+
+async function readData(api: Api, prefix: string): Promise<Data> {
+  const [maps, counters, rateLimits] = await Promise.all([
+    readGroups(api, `${prefix}map/`, "count"),
+    readGroups(api, `${prefix}counter/`, "values"),
+    readGroups(api, `${prefix}rate-limit/`, "values"),
+  ]);
+  return { maps, counters, rateLimits };
 }
