@@ -50,18 +50,17 @@ export function readSecrets(given: string | readonly string[] | undefined): Secr
     secrets: [...new Set([...ownSecrets.slice(best), ...secrets, ...former])],
     keptSecrets: [
       ...ownSecrets.slice(0, best),
-      first,
-      withCrLf(first),
+      ...earlierTextsOf(first).slice(0, 4),
       ...(first.includes("-----") ? (lines[0] ?? []).slice(0, 1) : []),
     ],
   };
 }
 
-/** A text, and what it was before a line was added at either end. The reader of files drops carriage returns, which an option kept. */
+/** A text, and what it was before a line was added at its end, or at its start; each with both kinds of line breaks. The reader of files drops carriage returns, which an option kept. */
 function earlierTextsOf(text: string): readonly string[] {
   const breaks = [text.indexOf("\n"), text.lastIndexOf("\n")] as const;
   const shorter =
-    breaks[0] === breaks[1] ? [] : [text.slice(breaks[0]).trim(), text.slice(0, breaks[1]).trim()];
+    breaks[0] === breaks[1] ? [] : [text.slice(0, breaks[1]).trim(), text.slice(breaks[0]).trim()];
   return [text, ...shorter].flatMap((one) => [one, withCrLf(one)]);
 }
 

@@ -534,3 +534,20 @@ scenario("restore: warns of writes that are dated too late after a clock was 40 
   assert.match(await warningsAt(site.host.wallNow()), /may lack writes/);
   assert.equal(await warningsAt(before), "");
 });
+
+scenario("restore: warns of a change of a role that was uploaded after a restart", async (site) => {
+  const machine = await site.startAlone();
+  await archiveKeys(machine, "a");
+  machine.link = unreachable;
+  await machine.client.auth.addRole("late");
+  await site.sleep(5000);
+  const atMs = site.host.wallNow() - 2000;
+  machine.kill();
+  machine.link = site.direct;
+  await machine.start();
+  await site.sleep(5000);
+  await archiveKeys(machine, "b");
+  const warnings: string[] = [];
+  await site.replay({ atMs }, (text) => warnings.push(text));
+  assert.match(warnings.join(), /may lack writes/);
+});

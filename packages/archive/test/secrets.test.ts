@@ -49,6 +49,12 @@ test("secrets: an archive of a whole text opens after a line is added, and throu
       );
 });
 
+test("secrets: a wrapped secret still encrypts its archive when a line is added below it", () => {
+  const [objects, former] = [objectsOf(`${pem}\n${two}`), keyedWith(pem)];
+  objects.decode("head", former.encode("head", []));
+  assert.equal(objects.secretId, former.secretId);
+});
+
 test("secrets: a passphrase above a new secret still encrypts the archive that it has begun", () => {
   const passphrase = "correct horse battery staple";
   const [objects, former] = [objectsOf(`${passphrase}\n${one}`), keyedWith(passphrase)];

@@ -189,9 +189,11 @@ class Replay {
   /** The index of the last mark that is not later than a time. */
   private async indexAt(atMs: number, segments: readonly RecordName[], base: RecordName): Promise<number> {
     const later: Mark[] = [];
-    const choose = (mark: Moment & { readonly index: number }): number => {
+    const choose = (mark: Mark | RecordName): number => {
       const last = mark.index > base.index ? mark : base;
-      const next = later.find(({ revision }) => revision > last.revision);
+      // Users, roles and leases change no revision. The store still has the base's digest.
+      const lastDigest = "digest" in last ? last.digest : this.store.applyDigest;
+      const next = later.find(({ digest }) => digest !== lastDigest);
       if (next?.fromMs !== undefined && next.fromMs < atMs)
         this.options.onDamage?.(
           `the result may lack writes: those after ${describeMoment(last)} up to ${describeMoment(next)} have no exact times, because the member that uploaded them had restarted or fallen behind. Check it, or restore a revision between these`,
