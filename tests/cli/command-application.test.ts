@@ -128,6 +128,7 @@ suite("map", { timeout: 60_000 }, () => {
     }
     await flags.sync();
     assert.equal(flags.get("beta"), false);
+    assert.match((await run("put", "/shop/map/flags/beta", "on")).stderr, /^Warning: the value is not JSON/);
     await run("map", "set", "flags", "beta", '"half"', "--force");
     await flags.sync();
     assert.equal(flags.get("beta"), "half");

@@ -86,10 +86,11 @@ function fieldsOf(entry: QueueEntry): Readonly<Record<string, unknown>> {
   }
 }
 
-/** Why a map with the default prefix would not see this value under this key; empty if it would, or if the key is no map's. */
-export function mapEntryProblem(key: Uint8Array, value: Uint8Array): string {
+/** Why a map would not see this value under this key; empty if it would. With `isAnyPrefix`, the key need only look like a map's. */
+export function mapEntryProblem(key: Uint8Array, value: Uint8Array, isAnyPrefix = false): string {
   const decoder = new TextDecoder();
-  if (!/^\/quorate\/map\/[^/]+\/./s.test(decoder.decode(key))) return "";
+  const pattern = isAnyPrefix ? /\/map\/[^/]{1,1024}\/./s : /^\/quorate\/map\/[^/]+\/./s;
+  if (!pattern.test(decoder.decode(key))) return "";
   try {
     JSON.parse(decoder.decode(value));
     return "";

@@ -48,7 +48,7 @@ function addPut(program: Command, io: CommandIo): void {
           'put command needs 1 argument and input from stdin or 2 arguments; "" is an empty value',
         );
       }
-      checkMapEntry({ ...request, value });
+      checkMapEntry({ ...request, value }, io);
       const connection = await connect();
       showPut(output, await connection.call(kvService.methods.put, { ...request, value }));
     },

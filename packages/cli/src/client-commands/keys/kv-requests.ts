@@ -5,6 +5,7 @@
 import { mapEntryProblem } from "@quorate/client/key-layout";
 import { DeleteRangeRequest, PutRequest, RangeRequest, SortOrder, SortTarget } from "@quorate/etcd-api";
 import { badArguments, badFeature } from "../command-failure.ts";
+import type { CommandIo } from "../command-io.ts";
 import { type FlagValues, integer, text, toggle } from "../flags.ts";
 import { parseLeaseId } from "../identifiers.ts";
 import { readKeyRange, textOf } from "./key-range.ts";
@@ -135,8 +136,12 @@ export function buildDeleteRequest(
   return DeleteRangeRequest.create({ ...range, prevKv: flags["prev-kv"] });
 }
 
-/** Rejects a put that would make an entry of a map vanish. */
-export function checkMapEntry({ key, value, ignoreValue }: PutRequest): void {
+/** Rejects a put that would make an entry of a map vanish. Under another prefix the key may be no map's, so that is only a warning. */
+export function checkMapEntry({ key, value, ignoreValue }: PutRequest, io: CommandIo): void {
   const problem = ignoreValue ? "" : mapEntryProblem(key, value);
   if (problem !== "") throw badArguments(`${Buffer.from(key).toString()}: ${problem}; see quorate map set`);
+  if (!ignoreValue && mapEntryProblem(key, value, true) !== "")
+    io.stderr.write(
+      "Warning: the value is not JSON. If this key is an entry of a map, the application does not see it; use quorate map set --prefix\n",
+    );
 }

@@ -38,7 +38,7 @@ export function addTxnCommand(program: Command, io: CommandIo): void {
         const prompt = flags.interactive ? (text: string) => output.line(text) : () => {};
         const request = await readTxnScript(lines, prompt);
         for (const { request: one } of [...request.success, ...request.failure])
-          if (one?.case === "requestPut") checkMapEntry(one.value);
+          if (one?.case === "requestPut") checkMapEntry(one.value, io);
         const connection = await connect();
         showTxn(output, await connection.call(kvService.methods.txn, request));
       } finally {
