@@ -4,9 +4,9 @@
  */
 
 import {
+  isCertainSecret,
   isSecretComment,
   isWrappedSecret,
-  looksRandom,
   secretLengthMin,
   secretLinesOf,
 } from "@quorate/foundation";
@@ -45,7 +45,10 @@ export function readSecrets(given: string | readonly string[] | undefined): Secr
   const [first = ""] = texts;
   // A label above the secret must not become the key. It may also be a former passphrase, which stays in use where it is.
   const ownSecrets = meant[0]?.secrets ?? [];
-  const best = Math.max(0, ownSecrets.findIndex(looksRandom));
+  const best = Math.max(
+    0,
+    ownSecrets.findIndex((line) => isCertainSecret(line, first) || isBase64(line)),
+  );
   return {
     secrets: [...new Set([...ownSecrets.slice(best), ...secrets, ...former])],
     keptSecrets: [
@@ -62,6 +65,11 @@ function earlierTextsOf(text: string): readonly string[] {
   const shorter =
     breaks[0] === breaks[1] ? [] : [text.slice(0, breaks[1]).trim(), text.slice(breaks[0]).trim()];
   return [text, ...shorter].flatMap((one) => [one, withCrLf(one)]);
+}
+
+/** As from `openssl rand -base64 32`. */
+function isBase64(line: string): boolean {
+  return [/^[A-Za-z\d+/]{32,}={0,2}$/, /[A-Z]/, /[a-z]/].every((pattern) => pattern.test(line));
 }
 
 function withCrLf(text: string): string {
@@ -86,5 +94,5 @@ export function doubtSecret(settings: {
   // The lines of a wrapped secret encrypt together.
   return encrypting.includes("\n")
     ? null
-    : "the first line of the archive's secret looks like a label, and encrypts only an archive that was begun with it. If it is a label, make it a comment with #, and choose a new prefix if release 0.4 has written this archive. If it is a former secret, move it down";
+    : 'the first line of the archive\'s secret looks like a label, and encrypts only an archive that was begun with it. If it is a label, make it a comment with #, and choose a new prefix if release 0.4 has written this archive. If it is a secret, put the line "# secret" above it';
 }

@@ -25,6 +25,8 @@ for (const [title, text, encrypting] of [
   ["two lines", `${one}\r\n${two}\r\n`, one],
   ["a comment without a space", `#production-archive\n${one}`, one],
   ["a label above the secret", `Archive secret of production\n${one}`, one],
+  ["a label without spaces", `k8s-prod-eu-west-1\n${one}`, one],
+  ["Base64 above an older secret", `${"Wx+/".repeat(11)}\n${one}`, "Wx+/".repeat(11)],
   ["a comment in another syntax", `// production archive key\n${one}`, one],
   ["one line that begins with #", `#${one}`, `#${one}`],
   ["a key in PEM form", pem, pem],
@@ -53,6 +55,11 @@ test("secrets: a wrapped secret still encrypts its archive when a line is added 
   const [objects, former] = [objectsOf(`${pem}\n${two}`), keyedWith(pem)];
   objects.decode("head", former.encode("head", []));
   assert.equal(objects.secretId, former.secretId);
+});
+
+test("secrets: a marked passphrase encrypts in place of the secret below it", () => {
+  const passphrase = "correct horse battery staple";
+  assert.equal(objectsOf(`# secret\n${passphrase}\n${one}`).secretId, keyedWith(passphrase).secretId);
 });
 
 test("secrets: a passphrase above a new secret still encrypts the archive that it has begun", () => {

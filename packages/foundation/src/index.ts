@@ -26,9 +26,9 @@ export { nearest } from "./nearest.ts";
 export { nodeVersionProblem } from "./node-version.ts";
 export { RisingMap } from "./rising-map.ts";
 export {
+  isCertainSecret,
   isSecretComment,
   isWrappedSecret,
-  looksRandom,
   readClusterSecrets,
   secretLengthMin,
   secretLinesOf,

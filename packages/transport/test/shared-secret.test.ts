@@ -159,12 +159,7 @@ for (const [what, own, other, isAccepted] of [
     "QUORATE_ENV=production",
     false,
   ],
-  [
-    "a list with Base64, and that line",
-    `q8Zr3/Kd0xVb7+Lm2TaYw9Ee\n${next}`,
-    "q8Zr3/Kd0xVb7+Lm2TaYw9Ee",
-    true,
-  ],
+  ["a name above a secret, and that name", `k8s-prod-eu-west-1\n${next}`, "k8s-prod-eu-west-1", false],
   ["a list, and its whole text as one secret", `${old}\n${next}`, [`${old}\n${next}`], true],
   ["a list, and a secret that it has dropped", [next, secret], old, false],
   [

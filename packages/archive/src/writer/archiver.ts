@@ -69,6 +69,7 @@ export class Archiver {
     this.failureLog = new FailureLog(context);
     this.leader = new LeaderStatus({
       ...{ context, storeMember, ownership: this.ownership, progress: this.progress },
+      cluster: () => this.cluster,
       describe: () => ({ leaseMs: this.leaseMs, problem: this.problem }),
       wake: () => this.wake(),
     });

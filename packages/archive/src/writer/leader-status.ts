@@ -3,7 +3,7 @@
  */
 
 import { decodeText, encodeText } from "@quorate/bytes";
-import { pause } from "@quorate/foundation";
+import { errorMessage, pause } from "@quorate/foundation";
 import { definiteError, MemberError } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
 import { hasCode } from "../archive-error.ts";
@@ -34,6 +34,8 @@ type LeaderStatusDeps = {
   readonly storeMember: StoreMember;
   readonly ownership: Ownership;
   readonly progress: Progress;
+  /** The name of this member's cluster; see `clusterName`. */
+  readonly cluster: () => string;
   /** This member's own state, for its responses as the leader. */
   readonly describe: () => Omit<StatusResponse, "archived" | "name">;
   /** Called when another member waits for an upload. */
@@ -109,16 +111,19 @@ export class LeaderStatus {
     const { index } = progress.archived;
     while (!isLeader && index > 0 && this.confirmedLead !== lead) {
       if (signal.aborted) throw definiteError("aborted", `this member cannot reach ${objects.bucket.name}`);
-      const tipIndex = await objects.read(headKey, signal).then(
-        (body) => (JSON.parse(decodeText(body) ?? "") as Head).tip.index,
-        (error: unknown) => (signal.aborted || hasCode(error, "unreachable") ? null : 0),
+      const problem = await objects.read(headKey, signal).then(
+        (body) => {
+          const { tip } = JSON.parse(decodeText(body) ?? "") as Head;
+          return tip.cluster === this.deps.cluster() && tip.index >= index ? "" : "it holds other data";
+        },
+        (error: unknown) => (signal.aborted || hasCode(error, "unreachable") ? null : errorMessage(error)),
       );
-      if (tipIndex === null) await pause(host.clock, 1000, signal);
-      else if (tipIndex >= index) this.confirmedLead = lead;
+      if (problem === null) await pause(host.clock, 1000, signal);
+      else if (problem === "") this.confirmedLead = lead;
       else
         throw definiteError(
           "refused",
-          `this member cannot read the leader's archive at ${objects.bucket.name}; give every member the same bucket and access, or a directory that they share`,
+          `this member cannot read the leader's archive at ${objects.bucket.name} (${problem}); give every member the same bucket and access, or a directory that they share`,
         );
     }
   }

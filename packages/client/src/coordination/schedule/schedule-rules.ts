@@ -51,8 +51,9 @@ export type Step = {
 
 const overlapReason = "the previous run had not ended";
 const pauseReason = "the schedule was paused";
-/** A shorter run is never taken for a hung one. */
+/** A shorter run is never taken for a hung one. Before the first success nothing is known of the job, so that limit is longer. */
 const hungMsMin = 60_000;
+const firstRunMsMax = 600_000;
 const historyMax = 10;
 /** With `overlap: "allow"`, further slots wait. */
 const activeMax = 64;
@@ -118,8 +119,10 @@ export function isFailing({ history }: ScheduleState): boolean {
 /** Whether a run holds up a slot, and has taken over a minute and over twice as long as any recorded success. */
 export function isHung(state: ScheduleState, rules: ScheduleRules, nowMs: number): boolean {
   if (state.isPaused === true || !isBlocked(state, rules) || (state.next ?? nowMs) >= nowMs) return false;
-  const usualMs = state.history.map((run) => (run.status === "succeeded" ? run.endedAt - run.startedAt : 0));
-  const limitMs = Math.max(hungMsMin, 2 * Math.max(0, ...usualMs));
+  const usualMs = state.history.flatMap((run) =>
+    run.status === "succeeded" ? run.endedAt - run.startedAt : [],
+  );
+  const limitMs = usualMs.length === 0 ? firstRunMsMax : Math.max(hungMsMin, 2 * Math.max(...usualMs));
   return state.active.some(({ lease, startedAt }) => lease !== null && nowMs - startedAt > limitMs);
 }
 
