@@ -210,7 +210,9 @@ suite("the private socket", { timeout: 120_000 }, () => {
     const joining = join(options).catch(() => undefined);
     context.after(() => (stop.abort(), joining));
     const get = () => runCommand(["map", "get", `--endpoints=replica://${dataDir}`]);
-    await until(async () => /reaches no member: this replica is starting/.test((await get()).stderr));
+    await until(async () =>
+      /reaches no member: this replica is starting; waiting to join/.test((await get()).stderr),
+    );
   });
 
   test("is not used for --cluster of another application whose members have the same names", async (context) => {

@@ -80,12 +80,16 @@ export class Replica {
   }
 
   /** Connects the command line to the members from now on. */
-  serveCommands(place: Pick<Note, "peers" | "folder">, openTunnel: RelayDeps["openTunnel"]): void {
+  serveCommands(
+    place: Pick<Note, "peers" | "folder">,
+    explainStart: () => string,
+    openTunnel: RelayDeps["openTunnel"],
+  ): void {
     const deps: RelayDeps = {
       ...{ name: this.deps.name, openTunnel },
       server: () => this.server,
       knownMembers: () => this.client?.members ?? [],
-      explain: () => this.status.message || "no member responds",
+      explain: () => [this.status.message || "no member responds", explainStart()].filter(Boolean).join("; "),
     };
     this.links.publish(place);
     this.links.findRoute = (note) => findRoute(deps, note);

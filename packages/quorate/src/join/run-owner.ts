@@ -63,6 +63,8 @@ type Run = {
 
 const events = new EventLog([]);
 const recent = new RecentLines();
+/** What the start last waited for. */
+let lastWaitingLine = "";
 const run: Run = {
   wasReady: false,
   hasVote: true,
@@ -188,7 +190,8 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
   }
   const port = URL.parse(settings.listenPeerUrls?.[0] ?? "")?.port ?? "";
   const peers = [settings.join ?? []].flat().map((peer) => (/:\d+$/.test(peer) ? peer : `${peer}:${port}`));
-  replica.serveCommands({ peers, folder: process.cwd() }, async (address) => {
+  const explainStart = (): string => (run.wasReady ? "" : lastWaitingLine);
+  replica.serveCommands({ peers, folder: process.cwd() }, explainStart, async (address) => {
     const discovery = openOutsiderDiscovery(completeSettings(settings));
     return discovery.openTunnel(address).finally(() => discovery.close());
   });
@@ -261,6 +264,7 @@ function openLog({ settings, outbox }: OwnerContext): ServerLog {
   const log: ServerLog = {
     write(level, message, fields = {}) {
       if (level === "debug") return;
+      if (fields["event"] === "join-waiting") lastWaitingLine = message;
       if (fields["event"] === "archive-failed" && fields["lastCopy"] === true) run.uploadFailure = message;
       const head = {
         level,
