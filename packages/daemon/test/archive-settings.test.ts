@@ -5,12 +5,13 @@ import { FlagValues } from "../src/config/flag-values.ts";
 import { readArchive } from "../src/settings/archive-settings.ts";
 
 test("an empty --archive-secret-file is an undefined secret, of which the archive warns", () => {
-  const hasSecret = (args: string): boolean => {
-    const { archive } = readArchive(new FlagValues(given({ args }).assignments), () => assert.fail());
+  const hasSecret = (args: string, env = {}): boolean => {
+    const { archive } = readArchive(new FlagValues(given({ args, env }).assignments), () => assert.fail());
     return Object.hasOwn(archive as object, "secret");
   };
   assert.deepEqual(
     [hasSecret("--archive backups --archive-secret-file="), hasSecret("--archive backups")],
     [true, false],
   );
+  assert.ok(hasSecret("--archive backups", { QUORATE_ARCHIVE_SECRET_FILE: "" }));
 });

@@ -3,6 +3,7 @@
  */
 
 export const secretLengthMin = 16;
+const mark = /^# secret[ \t]*[\r\n]/;
 
 /** The trimmed lines of a text, without empty ones and certain comments. */
 export function secretLinesOf(text: string): readonly string[] {
@@ -32,16 +33,24 @@ export function isCertainSecret(line: string, text: string): boolean {
  * The secrets that members accept from each other, the preferred one first. Each item of an array is one secret.
  *
  * Release 0.4 took every text as one secret. So a text is a list only if it has a hexadecimal line, which prose and Base64 do not, and the
- * whole text then stays valid too. Other lines may be labels that anybody can guess. A line break at the end was part of a secret that a
+ * whole text then stays valid too. Other lines may be labels that anybody can guess, so they count only below the line `# secret`: all
+ * up to the next such line or hexadecimal one are one secret, as they are. A line break at the end was part of a secret that a
  * program had read from a file, so each secret is accepted with and without it.
  */
 export function readClusterSecrets(given: string | readonly string[]): readonly string[] {
   if (typeof given !== "string") return given;
   const lines = secretLinesOf(given).filter((line) => !line.startsWith("#"));
   const trimmed = given.trimEnd();
-  const isList = /[\r\n]/.test(given.trim()) && !isWrappedSecret(lines) && lines.some(isHex);
+  // Each part begins at a mark or at a hexadecimal line.
+  const parts = given
+    .split(/^(?=[ \t]{0,9}(?:# secret|[\da-f]{32,})[ \t]{0,9}$)/im)
+    .map((part) => part.trim());
+  const hasMark = parts.some((part) => mark.test(part));
+  const isList = hasMark || (/[\r\n]/.test(given.trim()) && !isWrappedSecret(lines) && lines.some(isHex));
+  const secrets = parts.flatMap((part) =>
+    mark.test(part) ? part.replace(mark, "").trim() : secretLinesOf(part).slice(0, 1).filter(isHex),
+  );
   if (!isList) return trimmed === given || trimmed.length < secretLengthMin ? [given] : [given, trimmed];
-  const secrets = lines.filter((line) => isCertainSecret(line, given));
   return [...new Set([...secrets, ...secrets.map((line) => line + given.slice(trimmed.length)), given])];
 }
 

@@ -32,8 +32,10 @@ export function readEnvironment(environment: Environment): FromEnvironment {
     for (const [variable, text] of Object.entries(environment).toSorted(([one], [other]) =>
       one < other ? -1 : 1,
     )) {
-      if (!variable.startsWith(prefix) || text === undefined || text === "") continue;
+      if (!variable.startsWith(prefix) || text === undefined) continue;
       const suffix = variable.slice(prefix.length);
+      // An archive warns if its secret was meant to be set.
+      if (text === "" && variable !== "QUORATE_ARCHIVE_SECRET_FILE") continue;
       const flag = findVariable(suffix);
       if (flag === undefined) {
         if (!foreign.test(suffix) && !isClientVariable(prefix, suffix))
