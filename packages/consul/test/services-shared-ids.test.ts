@@ -48,6 +48,20 @@ describe("one service ID of several hosts on one node", { timeout: 60_000 }, () 
     }
   });
 
+  it("shows a host its own maintenance, and no other's, under its ID in the service's checks", async () => {
+    const hosts = await registered();
+    await hosts.put(1, hostA, "service/maintenance/w?enable=true");
+    const isInMaintenance = async (from: string): Promise<boolean> => {
+      const { text } = await hosts
+        .member(1)
+        .send("GET /v1/health/checks/web", undefined, { peer: `${from}:1` });
+      return (JSON.parse(text) as HealthCheck[]).some(
+        ({ ServiceID, Name }) => ServiceID === "w" && Name === "Service Maintenance Mode",
+      );
+    };
+    assert.deepEqual([await isInMaintenance(hostA), await isInMaintenance(hostB)], [true, false]);
+  });
+
   it("is reached by the listed service and check IDs", async () => {
     const hosts = await registered();
     const sessions = new CatalogHealth(hosts.member(1).services.catalog);

@@ -46,7 +46,9 @@ type Read = {
   /** The requested service. Without one, the caller must be allowed to read all. */
   readonly service?: string;
   /** `spellings`: the names of that service which the caller may read. */
-  readonly value: (spellings: readonly string[]) => unknown;
+  readonly value: (spellings: readonly string[], caller: RegistryCaller) => unknown;
+  /** Whether the response depends on the caller's address. */
+  readonly isPerHost?: boolean;
 };
 
 /** A client that is further ahead of this member has its index from another cluster, or from an earlier release. */
@@ -219,7 +221,15 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
       return {
         service: nameOf(request),
         topics: [(request.has("node-meta") ? topics.serviceHealth : topics.serviceChecks)(request.name)],
-        value: (spellings) => checksOf(request, instancesOf(spellings).flatMap(serviceChecks)),
+        // Spring Cloud looks here for its own maintenance, under the ID that it gave.
+        isPerHost: true,
+        value: (spellings, caller) =>
+          checksOf(
+            request,
+            instancesOf(spellings).flatMap((one) =>
+              describeServiceChecks(one, registrar.listedId(one, caller), nodes.of(one).Node),
+            ),
+          ),
       };
     }),
     get("/v1/health/node/:node", (request) => {
@@ -282,7 +292,7 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
 function resourceOf(
   { catalog, api }: CatalogRoutesDeps,
   request: ConsulRequest,
-  { topics: watched, service, value }: Read,
+  { topics: watched, service, value, isPerHost = false }: Read,
   caller: RegistryCaller,
 ): Resource {
   const { indexes } = catalog;
@@ -301,14 +311,14 @@ function resourceOf(
   return {
     // Callers share a response only if they may read the same spellings.
     get shape() {
-      return [shape, ...spellings()].join("\n");
+      return [shape, isPerHost ? caller.address : "", ...spellings()].join("\n");
     },
     version: index,
     look: () => ({
       index: index(),
       newest: indexes.latest * watched.length + lagMax,
       answer: () => {
-        const answer = registryResponse(request, value(spellings()));
+        const answer = registryResponse(request, value(spellings(), caller));
         const headers = { ...answer.headers, ...stalenessHeaders(request, api.standing(serviceNamespace)) };
         return { ...answer, headers };
       },

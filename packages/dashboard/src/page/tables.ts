@@ -140,7 +140,12 @@ export class Leases {
                 ["Lease", "Time left", "Keys"],
                 leases.map(({ id, ttl, keys }) => [id, [h("code", {}, id), ttl, keys.join(", ") || "none"]]),
               ),
-              count > leases.length && h("p", { class: "quiet" }, `The first ${leases.length} of ${count}.`),
+              count > leases.length &&
+                h(
+                  "p",
+                  { class: "quiet" },
+                  `The first ${leases.length} of ${count}. The search covers only these.`,
+                ),
             ],
       ),
     );
