@@ -48,6 +48,13 @@ const testedElsewhere: Readonly<Record<string, readonly string[]>> = {
   ],
   "command-operator.test.ts": ["member isolate", "member reinstate"],
   "../serve/self-forming.test.ts": ["status", "pause", "resume", "voters"].map((name) => `autopilot ${name}`),
+  "command-application.test.ts": [
+    "holders",
+    "dashboard",
+    "map get",
+    "map set",
+    ...["list", "run", "pause", "resume"].map((name) => `schedule ${name}`),
+  ],
   "command-check.test.ts": ["check perf", "check datascale"],
   "command-registry.test.ts": [
     "register",

@@ -23,9 +23,7 @@ export function failingSchedules({ responding }: Cluster): readonly Draft[] {
     members: reports.map(({ member }) => member),
     cause:
       "its latest run, or at least half of its last ten, has failed, was lost or was missed; or a run hangs and holds up the next",
-    remedy: [
-      `quorate schedule list${/^\w[\w./-]*$/.test(name) ? ` ${name}` : ""}   # the errors; with a coordination.prefix, add --prefix`,
-    ],
+    remedy: ["quorate schedule list   # the errors; with a coordination.prefix, add --prefix"],
     evidence: reports.map(({ member }) => [member, metric, `${name} is failing`] as const),
   }));
 }
