@@ -80,6 +80,7 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
   const stopMs = random.pick([0, 500, 500]);
   const elected = new AbortController();
   let isResigning = false;
+  const ownLeadTimes: { untilMs: number }[] = [];
   let granted = holders.request(role, name);
   const work = async (signal: AbortSignal, tenure: Tenure): Promise<void> => {
     let heldAtMs: number | null = null;
@@ -91,7 +92,10 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
       heldAtMs = setAtMs;
       tenure.confirm(heldAtMs);
     }
-    if (heldAtMs !== null) leadTimes.push({ tenure, untilMs: heldAtMs + stopMs });
+    if (heldAtMs === null) return;
+    const lead = { tenure, untilMs: heldAtMs + stopMs };
+    ownLeadTimes.push(lead);
+    leadTimes.push(lead);
   };
   const registration = await registry.register({
     // Only a process that sets stopMs may share its ID.
@@ -141,7 +145,11 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
     await Promise.all([round.think(2.5 * ttlMs), round.sleep(ttlMs + 2 * driftMs)]);
   }
   isResigning = true;
-  if (ending !== "kill" && ending !== "partition") await registry[Symbol.asyncDispose]();
+  if (ending !== "kill" && ending !== "partition") {
+    // A process that deregisters has stopped its work, and gives up the rest of its time for that.
+    for (const lead of ownLeadTimes) lead.untilMs = Math.min(lead.untilMs, round.nowMs);
+    await registry[Symbol.asyncDispose]();
+  }
   application.kill();
 }
 
