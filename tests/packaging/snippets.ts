@@ -69,7 +69,7 @@ const services: Readonly<Record<string, string>> = {
 };
 
 /** The snippets that leave their client open, for the reader's own code. */
-const unclosed = ["docs/coordination.md#2", "docs/guide-cron.md#2"];
+const unclosed = new Set(["docs/coordination.md#2", "docs/guide-cron.md#2"]);
 
 /** A snippet of a document, as a module. */
 type Snippet = { readonly name: string; readonly file: string; readonly text: string };
@@ -78,7 +78,7 @@ const snippets: readonly Snippet[] = documents.flatMap((document) => {
   const text = readFileSync(join(root, document), "utf8");
   return [...text.matchAll(/^```ts\n(.*?)\n```$/gms)].map(([, block = ""], at) => {
     const name = `${document}#${at + 1}`;
-    const ending = unclosed.includes(name) ? "await cluster.close();" : "";
+    const ending = unclosed.has(name) ? "await cluster.close();" : "";
     const module = `${surroundings[name] ?? ""}\n${block}\n${ending}\nexport {};\n`;
     return { name, file: `${name.replaceAll(/[^a-z0-9]+/gi, "-")}.ts`, text: module };
   });
