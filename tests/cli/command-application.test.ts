@@ -76,7 +76,7 @@ suite("schedule", { timeout: 60_000 }, () => {
   });
 });
 
-test("holders names the replica that has each singleton, permit and lock, once", {
+test("holders lists each singleton, permit, election and lock once, with its holder or token", {
   timeout: 60_000,
 }, async (context) => {
   const { cluster, run } = await alone(context);
@@ -89,7 +89,7 @@ test("holders names the replica that has each singleton, permit and lock, once",
   const rows = JSON.parse((await run("holders", "-w=json")).stdout) as Record<string, string | number>[];
   assert.deepEqual(
     rows.map(({ kind, name, holder }) => `${kind} ${name} ${holder}`),
-    ["singleton consumer app", "semaphore pdf app", "lock mayor alice", "lock order/1 app"],
+    ["singleton consumer app", "semaphore pdf app", "lock mayor alice", "lock order/1 "],
   );
   assert.equal(rows[3]?.["fencingToken"], lock.fencingToken);
 });

@@ -14,21 +14,21 @@ export function createEmbeddedClient(
   options: Omit<ClientOptions, "endpoints">,
   describeOutage: () => string,
 ): Client {
-  const settings = resolveSettings(
-    { ...options, endpoints: ["http://embedded"] },
-    (_, { clock }) =>
-      new ChannelConnection("the embedded member", {
-        clock,
-        describeOutage,
-        openChannel(listener) {
-          // Not queueMicrotask, which fake timers replace.
-          void Promise.resolve().then(() => listener.onReady());
-          return channel;
-        },
-      }),
+  return new Client(
+    resolveSettings(
+      { ...options, endpoints: ["http://embedded"] },
+      (_, { clock }) =>
+        new ChannelConnection("the embedded member", {
+          clock,
+          describeOutage,
+          openChannel(listener) {
+            // Not queueMicrotask, which fake timers replace.
+            void Promise.resolve().then(() => listener.onReady());
+            return channel;
+          },
+        }),
+    ),
   );
-  // The key of a lock names its holder, for `quorate holders` and the dashboard.
-  return new Client(Object.assign(settings, { lockValue: settings.coordination.replica }));
 }
 
 /** Calls `listener` whenever the client has gained a hold, with a function that returns all that it has then. */

@@ -143,8 +143,6 @@ export type Settings = {
   readonly clock: Clock;
   readonly random: Random;
   readonly dial: Dial;
-  /** The value of a lock's key. */
-  readonly lockValue: string;
   readonly coordination: Required<Omit<CoordinationOptions, "keepRevisions" | "onRun">> & {
     readonly onRun: CoordinationOptions["onRun"];
     readonly keepRevisions: number | null;
@@ -180,7 +178,6 @@ export function resolveSettings(options: ClientOptions, defaultDial: Dial): Sett
     random: options.random ?? Math.random,
     dial: dial === undefined ? defaultDial : ({ url }) => dial(url),
     coordination: resolveCoordination(options.coordination ?? {}),
-    lockValue: "",
     hasEventListener: onEvent !== undefined,
     emit(event) {
       try {

@@ -174,10 +174,7 @@ class FirstPosition implements Recipe {
     const { key, lease } = queueKey;
     const txn = beginTxn(caller)
       .if(isTry ? compare.createRevision({ prefix }).equals(0) : compare.missing(key))
-      .do(
-        op.put(key, this.value ?? caller.settings.lockValue, { lease }),
-        op.range({ prefix }, { countOnly: true }),
-      )
+      .do(op.put(key, this.value ?? "", { lease }), op.range({ prefix }, { countOnly: true }))
       .else(op.get(key));
     for (;;) {
       const result = await txn.commit(queueKey.putOptions(limits));
