@@ -24,6 +24,7 @@ import {
   checkTxn,
   clampLeaseTtl,
   commandCostBytes,
+  countLists,
   type KvHash,
   leaseTtlSecondsMax,
   type Outcome,
@@ -241,9 +242,10 @@ export class StoreMember {
 
   private propose(command: Command, options: StoreCallOptions): Promise<Outcome> {
     const { account } = options;
-    return account === undefined
-      ? this.proposeNow(command, options)
-      : this.writes.run(command, account, options);
+    if (account === undefined) return this.proposeNow(command, options);
+    if (countLists(command) <= 1) return this.writes.run(command, account, options);
+    // The response is estimated from this member's state, and each list may repeat all that the member has yet to apply.
+    return this.confirm(options).then(() => this.writes.run(command, account, options));
   }
 
   private proposeNow(command: Command, options: StoreCallOptions, meter?: ResponseMeter): Promise<Outcome> {

@@ -34,6 +34,15 @@ export function returnsRows(command: Command | Operation): boolean {
   }
 }
 
+/** How many ranges without a limit a command may list. */
+export function countLists(command: Command | Operation): number {
+  if (command.kind === "range")
+    return command.rangeEnd.length > 0 && command.limit <= 0 && !command.countOnly ? 1 : 0;
+  if (command.kind !== "txn") return 0;
+  const add = (sum: number, operation: Operation): number => sum + countLists(operation);
+  return Math.max(command.success.reduce(add, 0), command.failure.reduce(add, 0));
+}
+
 /** A put of at least this many bytes counts towards the later ranges of its transaction. */
 const largeValueBytes = 1024;
 
