@@ -201,3 +201,29 @@ scenario(
     assert.deepEqual((await site.replay()).keys, ["key=v"]);
   },
 );
+
+for (const kind of ["snapshot", "segment"] as const)
+  scenario(
+    `waitForArchive: after the deletion of a ${kind}, confirms only a write that can be restored`,
+    async (site) => {
+      const [leader, follower] = await site.startThree();
+      await writeFor(site, leader, 2000);
+      await follower.client.maintenance.waitForArchive();
+      site.bucket.objects.delete(keyOf(site.records(kind).at(-1) ?? assert.fail()));
+      const { revision } = await follower.client.put("key", "last");
+      await follower.client.maintenance.waitForArchive(revision);
+      assert.deepEqual((await site.replay()).keys, ["key=last"]);
+    },
+  );
+
+scenario(
+  "maintenance: a cluster that takes writes replaces a deleted snapshot after a minute",
+  async (site) => {
+    const machine = await site.startAlone();
+    await writeFor(site, machine, 1000);
+    for (const record of site.records("snapshot")) site.bucket.objects.delete(keyOf(record));
+    await site.sleep(60_000);
+    await writeFor(site, machine, 5000);
+    assert.deepEqual((await site.replay()).keys, ["key=v"]);
+  },
+);

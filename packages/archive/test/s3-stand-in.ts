@@ -83,7 +83,7 @@ export class S3StandIn {
 
   /** The token has characters that need escaping in XML and in a URL. */
   private list(query: URLSearchParams): Reply {
-    const after = (query.get("continuation-token") ?? "").replace("+&=", "");
+    const after = (query.get("continuation-token") ?? query.get("start-after") ?? "").replace("+&=", "");
     const keys = [...this.objects.keys()]
       .filter((key) => key.startsWith(query.get("prefix") ?? "") && key > after)
       .sort();

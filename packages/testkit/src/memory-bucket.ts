@@ -52,8 +52,10 @@ export class MemoryBucket {
           return etag;
         });
       },
-      list: (folder) =>
-        send("list", folder, () => [...objects.keys()].filter((key) => key.startsWith(`${folder}/`)).sort()),
+      list: (folder, after = "") =>
+        send("list", folder, () =>
+          [...objects.keys()].filter((key) => key.startsWith(`${folder}/`) && key > after).sort(),
+        ),
       delete: (key) => send("delete", key, () => void objects.delete(key)),
     };
   }

@@ -16,8 +16,8 @@ export type Bucket = {
    * not exist; otherwise nothing changes and the result is null.
    */
   put(key: string, bytes: Uint8Array, expected?: string | null): Promise<string | null>;
-  /** The keys in a folder, in ascending order. */
-  list(folder: string): Promise<readonly string[]>;
+  /** The keys in a folder, in ascending order. It may leave out those up to the key `after`, to save requests. */
+  list(folder: string, after?: string): Promise<readonly string[]>;
   /** Does nothing if there is no such object. */
   delete(key: string): Promise<void>;
 };

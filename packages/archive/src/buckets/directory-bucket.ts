@@ -56,11 +56,13 @@ export class DirectoryBucket implements Bucket {
     });
   }
 
-  list(folder: string): Promise<readonly string[]> {
+  list(folder: string, after = ""): Promise<readonly string[]> {
     return this.inTurn(async () => {
       const names = await unlessMissing(this.host.disk.list(joinPath(this.name, folder)));
       if (names === null) await this.checkParent();
-      return (names ?? []).filter((name) => !name.endsWith(draftSuffix)).map((name) => `${folder}/${name}`);
+      return (names ?? [])
+        .map((name) => `${folder}/${name}`)
+        .filter((key) => key > after && !key.endsWith(draftSuffix));
     });
   }
 

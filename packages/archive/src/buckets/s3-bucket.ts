@@ -120,9 +120,10 @@ export class S3Bucket implements Bucket {
     return null;
   }
 
-  async list(folder: string): Promise<readonly string[]> {
+  async list(folder: string, after?: string): Promise<readonly string[]> {
     const keys: string[] = [];
     const query = new URLSearchParams({ "list-type": "2", prefix: `${this.prefix}${folder}/` });
+    if (after !== undefined) query.set("start-after", this.prefix + after);
     for (;;) {
       const response = await this.send({ method: "GET", url: `${this.bucketUrl}/?${query.toString()}` });
       const xml = response.body.toString();

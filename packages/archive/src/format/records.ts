@@ -62,18 +62,13 @@ export type StreamHeader = {
 
 export function keyOf(record: RecordName): string {
   const { sequence, kind, generation, first, index, revision, atMs, id, previous } = record;
-  const fields = [
-    String(sequence).padStart(12, "0"),
-    kind,
-    generation,
-    first,
-    index,
-    revision,
-    atMs,
-    id,
-    previous,
-  ];
-  return `log/${fields.join("-")}`;
+  const fields = [keyPrefixOf(sequence), kind, generation, first, index, revision, atMs, id, previous];
+  return fields.join("-");
+}
+
+/** The start of the keys of all records with this sequence number. */
+export function keyPrefixOf(sequence: number): string {
+  return `log/${String(sequence).padStart(12, "0")}`;
 }
 
 /** Null if the key is not a record's. */

@@ -8,6 +8,7 @@ import type { Objects } from "../format/objects.ts";
 import {
   describeMoment,
   keyOf,
+  keyPrefixOf,
   type Moment,
   notBefore,
   parseKey,
@@ -71,8 +72,10 @@ export async function readCatalog(objects: Objects, signal: AbortSignal): Promis
   };
 }
 
-export async function listRecords(objects: Objects): Promise<readonly RecordName[]> {
-  return (await objects.bucket.list("log")).flatMap((key) => parseKey(key) ?? []);
+/** At least the records from a sequence number on. */
+export async function listRecords(objects: Objects, fromSequence = 0): Promise<readonly RecordName[]> {
+  const after = fromSequence > 0 ? keyPrefixOf(fromSequence) : undefined;
+  return (await objects.bucket.list("log", after)).flatMap((key) => parseKey(key) ?? []);
 }
 
 /** The records that the head leads to. The others were uploaded by a writer that then failed to replace the head. */

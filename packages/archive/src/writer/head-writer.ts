@@ -95,6 +95,7 @@ export class HeadWriter {
     const { uploader } = this.deps;
     const head = await this.load();
     if (head === null) return false;
+    await uploader.checkObjects(head, true);
     uploader.startUploads(head, true);
     await uploader.awaitUploads(head);
     uploader.checkUploads();
@@ -107,10 +108,12 @@ export class HeadWriter {
   }
 
   private async append(head: Head, action: LeaseAction): Promise<void> {
-    const { context, ownership, uploader } = this.deps;
+    const { context, ownership, uploader, marks, progress } = this.deps;
     const startMs = this.now();
     if (head.writeId !== "") this.continued = head;
+    const checked = marks.latest.index > head.tip.index && uploader.checkObjects(head, progress.isAwaited);
     const isWritten = await uploader.append(head, context.settings.leaseMs > 0 ? action : "keep");
+    await checked;
     if (!isWritten || !ownership.head || ownership.head === head) return;
     this.hadHead = true;
     this.wroteAtMs = this.now();

@@ -1,11 +1,12 @@
 /**
- * The leader's periodic listing of the archive, which deletes what has expired and notices what somebody else has deleted.
+ * The leader's listings of the archive, which delete what has expired and notice what somebody else has deleted.
  */
 
 import { toError } from "@quorate/foundation";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { Head } from "../format/head.ts";
 import type { Objects } from "../format/objects.ts";
+import type { RecordName } from "../format/records.ts";
 import { partBytes } from "../format/stream-upload.ts";
 import { chainOf, isComplete, listRecords, spansOf } from "../reader/catalog.ts";
 import { deleteExpired } from "./retention.ts";
@@ -13,6 +14,9 @@ import { deleteExpired } from "./retention.ts";
 /** A listing costs as much as a write. */
 const everyMs = 6 * 3_600_000;
 const retryMs = 60_000;
+/** Uploads are accompanied by a check this often. While callers wait, the pause is only as long as keeps the listings cheap. */
+const checkEveryMs = 60_000;
+const checkMsPerRecord = 10;
 
 export class Maintenance {
   /** The time of the oldest snapshot after the last deletion; 0 before it. */
@@ -25,6 +29,7 @@ export class Maintenance {
   private running: AbortController | null = null;
   private error: Error | null = null;
   private startedAtMs = Number.NEGATIVE_INFINITY;
+  private checkedAtMs = Number.NEGATIVE_INFINITY;
   /** The wall clock minus the monotonic clock, at the previous start. */
   private offsetMs: number;
 
@@ -47,6 +52,7 @@ export class Maintenance {
     const running = new AbortController();
     this.running = running;
     this.startedAtMs = nowMs;
+    this.checkedAtMs = nowMs;
     this.offsetMs = offsetMs;
     void this.run(head, mayHaveExpired ? keptFromMs : null, running.signal)
       .catch((error: unknown) => {
@@ -59,6 +65,24 @@ export class Maintenance {
         this.running = null;
         this.onEnd(this.brokenAfter === head.snapshot.id);
       });
+  }
+
+  /** Looks for missing objects among those that a restore of the latest moment needs; null if that is not due. Never rejects. */
+  checkIfDue(head: Head, isAwaited: boolean): Promise<void> | null {
+    const { id, segments, copies } = head.snapshot;
+    const nowMs = this.objects.host.clock.now();
+    const pauseMs = Math.min(checkEveryMs, isAwaited ? (segments + copies) * checkMsPerRecord : checkEveryMs);
+    if (this.brokenAfter === id || nowMs - this.checkedAtMs < pauseMs) return null;
+    this.checkedAtMs = nowMs;
+    return this.hasLatest(head).then(
+      (isWhole) => {
+        if (isWhole) return;
+        this.error = this.noteLoss(head);
+        this.onEnd(true);
+      },
+      // The uploads report an outage, and the complete listing a missing permission.
+      () => undefined,
+    );
   }
 
   /** The error of the last run, once. */
@@ -74,18 +98,38 @@ export class Maintenance {
 
   private async run(head: Head, keptFromMs: number | null, signal: AbortSignal): Promise<void> {
     const { objects } = this;
-    const { id, bytes } = head.snapshot;
     const listed = await objects.retrying(() => listRecords(objects), signal);
     const parts = await objects.retrying(() => objects.bucket.list("parts"), signal);
-    const hasParts = parts.filter((key) => key.includes(`-${id}-`)).length >= Math.floor(bytes / partBytes);
-    if (!hasParts || !isComplete({ head, spans: spansOf(chainOf(listed, head)) })) {
-      this.brokenAfter = id;
-      throw new ArchiveError(
-        "damaged",
-        `objects are missing from ${objects.bucket.name}, so a new snapshot is uploaded; remove whatever has deleted them, such as a lifecycle rule`,
-      );
-    }
+    if (!hasParts(head, parts) || !hasRecords(head, listed)) throw this.noteLoss(head);
     if (keptFromMs !== null)
       this.fromMs = await deleteExpired(objects, head, { listed, parts }, keptFromMs, signal);
   }
+
+  private async hasLatest(head: Head): Promise<boolean> {
+    const { objects } = this;
+    const { bytes, segments, copies } = head.snapshot;
+    if (bytes >= partBytes && !hasParts(head, await objects.bucket.list("parts"))) return false;
+    // The segments that were appended during the snapshot's upload precede its record.
+    for (let preceding = 64; ; preceding *= 16) {
+      const fromSequence = head.last.sequence - segments - copies - preceding;
+      if (hasRecords(head, await listRecords(objects, fromSequence))) return true;
+      if (fromSequence <= 0) return false;
+    }
+  }
+
+  private noteLoss(head: Head): ArchiveError {
+    this.brokenAfter = head.snapshot.id;
+    return new ArchiveError(
+      "damaged",
+      `objects are missing from ${this.objects.bucket.name}, so a new snapshot is uploaded; remove whatever has deleted them, such as a lifecycle rule`,
+    );
+  }
+}
+
+function hasParts({ snapshot: { id, bytes } }: Head, keys: readonly string[]): boolean {
+  return keys.filter((key) => key.includes(`-${id}-`)).length >= Math.floor(bytes / partBytes);
+}
+
+function hasRecords(head: Head, listed: readonly RecordName[]): boolean {
+  return isComplete({ head, spans: spansOf(chainOf(listed, head)) });
 }

@@ -101,6 +101,21 @@ export class Uploader {
     return snapshot.id !== this.maintenance.brokenAfter && this.deps.objects.hasSecrets(snapshot.secretIds);
   }
 
+  /** Brings {@link isRestorable} up to date, if that is due. Never rejects. */
+  async checkObjects(head: Head, isAwaited: boolean): Promise<void> {
+    const check = isOwn(head) ? this.maintenance.checkIfDue(head, isAwaited) : null;
+    if (check === null) return;
+    const ended = new AbortController();
+    void check.then(() => ended.abort());
+    await pause(this.deps.objects.host.clock, this.roundMs, ended.signal);
+  }
+
+  /** The time for work that must delay neither the lease nor the next upload. */
+  private get roundMs(): number {
+    const { lagMs, leaseMs } = this.deps.settings;
+    return Math.min(lagMs, leaseMs / 8 || lagMs);
+  }
+
   get isRegistryArchived(): boolean {
     return this.registryVersion === this.deps.registry.version();
   }
@@ -170,7 +185,7 @@ export class Uploader {
     const copy = registry?.upload.uploaded ?? null;
     const { index: lastIndex } = marks.latest;
     // Append segments until `endMs`, and at least one: a long backlog must not delay the lease, or the progress that a restore can use.
-    const endMs = clock.now() + Math.min(settings.lagMs, settings.leaseMs / 8 || settings.lagMs);
+    const endMs = clock.now() + this.roundMs;
     let next = head;
     while (this.canContinue(next) && next.tip.index < lastIndex && (next === head || clock.now() < endMs))
       next = await this.appendSegment(next, lastIndex);
