@@ -223,7 +223,7 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "The schedule {{ $labels.schedule }} is failing: its latest run, or half of its last ten, did not succeed."
+          summary: "The schedule {{ $labels.schedule }} is failing: its latest run, or half of its last ten, did not succeed, or no replica runs it."
           description: "Run `quorate schedule list` beside a replica for the runs and their errors."
 
   - name: quorate-info

@@ -51,7 +51,7 @@ const libraries = {
   discovery: layer("etcd-api registry client", { testImports: ["rpc", "server"] }),
   adapters: layer("client", { testImports: ["daemon"] }),
   operations: layer("bytes storage registry store-member archive etcd-api server client doctor"),
-  quorate: layer("bytes storage transport member store-member etcd-api rpc server daemon client"),
+  quorate: layer("bytes storage transport member store store-member etcd-api rpc server daemon client"),
   testkit: layer("raft transport store member store-member archive client"),
   sim: layer(`${serverStack} client discovery testkit`),
   playground: layer("raft transport dashboard sim"),

@@ -133,6 +133,13 @@ suite("map", { timeout: 60_000 }, () => {
     await flags.sync();
     assert.equal(flags.get("beta"), "half");
   });
+
+  test("put and map know the application's prefix", async (context) => {
+    const { cluster, run } = await alone(context, { coordination: { prefix: "/shop" } });
+    await (await cluster.map("flags")).set("beta", false);
+    assert.match((await run("put", "/shop/map/flags/beta", "on")).stderr, /^Error: .*values must be JSON/);
+    assert.equal((await run("map", "get", "flags", "beta")).stdout, "false\n");
+  });
 });
 
 suite("the private socket", { timeout: 120_000 }, () => {
@@ -294,9 +301,10 @@ test("without --endpoints, a command uses a server, or else the only application
     process.chdir("shop");
     show(await runCommand(["del", "where", "--command-timeout=1s"]));
     process.chdir("..");
+    await runCommand(["del", "where", "--command-timeout=1s"]);
 
     const early = startCommand(["put", "where", "server", "--command-timeout=60s"]);
-    await early.reported((text) => text.includes("Waiting"));
+    await early.reported((text) => text.includes("replica://"));
     const server = await startServer({ dataDir: "server" });
     await early.result;
     show(await runCommand(["get", "where"]));

@@ -88,3 +88,24 @@ test("a failing job reaches the log with its cause, and the overview until it su
   await schedule.runNow();
   await until(async () => (await read("/metrics")).includes('quorate_schedule_failing{schedule="mail"} 0'));
 });
+
+test("a job that no replica runs is reported once a slot is due, unless it is paused", {
+  timeout: 60_000,
+}, async () => {
+  await using cluster = await join({ ...options, clientPort: 0, coordination: { prefix: "/shop" } });
+  for (const [name, cron] of Object.entries({
+    "a/b": "* * * * * *",
+    paused: "* * * * * *",
+    later: "0 0 29 2 *",
+  })) {
+    const schedule = cluster.schedule(name, cron, () => undefined);
+    await schedule.pause();
+    if (name !== "paused") await schedule.resume();
+    await schedule.stop();
+  }
+  cluster.schedule("running", "* * * * * *", () => undefined);
+  const failing = async () =>
+    (await (await fetch(`${cluster.urls[0]}/metrics`)).text()).match(/^quorate_schedule_failing.* 1$/gm);
+  await until(async () => (await failing()) !== null);
+  assert.deepEqual(await failing(), ['quorate_schedule_failing{schedule="a/b"} 1']);
+});

@@ -11,6 +11,7 @@ import type { Random } from "./backoff.ts";
 import type { Connection } from "./calls/connection.ts";
 import { conceal } from "./calls/token.ts";
 import { ClientError } from "./client-error.ts";
+import { completePrefix, defaultPrefix } from "./coordination/key-layout.ts";
 import type { ScheduleRun } from "./coordination/schedule/schedule-state.ts";
 import { type FormerClock, toClock } from "./former-clock.ts";
 
@@ -193,7 +194,7 @@ export function resolveSettings(options: ClientOptions, defaultDial: Dial): Sett
 
 function resolveCoordination(options: CoordinationOptions): Settings["coordination"] {
   const {
-    prefix = "/quorate/",
+    prefix = defaultPrefix,
     replica = `${hostname()}:${process.pid}`,
     ttlSeconds = 10,
     keepRevisions,
@@ -202,7 +203,7 @@ function resolveCoordination(options: CoordinationOptions): Settings["coordinati
   if (onRun !== undefined) checkFunction("coordination.onRun", onRun);
   checkText("coordination.prefix", prefix, 200);
   return {
-    prefix: prefix.endsWith("/") ? prefix : `${prefix}/`,
+    prefix: completePrefix(prefix),
     replica: checkText("coordination.replica", replica, 300),
     ttlSeconds: checkInteger("coordination.ttlSeconds", ttlSeconds, 1, 86_400),
     keepRevisions:

@@ -3,6 +3,7 @@
  */
 
 import type { Socket } from "node:net";
+import { defaultPrefix } from "@quorate/client/key-layout";
 import type { ClusterAccess, MemberResponse } from "@quorate/operations";
 import { CommandFailure, clientExitCode, messageOf } from "./command-failure.ts";
 import type { CommandIo } from "./command-io.ts";
@@ -25,6 +26,8 @@ export type CommandContext = {
   readonly output: Output;
   /** The endpoints in use. They differ from those of the settings if a replica of `join()` serves the command. */
   readonly endpoints: () => Promise<readonly string[]>;
+  /** The application's `coordination.prefix` if a replica serves the command, and otherwise the default one. */
+  readonly coordinationPrefix: () => Promise<string>;
   /** The endpoints of each of a cluster's members. */
   readonly endpointsOf: (members: readonly ListedUrls[]) => Promise<(readonly string[])[]>;
   /** Opens a connection to the client API of a replica's endpoint. @throws Error with the reason */
@@ -115,6 +118,8 @@ export function createContext(
     settings,
     output,
     endpoints: () => resolveAll(settings.endpoints),
+    coordinationPrefix: () =>
+      resolveAll(settings.endpoints).then(() => choice.routes?.prefix ?? defaultPrefix),
     endpointsOf: (members) => choice.ofMembers(members),
     openToReplica: (endpoint) => choice.open(endpoint),
     connect: () => (shared ??= connectTo(settings.endpoints)),

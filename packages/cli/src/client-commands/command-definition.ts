@@ -13,6 +13,7 @@ import { type CommandContext, createContext, reportFailure } from "./command-con
 import { badArguments, badInput } from "./command-failure.ts";
 import type { CommandIo } from "./command-io.ts";
 import { type ConnectionFlags, connectionFlags, flagFromEnvironment } from "./connection-flags.ts";
+import { fallbackOf } from "./endpoint-choice.ts";
 import { attributeOf, type Flag, type Flags, type FlagValues, parseFlagValue, toOption } from "./flags.ts";
 
 /** The parsed arguments and flags of a command. */
@@ -102,7 +103,7 @@ export function defineCommand<const F extends Flags>(
     try {
       const hasEndpoints =
         (givenValue(command, "endpoints") ?? flagFromEnvironment("endpoints", io.env)) !== undefined;
-      const fallback = hasEndpoints ? "never" : (definition.replicaFallback ?? "after-timeout");
+      const fallback = hasEndpoints ? "never" : (definition.replicaFallback ?? fallbackOf(name, io));
       context = createContext(io, readConnectionFlags(command, io.env), fallback);
       const input = { args, dashAt: dashPlaces.get(command) ?? -1, flags: readFlags(command, flags) };
       rejectInvalidText(command, args, definition.bytes, { ...connectionFlags, ...flags });

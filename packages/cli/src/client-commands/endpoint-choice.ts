@@ -12,9 +12,9 @@ import type { ReplicaRoutes } from "./replica-routes.ts";
 /**
  * What happens if no endpoint is given and the default one refuses connections. With `after-timeout`, a local replica is used only when
  * the command would otherwise fail, so that it still reaches a server that is starting, and only in the replica's working directory, so
- * that a script for a server that is down never acts on an unrelated application.
+ * that a script for a server that is down never acts on an unrelated application. With `suggest`, the replica is only mentioned.
  */
-export type ReplicaFallback = "never" | "after-timeout" | "at-once";
+export type ReplicaFallback = "never" | "suggest" | "after-timeout" | "at-once";
 
 /** A member, as its cluster lists it. The ID is in hexadecimal. */
 export type ListedUrls = {
@@ -24,6 +24,16 @@ export type ListedUrls = {
 };
 
 const retryMs = 100;
+/** The commands and subcommands that only show something. */
+const inspections = new Set(["doctor", "get", "hashkv", "health", "list", "status", "timetolive", "watch"]);
+
+/**
+ * The fallback of a command that is also meant for a server. A script whose server is down must not change or back up
+ * another store, and nobody reads its notice.
+ */
+export function fallbackOf(command: string, io: CommandIo): ReplicaFallback {
+  return inspections.has(command) || io.stderr.isTTY === true ? "after-timeout" : "suggest";
+}
 
 export class EndpointChoice {
   /** Null until an endpoint needs a replica. */
@@ -76,8 +86,8 @@ export class EndpointChoice {
     // A supervisor and cron start unrelated programs in the same two directories.
     const isOwnApplication =
       !["/", homedir()].includes(process.cwd()) && (await routes.restrictTo(process.cwd()));
-    if (this.fallback === "after-timeout") {
-      if (!isOwnApplication) {
+    if (this.fallback !== "at-once") {
+      if (!isOwnApplication || this.fallback === "suggest") {
         this.io.stderr.write(
           `A replica of join() runs on this machine. If you mean that one, add --endpoints ${replicaScheme}\n`,
         );

@@ -35,6 +35,11 @@ export class ReplicaRoutes {
     return this.found;
   }
 
+  /** The `coordination.prefix` of the replica in use, if there is one. */
+  get prefix(): string | undefined {
+    return this.chosen?.prefix;
+  }
+
   /** Leaves out the replicas that run in another working directory. Resolves to whether any remains. */
   async restrictTo(folder: string): Promise<boolean> {
     const remaining = (await this.replicas()).filter((replica) => replica.folder === folder);

@@ -20,6 +20,14 @@ export type SemaphoreRequest = {
   readonly isHeld: boolean;
 };
 
+/** The default of `coordination.prefix`. */
+export const defaultPrefix = "/quorate/";
+
+/** Adds a prefix's final slash if it is missing. */
+export function completePrefix(prefix: string): string {
+  return prefix.endsWith("/") ? prefix : `${prefix}/`;
+}
+
 /** A slash in a name would put its keys inside those of another name. */
 export function escapeName(name: string): string {
   return name.replaceAll("%", "%25").replaceAll("/", "%2F");
@@ -86,11 +94,19 @@ function fieldsOf(entry: QueueEntry): Readonly<Record<string, unknown>> {
   }
 }
 
-/** Why a map would not see this value under this key; empty if it would. With `isAnyPrefix`, the key need only look like a map's. */
-export function mapEntryProblem(key: Uint8Array, value: Uint8Array, isAnyPrefix = false): string {
+/** Why a map would not see this value under this key; empty if it would. With a null `prefix`, the key need only look like a map's. */
+export function mapEntryProblem(
+  key: Uint8Array,
+  value: Uint8Array,
+  prefix: string | null = defaultPrefix,
+): string {
   const decoder = new TextDecoder();
-  const pattern = isAnyPrefix ? /\/map\/[^/]{1,1024}\/./s : /^\/quorate\/map\/[^/]+\/./s;
-  if (!pattern.test(decoder.decode(key))) return "";
+  const text = decoder.decode(key);
+  const isEntry =
+    prefix === null
+      ? /\/map\/[^/]{1,1024}\/./s.test(text)
+      : text.startsWith(prefix) && /^map\/[^/]+\/./s.test(text.slice(prefix.length));
+  if (!isEntry) return "";
   try {
     JSON.parse(decoder.decode(value));
     return "";

@@ -22,8 +22,11 @@ export function failingSchedules({ responding }: Cluster): readonly Draft[] {
     title: `the schedule ${name} is failing`,
     members: reports.map(({ member }) => member),
     cause:
-      "its latest run, or at least half of its last ten, has failed, was lost or was missed; or a run hangs and holds up the next",
-    remedy: ["quorate schedule list   # the errors; with a coordination.prefix, add --prefix"],
+      "its latest run, or at least half of its last ten, has failed, was lost or was missed; a run hangs and holds up the next; or no running replica has the job",
+    remedy: [
+      "quorate schedule list   # the runs and their errors",
+      "quorate schedule pause NAME   # only if the job was removed on purpose",
+    ],
     evidence: reports.map(({ member }) => [member, metric, `${name} is failing`] as const),
   }));
 }

@@ -46,6 +46,8 @@ export type Note = {
   /** In that reply: the option `peers` with ports, and the working directory of the replica's process. */
   readonly peers?: readonly string[];
   readonly folder?: string;
+  /** In that reply: the application's `coordination.prefix`. */
+  readonly prefix?: string;
   /** The ID of the replica's latest member, in hexadecimal. */
   readonly memberId?: string;
 };

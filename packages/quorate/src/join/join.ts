@@ -5,6 +5,7 @@
 import nodeCluster from "node:cluster";
 import { writeSync } from "node:fs";
 import type { Client, Schedule, ScheduleRun } from "@quorate/client";
+import { completePrefix, defaultPrefix } from "@quorate/client/key-layout";
 import { nodeVersionProblem } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { setFakeTimer, systemClock } from "@quorate/foundation/system-clock";
@@ -49,6 +50,7 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
   if (isTemporary && settings.join === undefined) warnInClusterWorker();
   const place = isTemporary && !isClientOnly ? placeOf(options, settings) : null;
   const randomDir = isTemporary && !isClientOnly && place === null ? makeRandomDirectory() : null;
+  const prefix = options.coordination?.prefix;
   const member = new MemberHandle(
     threadFile,
     {
@@ -56,6 +58,8 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
       isTemporary,
       isClientOnly,
       place,
+      // The client rejects an invalid one.
+      prefix: typeof prefix === "string" ? completePrefix(prefix) : defaultPrefix,
     },
     (options.log && toServerLog(options.log)) ?? undefined,
   );

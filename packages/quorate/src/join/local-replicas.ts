@@ -15,6 +15,8 @@ export type LocalReplica = {
   readonly name: string;
   /** The working directory of its process. */
   readonly folder: string;
+  /** Its `coordination.prefix`; absent for an earlier release. */
+  readonly prefix: string | undefined;
   /** Equal for the replicas of one cluster. */
   readonly deployment: string;
   /** Empty unless it has run a member. */
@@ -32,8 +34,18 @@ export async function describeReplica(dataDir: string): Promise<LocalReplica | n
   const reply = socket && (await requestConnection(socket, ""));
   socket?.destroy();
   if (reply === null) return null;
-  const { name = "", peers = [], folder = "", memberId = "", status, refusal } = reply;
+  const { name = "", peers = [], folder = "", memberId = "", prefix, status, refusal } = reply;
   const deployment = JSON.stringify(peers.length === 0 ? dataDir : peers.toSorted());
   const members = status?.members.map((member) => member.name) ?? [];
-  return { dataDir, socketPath: directory.path(), name, folder, memberId, deployment, members, refusal };
+  return {
+    dataDir,
+    socketPath: directory.path(),
+    name,
+    folder,
+    prefix,
+    memberId,
+    deployment,
+    members,
+    refusal,
+  };
 }

@@ -29,6 +29,8 @@ export type ThreadData = {
   readonly isTemporary: boolean;
   readonly isClientOnly: boolean;
   readonly place: Place | null;
+  /** The application's `coordination.prefix`, with its final slash. */
+  readonly prefix: string;
   /** Shared memory, in which the thread sets element 0 when it ends, and element 1 if its last upload has failed. */
   readonly ended: Int32Array;
 };

@@ -18,6 +18,7 @@ import { LocalCalls } from "./local-calls.ts";
 import type { ScheduleSample } from "./messages.ts";
 import { findRoute, type RelayDeps } from "./operator-relay.ts";
 import { ServedLinks } from "./served-links.ts";
+import { findUnattended } from "./unattended-schedules.ts";
 
 export type ReplicaDeps = Pick<ReplicaRole, "isTemporary" | "asClient"> & {
   readonly name: string;
@@ -81,7 +82,7 @@ export class Replica {
 
   /** Connects the command line to the members from now on. */
   serveCommands(
-    place: Pick<Note, "peers" | "folder">,
+    place: Pick<Note, "peers" | "folder" | "prefix">,
     explainStart: () => string,
     openTunnel: RelayDeps["openTunnel"],
   ): void {
@@ -99,6 +100,13 @@ export class Replica {
   noteSample(sample: ScheduleSample): void {
     if (this.server === null) this.client?.sendSample(sample);
     else this.server.schedules.note(sample);
+  }
+
+  /** Updates the metric of the schedules that no replica runs. Never rejects. */
+  async checkSchedules(prefix: string, wallMs: number): Promise<void> {
+    const { server } = this;
+    if (server === null || !this.isCurrent) return;
+    server.schedules.setUnattended(await findUnattended(server.storeMember, prefix, wallMs).catch(() => []));
   }
 
   /** Runs until {@link stop}. Resolves to null, or to why the member has kept its vote. Rejects if a start or the member fails. */

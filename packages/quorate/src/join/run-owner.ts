@@ -46,6 +46,7 @@ export type OwnerContext = ThreadData & {
 /** Marks the data of a member that was started without peers. It is part of the stored format. */
 const standaloneToken = "quorate-standalone";
 const remindEveryMs = 1000;
+const checkSchedulesEveryMs = 10_000;
 const cleanUpEveryMs = 600_000;
 
 /** What decides whether a temporary directory is still needed when its replica has ended. */
@@ -137,7 +138,7 @@ function isNeeded({ exit }: OwnerContext, resumable: ResumableDirectory, hasFail
 }
 
 async function runReplica(context: OwnerContext, directory: SharedDirectory): Promise<void> {
-  const { settings, isTemporary, resumable, outbox, router, signal } = context;
+  const { settings, isTemporary, resumable, outbox, router, signal, prefix } = context;
   const { dataDir } = settings;
   useJoinTerms();
   const log = openLog(context);
@@ -188,10 +189,11 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
       if (isAvailable) void removeSetAside(dataDir, "old");
     }, cleanUpEveryMs);
   }
+  setInterval(() => void replica.checkSchedules(prefix, Date.now()), checkSchedulesEveryMs);
   const port = URL.parse(settings.listenPeerUrls?.[0] ?? "")?.port ?? "";
   const peers = [settings.join ?? []].flat().map((peer) => (/:\d+$/.test(peer) ? peer : `${peer}:${port}`));
   const explainStart = (): string => (run.wasReady ? "" : lastWaitingLine);
-  replica.serveCommands({ peers, folder: process.cwd() }, explainStart, async (address) => {
+  replica.serveCommands({ peers, folder: process.cwd(), prefix }, explainStart, async (address) => {
     const discovery = openOutsiderDiscovery(completeSettings(settings));
     return discovery.openTunnel(address).finally(() => discovery.close());
   });

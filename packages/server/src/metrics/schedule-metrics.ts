@@ -23,6 +23,7 @@ const failingForMs = 30_000;
 export class ScheduleMetrics {
   private readonly names = new Set<string>();
   private readonly failingAtMs = new Map<string, number>();
+  private unattended = new Set<string>();
   private readonly now: () => number;
   private readonly runs = countsBy(["schedule", "status"], []);
   private readonly lateness = bucketsBy(["schedule"], latenessBounds);
@@ -36,11 +37,14 @@ export class ScheduleMetrics {
     );
     metricSet.gauge(
       "quorate_schedule_failing",
-      "Whether a schedule's latest run, or half of its last ten, did not succeed.",
+      "Whether a schedule's latest run, or half of its last ten, did not succeed, or no replica runs it.",
       () =>
-        [...this.names].map((schedule) => [
+        [...new Set([...this.names, ...this.unattended])].map((schedule) => [
           { schedule },
-          Number(now() - (this.failingAtMs.get(schedule) ?? Number.NEGATIVE_INFINITY) < failingForMs),
+          Number(
+            this.unattended.has(schedule) ||
+              now() - (this.failingAtMs.get(schedule) ?? Number.NEGATIVE_INFINITY) < failingForMs,
+          ),
         ]),
     );
     metricSet.histogram(
@@ -48,6 +52,11 @@ export class ScheduleMetrics {
       "Time from a slot until the start of its first attempt.",
       () => this.lateness,
     );
+  }
+
+  /** Replaces the schedules that have a slot due, and no replica. */
+  setUnattended(names: readonly string[]): void {
+    this.unattended = new Set(names.slice(0, namesMax));
   }
 
   /** Any status but those of an ended attempt only starts the series at zero, so that rates include the first increment. */

@@ -47,13 +47,14 @@ until its lease expires.`,
     async run({ args, flags }, context) {
       rejectExtraArguments(args, 0, "holders takes no arguments");
       const rows: Hold[] = [];
-      for (const [name, keys] of await readPrimitives(context, prefixOf(flags, "singleton")))
+      const prefix = await prefixOf(flags, context);
+      for (const [name, keys] of await readPrimitives(context, `${prefix}singleton/`))
         for (const { keyValue } of keys.slice(0, 1))
           rows.push({
             ...{ kind: "singleton", name, holder: readReplica(keyValue), lease: keyValue.lease.toString(16) },
             ...{ fencingToken: keyValue.createRevision, waiting: keys.length - 1 },
           });
-      for (const [name, keys] of await readPrimitives(context, prefixOf(flags, "semaphore"))) {
+      for (const [name, keys] of await readPrimitives(context, `${prefix}semaphore/`)) {
         const held = readRequests(keys.map(({ keyValue }) => keyValue)).filter(({ isHeld }) => isHeld);
         for (const [at, { replica, fencingToken }] of held.entries())
           rows.push({
@@ -70,7 +71,7 @@ until its lease expires.`,
       rows.push(
         ...(await readLocks(
           context,
-          kinds.map((kind) => prefixOf(flags, kind)),
+          kinds.map((kind) => `${prefix}${kind}/`),
         )),
       );
       showRows(context, { columns, rows, whenEmpty: "Nothing is held" });

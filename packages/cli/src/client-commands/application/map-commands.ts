@@ -30,7 +30,7 @@ function addGet(group: Command, io: CommandIo): void {
       rejectExtraArguments(args, 2, "give a map's name and a key");
       rejectEmpty(args, "a map's name and a key");
       const [name, key] = args;
-      const maps = prefixOf(flags, "map");
+      const maps = `${await prefixOf(flags, context)}map/`;
       if (name === undefined)
         return showRows(context, {
           columns: [
@@ -90,7 +90,8 @@ treats a value that fails it as missing. A value of another type than the presen
     ],
     flags: { ...prefixFlags, force: toggle("allow a value of another type") },
     replicaFallback: "at-once",
-    async run({ args, flags }, { connect, output }) {
+    async run({ args, flags }, context) {
+      const { connect, output } = context;
       rejectExtraArguments(args, 3, "give a map's name, a key and one JSON value in quotes");
       const [name = "", key = "", given] = args;
       if (name === "" || key === "") throw badArguments("give a map's name, a key and a JSON value");
@@ -105,7 +106,7 @@ treats a value that fails it as missing. A value of another type than the presen
       const { createClient } = await import("@quorate/client");
       const client = createClient({
         ...(await connect()).clientOptions(),
-        coordination: { prefix: flags.prefix },
+        coordination: { prefix: await prefixOf(flags, context) },
       });
       try {
         // Other entries may be invalid, which is no reason to fail.

@@ -3,15 +3,14 @@
  */
 
 import type { KeyValue } from "@quorate/client";
-import { type Kind, unescapeName } from "@quorate/client/key-layout";
+import { completePrefix, unescapeName } from "@quorate/client/key-layout";
 import { type Column, columnTable, framed, type RowColour, styleOf } from "../../terminal/table.ts";
 import type { CommandContext } from "../command-context.ts";
 import { text } from "../flags.ts";
 import type { GoJson } from "../output/go-json.ts";
 
 export const prefixFlags = {
-  prefix: text("prefix", "the application's coordination.prefix", {
-    initial: "/quorate/",
+  prefix: text("prefix", "the application's coordination.prefix (default: the replica's, or /quorate/)", {
     isNeverEmpty: true,
   }),
 } as const;
@@ -19,9 +18,12 @@ export const prefixFlags = {
 /** A key of a primitive, and the part of it after the primitive's name. */
 export type PrimitiveKey = { readonly rest: string; readonly keyValue: KeyValue };
 
-/** The start of all keys of one kind. */
-export function prefixOf({ prefix }: { readonly prefix: string }, kind: Kind): string {
-  return `${prefix.endsWith("/") ? prefix : `${prefix}/`}${kind}/`;
+/** The start of the keys of all primitives. */
+export async function prefixOf(
+  { prefix }: { readonly prefix: string },
+  context: CommandContext,
+): Promise<string> {
+  return completePrefix(prefix || (await context.coordinationPrefix()));
 }
 
 /** The keys under a prefix by the primitive's name, oldest first. */

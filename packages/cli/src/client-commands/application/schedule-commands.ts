@@ -94,7 +94,7 @@ export function addScheduleCommands(program: Command, io: CommandIo): void {
     replicaFallback: "at-once",
     async run({ args, flags }, context) {
       rejectExtraArguments(args, 1, "give one schedule's name, or none");
-      const prefix = prefixOf(flags, "schedule");
+      const prefix = `${await prefixOf(flags, context)}schedule/`;
       const rows = [...(await readPrimitives(context, prefix))].flatMap(([name, keys]) => {
         const row = rowOf(name, keys);
         if (row === null) io.stderr.write(`Warning: the record of the schedule ${name} cannot be read\n`);
@@ -127,7 +127,7 @@ export function addScheduleCommands(program: Command, io: CommandIo): void {
         if (name === "") throw badArguments("give a schedule's name; see quorate schedule list");
         rejectExtraArguments(args, 1, "give one schedule's name");
         rejectOtherFormats(output);
-        const prefix = `${prefixOf(flags, "schedule")}${escapeName(name)}/`;
+        const prefix = `${await prefixOf(flags, context)}schedule/${escapeName(name)}/`;
         const { isPaused = false, request } = await change(context, name, prefix + scheduleKeys.state, apply);
         const { client } = await context.connect();
         if (verb !== "pause" && (await client.count({ prefix: prefix + scheduleKeys.candidates })) === 0)

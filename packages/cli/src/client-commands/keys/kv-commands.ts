@@ -37,7 +37,8 @@ function addPut(program: Command, io: CommandIo): void {
     examples: ["quorate put greeting hello", "quorate put config/app < app.json", "quorate put offset -- -5"],
     flags: putFlags,
     bytes: { from: 0 },
-    async run({ args, flags }, { io, output, connect }) {
+    async run({ args, flags }, context) {
+      const { io, output, connect } = context;
       const { request, needsValue } = buildPutRequest(args.map(bytesOf), flags);
       if (needsValue && io.stdin.isTTY === true) {
         io.stderr.write("reading the value from the terminal; end it with Ctrl-D\n");
@@ -48,7 +49,7 @@ function addPut(program: Command, io: CommandIo): void {
           'put command needs 1 argument and input from stdin or 2 arguments; "" is an empty value',
         );
       }
-      checkMapEntry({ ...request, value }, io);
+      await checkMapEntry({ ...request, value }, context);
       const connection = await connect();
       showPut(output, await connection.call(kvService.methods.put, { ...request, value }));
     },

@@ -4,8 +4,8 @@
 
 import { mapEntryProblem } from "@quorate/client/key-layout";
 import { DeleteRangeRequest, PutRequest, RangeRequest, SortOrder, SortTarget } from "@quorate/etcd-api";
+import type { CommandContext } from "../command-context.ts";
 import { badArguments, badFeature } from "../command-failure.ts";
-import type { CommandIo } from "../command-io.ts";
 import { type FlagValues, integer, text, toggle } from "../flags.ts";
 import { parseLeaseId } from "../identifiers.ts";
 import { readKeyRange, textOf } from "./key-range.ts";
@@ -136,12 +136,15 @@ export function buildDeleteRequest(
   return DeleteRangeRequest.create({ ...range, prevKv: flags["prev-kv"] });
 }
 
-/** Rejects a put that would make an entry of a map vanish. Under another prefix the key may be no map's, so that is only a warning. */
-export function checkMapEntry({ key, value, ignoreValue }: PutRequest, io: CommandIo): void {
-  const problem = ignoreValue ? "" : mapEntryProblem(key, value);
+/** Rejects a put that would make an entry of a map vanish. Under an unknown prefix the key may be no map's, so that is only a warning. */
+export async function checkMapEntry(
+  { key, value, ignoreValue }: PutRequest,
+  { io, coordinationPrefix }: CommandContext,
+): Promise<void> {
+  if (ignoreValue || mapEntryProblem(key, value, null) === "") return;
+  const problem = mapEntryProblem(key, value) || mapEntryProblem(key, value, await coordinationPrefix());
   if (problem !== "") throw badArguments(`${Buffer.from(key).toString()}: ${problem}; see quorate map set`);
-  if (!ignoreValue && mapEntryProblem(key, value, true) !== "")
-    io.stderr.write(
-      "Warning: the value is not JSON. If this key is an entry of a map, the application does not see it; use quorate map set --prefix\n",
-    );
+  io.stderr.write(
+    "Warning: the value is not JSON. If this key is an entry of a map, the application does not see it; use quorate map set --prefix\n",
+  );
 }

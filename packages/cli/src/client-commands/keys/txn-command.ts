@@ -30,7 +30,8 @@ export function addTxnCommand(program: Command, io: CommandIo): void {
     details,
     examples: ["quorate txn -i", `printf 'mod("k") = "0"\\n\\nput k first\\n\\nget k\\n\\n' | quorate txn`],
     flags: { interactive: toggle("prompt for each section", { short: "i" }) },
-    async run({ args, flags }, { io, output, connect }) {
+    async run({ args, flags }, context) {
+      const { io, output, connect } = context;
       if (args.length > 0)
         throw badArguments(`txn command does not accept argument "${args[0]}"; it reads its input`);
       const lines = new LineReader(io);
@@ -38,7 +39,7 @@ export function addTxnCommand(program: Command, io: CommandIo): void {
         const prompt = flags.interactive ? (text: string) => output.line(text) : () => {};
         const request = await readTxnScript(lines, prompt);
         for (const { request: one } of [...request.success, ...request.failure])
-          if (one?.case === "requestPut") checkMapEntry(one.value, io);
+          if (one?.case === "requestPut") await checkMapEntry(one.value, context);
         const connection = await connect();
         showTxn(output, await connection.call(kvService.methods.txn, request));
       } finally {
