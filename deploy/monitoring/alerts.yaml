@@ -33,7 +33,7 @@ groups:
       - alert: QuorateRequestsSlow
         expr: |
           histogram_quantile(0.99, sum by (job, cluster, instance, le) (
-            rate(grpc_server_handling_seconds_bucket{grpc_type="unary", grpc_method!~"Defragment|Lock|Campaign|Snapshot|HashKV|Hash"}[5m])
+            rate(grpc_server_handling_seconds_bucket{grpc_type="unary", grpc_method!~"Defragment|Lock|Campaign|Wait|Snapshot|HashKV|Hash"}[5m])
               and on (job, instance) quorate_leader_info)) > 0.5
         for: 5m
         labels: { severity: critical }

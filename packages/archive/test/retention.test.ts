@@ -11,7 +11,7 @@ import {
 import { bytesOf } from "@quorate/testkit/text";
 import { keyOf } from "../src/format/records.ts";
 import { deleteExpired } from "../src/writer/retention.ts";
-import { type Machine, type Site, scenario, signal } from "./site.ts";
+import { type Machine, type Site, scenario, signal, unreachable } from "./site.ts";
 
 const retentionMs = 4000;
 const short = { lagMs: 500, retentionMs };
@@ -227,3 +227,41 @@ scenario(
     assert.deepEqual((await site.replay()).keys, ["key=v"]);
   },
 );
+
+for (const kind of ["snapshot", "registry"] as const)
+  scenario(`waitForArchive: has a ${kind} replaced that was deleted after the upload`, async (site) => {
+    const [, follower] = await site.startThree();
+    const registration = Registration.create({ service: "db", id: "one", address: "10.9.9.9", port: 1 });
+    await follower.client.rpc(registryService.methods.register, RegisterRequest.create({ registration }));
+    await site.sleep(3000);
+    assert.ok(site.records(kind).length > 0);
+    for (const record of site.records(kind)) site.bucket.objects.delete(keyOf(record));
+    await follower.client.maintenance.waitForArchive();
+    assert.equal(site.records(kind).length, 1);
+  });
+
+scenario("waitForArchive: confirms nothing while listings fail", async (site) => {
+  const machine = await site.startAlone();
+  machine.link = (request, apply) => (request.method === "list" ? unreachable : site.direct)(request, apply);
+  const { revision } = await machine.client.put("key", "v");
+  await assert.rejects(machine.client.maintenance.waitForArchive(revision, { timeoutMs: 5000 }));
+  assert.equal(site.head.tip.revision, revision);
+  machine.link = site.direct;
+  assert.equal(await machine.client.maintenance.waitForArchive(revision), revision);
+});
+
+for (const mayUpload of [true, false])
+  scenario(
+    `stop: after the deletion of the snapshot, the last member ${mayUpload ? "replaces it" : "reports the last copy if it cannot upload"}`,
+    async (site) => {
+      const machine = await site.startAlone();
+      await writeFor(site, machine, 1000);
+      await machine.client.maintenance.waitForArchive();
+      for (const record of site.records("snapshot")) site.bucket.objects.delete(keyOf(record));
+      machine.link = (request, apply) =>
+        (request.method === "put" && !mayUpload ? unreachable : site.direct)(request, apply);
+      await machine.stop();
+      assert.equal(machine.hasLastCopy, !mayUpload);
+      if (mayUpload) assert.deepEqual((await site.replay()).keys, ["key=v"]);
+    },
+  );

@@ -23,6 +23,7 @@ import {
   streamIdOf,
 } from "../format/records.ts";
 import { type Catalog, findSpan, type Span, type Target } from "./catalog.ts";
+import { lacksRegistry } from "./completeness.ts";
 
 /** Objects that are downloaded at once, so that thousands of small segments do not each cost a round trip. */
 const prefetched = 16;
@@ -256,6 +257,11 @@ class Replay {
     const { snapshots } = this.catalog.spans.find((one) => one.generation === generation) as Span;
     const first = copies.find(({ sequence }) => sequence < (snapshots[0] as RecordName).sequence);
     const copy = copies.findLast((one) => one.atMs <= atMs || one.index < this.replica.applied) ?? first;
+    const { head, records, objects } = this.catalog;
+    if (generation === records.at(-1)?.generation && lacksRegistry(head, records))
+      this.options.onDamage?.(
+        `the registry's copy is missing from ${objects.bucket.name}, so the instances of AP namespaces must register again`,
+      );
     const open = (record: RecordName) => this.openStream(record);
     return async function* () {
       if (copy !== undefined) yield* (await open(copy)).chunks;

@@ -18,6 +18,7 @@ import { HeadWriter } from "./head-writer.ts";
 import { LeaderStatus } from "./leader-status.ts";
 import { Marks } from "./marks.ts";
 import { Progress, type Wanted } from "./progress.ts";
+import { RestoreCheck } from "./restore-check.ts";
 import { type RegistrySource, Uploader } from "./uploader.ts";
 
 /** How long a stop waits for the last upload. */
@@ -39,6 +40,7 @@ export class Archiver {
   private readonly progress: Progress;
   private readonly watch: SurvivorWatch;
   private readonly leader: LeaderStatus;
+  private readonly restoreCheck: RestoreCheck;
   private readonly failureLog: FailureLog;
   /** Null until the start. */
   private parts: Parts | null = null;
@@ -66,10 +68,11 @@ export class Archiver {
     this.marks = new Marks(host.clock.now());
     this.progress = new Progress(this.marks, this.log);
     this.watch = new SurvivorWatch(context, storeMember, this.ownership);
+    this.restoreCheck = new RestoreCheck(context, () => this.noteLoss());
     this.failureLog = new FailureLog(context);
     this.leader = new LeaderStatus({
       ...{ context, storeMember, ownership: this.ownership, progress: this.progress },
-      cluster: () => this.cluster,
+      onLoss: () => this.noteLoss(),
       describe: () => ({ leaseMs: this.leaseMs, problem: this.problem }),
       wake: () => this.wake(),
     });
@@ -151,12 +154,16 @@ export class Archiver {
     return !this.progress.archived.freeKeys.includes(id);
   }
 
-  /** Has the leader upload at once; see {@link Progress.waitFor} and {@link LeaderStatus.confirmOwnBucket}. */
+  /** Has the leader upload at once; see {@link Progress.waitFor} and {@link RestoreCheck.confirm}. */
   async waitFor(wanted: Wanted, signal: AbortSignal): Promise<void> {
     const waiting = this.progress.waitFor(wanted, signal);
     this.wake();
     await waiting;
-    await this.leader.confirmOwnBucket(signal);
+    const { lead } = this.storeMember.member;
+    await this.restoreCheck.confirm(
+      { cluster: this.cluster, index: this.progress.archived.index, lead },
+      signal,
+    );
   }
 
   /** Has everything archived that this member has applied, unless that takes too long. The member must still run. */
@@ -179,7 +186,8 @@ export class Archiver {
     ended.abort();
     this.parts?.uploader.reset();
     this.progress.stop();
-    if (!this.isActive || isSidelined || this.marks.archivedIndex >= this.marks.latest.index) return;
+    this.restoreCheck.stop();
+    if (!this.isActive || isSidelined || this.hasArchived(this.marks.latest.index)) return;
     const error = this.problem ?? "the upload has taken too long";
     const text = `this member stops before the writes after revision ${this.revision} are archived: ${error}`;
     const hasFailed = isLate || this.failureLog.message !== null;
@@ -193,6 +201,16 @@ export class Archiver {
       this.leaseMs === null && [...voters, ...votersOutgoing].some((id) => id !== member.id);
     const remedy = lastCopy && needsOthers && member.life?.settings.isTemporary ? `. ${forceRemedy}` : "";
     log("archive-failed", text + remedy, { archive: objects.bucket.name, error, lastCopy });
+  }
+
+  private hasArchived(index: number): boolean {
+    return this.marks.archivedIndex >= index && this.parts?.writer.lacksObjects !== true;
+  }
+
+  private noteLoss(): void {
+    const { head } = this.ownership;
+    if (!this.storeMember.member.isLeader) void this.leader.poll(false, true);
+    else if (head) void this.parts?.uploader.checkObjects(head);
   }
 
   private get cluster(): string {
@@ -342,12 +360,12 @@ export class Archiver {
         if (leader.isExempt && !member.isLeader && member.lead !== 0) return;
         if (!(await writer.flush(mayRelease ? "release" : "keep"))) return;
         const isReleased = !mayRelease || this.ownership.head?.isReleased === true;
-        if (marks.archivedIndex >= index && uploader.isRegistryArchived && isReleased) return;
+        if (this.hasArchived(index) && uploader.isRegistryArchived && isReleased) return;
       } catch (error) {
         this.noteFailure(error, startMs);
         if (error instanceof ArchiveError && error.code !== "unreachable") return;
         // A member with nothing to save does not wait for the bucket.
-        const isSaved = marks.archivedIndex >= index && (!member.isLeader || uploader.isRegistryArchived);
+        const isSaved = this.hasArchived(index) && (!member.isLeader || uploader.isRegistryArchived);
         if (++failures >= 3 && isSaved && !mayRelease) return;
       }
     }

@@ -82,6 +82,12 @@ export class HeadWriter {
     return marks.archivedIndex > archivedIndex || marks.lagMs(this.now()) === 0;
   }
 
+  /** Whether objects are known to be missing, which only a new snapshot can replace. */
+  get lacksObjects(): boolean {
+    const head = this.deps.ownership.head ?? this.continued;
+    return head !== null && this.deps.uploader.lacksObjects(head);
+  }
+
   /** For a member that is not the leader. */
   resign(): void {
     this.waiting = null;
@@ -95,7 +101,7 @@ export class HeadWriter {
     const { uploader } = this.deps;
     const head = await this.load();
     if (head === null) return false;
-    await uploader.checkObjects(head, true);
+    await uploader.checkObjectsBriefly(head);
     uploader.startUploads(head, true);
     await uploader.awaitUploads(head);
     uploader.checkUploads();
@@ -108,12 +114,10 @@ export class HeadWriter {
   }
 
   private async append(head: Head, action: LeaseAction): Promise<void> {
-    const { context, ownership, uploader, marks, progress } = this.deps;
+    const { context, ownership, uploader } = this.deps;
     const startMs = this.now();
     if (head.writeId !== "") this.continued = head;
-    const checked = marks.latest.index > head.tip.index && uploader.checkObjects(head, progress.isAwaited);
     const isWritten = await uploader.append(head, context.settings.leaseMs > 0 ? action : "keep");
-    await checked;
     if (!isWritten || !ownership.head || ownership.head === head) return;
     this.hadHead = true;
     this.wroteAtMs = this.now();

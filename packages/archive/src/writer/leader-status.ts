@@ -3,12 +3,9 @@
  */
 
 import { decodeText, encodeText } from "@quorate/bytes";
-import { errorMessage, pause } from "@quorate/foundation";
 import { definiteError, MemberError } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
-import { hasCode } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
-import { type Head, headKey } from "../format/head.ts";
 import type { Ownership } from "../ownership.ts";
 import type { Archived, Progress } from "./progress.ts";
 
@@ -19,6 +16,8 @@ type StatusRequest = {
   readonly isStopping: boolean;
   /** Shows a leader that has only just joined that its cluster is the owner, and not a copy. */
   readonly hasLease: boolean;
+  /** The member has missed objects in the bucket. */
+  readonly hasLoss?: boolean;
 };
 /** `leaseMs` is what remains of the leader's lease; null if it does not recover automatically. */
 type StatusResponse = {
@@ -34,8 +33,8 @@ type LeaderStatusDeps = {
   readonly storeMember: StoreMember;
   readonly ownership: Ownership;
   readonly progress: Progress;
-  /** The name of this member's cluster; see `clusterName`. */
-  readonly cluster: () => string;
+  /** Called when another member has missed objects. */
+  readonly onLoss: () => void;
   /** This member's own state, for its responses as the leader. */
   readonly describe: () => Omit<StatusResponse, "archived" | "name">;
   /** Called when another member waits for an upload. */
@@ -51,7 +50,6 @@ export class LeaderStatus {
   /** The leader to which the last request went. */
   polledId = 0;
   private readonly deps: LeaderStatusDeps;
-  private confirmedLead: number | null = null;
   private followerLeaseAtMs = Number.NEGATIVE_INFINITY;
 
   /** From here on the member responds. */
@@ -67,7 +65,7 @@ export class LeaderStatus {
   }
 
   /** Resolves to whether the leader archives. Never rejects. */
-  async poll(isStopping: boolean): Promise<boolean> {
+  async poll(isStopping: boolean, hasLoss = false): Promise<boolean> {
     const { context, storeMember, ownership, progress } = this.deps;
     const { lead, limits } = storeMember.member;
     if (lead === 0) return false;
@@ -75,7 +73,7 @@ export class LeaderStatus {
     this.polledAtMs = startMs;
     this.polledId = lead;
     const hasLease = ownership.remainingMs > 0;
-    const request: StatusRequest = { ...progress.wanted, isStopping, hasLease };
+    const request: StatusRequest = { ...progress.wanted, isStopping, hasLease, ...(hasLoss && { hasLoss }) };
     try {
       const timeoutMs = Math.min(limits.requestTimeoutMs, 4 * context.settings.tickMs + 200);
       const bytes = await storeMember.askNeighbour(
@@ -99,35 +97,6 @@ export class LeaderStatus {
     }
   }
 
-  /**
-   * Checks once for each leader that this member's URL leads to the leader's archive. Equal names do not show that: a directory may not be
-   * shared, and a bucket may be at another endpoint.
-   * @throws MemberError `refused` if it does not; `aborted` if the bucket has not responded in time
-   */
-  async confirmOwnBucket(signal: AbortSignal): Promise<void> {
-    const { context, storeMember, progress } = this.deps;
-    const { objects, host } = context;
-    const { lead, isLeader } = storeMember.member;
-    const { index } = progress.archived;
-    while (!isLeader && index > 0 && this.confirmedLead !== lead) {
-      if (signal.aborted) throw definiteError("aborted", `this member cannot reach ${objects.bucket.name}`);
-      const problem = await objects.read(headKey, signal).then(
-        (body) => {
-          const { tip } = JSON.parse(decodeText(body) ?? "") as Head;
-          return tip.cluster === this.deps.cluster() && tip.index >= index ? "" : "it holds other data";
-        },
-        (error: unknown) => (signal.aborted || hasCode(error, "unreachable") ? null : errorMessage(error)),
-      );
-      if (problem === null) await pause(host.clock, 1000, signal);
-      else if (problem === "") this.confirmedLead = lead;
-      else
-        throw definiteError(
-          "refused",
-          `this member cannot read the leader's archive at ${objects.bucket.name} (${problem}); give every member the same bucket and access, or a directory that they share`,
-        );
-    }
-  }
-
   /** Why this member could not restore what the leader has archived. A directory may have another path on each machine. */
   private findMismatch({ secretIds }: Archived, name: string | undefined): string | null {
     const { objects } = this.deps.context;
@@ -148,7 +117,9 @@ export class LeaderStatus {
       index = 0,
       isStopping,
       hasLease,
+      hasLoss,
     } = JSON.parse(decodeText(bytes) ?? "") as StatusRequest;
+    if (hasLoss === true) this.deps.onLoss();
     if (hasLease) {
       if (!this.hasFollowerWithLease) wake();
       this.followerLeaseAtMs = context.host.clock.now();

@@ -6,17 +6,15 @@ import { toError } from "@quorate/foundation";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { Head } from "../format/head.ts";
 import type { Objects } from "../format/objects.ts";
-import type { RecordName } from "../format/records.ts";
-import { partBytes } from "../format/stream-upload.ts";
-import { chainOf, isComplete, listRecords, spansOf } from "../reader/catalog.ts";
+import { listRecords } from "../reader/catalog.ts";
+import { hasLatest, hasParts, hasRecords } from "../reader/completeness.ts";
 import { deleteExpired } from "./retention.ts";
 
 /** A listing costs as much as a write. */
 const everyMs = 6 * 3_600_000;
 const retryMs = 60_000;
-/** Uploads are accompanied by a check this often. While callers wait, the pause is only as long as keeps the listings cheap. */
+/** While the archive grows, its latest moment is checked this often. */
 const checkEveryMs = 60_000;
-const checkMsPerRecord = 10;
 
 export class Maintenance {
   /** The time of the oldest snapshot after the last deletion; 0 before it. */
@@ -67,22 +65,23 @@ export class Maintenance {
       });
   }
 
-  /** Looks for missing objects among those that a restore of the latest moment needs; null if that is not due. Never rejects. */
-  checkIfDue(head: Head, isAwaited: boolean): Promise<void> | null {
-    const { id, segments, copies } = head.snapshot;
-    const nowMs = this.objects.host.clock.now();
-    const pauseMs = Math.min(checkEveryMs, isAwaited ? (segments + copies) * checkMsPerRecord : checkEveryMs);
-    if (this.brokenAfter === id || nowMs - this.checkedAtMs < pauseMs) return null;
-    this.checkedAtMs = nowMs;
-    return this.hasLatest(head).then(
-      (isWhole) => {
-        if (isWhole) return;
-        this.error = this.noteLoss(head);
-        this.onEnd(true);
-      },
-      // The uploads report an outage, and the complete listing a missing permission.
-      () => undefined,
-    );
+  /** Looks for missing objects in the background, if that is due. */
+  checkIfDue(head: Head): void {
+    if (this.objects.host.clock.now() - this.checkedAtMs >= checkEveryMs) void this.check(head);
+  }
+
+  /** Looks for missing objects among those of the latest moment. Never rejects. */
+  async check(head: Head): Promise<void> {
+    if (this.brokenAfter === head.snapshot.id) return;
+    this.checkedAtMs = this.objects.host.clock.now();
+    try {
+      if (await hasLatest(this.objects, head)) return;
+      this.error = this.noteLoss(head);
+      this.onEnd(true);
+    } catch (error) {
+      // The uploads report an outage.
+      if (!hasCode(error, "unreachable")) this.error = toError(error);
+    }
   }
 
   /** The error of the last run, once. */
@@ -105,18 +104,6 @@ export class Maintenance {
       this.fromMs = await deleteExpired(objects, head, { listed, parts }, keptFromMs, signal);
   }
 
-  private async hasLatest(head: Head): Promise<boolean> {
-    const { objects } = this;
-    const { bytes, segments, copies } = head.snapshot;
-    if (bytes >= partBytes && !hasParts(head, await objects.bucket.list("parts"))) return false;
-    // The segments that were appended during the snapshot's upload precede its record.
-    for (let preceding = 64; ; preceding *= 16) {
-      const fromSequence = head.last.sequence - segments - copies - preceding;
-      if (hasRecords(head, await listRecords(objects, fromSequence))) return true;
-      if (fromSequence <= 0) return false;
-    }
-  }
-
   private noteLoss(head: Head): ArchiveError {
     this.brokenAfter = head.snapshot.id;
     return new ArchiveError(
@@ -124,12 +111,4 @@ export class Maintenance {
       `objects are missing from ${this.objects.bucket.name}, so a new snapshot is uploaded; remove whatever has deleted them, such as a lifecycle rule`,
     );
   }
-}
-
-function hasParts({ snapshot: { id, bytes } }: Head, keys: readonly string[]): boolean {
-  return keys.filter((key) => key.includes(`-${id}-`)).length >= Math.floor(bytes / partBytes);
-}
-
-function hasRecords(head: Head, listed: readonly RecordName[]): boolean {
-  return isComplete({ head, spans: spansOf(chainOf(listed, head)) });
 }

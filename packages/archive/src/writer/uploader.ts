@@ -57,6 +57,7 @@ const segmentsMax = 5000;
 const logBytesMin = 1024 * 1024 * 1024;
 /** Added to the size of each entry for that purpose, because replaying a small one takes almost as long. */
 const replayBytes = 256;
+const lastCheckMsMax = 1000;
 const dayMs = 24 * 3_600_000;
 /** The pause after a failed snapshot, if segments can continue without it. */
 const snapshotRetryMs = 300_000;
@@ -97,23 +98,25 @@ export class Uploader {
   }
 
   /** False if this member could not restore the end of the archive, because it lacks a secret or objects are missing. */
-  isRestorable({ snapshot }: Head): boolean {
-    return snapshot.id !== this.maintenance.brokenAfter && this.deps.objects.hasSecrets(snapshot.secretIds);
+  isRestorable(head: Head): boolean {
+    return !this.lacksObjects(head) && this.deps.objects.hasSecrets(head.snapshot.secretIds);
   }
 
-  /** Brings {@link isRestorable} up to date, if that is due. Never rejects. */
-  async checkObjects(head: Head, isAwaited: boolean): Promise<void> {
-    const check = isOwn(head) ? this.maintenance.checkIfDue(head, isAwaited) : null;
-    if (check === null) return;
+  lacksObjects({ snapshot }: Head): boolean {
+    return snapshot.id === this.maintenance.brokenAfter;
+  }
+
+  /** Brings {@link isRestorable} up to date. Never rejects. */
+  async checkObjects(head: Head): Promise<void> {
+    if (isOwn(head)) await this.maintenance.check(head);
+  }
+
+  /** The same before a stop, whose last upload no error of a listing may prevent. */
+  async checkObjectsBriefly(head: Head): Promise<void> {
     const ended = new AbortController();
-    void check.then(() => ended.abort());
-    await pause(this.deps.objects.host.clock, this.roundMs, ended.signal);
-  }
-
-  /** The time for work that must delay neither the lease nor the next upload. */
-  private get roundMs(): number {
-    const { lagMs, leaseMs } = this.deps.settings;
-    return Math.min(lagMs, leaseMs / 8 || lagMs);
+    void this.checkObjects(head).then(() => ended.abort());
+    await pause(this.deps.objects.host.clock, lastCheckMsMax, ended.signal);
+    this.maintenance.takeError();
   }
 
   get isRegistryArchived(): boolean {
@@ -132,6 +135,9 @@ export class Uploader {
     if (this.snapshot === null && isWanted) {
       this.snapshot = new StreamUpload(objects, (signal) => this.takeSnapshot(signal));
       void this.snapshot.ended.then(wake);
+      // With a new copy, the latest moment depends on nothing older.
+      if (head.hasRegistry) this.registryVersion = null;
+      this.registryAtMs = nowMs;
     }
     if (this.registry === null && !this.isRegistryArchived && (isFinal || nowMs >= this.registryAtMs)) {
       const source = { mark: this.markNow(), term: storeMember.term, chunks: registry.read() };
@@ -185,7 +191,8 @@ export class Uploader {
     const copy = registry?.upload.uploaded ?? null;
     const { index: lastIndex } = marks.latest;
     // Append segments until `endMs`, and at least one: a long backlog must not delay the lease, or the progress that a restore can use.
-    const endMs = clock.now() + this.roundMs;
+    const endMs = clock.now() + Math.min(settings.lagMs, settings.leaseMs / 8 || settings.lagMs);
+    if (isOwn(head) && lastIndex > head.tip.index) this.maintenance.checkIfDue(head);
     let next = head;
     while (this.canContinue(next) && next.tip.index < lastIndex && (next === head || clock.now() < endMs))
       next = await this.appendSegment(next, lastIndex);

@@ -251,7 +251,7 @@ export function slowRequests(
 
 /** Whether a request is one that takes long by its nature, such as a defragmentation. */
 export function isMaintenance({ detail }: LogEvent): boolean {
-  return /Maintenance\/|\/Compact\b|compaction:/.test(detail);
+  return /Maintenance\/|Archive\/Wait|\/Compact\b|compaction:/.test(detail);
 }
 
 /** Whether etcd describes a range whose response was large, or of a size that it does not give. */
