@@ -135,10 +135,12 @@ suite("map", { timeout: 60_000 }, () => {
   });
 
   test("put and map know the application's prefix", async (context) => {
-    const { cluster, run } = await alone(context, { coordination: { prefix: "/shop" } });
+    const { cluster, run } = await alone(context, { clientPort: 0, coordination: { prefix: "/shop" } });
     await (await cluster.map("flags")).set("beta", false);
     assert.match((await run("put", "/shop/map/flags/beta", "on")).stderr, /^Error: .*values must be JSON/);
     assert.equal((await run("map", "get", "flags", "beta")).stdout, "false\n");
+    const viaPort = await runCommand(["map", "get", "flags", "beta", `--endpoints=${cluster.urls[0]}`]);
+    assert.equal(viaPort.stdout, "false\n");
   });
 });
 
@@ -299,27 +301,34 @@ test("without --endpoints, a command uses a server, or else the only application
     show(await runCommand(["get", "where", "--command-timeout=1s", "--endpoints=127.0.0.1:2379"]));
 
     process.chdir("shop");
-    show(await runCommand(["del", "where", "--command-timeout=1s"]));
+    show(await runCommand(["get", "where", "--command-timeout=1s"]));
+    const refused = [await runCommand(["map", "set", "flags", "beta", "true", "--command-timeout=1s"])];
     process.chdir("..");
-    await runCommand(["del", "where", "--command-timeout=1s"]);
+    for (const args of [["del", "where"], ["endpoint", "health"]])
+      refused.push(await runCommand([...args, "--command-timeout=1s"], { isTerminal: true }));
 
     const early = startCommand(["put", "where", "server", "--command-timeout=60s"]);
-    await early.reported((text) => text.includes("replica://"));
+    const waiting = startCommand(["get", "where", "--command-timeout=60s"]);
+    await early.reported((text) => text.includes("add --endpoints"));
+    await waiting.reported((text) => text.includes("Waiting"));
     const server = await startServer({ dataDir: "server" });
     await early.result;
+    const waited = await waiting.result;
     show(await runCommand(["get", "where"]));
     console.log((await app.get("where")).text());
     await server.stop();
 
     await join({ name: "blog" });
     show(await runCommand(["map", "set", "flags", "beta", "true"]));
+    console.log(refused.map(({ code, stderr }) => code !== 0 && stderr.includes("add --endpoints replica://")).join());
+    console.log([waited.code, waited.stdout.includes("application")].join());
     process.exit();`,
   );
   const script = `ip link set lo up && exec "$0" program.mjs`;
   const options = { cwd: folder, env: { ...process.env, TMPDIR: folder }, test: context };
   const program = new Subprocess(["unshare", ...isolated, "sh", "-c", script, process.execPath], options);
   await program.ended;
-  const [viaReplica, given, elsewhere, viaServer, inApplication, ambiguous] = program.stdout;
+  const [viaReplica, given, elsewhere, viaServer, inApplication, ambiguous, refused, waited] = program.stdout;
   assert.equal(
     viaReplica,
     JSON.stringify([0, "where\napplication\n", "Using replica://shop"]),
@@ -329,5 +338,6 @@ test("without --endpoints, a command uses a server, or else the only application
   assert.match(elsewhere ?? "", /ECONNREFUSED 127.0.0.1:2379/);
   assert.equal(viaServer, JSON.stringify([0, "where\nserver\n", null]));
   assert.equal(inApplication, "application");
+  assert.deepEqual([refused, waited], ["true,true,true", "0,false"]);
   assert.match(ambiguous ?? "", /^\[2,""," {2}--endpoints replica:\/\/\/.* # (?:shop|blog)"\]$/);
 });

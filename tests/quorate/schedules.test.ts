@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { join } from "@quorate/quorate";
+import { connect, join } from "@quorate/quorate";
 import { freePort, scratch, until } from "@quorate/testkit";
 
 const yearly = "0 2 1 1 *";
@@ -89,7 +89,7 @@ test("a failing job reaches the log with its cause, and the overview until it su
   await until(async () => (await read("/metrics")).includes('quorate_schedule_failing{schedule="mail"} 0'));
 });
 
-test("a job that no replica runs is reported once a slot is due, unless it is paused", {
+test("a member reports the jobs that have work due and no replica, and those that fail in a client of connect()", {
   timeout: 60_000,
 }, async () => {
   await using cluster = await join({ ...options, clientPort: 0, coordination: { prefix: "/shop" } });
@@ -103,9 +103,23 @@ test("a job that no replica runs is reported once a slot is due, unless it is pa
     if (name !== "paused") await schedule.resume();
     await schedule.stop();
   }
+  const coordination = { prefix: "/shop" };
+  await using worker = await connect({ endpoints: cluster.urls, coordination });
+  for (const name of ["retry", "remote"]) {
+    const schedule = worker.schedule(name, yearly, () => assert.fail(), {
+      delivery: "at-least-once",
+      onError() {},
+    });
+    await schedule.runNow();
+    await until(async () => (await schedule.status()).runs.some(({ status }) => status === "failed"));
+    if (name === "retry") await schedule.stop();
+  }
   cluster.schedule("running", "* * * * * *", () => undefined);
   const failing = async () =>
     (await (await fetch(`${cluster.urls[0]}/metrics`)).text()).match(/^quorate_schedule_failing.* 1$/gm);
-  await until(async () => (await failing()) !== null);
-  assert.deepEqual(await failing(), ['quorate_schedule_failing{schedule="a/b"} 1']);
+  await until(async () => ((await failing())?.length ?? 0) >= 3);
+  assert.deepEqual(
+    await failing(),
+    ["a/b", "remote", "retry"].map((name) => `quorate_schedule_failing{schedule="${name}"} 1`),
+  );
 });

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { describe, type TestContext, test } from "node:test";
 import { type Client, connect, op } from "@quorate/client";
+import { join } from "@quorate/quorate";
 import { freePorts, scratch } from "@quorate/testkit";
 import { cheapPasswords } from "@quorate/testkit/fixtures/processes";
 import { Browser, noChromium } from "../support/browser.ts";
@@ -67,6 +68,19 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
   };
   const sees = (kind: string, pattern: RegExp): Promise<string> =>
     browser.sees(pattern, `[data-kind="${kind}"]`);
+
+  test("a replica's pages use its application's prefix", async (context) => {
+    await startBrowser(context);
+    const cluster = await join({ clientPort: 0, coordination: { prefix: "/shop" }, log: { write() {} } });
+    context.after(() => cluster.close());
+    await (await cluster.map("flags")).set("alpha", true);
+    await browser.open(`${cluster.urls[0]}/dashboard#coordination`);
+    await browser.sees(/flags/, "main");
+    await browser.open(`${cluster.urls[0]}/dashboard?#keys`);
+    await typeNewKey("/shop/map/flags/beta", "on");
+    await submit("Create");
+    await browser.sees(/values must be JSON/, "dialog");
+  });
 
   test("the key editor", async (context) => {
     await startBrowser(context);

@@ -108,7 +108,7 @@ test("with authentication enabled, anonymous callers get no data and users only 
   await change("role/add", { name: "root" });
   await change("user/grant", { user: "root", role: "root" });
   await change("enable", {});
-  for (const name of ["cluster", "history", "findings", "configurations", "locks"])
+  for (const name of ["cluster", "history", "findings", "configurations", "locks", "coordination"])
     assert.equal((await ask(`${url}/dashboard/${name}`)).status, 401, name);
   for (const name of ["root", "guest"]) {
     const { token = "" } = await change("authenticate", { name, password: name });

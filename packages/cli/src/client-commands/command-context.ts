@@ -118,8 +118,21 @@ export function createContext(
     settings,
     output,
     endpoints: () => resolveAll(settings.endpoints),
-    coordinationPrefix: () =>
-      resolveAll(settings.endpoints).then(() => choice.routes?.prefix ?? defaultPrefix),
+    async coordinationPrefix() {
+      for (const endpoint of await resolveAll(settings.endpoints)) {
+        if (choice.routes?.prefix !== undefined) return choice.routes.prefix;
+        // etcd and earlier releases have no such route.
+        const response = await cluster
+          .request({ endpoint, path: "/dashboard/coordination" })
+          .catch(() => null);
+        if (response?.status === 200)
+          return (
+            (JSON.parse(Buffer.from(response.body).toString()) as { prefix?: string }).prefix ?? defaultPrefix
+          );
+        if (response !== null) break;
+      }
+      return defaultPrefix;
+    },
     endpointsOf: (members) => choice.ofMembers(members),
     openToReplica: (endpoint) => choice.open(endpoint),
     connect: () => (shared ??= connectTo(settings.endpoints)),

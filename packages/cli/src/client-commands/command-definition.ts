@@ -42,7 +42,7 @@ export type CommandDefinition<F extends Flags> = {
   /** The arguments that may contain arbitrary bytes, such as keys and values. All others must be UTF-8. */
   readonly bytes?: ByteArguments;
   /** For a command that is meant for a `join()` application, and so does not wait for a server at the default endpoint. */
-  readonly replicaFallback?: "at-once";
+  readonly isForApplications?: true;
   run(input: CommandInput<F>, context: CommandContext): Promise<void>;
 };
 
@@ -103,7 +103,7 @@ export function defineCommand<const F extends Flags>(
     try {
       const hasEndpoints =
         (givenValue(command, "endpoints") ?? flagFromEnvironment("endpoints", io.env)) !== undefined;
-      const fallback = hasEndpoints ? "never" : (definition.replicaFallback ?? fallbackOf(name, io));
+      const fallback = hasEndpoints ? "never" : fallbackOf(name, definition.isForApplications === true);
       context = createContext(io, readConnectionFlags(command, io.env), fallback);
       const input = { args, dashAt: dashPlaces.get(command) ?? -1, flags: readFlags(command, flags) };
       rejectInvalidText(command, args, definition.bytes, { ...connectionFlags, ...flags });

@@ -10,11 +10,14 @@ import { type ConnectionSettings, defaultEndpoint, replicaScheme } from "./conne
 import type { ReplicaRoutes } from "./replica-routes.ts";
 
 /**
- * What happens if no endpoint is given and the default one refuses connections. With `after-timeout`, a local replica is used only when
- * the command would otherwise fail, so that it still reaches a server that is starting, and only in the replica's working directory, so
- * that a script for a server that is down never acts on an unrelated application. With `suggest`, the replica is only mentioned.
+ * What happens if no endpoint is given and the default one refuses connections. A local replica is used:
+ *
+ * - `suggest`: not at all, and only mentioned;
+ * - `after-timeout`: in its working directory, when the command would otherwise fail, so that it still reaches a server that is starting;
+ * - `in-its-folder`: at once, in its working directory;
+ * - `at-once`: from anywhere.
  */
-export type ReplicaFallback = "never" | "suggest" | "after-timeout" | "at-once";
+export type ReplicaFallback = "never" | "suggest" | "after-timeout" | "in-its-folder" | "at-once";
 
 /** A member, as its cluster lists it. The ID is in hexadecimal. */
 export type ListedUrls = {
@@ -24,15 +27,23 @@ export type ListedUrls = {
 };
 
 const retryMs = 100;
-/** The commands and subcommands that only show something. */
-const inspections = new Set(["doctor", "get", "hashkv", "health", "list", "status", "timetolive", "watch"]);
+/** The commands and subcommands that only show something. `endpoint health` is a probe, which must fail if its server is down. */
+const inspections = new Set([
+  "dashboard",
+  "doctor",
+  "get",
+  "hashkv",
+  "holders",
+  "list",
+  "status",
+  "timetolive",
+  "watch",
+]);
 
-/**
- * The fallback of a command that is also meant for a server. A script whose server is down must not change or back up
- * another store, and nobody reads its notice.
- */
-export function fallbackOf(command: string, io: CommandIo): ReplicaFallback {
-  return inspections.has(command) || io.stderr.isTTY === true ? "after-timeout" : "suggest";
+/** The fallback of a command. A script whose server is down must not change or back up another store. */
+export function fallbackOf(command: string, isForApplications: boolean): ReplicaFallback {
+  if (inspections.has(command)) return isForApplications ? "at-once" : "after-timeout";
+  return isForApplications ? "in-its-folder" : "suggest";
 }
 
 export class EndpointChoice {
@@ -83,16 +94,17 @@ export class EndpointChoice {
     if (findDirectories().length === 0 || !(await isRefused())) return defaultEndpoint;
     const routes = await this.loadRoutes();
     if ((await routes.replicas()).length === 0) return defaultEndpoint;
+    const { fallback } = this;
     // A supervisor and cron start unrelated programs in the same two directories.
-    const isOwnApplication =
-      !["/", homedir()].includes(process.cwd()) && (await routes.restrictTo(process.cwd()));
-    if (this.fallback !== "at-once") {
-      if (!isOwnApplication || this.fallback === "suggest") {
-        this.io.stderr.write(
-          `A replica of join() runs on this machine. If you mean that one, add --endpoints ${replicaScheme}\n`,
-        );
-        return defaultEndpoint;
-      }
+    const isShared = fallback === "after-timeout" && ["/", homedir()].includes(process.cwd());
+    const isOwnApplication = !isShared && (await routes.restrictTo(process.cwd()));
+    if (fallback === "suggest" || (fallback !== "at-once" && !isOwnApplication)) {
+      this.io.stderr.write(
+        `A replica of join() runs on this machine. If you mean that one, add --endpoints ${replicaScheme}\n`,
+      );
+      return defaultEndpoint;
+    }
+    if (fallback === "after-timeout") {
       const { commandTimeoutMs } = this.settings;
       this.io.stderr.write(
         `Waiting ${commandTimeoutMs / 1000} s for a server at ${defaultEndpoint}. To use the local replica at once, set QUORATE_ENDPOINTS=${replicaScheme}\n`,

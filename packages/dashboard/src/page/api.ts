@@ -2,6 +2,7 @@
  * The client for the member that served the page: its dashboard routes and etcd's JSON gateway.
  */
 
+import { defaultPrefix } from "@quorate/client/key-layout";
 import { errorMessage } from "@quorate/foundation";
 import { bytesOf, toBase64 } from "./bytes.ts";
 
@@ -107,4 +108,10 @@ function errorMessageIn(text: string): string {
   } catch {
     return text.trim().slice(0, 500);
   }
+}
+
+/** The `coordination.prefix` of the member's application, or else the default one. Never rejects. */
+export async function readPrefix(api: Api): Promise<string> {
+  const found = await api.get<{ readonly prefix?: string }>("/dashboard/coordination").catch(() => null);
+  return found?.prefix ?? defaultPrefix;
 }

@@ -3,8 +3,9 @@
  * and rate limits.
  */
 
+import { defaultPrefix } from "@quorate/client/key-layout";
 import { spanText } from "../assessment.ts";
-import { type Api, ApiError } from "./api.ts";
+import { type Api, ApiError, readPrefix } from "./api.ts";
 import { bytesOf, keyText, toBase64 } from "./bytes.ts";
 import {
   type Claim,
@@ -25,7 +26,6 @@ import { scheduleCells, scheduleHead } from "./schedule-rows.ts";
 import { section, table } from "./tables.ts";
 
 const prefixName = "quorate-coordination-prefix";
-const defaultPrefix = "/quorate/";
 const quorumTimeoutMs = 1500;
 const claimsShown = 8;
 
@@ -74,6 +74,13 @@ export class Coordination {
     const { api } = this.deps;
     void this.activity.load(() => readActivity(api, prefix));
     void this.data.load(() => readData(api, prefix));
+    void readPrefix(api).then((own) => {
+      if (own === defaultPrefix || this.typed !== defaultPrefix || localStorage.getItem(prefixName) !== null)
+        return;
+      this.prefix = own;
+      this.typed = own;
+      this.open();
+    });
   }
 
   /** Reads the holders and runs again, and every fifth time the shared data. */

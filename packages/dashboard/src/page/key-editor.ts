@@ -5,7 +5,7 @@
 import { mapEntryProblem } from "@quorate/client/key-layout";
 import { errorMessage } from "@quorate/foundation";
 import { sizeText } from "../assessment.ts";
-import { type Api, ApiError } from "./api.ts";
+import { type Api, ApiError, readPrefix } from "./api.ts";
 import { bytesOf, editableText, fromBase64, fromHex, hexText, keyText } from "./bytes.ts";
 import { type Child, h, type View, valueOf } from "./dom.ts";
 import { levelSign } from "./formatting.ts";
@@ -162,7 +162,10 @@ export class KeyEditor {
     const key = draft.key ?? bytesOf(draft.name);
     const value = draft.kind === "delete" ? null : valueIn(draft);
     draft.failure = draft.kind === "delete" ? "" : problemOf(value);
-    const entryProblem = draft.failure === "" && value !== null ? mapEntryProblem(key, value) : "";
+    const mayHideEntry = draft.failure === "" && value !== null && mapEntryProblem(key, value, null) !== "";
+    const entryProblem = mayHideEntry
+      ? mapEntryProblem(key, value) || mapEntryProblem(key, value, await readPrefix(this.api))
+      : "";
     if (entryProblem !== "") draft.failure = `Nothing was changed: ${entryProblem}.`;
     draft.isRunning = draft.failure === "";
     this.redraw();

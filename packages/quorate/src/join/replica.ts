@@ -18,7 +18,7 @@ import { LocalCalls } from "./local-calls.ts";
 import type { ScheduleSample } from "./messages.ts";
 import { findRoute, type RelayDeps } from "./operator-relay.ts";
 import { ServedLinks } from "./served-links.ts";
-import { findUnattended } from "./unattended-schedules.ts";
+import { findUnreported } from "./unreported-schedules.ts";
 
 export type ReplicaDeps = Pick<ReplicaRole, "isTemporary" | "asClient"> & {
   readonly name: string;
@@ -102,11 +102,14 @@ export class Replica {
     else this.server.schedules.note(sample);
   }
 
-  /** Updates the metric of the schedules that no replica runs. Never rejects. */
-  async checkSchedules(prefix: string, wallMs: number): Promise<void> {
+  /** Updates the metric of the schedules on which no process reports. Never rejects. */
+  async checkSchedules(wallMs: number): Promise<void> {
     const { server } = this;
     if (server === null || !this.isCurrent) return;
-    server.schedules.setUnattended(await findUnattended(server.storeMember, prefix, wallMs).catch(() => []));
+    const found = [...server.schedules.prefixes].map((prefix) =>
+      findUnreported(server, prefix, wallMs).catch(() => []),
+    );
+    server.schedules.setUnreported((await Promise.all(found)).flat());
   }
 
   /** Runs until {@link stop}. Resolves to null, or to why the member has kept its vote. Rejects if a start or the member fails. */

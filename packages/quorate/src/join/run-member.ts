@@ -57,7 +57,7 @@ parentPort.on("message", (requests: readonly ToThread[]) => {
     else if (request.kind === "give-up") {
       if (resumable?.isResumed === true) exit();
     } else if (request.kind === "depart") departure.resolve(request.isPermanent);
-    else if (request.kind === "schedule") noteSample(request.sample);
+    else if (request.kind === "schedule") noteSample({ ...request.sample, prefix: data.prefix });
     else if (request.kind === "holds") {
       if (resumable !== null) void holdFile.save(resumable.path, resumable.isOwned, request.holds);
     } else application.receive(request);

@@ -189,7 +189,7 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
       if (isAvailable) void removeSetAside(dataDir, "old");
     }, cleanUpEveryMs);
   }
-  setInterval(() => void replica.checkSchedules(prefix, Date.now()), checkSchedulesEveryMs);
+  setInterval(() => void replica.checkSchedules(Date.now()), checkSchedulesEveryMs);
   const port = URL.parse(settings.listenPeerUrls?.[0] ?? "")?.port ?? "";
   const peers = [settings.join ?? []].flat().map((peer) => (/:\d+$/.test(peer) ? peer : `${peer}:${port}`));
   const explainStart = (): string => (run.wasReady ? "" : lastWaitingLine);
@@ -222,7 +222,7 @@ function isDown({ state }: ReplicaStatus): boolean {
 }
 
 async function startServer(
-  { settings, resumable }: OwnerContext,
+  { settings, resumable, prefix }: OwnerContext,
   log: ServerLog,
   options: Parameters<ReplicaDeps["start"]>[0],
 ): ReturnType<ReplicaDeps["start"]> {
@@ -257,6 +257,7 @@ async function startServer(
       onStoreEvent: (event) => events.take({ source: "store", event }),
     },
   );
+  server.schedules.prefixes.add(prefix);
   events.watchAlarms(() => server.storeMember.store.alarms);
   return server;
 }

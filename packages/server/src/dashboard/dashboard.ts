@@ -71,8 +71,14 @@ export class Dashboard {
   private attached: Attached | null = null;
   private findings: { readonly atMs: number; readonly found: Promise<readonly FindingView[]> } | null = null;
 
-  /** `credentialsOf` reads the caller's credentials from the `authorization` header. */
-  constructor(metricSet: MetricSet, instruments: Instruments, credentialsOf: CredentialsReader) {
+  /** `credentialsOf` reads the caller's credentials from the `authorization` header. `prefixOf` returns the `coordination.prefix` of an embedding application. */
+  constructor(
+    metricSet: MetricSet,
+    instruments: Instruments,
+    credentialsOf: CredentialsReader,
+    prefixOf?: () => string | undefined,
+  ) {
+    this.answers.set("coordination", async () => ({ prefix: prefixOf?.() }));
     this.history = new MemberHistory(instruments);
     this.metricSet = metricSet;
     this.credentialsOf = credentialsOf;

@@ -27,6 +27,7 @@ export const httpRoutes: readonly HttpRoute[] = [
     "/dashboard/findings",
     "/dashboard/configurations",
     "/dashboard/locks",
+    "/dashboard/coordination",
   ),
   { path: "/dashboard/snapshot", methods: ["POST"], access: "root" },
   ...get(

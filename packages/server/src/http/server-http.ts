@@ -71,7 +71,12 @@ export class ServerHttp {
     this.health = health;
     this.member = new MemberMetrics(this.metricSet, instruments, () => this.rpc?.certificateEnds ?? []);
     this.registry = new RegistryMetrics(this.metricSet, instruments.clock);
-    this.dashboard = new Dashboard(this.metricSet, instruments, credentialsOf);
+    this.dashboard = new Dashboard(
+      this.metricSet,
+      instruments,
+      credentialsOf,
+      () => [...this.schedules.prefixes][0],
+    );
     this.backups = new BackupMetrics(this.metricSet);
     exportArchive(this.metricSet, () => this.archive);
     this.schedules = new ScheduleMetrics(this.metricSet, () => instruments.clock.now());

@@ -10,20 +10,25 @@ export type ScheduleSample = {
   readonly status: string;
   /** From the slot until the job's start; null unless it is a first attempt that ran in this application. */
   readonly latenessMs: number | null;
+  /** The `coordination.prefix` of its process. */
+  readonly prefix?: string;
 };
 
 const statuses = ["succeeded", "failed", "lost", "skipped"];
 const latenessBounds = [0.05, 0.25, 1, 5, 60];
 /** Further schedules share the empty name. */
 const namesMax = 200;
+const prefixesMax = 16;
 /** A process repeats `failing` every two seconds, so the report of one that has ended expires. */
 const failingForMs = 30_000;
 
 /** See the top of this file. */
 export class ScheduleMetrics {
+  /** The coordination prefix of the member's own application, and then those of the samples. */
+  readonly prefixes = new Set<string>();
   private readonly names = new Set<string>();
   private readonly failingAtMs = new Map<string, number>();
-  private unattended = new Set<string>();
+  private unreported = new Set<string>();
   private readonly now: () => number;
   private readonly runs = countsBy(["schedule", "status"], []);
   private readonly lateness = bucketsBy(["schedule"], latenessBounds);
@@ -39,10 +44,10 @@ export class ScheduleMetrics {
       "quorate_schedule_failing",
       "Whether a schedule's latest run, or half of its last ten, did not succeed, or no replica runs it.",
       () =>
-        [...new Set([...this.names, ...this.unattended])].map((schedule) => [
+        [...new Set([...this.names, ...this.unreported])].map((schedule) => [
           { schedule },
           Number(
-            this.unattended.has(schedule) ||
+            this.unreported.has(schedule) ||
               now() - (this.failingAtMs.get(schedule) ?? Number.NEGATIVE_INFINITY) < failingForMs,
           ),
         ]),
@@ -54,13 +59,19 @@ export class ScheduleMetrics {
     );
   }
 
-  /** Replaces the schedules that have a slot due, and no replica. */
-  setUnattended(names: readonly string[]): void {
-    this.unattended = new Set(names.slice(0, namesMax));
+  /** Whether a process has reported on this schedule. */
+  has(name: string): boolean {
+    return this.names.has(name);
+  }
+
+  /** Replaces the failing schedules on which no process reports. */
+  setUnreported(names: readonly string[]): void {
+    this.unreported = new Set(names.slice(0, namesMax));
   }
 
   /** Any status but those of an ended attempt only starts the series at zero, so that rates include the first increment. */
-  note({ schedule, status, latenessMs }: ScheduleSample): void {
+  note({ schedule, status, latenessMs, prefix }: ScheduleSample): void {
+    if (prefix !== undefined && this.prefixes.size < prefixesMax) this.prefixes.add(prefix);
     if (this.names.size < namesMax) this.names.add(schedule);
     const label = this.names.has(schedule) ? schedule : "";
     if (status === "failing" && label !== "") this.failingAtMs.set(label, this.now());

@@ -21,7 +21,7 @@ export function addDashboardCommand(program: Command, io: CommandIo): void {
 machine. For a server, which has such a port, the command only prints the dashboard's URL.`,
     examples: ["quorate dashboard", "quorate dashboard --port 9000"],
     flags: { port: integer("port", 2390, "the port on 127.0.0.1; 0 chooses a free one") },
-    replicaFallback: "at-once",
+    isForApplications: true,
     async run({ args, flags: { port } }, context) {
       rejectExtraArguments(args, 0, "dashboard takes no arguments");
       if (port < 0 || port > 65_535) throw badArguments(`--port ${port}: give a number from 0 to 65535`);

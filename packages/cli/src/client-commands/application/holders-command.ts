@@ -43,7 +43,7 @@ export function addHoldersCommand(program: Command, io: CommandIo): void {
 until its lease expires.`,
     examples: ["quorate holders", "quorate holders -w json"],
     flags: prefixFlags,
-    replicaFallback: "at-once",
+    isForApplications: true,
     async run({ args, flags }, context) {
       rejectExtraArguments(args, 0, "holders takes no arguments");
       const rows: Hold[] = [];

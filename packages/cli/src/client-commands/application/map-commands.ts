@@ -25,7 +25,7 @@ function addGet(group: Command, io: CommandIo): void {
     summary: "print an entry as JSON, or list a map's entries, or list the maps",
     examples: ["quorate map get", "quorate map get flags", "quorate map get flags beta"],
     flags: prefixFlags,
-    replicaFallback: "at-once",
+    isForApplications: true,
     async run({ args, flags }, context) {
       rejectExtraArguments(args, 2, "give a map's name and a key");
       rejectEmpty(args, "a map's name and a key");
@@ -89,7 +89,7 @@ treats a value that fails it as missing. A value of another type than the presen
       "quorate map set limits api < api.json",
     ],
     flags: { ...prefixFlags, force: toggle("allow a value of another type") },
-    replicaFallback: "at-once",
+    isForApplications: true,
     async run({ args, flags }, context) {
       const { connect, output } = context;
       rejectExtraArguments(args, 3, "give a map's name, a key and one JSON value in quotes");

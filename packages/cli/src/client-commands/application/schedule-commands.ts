@@ -91,7 +91,7 @@ export function addScheduleCommands(program: Command, io: CommandIo): void {
     summary: "list the schedules, or the last runs of one with their errors",
     examples: ["quorate schedule list", "quorate schedule list report -w json"],
     flags: prefixFlags,
-    replicaFallback: "at-once",
+    isForApplications: true,
     async run({ args, flags }, context) {
       rejectExtraArguments(args, 1, "give one schedule's name, or none");
       const prefix = `${await prefixOf(flags, context)}schedule/`;
@@ -120,7 +120,7 @@ export function addScheduleCommands(program: Command, io: CommandIo): void {
       summary,
       examples: [`quorate schedule ${verb} report`],
       flags: prefixFlags,
-      replicaFallback: "at-once",
+      isForApplications: true,
       async run({ args, flags }, context) {
         const [name = ""] = args;
         const { output } = context;
