@@ -38,6 +38,19 @@ onBothServers("locks and elections", {}, (start) => {
     }
   }
 
+  test("a lock's signal is aborted by the release, whether it is first read before, afterwards or from a copy", async () => {
+    const [early, late, copied] = await Promise.all([
+      client.lock("early"),
+      client.lock("late"),
+      client.lock("copied"),
+    ]);
+    const signals = [early.signal, { ...copied }.signal];
+    assert.ok(signals.every(({ aborted }) => !aborted));
+    for (const lock of [early, late, copied]) await lock.release();
+    assert.equal(late.isHeld(), false);
+    for (const { reason } of [...signals, late.signal]) assert.match(String(reason), /was released/);
+  });
+
   test("tasks that share a lease hold a lock one after the other, with growing tokens", async () => {
     await using lease = await client.lease({ ttlSeconds: 30 });
     const log: string[] = [];

@@ -52,7 +52,7 @@ export function prefixEnd(prefix: Uint8Array): Uint8Array | null {
   while (last >= 0 && prefix[last] === 0xff) last--;
   if (last < 0) return null;
   // A Buffer's own slice would be a view, and the prefix change.
-  const end = new Uint8Array(prefix.subarray(0, last + 1));
+  const end = copyOf(prefix, 0, last + 1);
   end[last] = (end[last] as number) + 1;
   return end;
 }

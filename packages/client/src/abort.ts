@@ -2,7 +2,9 @@
  * Cancellation that stays cheap for a hundred thousand waiting tasks.
  */
 
-type Listeners = { readonly all: Set<() => void>; readonly notify: () => void };
+import { ShortLivedSet } from "./short-lived.ts";
+
+type Listeners = { readonly all: ShortLivedSet<() => void>; readonly notify: () => void };
 
 /** Adding an event listener takes time in proportion to the number of listeners, so each signal gets only one. */
 const bySignal = new WeakMap<AbortSignal, Listeners>();
@@ -21,9 +23,9 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
 }
 
 function listen(signal: AbortSignal): Listeners {
-  const all = new Set<() => void>();
+  const all = new ShortLivedSet<() => void>();
   const notify = (): void => {
-    for (const listener of all) listener();
+    for (const listener of all) if (all.has(listener)) listener();
   };
   bySignal.set(signal, { all, notify });
   signal.addEventListener("abort", notify, { once: true });

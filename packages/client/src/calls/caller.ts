@@ -17,6 +17,7 @@ import { backOffMs } from "../backoff.ts";
 import { asUnknown, ClientError, closedError, toClientError } from "../client-error.ts";
 import { hasFakeTimers, responseMs, setWaitTimer } from "../former-clock.ts";
 import type { Settings } from "../settings.ts";
+import { ShortLivedSet } from "../short-lived.ts";
 import { Balancer } from "./balancer.ts";
 import type { CallMetadata, DuplexStream } from "./connection.ts";
 import { canceledError, type Endpoint, encodeToBuffer } from "./endpoint.ts";
@@ -98,7 +99,7 @@ export class Caller {
   /** @internal */
   readonly ownDeletions = new OwnDeletions();
   /** The keys that wait or hold in a queue. @internal */
-  readonly queueKeys = new Set<{
+  readonly queueKeys = new ShortLivedSet<{
     readonly key: Uint8Array;
     readonly createRevision: number;
     noteTokenFloor(floor: number): void;

@@ -6,6 +6,7 @@
 import { decode, encode, type Method, RpcCode } from "@quorate/etcd-api";
 import type { Clock } from "@quorate/foundation";
 import { ClientError } from "../client-error.ts";
+import { ShortLivedSet } from "../short-lived.ts";
 import type {
   CallLimits,
   CallMetadata,
@@ -68,7 +69,7 @@ export class ChannelConnection implements Connection {
   /** Resolves with the reason for a failure, or null. */
   private attempt: Promise<string | null> | null = null;
   /** Ends each call in progress when the client is closed. */
-  private readonly calls = new Set<() => void>();
+  private readonly calls = new ShortLivedSet<() => void>();
   private isClosed = false;
 
   constructor(url: string, options: ConnectionOptions) {
@@ -176,7 +177,7 @@ export class ChannelConnection implements Connection {
 
   close(): void {
     this.isClosed = true;
-    for (const end of [...this.calls]) end();
+    for (const end of this.calls) end();
     for (const channel of this.channels) channel.close();
   }
 

@@ -19,6 +19,7 @@ import { timerMsMax } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { ClientError, closedError } from "../client-error.ts";
 import type { EndpointAddress, Settings } from "../settings.ts";
+import { ShortLivedSet } from "../short-lived.ts";
 import type {
   CallLimits,
   CallMetadata,
@@ -51,7 +52,7 @@ class GrpcConnection implements Connection {
   private createdAtMs: number;
   private readonly settings: Settings;
   /** Functions that end the calls in flight, which closing the gRPC client does not do. */
-  private readonly enders = new Set<() => void>();
+  private readonly enders = new ShortLivedSet<() => void>();
   private isClosed = false;
 
   constructor(address: EndpointAddress, settings: Settings) {

@@ -5,6 +5,7 @@
 import { type Compare, kvService, type Method, type PutRequest, type TxnRequest } from "@quorate/etcd-api";
 import type { Clock } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
+import { ShortLivedMap } from "../short-lived.ts";
 
 /** A revocation stops waiting if no write ends for this long, so that a lost response does not delay it. */
 const stalledMs = 3000;
@@ -22,7 +23,7 @@ export function dependOnLease(guard: Compare, lease: bigint): Compare {
 
 /** The writes in progress, by lease. */
 export class LeasedWrites {
-  private readonly open = new Map<bigint, Set<Promise<unknown>>>();
+  private readonly open = new ShortLivedMap<bigint, Set<Promise<unknown>>>();
 
   /** Records a call until it ends, if it depends on a lease. */
   track({ path }: Pick<Method, "path">, request: object, call: Promise<unknown>): void {

@@ -10,13 +10,14 @@ import {
   type TxnRequest,
   type TxnResponse,
 } from "@quorate/etcd-api";
+import { ShortLivedMap } from "../short-lived.ts";
 
 /** One character per byte, so that the strings sort as the keys do. */
 const sortable = (key: Uint8Array): string => Buffer.from(key).toString("latin1");
 
 /** See the top of this file. */
 export class OwnDeletions {
-  private readonly listeners = new Map<string, (revision: number) => void>();
+  private readonly listeners = new ShortLivedMap<string, (revision: number) => void>();
 
   /** Calls the listener for each deletion that covers the key and has deleted anything. Returns the function that stops this. */
   listen(key: Uint8Array, listener: (revision: number) => void): () => void {
@@ -49,7 +50,7 @@ export class OwnDeletions {
     if (deleted === 0) return;
     const [from, to] = [sortable(range.key), sortable(range.rangeEnd)];
     if (to === "") return this.listeners.get(from)?.(revision);
-    for (const [id, listener] of this.listeners)
-      if (id >= from && (id < to || to === "\0")) listener(revision);
+    for (const id of this.listeners.keys())
+      if (id >= from && (id < to || to === "\0")) this.listeners.get(id)?.(revision);
   }
 }

@@ -12,6 +12,7 @@ import { waitClock } from "../former-clock.ts";
 import { LeaseHub } from "../leases/lease.ts";
 import { SharedLeases } from "../leases/shared-leases.ts";
 import { LeasePool } from "../locks/lease-pool.ts";
+import { ShortLivedSet } from "../short-lived.ts";
 import { WatchHub } from "../watches/watch-hub.ts";
 import { messageWithCauses } from "./errors.ts";
 import { HistoryLimit } from "./history-limit.ts";
@@ -58,7 +59,7 @@ export class Coordinator {
   lostUntilMs = 0;
   observer: Observer | null = null;
   private originAtMs: number | null = null;
-  private readonly tasks = { jobs: new Set<Task>(), rest: new Set<Task>() };
+  private readonly tasks = { jobs: new ShortLivedSet<Task>(), rest: new ShortLivedSet<Task>() };
   private readonly stopped = new Set<Phase>();
   /** Primitives whose state in memory is shared by all callers with the same arguments. */
   private readonly shared = new Map<string, object>();

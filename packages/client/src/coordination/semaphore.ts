@@ -193,7 +193,7 @@ export class Semaphore {
       releasing ??= queueKey.withdraw(false).then(finish);
       return releasing;
     };
-    queueKey.onOutdated = (reason) => end(lostError(subject, reason));
+    queueKey.whenOutdated((reason) => end(lostError(subject, reason)));
     queueKey.whenLost((reason) => {
       end(lease.signal.aborted ? lostError(subject, reason) : this.deletedError());
       void release();

@@ -110,12 +110,16 @@ export class Txn<Then extends Operations = readonly [], Else extends Operations 
 
 const successListeners = new WeakMap<Compare, (operations: Operations) => void>();
 
-/** Calls the listener when a transaction with this comparison has deleted the compared key. */
-export function onGuardedDeletion(guard: Compare, listener: () => void): void {
+/**
+ * Calls the listener when a transaction with this comparison has deleted the compared key. Call the returned function afterwards: a weak
+ * map keeps its values until a full garbage collection.
+ */
+export function onGuardedDeletion(guard: Compare, listener: () => void): () => void {
   successListeners.set(guard, (operations) => {
     for (const { request } of operations)
       if (request.case === "requestDeleteRange" && keyId(request.value.key) === keyId(guard.key)) listener();
   });
+  return () => successListeners.delete(guard);
 }
 
 /** Creates an empty transaction. */

@@ -14,6 +14,7 @@ import { backOffMs } from "../backoff.ts";
 import { type Caller, type CallOptions, callRules } from "../calls/caller.ts";
 import { within } from "../calls/within.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
+import { ShortLivedMap } from "../short-lived.ts";
 import { LeaseExpiry, type LeaseExpiryListener } from "./lease-expiry.ts";
 import { LeaseStream } from "./lease-stream.ts";
 
@@ -116,13 +117,16 @@ export class LeaseHub {
   private readonly caller: Caller;
   private readonly trustedShare: number;
   private readonly streams: LeaseStream[] = [];
-  private readonly held = new Map<Lease, Entry>();
+  private readonly held = new ShortLivedMap<Lease, Entry>();
   /** Cancels the replacement of a lost lease. */
   private readonly regrants = new Map<Lease, AbortController>();
   /** Leases that were released while held, and whose revocation no server has confirmed yet. */
   private readonly revoking = new WeakSet<Lease>();
   /** The lease that replaced another. */
   private readonly successors = new WeakMap<Lease, Lease>();
+
+  /** Ends the objects of all suspended leases, which the program has not seen. A stack trace for each would be expensive. */
+  private readonly suspension = new ClientError("lease-lost", "the lease was released");
 
   /** `trustedShare`: the part of its TTL for which a lease counts as held. Less than 1 allows for clock drift. */
   constructor(caller: Caller, trustedShare = 1) {
@@ -176,7 +180,7 @@ export class LeaseHub {
     if (entry === undefined || entry.expiry.isRenewing) return null;
     const { requestedSeconds } = entry;
     const sinceMs = untilMs - ttlSeconds * 1_000 * this.trustedShare;
-    this.release(lease);
+    this.release(lease, this.suspension);
     return {
       id,
       requestedSeconds,
@@ -188,7 +192,7 @@ export class LeaseHub {
   /** Returns a released lease, or a stand-in with an unknown ID while a revocation of the real one would hit another user. */
   ended(released: Lease): Lease {
     const { id, ttlSeconds } = released;
-    if (![...this.held.keys()].some((each) => each.id === id)) return released;
+    if (!this.held.keys().some((each) => each.id === id)) return released;
     const lease = this.keepAlive(id ^ (1n << 62n), ttlSeconds, this.caller.settings.clock.now(), {
       ttlSeconds,
     });
@@ -257,7 +261,7 @@ export class LeaseHub {
 
   /** Reports all leases as lost. */
   loseAll(why: string): void {
-    for (const { expiry } of [...this.held.values()]) if (!expiry.signal.aborted) expiry.lose(why);
+    for (const { expiry } of this.held.values()) if (!expiry.signal.aborted) expiry.lose(why);
   }
 
   /** Stops renewing all leases without revoking them. `reason` aborts their signals. */

@@ -21,6 +21,7 @@ import {
   revokeLease,
   type SuspendedLease,
 } from "../leases/lease.ts";
+import { ShortLivedSet } from "../short-lived.ts";
 import type { KeyLease, QueueKey } from "./queue-key.ts";
 
 /** The lease of a key that has lived longer is revoked. Also the longest time between two checks for attached keys. */
@@ -44,7 +45,7 @@ export class LeasePool {
   private readonly idle: IdleLease[] = [];
   /** When the latest keys were removed, by queue. */
   private readonly removedMs = new Map<string, number>();
-  private readonly removals = new Set<Promise<void>>();
+  private readonly removals = new ShortLivedSet<Promise<void>>();
 
   constructor(caller: Caller, hub: LeaseHub) {
     this.caller = caller;

@@ -106,7 +106,8 @@ export class LocalQueue {
       const sinceMs = this.clock.now();
       const waiter: Waiter = { request, number: this.next++, sinceMs, resolve, reject, place: null };
       this.waiters.set(waiter.number, waiter);
-      cancellation.listener = (reason) => this.giveUp(waiter, reason);
+      const giveUp = (reason: Error): void => this.giveUp(waiter, reason);
+      cancellation.listener = giveUp;
       if (waitMs <= 0) this.late.add(waiter);
       else if (Number.isFinite(waitMs)) waiter.cancelTimer = this.setDeadline(waiter);
     });

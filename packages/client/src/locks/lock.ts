@@ -54,7 +54,7 @@ export async function withLock<T>(
   queueKey.isScoped = true;
   // The work may commit and unlock in one transaction, which proves that it still had the lock.
   let hasUnlocked = false;
-  onGuardedDeletion(acquired.position.held, () => (hasUnlocked = true));
+  const stopGuarding = onGuardedDeletion(acquired.position.held, () => (hasUnlocked = true));
   // Any other deletion by this client may be another task's, so it counts only if the work ends with it.
   const { caller } = deps;
   let latestDeletion = 0;
@@ -70,6 +70,7 @@ export async function withLock<T>(
       result = await work(held);
     } finally {
       stopListening();
+      stopGuarding();
     }
     if (hasUnlocked) return result;
     held.throwIfLost();

@@ -32,9 +32,9 @@ export type PlaceListener = {
   /** The key is in the store, whose queue has about this many keys. */
   onStored(keys: number): void;
   /** The removal of a stored key has begun. */
-  onLeaving(): void;
+  readonly onLeaving: () => void;
   /** The key is gone, or its removal continues in the background. */
-  onLeft(): void;
+  readonly onLeft: () => void;
 };
 
 /** The TTL of a free lock counts from its request, unless the put has taken longer than this. */
@@ -117,7 +117,7 @@ export class Place {
       const key = await this.recipe.createKey(limits);
       this.key = key;
       this.progressMs = clock.now();
-      key.onLeft = () => this.listener.onLeft();
+      key.onLeft = this.listener.onLeft;
       key.whenLost((reason) => attempt.abort(reason));
       try {
         return await this.contend(key, limits);
@@ -128,7 +128,7 @@ export class Place {
         if (this.isWithdrawn || !isLoss(error) || !key.keyLease.isReused || key.createRevision > 0)
           throw error;
         this.key = null;
-        key.onLeft = () => undefined;
+        key.onLeft = null;
         void key.withdraw(true);
       }
     }
@@ -145,7 +145,7 @@ export class Place {
     check();
     if (outcome === "refused") return null;
     this.isGranted = outcome === "granted";
-    key.onLeaving = () => listener.onLeaving();
+    key.onLeaving = listener.onLeaving;
     listener.onStored(key.queueLength);
     if (!this.isGranted) await recipe.wait(key, limits.signal);
     this.isGranted = true;

@@ -4,7 +4,7 @@
 
 import type { Compare } from "@quorate/etcd-api";
 import { pause } from "@quorate/foundation";
-import { onAbort } from "../abort.ts";
+import { Cancellation } from "../abort.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { dependOnLease } from "../calls/leased-writes.ts";
 import { ClientError, toClientError } from "../client-error.ts";
@@ -56,49 +56,79 @@ export type PositionDeps = { readonly caller: Caller; readonly watches: WatchHub
 /** The pause before a holder watches its key again. */
 const rewatchMs = 1000;
 
+const readers = Symbol("readers");
+
+/** All positions share these. V8 keeps an object's own accessors, and all that they refer to, until a full garbage collection. */
+const lazyProperties = { lease: lazyProperty("lease"), signal: lazyProperty("signal") };
+
+function lazyProperty<Name extends string>(name: Name): PropertyDescriptor {
+  return {
+    enumerable: true,
+    configurable: true,
+    get(this: { readonly [readers]: Record<Name, () => unknown> }) {
+      return this[readers][name]();
+    },
+    set(value: unknown) {
+      Object.defineProperty(this, name, { value, writable: true, enumerable: true, configurable: true });
+    },
+  };
+}
+
 /** Holds a key that is first in its queue. */
 export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueKey): HeldPosition {
   const { key, lease, createRevision: fencingToken } = queueKey;
   const held = dependOnLease(compare.createRevision(key).equals(fencingToken), lease.id);
-  const ended = new AbortController();
-  const { signal } = ended;
+  const ended = new Cancellation();
+  let isObserved = false;
+  let isReleased = false;
+  // Most holders never read the signal, and it and its error cost more than the rest of a position.
+  const observe = (): AbortSignal => {
+    isObserved = true;
+    if (isReleased && ended.reason === null)
+      ended.abort(new ClientError("lease-lost", `${new TextDecoder().decode(key)} was released`));
+    return ended.signal;
+  };
   let exposed: Lease | null = null;
   let isWatching = false;
   const watchKey = (): void => {
     if (isWatching) return;
     isWatching = true;
-    void isDeleted(caller, watches, key, fencingToken, signal).then((isGone) => isGone && queueKey.lose());
+    void isDeleted(caller, watches, key, fencingToken, observe()).then((isGone) => isGone && queueKey.lose());
   };
   const leave = (options: CallOptions = {}): Promise<void> => {
-    ended.abort(new ClientError("lease-lost", `${new TextDecoder().decode(key)} was released`));
+    isReleased = true;
+    cancelWatch();
+    if (isObserved) observe();
     return queueKey.remove(options);
   };
-  const isHeld = (): boolean => lease.isHeld() && !signal.aborted;
+  const isHeld = (): boolean => lease.isHeld() && !isReleased && ended.reason === null;
 
-  onAbort(signal, caller.settings.clock.setTimer(watchKey, watchAfterMs));
-  queueKey.onOutdated = (reason) => ended.abort(reason);
+  const cancelWatch = caller.settings.clock.setTimer(watchKey, watchAfterMs);
+  ended.listener = cancelWatch;
+  queueKey.whenOutdated((reason) => ended.abort(reason));
   queueKey.whenLost((reason) => {
     ended.abort(reason);
     void queueKey.vacate();
   });
-  const position: QueuePosition = {
+  const expose = (): Lease => {
+    // Whoever gets the ID can revoke it.
+    watchKey();
+    exposed ??= queueKey.keyLease.expose();
+    return exposed;
+  };
+  const plain: Omit<QueuePosition, keyof typeof lazyProperties> = {
     key,
     fencingToken,
-    get lease() {
-      // Whoever gets the ID can revoke it.
-      watchKey();
-      exposed ??= queueKey.keyLease.expose();
-      return exposed;
-    },
-    signal,
     held,
     isHeld,
     throwIfLost: () => {
-      if (!isHeld()) throw toClientError(signal.reason);
+      if (!isHeld()) throw toClientError(observe().reason);
     },
     guard: (txn) => txn.if(held),
     [Symbol.asyncDispose]: () => leave().catch(() => {}),
   };
+  Object.defineProperty(plain, readers, { value: { lease: expose, signal: observe } });
+  const position = Object.defineProperties(plain, lazyProperties) as QueuePosition;
   return { position, queueKey, leave };
 }
 

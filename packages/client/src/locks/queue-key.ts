@@ -64,12 +64,12 @@ export class QueueKey {
   /** Why the key or its lease was lost before the removal. */
   lostWith: ClientError | null = null;
   /** Called when the removal begins, and when its first attempt has ended. */
-  onLeaving: () => void = () => undefined;
-  onLeft: () => void = () => undefined;
-  /** Tells the holder to stop because its token is outdated. Null until the grant. */
-  onOutdated: ((reason: ClientError) => void) | null = null;
+  onLeaving: (() => void) | null = null;
+  onLeft: (() => void) | null = null;
   /** Whether the client runs the holder's work, and removes the key when that ends. */
   isScoped = false;
+  /** Null until the grant. */
+  private onOutdated: ((reason: ClientError) => void) | null = null;
   private tokenFloor = 0;
   private cancelEviction: (() => void) | null = null;
   private readonly caller: Caller;
@@ -129,6 +129,11 @@ export class QueueKey {
     if (!this.isScoped)
       this.cancelEviction = this.caller.settings.clock.setTimer(evict, this.lease.ttlSeconds * 1_000);
     this.onOutdated(reason);
+  }
+
+  /** Sets the listener that tells the holder to stop because its token is outdated. */
+  whenOutdated(listener: (reason: ClientError) => void): void {
+    this.onOutdated = listener;
   }
 
   /** Replaces the listener for the loss of the key or its lease. It is called at once if that has happened. */
@@ -215,13 +220,13 @@ export class QueueKey {
   }
 
   private reportLeaving(): void {
-    this.onLeaving();
-    this.onLeaving = () => undefined;
+    this.onLeaving?.();
+    this.onLeaving = null;
   }
 
   private reportLeft(): void {
-    this.onLeft();
-    this.onLeft = () => undefined;
+    this.onLeft?.();
+    this.onLeft = null;
   }
 
   /** Repeats the removal until its outcome is known, or the client is closed. */

@@ -18,6 +18,7 @@ import { type Bytes, keyId, toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { deleteKey } from "../leases/delete-key.ts";
 import type { Lease } from "../leases/lease.ts";
+import { ShortLivedMap } from "../short-lived.ts";
 import { Watch } from "../watches/watch.ts";
 import { useGivenLease } from "./given-lease.ts";
 import type { LeasePool } from "./lease-pool.ts";
@@ -54,7 +55,7 @@ export type QueueOptions = {
 const defaultTtlSeconds = 15;
 
 /** The local queues that have tasks, by name: for each lease, and for each client's tasks that bring none. */
-const localQueues = new WeakMap<Lease | LeasePool, Map<string, LocalQueue>>();
+const localQueues = new WeakMap<Lease | LeasePool, ShortLivedMap<string, LocalQueue>>();
 
 /** The key prefix of all contenders for `name`. */
 export function queuePrefix(name: Bytes): Uint8Array {
@@ -149,7 +150,7 @@ class FirstPosition implements Recipe {
   localQueue(): LocalQueue {
     const { given, caller } = this;
     const [owner, id] = [given ?? this.deps.leasePool, keyId(this.prefix)];
-    const byName = localQueues.get(owner) ?? new Map<string, LocalQueue>();
+    const byName = localQueues.get(owner) ?? new ShortLivedMap<string, LocalQueue>();
     localQueues.set(owner, byName);
     const onEmpty = (): unknown => byName.get(id) === queue && byName.delete(id);
     const queue: LocalQueue =

@@ -4,7 +4,7 @@
  */
 
 import { RpcCode } from "@quorate/etcd-api";
-import { type Clock, pause } from "@quorate/foundation";
+import { type Clock, pause, RisingMap } from "@quorate/foundation";
 import { acknowledgedBytesMin, type CallRequest, type CallResponse } from "./messages.ts";
 
 /** A member, or a link to one. It passes its responses to {@link CallRouter.respond}. */
@@ -14,10 +14,11 @@ export type Destination = { receive(request: CallRequest): void };
 export type Caller = Destination & { close(): void };
 
 type Call = {
+  readonly id: number;
   readonly destination: Destination;
-  /** The caller's number of the call, its table of such numbers, and its receiver. */
+  /** The caller's number of the call, its calls by those numbers, and its receiver. */
   readonly callerId: number;
-  readonly ids: Map<number, number>;
+  readonly ids: RisingMap<Call>;
   readonly send: (response: CallResponse) => void;
   /** `open` is a stream that never ends by itself. `ended` waits for the acknowledgement of a large response. */
   state: "open" | "requested" | "ended";
@@ -28,7 +29,7 @@ export const retirementMs = 2000;
 
 export class CallRouter {
   private readonly clock: Clock;
-  private readonly calls = new Map<number, Call>();
+  private readonly calls = new RisingMap<Call>();
   private destination: Destination | null = null;
   private lastId = 0;
 
@@ -42,22 +43,23 @@ export class CallRouter {
 
   /** Adds a caller. The memory budget counts its calls under `peer`. */
   connect(send: Call["send"], peer?: string): Caller {
-    const ids = new Map<number, number>();
+    const ids = new RisingMap<Call>();
     const receive = (request: CallRequest): void => {
       const { destination } = this;
-      if (request.kind !== "start") this.forward(ids.get(request.id) ?? 0, request);
+      if (request.kind !== "start") this.forward(ids.get(request.id)?.id ?? 0, request);
       else if (destination === null) send(unavailable(request.id, "server is starting"));
       else {
         const id = ++this.lastId;
-        ids.set(request.id, id);
-        this.calls.set(id, { destination, callerId: request.id, ids, send, state: "open" });
-        destination.receive({ ...request, id, peer });
+        const call: Call = { id, destination, callerId: request.id, ids, send, state: "open" };
+        ids.set(request.id, call);
+        this.calls.set(id, call);
+        destination.receive({ kind: "start", id, path: request.path, headers: request.headers, peer });
       }
     };
     return {
       receive,
       close: () => {
-        for (const id of ids.values()) this.forward(id, { kind: "cancel", id });
+        for (const { id } of ids.values()) this.forward(id, { kind: "cancel", id });
       },
     };
   }
@@ -67,7 +69,7 @@ export class CallRouter {
     if (call === undefined) return;
     if (response.kind === "status") {
       call.state = "ended";
-      if ((response.frame?.length ?? 0) < acknowledgedBytesMin) this.forget(response.id, call);
+      if ((response.frame?.length ?? 0) < acknowledgedBytesMin) this.forget(call);
     }
     call.send({ ...response, id: call.callerId });
   }
@@ -81,7 +83,7 @@ export class CallRouter {
   async retire(destination: Destination): Promise<void> {
     this.drop(destination, ({ state }) => state === "open");
     const { signal } = new AbortController();
-    const isBusy = (): boolean => [...this.calls.values()].some((call) => call.destination === destination);
+    const isBusy = (): boolean => this.calls.values().some((call) => call.destination === destination);
     for (const endMs = this.clock.now() + retirementMs; isBusy() && this.clock.now() < endMs; )
       await pause(this.clock, 5, signal);
     this.drop(destination);
@@ -90,7 +92,8 @@ export class CallRouter {
   /** Ends the calls at a destination with an unknown outcome. New calls are rejected until there is another one. */
   drop(destination: Destination, applies: (call: Call) => boolean = () => true): void {
     if (this.destination === destination) this.destination = null;
-    for (const [id, call] of [...this.calls]) {
+    for (const call of this.calls.values()) {
+      const { id } = call;
       if (call.destination !== destination || !applies(call)) continue;
       this.forward(id, { kind: "cancel", id });
       if (call.state !== "ended") call.send(unavailable(call.callerId, "server stopped"));
@@ -101,14 +104,14 @@ export class CallRouter {
     const call = this.calls.get(id);
     if (call === undefined) return;
     if (request.kind === "cancel" || (request.kind === "consumed" && call.state === "ended"))
-      this.forget(id, call);
+      this.forget(call);
     else if (request.kind === "end" && call.state === "open") call.state = "requested";
     call.destination.receive({ ...request, id });
   }
 
-  private forget(id: number, { ids, callerId }: Call): void {
-    this.calls.delete(id);
-    ids.delete(callerId);
+  private forget({ id, ids, callerId }: Call): void {
+    this.calls.take(id);
+    ids.take(callerId);
   }
 }
 

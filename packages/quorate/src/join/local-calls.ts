@@ -2,6 +2,7 @@
  * The member's side of calls from its application, and from the processes that it serves. They pass the same admission, limits and metrics as calls from a socket.
  */
 
+import { RisingMap } from "@quorate/foundation";
 import { type CallReceiver, type CallWire, RpcCode } from "@quorate/rpc";
 import type { Server } from "@quorate/server";
 import { acknowledgedBytesMin, type CallRequest, type CallResponse } from "./messages.ts";
@@ -12,7 +13,7 @@ const windowBytes = 1024 * 1024;
 /** The calls in progress. */
 export class LocalCalls {
   private readonly send: (response: CallResponse) => void;
-  private readonly wires = new Map<number, LocalWire>();
+  private readonly wires = new RisingMap<LocalWire>();
   private readonly server: Server;
 
   constructor(server: Server, send: (response: CallResponse) => void) {
@@ -26,7 +27,7 @@ export class LocalCalls {
       this.wires.get(id)?.receive(request);
       return;
     }
-    const wire = new LocalWire(id, this.send, () => this.wires.delete(id));
+    const wire = new LocalWire(id, this.send, () => this.wires.take(id));
     this.wires.set(id, wire);
     wire.receiver = this.server.acceptLocalCall(request.path, request.headers, wire, request.peer);
   }

@@ -4,8 +4,10 @@
  * A thread has no flow control, so a burst of calls waits here. The member gets a window of them at a time.
  */
 
+import { writeU32be } from "@quorate/bytes";
 import type { CallListener, Channel, ChannelCall } from "@quorate/client/channel";
 import { decode, kvService, leaseService, RangeRequest } from "@quorate/etcd-api";
+import { RisingMap } from "@quorate/foundation";
 import { acknowledgedBytesMin, type CallRequest, type CallResponse, prefixBytes } from "./messages.ts";
 
 type OpenCall = {
@@ -36,7 +38,7 @@ const callBytes = 2048;
 export class ThreadChannel implements Channel {
   acceptsCalls = true;
   private readonly send: (request: CallRequest) => void;
-  private readonly calls = new Map<number, OpenCall>();
+  private readonly calls = new RisingMap<OpenCall>();
   private readonly lanes = new Map<string, Lane>();
   /** For reads that find their lane full: of one key or of a range, each linearizable or serializable. */
   private readonly readLanes = Array.from({ length: 4 }, newLane);
@@ -71,7 +73,7 @@ export class ThreadChannel implements Channel {
     return {
       send: (message) => {
         const frame = new Uint8Array(prefixBytes + message.length);
-        new DataView(frame.buffer).setUint32(1, message.length);
+        writeU32be(frame, 1, message.length);
         frame.set(message, prefixBytes);
         this.request(call, { kind: "message", id, frame }, frame.length);
         if (path === range.path && call.held !== null) this.sortRead(call, message);
@@ -103,8 +105,10 @@ export class ThreadChannel implements Channel {
 
   close(): void {
     this.acceptsCalls = false;
-    for (const id of this.calls.keys()) this.send({ kind: "cancel", id });
-    this.calls.clear();
+    for (const { id } of this.calls.values()) {
+      this.calls.take(id);
+      this.send({ kind: "cancel", id });
+    }
     this.lanes.clear();
   }
 
@@ -131,7 +135,7 @@ export class ThreadChannel implements Channel {
   /** Forgets a call, and sends those that waited for its room. Returns whether it was open. */
   private remove(call: OpenCall): boolean {
     const { lane } = call;
-    if (!this.calls.delete(call.id)) return false;
+    if (this.calls.take(call.id) === undefined) return false;
     if (lane === undefined || lane.waiting.delete(call)) return true;
     lane.sentBytes -= call.bytes;
     this.sendWaiting(lane);

@@ -19,6 +19,7 @@ const furtherLooks = 3;
 /** One for all streams of a server. */
 export class LeaderGuard {
   private readonly core: BaseCore;
+  /** The streams that have not been ended for lack of a leader. */
   private readonly streams = new Set<AbortController>();
   private silentLooks = 0;
   private isArmed = false;
@@ -32,17 +33,20 @@ export class LeaderGuard {
     if (!wantsLeader(context)) return handle(context);
     if (!this.core.hasLeader) throw etcdError("noLeader");
     this.silentLooks = 0;
-    const lost = new AbortController();
-    this.streams.add(lost);
+    const { signal } = context;
+    // AbortSignal.any would cost more than the rest of a short stream.
+    const ended = new AbortController();
+    const end = (): void => ended.abort(signal.reason);
+    if (signal.aborted) end();
+    signal.addEventListener("abort", end);
+    this.streams.add(ended);
     this.arm();
     try {
-      await handle(withSignal(context, AbortSignal.any([context.signal, lost.signal])));
+      await handle(new GuardedContext(context, ended.signal));
     } catch (error) {
-      throw lost.signal.aborted ? lost.signal.reason : error;
-    } finally {
-      this.streams.delete(lost);
+      throw this.streams.delete(ended) ? error : etcdError("noLeader");
     }
-    if (lost.signal.aborted) throw lost.signal.reason;
+    if (!this.streams.delete(ended)) throw etcdError("noLeader");
   }
 
   /**
@@ -70,29 +74,46 @@ export class LeaderGuard {
   }
 }
 
-/** A context that differs in its signal only. */
-function withSignal(context: CallContext, signal: AbortSignal): CallContext {
-  return {
-    path: context.path,
-    metadata: (name) => context.metadata(name),
-    peer: context.peer,
-    certificateName: context.certificateName,
-    via: context.via,
-    timeoutMs: context.timeoutMs,
-    signal,
-    account: context.account,
-    // The admission check updates the original context.
-    get identity() {
-      return context.identity;
-    },
-    set identity(identity) {
-      context.identity = identity;
-    },
-    get refusal() {
-      return context.refusal;
-    },
-    set refusal(refusal) {
-      context.refusal = refusal;
-    },
-  };
+/** A context that differs in its signal only. A class, because an object's own accessors last until a full garbage collection. */
+class GuardedContext implements CallContext {
+  readonly path: string;
+  readonly peer: string;
+  readonly certificateName: CallContext["certificateName"];
+  readonly via: CallContext["via"];
+  readonly timeoutMs: CallContext["timeoutMs"];
+  readonly account: CallContext["account"];
+  readonly signal: AbortSignal;
+  private readonly original: CallContext;
+
+  constructor(original: CallContext, signal: AbortSignal) {
+    this.path = original.path;
+    this.peer = original.peer;
+    this.certificateName = original.certificateName;
+    this.via = original.via;
+    this.timeoutMs = original.timeoutMs;
+    this.account = original.account;
+    this.signal = signal;
+    this.original = original;
+  }
+
+  metadata(name: string): ReturnType<CallContext["metadata"]> {
+    return this.original.metadata(name);
+  }
+
+  // The admission check updates the original context.
+  get identity(): CallContext["identity"] {
+    return this.original.identity;
+  }
+
+  set identity(identity: CallContext["identity"]) {
+    this.original.identity = identity;
+  }
+
+  get refusal(): CallContext["refusal"] {
+    return this.original.refusal;
+  }
+
+  set refusal(refusal: CallContext["refusal"]) {
+    this.original.refusal = refusal;
+  }
 }
