@@ -48,6 +48,13 @@ export function createSystemClock({ keepsAlive }: { readonly keepsAlive: boolean
   };
 }
 
+/** The time until the next multiple of an interval. Periodic timers that use it share their wake-ups. */
+export function alignedDelayMs(intervalMs: number): number {
+  const leftMs = intervalMs - (Math.floor(now()) % intervalMs);
+  // The timer for this multiple may just have fired early.
+  return leftMs <= 2 ? leftMs + intervalMs : leftMs;
+}
+
 /** Whether the global `setTimeout` may be another than Node's. */
 export function areTimersReplaced(): boolean {
   return !hasRealTimers || globalThis.setTimeout !== setTimeout;

@@ -135,6 +135,11 @@ export class PeerMeasurement {
     });
   }
 
+  /** See {@link RoundTrip.timeoutMs}. */
+  get timeoutMs(): number {
+    return this.roundTrip.timeoutMs(0, Number.POSITIVE_INFINITY);
+  }
+
   /** The estimate at a time of the monotonic clock. */
   at(
     nowMs: number,

@@ -13,6 +13,8 @@ import type { LoopContext } from "./context.ts";
  */
 const dutyTicks = 12;
 const earlyDutyTicks = 3;
+/** More than a rounding error. */
+const earlyMs = 0.1;
 
 /** Gives the core of one member its ticks. */
 export class Ticker {
@@ -22,6 +24,8 @@ export class Ticker {
   private ticksToDuty = dutyTicks;
   private cancel: (() => void) | null = null;
   private armedForMs = 0;
+  /** Node's timers fire up to a millisecond early, which would cost a second wake-up. */
+  private slackMs = 0;
   /** True until a member that started from stored state may first campaign. */
   private isRestarting: boolean;
 
@@ -79,7 +83,7 @@ export class Ticker {
       this.cancel();
     }
     this.armedForMs = atMs;
-    this.cancel = this.loop.clock.setTimer(this.ring, Math.max(0, atMs - nowMs));
+    this.cancel = this.loop.clock.setTimer(this.ring, Math.max(0, atMs - nowMs + this.slackMs));
   }
 
   stop(): void {
@@ -89,6 +93,7 @@ export class Ticker {
 
   private readonly ring = (): void => {
     this.cancel = null;
+    if (this.loop.clock.now() < this.armedForMs - earlyMs) this.slackMs = 1;
     this.loop.wake();
   };
 

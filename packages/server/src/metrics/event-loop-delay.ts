@@ -5,6 +5,7 @@
  */
 
 import { createHistogram, performance } from "node:perf_hooks";
+import { alignedDelayMs } from "@quorate/foundation/system-clock";
 
 const busyIntervalMs = 10;
 const idleIntervalMs = 100;
@@ -21,7 +22,7 @@ function sampleAfter(intervalMs: number): void {
     const elapsedMs = performance.now() - startMs;
     for (const delay of measuring) delay.record(elapsedMs - intervalMs);
     const workedMs = elapsedMs - (performance.nodeTiming.idleTime - idleBeforeMs);
-    sampleAfter(workedMs > busyShare * elapsedMs ? busyIntervalMs : idleIntervalMs);
+    sampleAfter(workedMs > busyShare * elapsedMs ? busyIntervalMs : alignedDelayMs(idleIntervalMs));
   }, intervalMs).unref();
 }
 

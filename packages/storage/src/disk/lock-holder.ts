@@ -16,7 +16,7 @@ import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { resolve } from "node:path";
 import { promisify } from "node:util";
-import { createSystemClock, systemClock } from "@quorate/foundation/system-clock";
+import { alignedDelayMs, createSystemClock, systemClock } from "@quorate/foundation/system-clock";
 import { DiskError, type DiskLock, joinPath, lockName } from "./disk.ts";
 
 /** `renew` takes the lock again without releasing it, and returns false if another process has it. @internal */
@@ -111,7 +111,7 @@ class Holder {
       if (isRenewed !== true) this.touch();
       renewedAtMs = clock.now();
       cancelTimer();
-      cancelTimer = clock.setTimer(renew, renewEveryMs);
+      cancelTimer = clock.setTimer(renew, alignedDelayMs(renewEveryMs));
     };
     let cancelTimer = clock.setTimer(renew, renewEveryMs);
     confirmations.add(confirm);

@@ -2,7 +2,7 @@
  * One peer: the outgoing links to it, the incoming connections from it, and its measurements.
  */
 
-import type { Message, MessageType, NodeId } from "@quorate/raft";
+import { type Message, MessageType, type NodeId } from "@quorate/raft";
 import { isAddress } from "../address.ts";
 import type { Connection } from "../connections/connection.ts";
 import type { Environment } from "../connections/environment.ts";
@@ -29,6 +29,7 @@ import {
 } from "../wire/payload.ts";
 import { LaneWriter, type Outgoing } from "./lane-writer.ts";
 import { Link } from "./link.ts";
+import { PingPacer } from "./ping-pacer.ts";
 
 /** What a peer needs of the transport. */
 export type PeerOwner = {
@@ -69,6 +70,7 @@ export class Peer {
   private readonly links: readonly [Link, Link];
   private readonly incoming: Map<Lane, Incoming> = new Map();
   private readonly measurement = new PeerMeasurement();
+  private readonly pings: PingPacer;
   private readonly server: RequestServer;
   private incarnation: number | null = null;
   private protocolVersion: number | null = null;
@@ -87,6 +89,7 @@ export class Peer {
     this.environment = environment;
     this.owner = owner;
     const { limits } = environment;
+    this.pings = new PingPacer(limits, environment.self > id);
     this.server = new RequestServer(id, {
       servedMax: limits.requestsServedMax,
       responseBytesMax: limits.unitBytesMax - envelopeBytesMax,
@@ -141,6 +144,8 @@ export class Peer {
 
   /** Sends a message that is not a snapshot. */
   send(message: Message): void {
+    if (isHeartbeat(message)) this.pings.noteHeartbeat(this.environment.clock.now());
+    else this.pings.noteActivity();
     const sizeBytes = messageBytes(message);
     const lane = laneOf(message.type) === Lane.urgent ? Lane.urgent : Lane.bulk;
     if (sizeBytes > this.environment.limits.unitBytesMax) {
@@ -242,9 +247,11 @@ export class Peer {
       }
     }
     const urgent = this.links[0].connection;
-    if (urgent?.isWritable === true) {
+    if (urgent?.isWritable !== true) return;
+    if (this.pings.takesPing(nowMs, this.spokeAtMs))
       urgent.write(FrameType.ping, 0, encodePing({ sentAtMs: nowMs, sentWallMs: wallNow() }));
-    }
+    // No echo is outstanding, so the peer is not silent.
+    else urgent.heardAtMs = nowMs;
   }
 
   /** Closes all connections in both directions, and aborts a snapshot transfer in progress. */
@@ -301,6 +308,7 @@ export class Peer {
       onSent: (requestId, connection) => requests.markSent(requestId, connection),
       onOpen: (connection) => {
         this.noteIdentity(connection.identity.incarnation, connection.identity.version);
+        this.pings.noteActivity();
         if (lane === Lane.urgent) this.tick(this.environment.clock.now(), false);
       },
       onUnit: (_connection, unit) => this.onAnswer(lane, unit),
@@ -340,6 +348,7 @@ export class Peer {
     const { clock, wallNow } = this.environment;
     const echoedAtMs = clock.now();
     this.measurement.onPong(decodePong(payload), echoedAtMs, wallNow());
+    this.pings.noteEcho(this.measurement.timeoutMs);
   }
 
   private onIncomingUnit(incoming: Incoming, unit: Unit): void {
@@ -349,6 +358,7 @@ export class Peer {
     } else if (unit.type === FrameType.ping && connection.identity.lane === Lane.urgent) {
       const receivedWallMs = this.environment.wallNow();
       const ping = decodePing(unit.payload);
+      this.pings.notePeerPing(connection.heardAtMs);
       // A peer that does not read its echoes gets none: they must not pile up here.
       if (!connection.isWritable) return;
       const answeredWallMs = this.environment.wallNow();
@@ -410,6 +420,11 @@ export class Peer {
     this.pastSentBytes += connection.sentBytes;
     this.pastReceivedBytes += connection.receivedBytes;
   }
+}
+
+/** Whether a message is a heartbeat or the response to one. */
+export function isHeartbeat({ type }: Message): boolean {
+  return type === MessageType.MsgHeartbeat || type === MessageType.MsgHeartbeatResp;
 }
 
 function later(one: number | null, other: number | null): number | null {

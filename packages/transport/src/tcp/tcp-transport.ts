@@ -30,7 +30,7 @@ import { decodeBatch } from "../wire/message-codec.ts";
 import { checkInbound, checkOutbound } from "../wire/message-rules.ts";
 import { envelopeBytesMax, requestPieces } from "../wire/payload.ts";
 import { Acceptor } from "./acceptor.ts";
-import { Peer, type PeerOwner } from "./peer.ts";
+import { isHeartbeat, Peer, type PeerOwner } from "./peer.ts";
 
 /** Options of a `TcpTransport`. */
 export type TcpTransportOptions = {
@@ -202,8 +202,7 @@ export class TcpTransport implements Transport {
     const touched: Peer[] = [];
     let hasHeartbeat = false;
     for (const message of messages) {
-      hasHeartbeat ||=
-        message.type === MessageType.MsgHeartbeat || message.type === MessageType.MsgHeartbeatResp;
+      hasHeartbeat ||= isHeartbeat(message);
       const peer = this.isOffline ? undefined : this.peersById.get(message.to);
       if (peer === undefined) {
         this.noteUnreachable(message.to);
