@@ -31,6 +31,9 @@ const hashTimeoutMs = 60_000;
 const startTimeoutMs = 5_000;
 const confirmTimeoutMs = 5_000;
 const digestEveryMs = 60_000;
+/** Hashing reads the whole store, so frequent compactions give it at most one part in this many of the time. */
+const restPerHash = 100;
+const restMsMax = 15 * 60_000;
 /** Compactions whose digests are remembered. */
 const digestsMax = 16;
 
@@ -101,6 +104,7 @@ export class CorruptionCheck {
   private readonly digests = new Map<number, number>();
   /** The peers that were compared for the latest compaction, by their hashes and by their digests. */
   private compared = { revision: -1, hashes: new Set<NodeId>(), digests: new Set<NodeId>() };
+  private restUntilMs = Number.NEGATIVE_INFINITY;
   private isBusy = false;
   private isStopped = false;
 
@@ -179,15 +183,18 @@ export class CorruptionCheck {
 
   /** Resolves with the members that responded, except those that should be repairing themselves, which is not proven yet. */
   private async compareAndAlarm(revision: number): Promise<readonly NodeId[]> {
-    const { member, hashKv, raise } = this.deps;
+    const { member, clock, hashKv, raise } = this.deps;
     if (this.isBusy || (await confirmLeadership(member, confirmTimeoutMs)) === 0) return [];
     this.isBusy = true;
     try {
+      const startMs = clock.now();
       const answer = await hashKv(revision);
       if (!answer.ok) return [];
+      this.restUntilMs = startMs + Math.min(restMsMax, restPerHash * (clock.now() - startMs));
       const own = comparableHash(answer.response);
       const hashes = await this.gather(own, hashTimeoutMs);
       const blamed = blameByVote(hashes, member.id, this.voters());
+      if (blamed.length > 0) this.restUntilMs = startMs;
       for (const id of blamed) {
         if (await this.repairs(id, own.hashRevision)) hashes.delete(id);
         else await raise(id);
@@ -211,7 +218,7 @@ export class CorruptionCheck {
 
   /** Compares digests at the latest compaction, and hashes if they differ or if it is wanted. */
   private async compareCompaction(): Promise<void> {
-    const { store, member, afterCompaction } = this.deps;
+    const { store, member, clock, afterCompaction } = this.deps;
     const revision = store.compactRevision;
     if (revision < 0 || !member.isLeader) return;
     if (this.compared.revision !== revision)
@@ -220,7 +227,7 @@ export class CorruptionCheck {
     // Hashing is expensive, so it is not repeated for a member that is still down.
     const isDue = ({ id }: MemberInfo): boolean =>
       id !== member.id && !hashes.has(id) && (member.heardAgoMs(id) ?? digestEveryMs) < confirmTimeoutMs;
-    if (afterCompaction && member.members().some(isDue))
+    if (afterCompaction && clock.now() >= this.restUntilMs && member.members().some(isDue))
       for (const id of await this.compareAndAlarm(revision)) hashes.add(id);
     const own = this.digestAt(revision);
     if (own === null) return;

@@ -24,7 +24,6 @@ import {
   checkTxn,
   clampLeaseTtl,
   commandCostBytes,
-  countLists,
   type KvHash,
   leaseTtlSecondsMax,
   type Outcome,
@@ -32,6 +31,7 @@ import {
   type RangeResponse,
   type ResponseMeter,
   type Result,
+  repeatsLists,
   type Store,
   type StoreEvent,
   systemPrincipal,
@@ -243,7 +243,7 @@ export class StoreMember {
   private propose(command: Command, options: StoreCallOptions): Promise<Outcome> {
     const { account } = options;
     if (account === undefined) return this.proposeNow(command, options);
-    if (countLists(command) <= 1) return this.writes.run(command, account, options);
+    if (!repeatsLists(command)) return this.writes.run(command, account, options);
     // The response is estimated from this member's state, and each list may repeat all that the member has yet to apply.
     return this.confirm(options).then(() => this.writes.run(command, account, options));
   }

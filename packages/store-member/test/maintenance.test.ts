@@ -15,7 +15,8 @@ import {
 import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import { replaceText } from "@quorate/testkit/fixtures/store/stored-state";
 import { bytesOf } from "@quorate/testkit/text";
-import { blame, blameByVote } from "../src/corruption-check.ts";
+import { sleep } from "../src/call-deadline.ts";
+import { blame, blameByVote, CorruptionCheck } from "../src/corruption-check.ts";
 import { asServer, type StoreMember } from "../src/index.ts";
 
 const minuteMs = 60_000;
@@ -226,6 +227,29 @@ test("the hash check after a compaction detects a difference at the compacted re
   assert.deepEqual(all.on(victim).status().alarms, [
     { memberId: BigInt(victim.id), alarm: AlarmType.corrupt },
   ]);
+});
+
+test("with a compaction every minute, a hash that takes 2 s runs every fourth minute", async () => {
+  const all = await StoreCluster.started({ keepsEvents: false });
+  const leader = await all.leader();
+  const { clock } = all.cluster;
+  const startMs = all.nowMs;
+  const minutes: number[] = [];
+  const check = new CorruptionCheck({
+    ...{ member: leader.member, store: leader.store, clock, periodMs: 0, afterCompaction: true },
+    raise: () => assert.fail(),
+    async hashKv(revision) {
+      minutes.push(Math.round((all.nowMs - startMs) / minuteMs));
+      await sleep(clock, 2000);
+      return leader.hashKv(revision);
+    },
+  });
+  for (let minute = 0; minute < 5; minute++) {
+    await all.run(leader.compact(await all.put(leader, "key", ""), false));
+    await all.cluster.advance(minuteMs + 3000);
+  }
+  check.stop();
+  assert.deepEqual(minutes, [1, 5]);
 });
 
 test("a member that is silent during the check after a compaction is compared when it is back", async () => {

@@ -85,7 +85,7 @@ export {
   leaseTtlSecondsMax,
   txnOperationsMax,
 } from "./commands/request-check.ts";
-export { countLists, returnsRows } from "./commands/response-size.ts";
+export { repeatsLists, returnsRows } from "./commands/response-size.ts";
 /* oxlint-disable typescript/no-deprecated -- released names stay importable */
 export {
   type AuthRefusalCode,

@@ -110,6 +110,7 @@ export class IndexDelta {
     const entries: DeltaEntry[] = [];
     // The length of the prefix that all keys so far have in common.
     let shared = 2 ** 29;
+    const prefixBytes = range === null ? 0 : prefixBytesOf(range);
     for (let sequence = head; sequence !== 0; sequence = this.after(sequence)) {
       const { words, bytes } = this.segmentOf(sequence);
       const at = this.wordOf(sequence);
@@ -118,7 +119,8 @@ export class IndexDelta {
       if (range === null) words[at + Word.end] = -end;
       const isWanted =
         range === null ||
-        (compareKey(bytes, start, range.low) >= 0 &&
+        (mayHavePrefix(bytes, start, range.low, prefixBytes) &&
+          compareKey(bytes, start, range.low) >= 0 &&
           (range.high === null || compareKey(bytes, start, range.high) < 0));
       if (!isWanted) continue;
       const entry = { bytes, start, end, keyStart: keyStart(bytes, start), keyEnd: keyEnd(bytes, start) };
@@ -177,6 +179,21 @@ export class IndexDelta {
   private wordOf(sequence: number): number {
     return ((sequence - this.base) & (segmentEntries - 1)) * entryWords;
   }
+}
+
+/** All keys of a range begin with this many bytes of its lower end. */
+function prefixBytesOf({ low, high }: KeyRange): number {
+  let length = 0;
+  while (length < low.length && low[length] === high?.[length]) length++;
+  return length;
+}
+
+/** Compares only the end of the prefix, which is where neighbouring keys differ. */
+function mayHavePrefix(bytes: Uint8Array, start: number, prefix: Uint8Array, length: number): boolean {
+  const from = keyStart(bytes, start);
+  for (let at = length - 1; at >= 0 && at >= length - 8; at--)
+    if (bytes[from + at] !== prefix[at]) return false;
+  return true;
 }
 
 /** The length of the common prefix of two keys, up to `lengthMax`. */
