@@ -3,8 +3,10 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { type Client, compare, connect, type Lock, op } from "@quorate/client";
 import { LockRequest, lockService, UnlockRequest } from "@quorate/etcd-api";
+import { systemClock } from "@quorate/foundation/system-clock";
 import { until } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
@@ -38,17 +40,42 @@ onBothServers("locks and elections", {}, (start) => {
     }
   }
 
-  test("a lock's signal is aborted by the release, whether it is first read before, afterwards or from a copy", async () => {
-    const [early, late, copied] = await Promise.all([
-      client.lock("early"),
-      client.lock("late"),
-      client.lock("copied"),
-    ]);
-    const signals = [early.signal, { ...copied }.signal];
-    assert.ok(signals.every(({ aborted }) => !aborted));
-    for (const lock of [early, late, copied]) await lock.release();
-    assert.equal(late.isHeld(), false);
-    for (const { reason } of [...signals, late.signal]) assert.match(String(reason), /was released/);
+  test("a copy of a lock, and a proxy, have its lease", async () => {
+    await using lock = await client.lock("copied");
+    const id = (await other.get(lock.key))?.lease;
+    assert.deepEqual([{ ...lock }.lease.id, new globalThis.Proxy(lock, {}).lease.id], [id, id]);
+  });
+
+  test("a lease serves another name after a short hold without I/O, and after no other", async () => {
+    let nowMs = 0;
+    await using own = await connect({
+      endpoints: cluster.endpoints,
+      clock: { ...systemClock, now: () => nowMs },
+    });
+    const leaseOf = (name: string, heldMs: number, hasIo = false) =>
+      own.withLock(name, async ({ key }) => {
+        if (hasIo) await setImmediate();
+        nowMs += heldMs;
+        return new TextDecoder().decode(key).split("/")[1];
+      });
+    const ids = [
+      await leaseOf("a", 5),
+      await leaseOf("b", 5, true),
+      await leaseOf("c", 20),
+      await leaseOf("d", 0),
+    ];
+    assert.deepEqual(
+      ids.map((id) => ids.indexOf(id)),
+      [0, 0, 2, 3],
+    );
+  });
+
+  test("a stall of the process does not use up waitMs for a free lock", async () => {
+    const locking = client.lock("stalled", { waitMs: 1500, ttlSeconds: 31 });
+    await setImmediate();
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1550);
+    await using lock = await locking;
+    assert.ok(lock.isHeld());
   });
 
   test("tasks that share a lease hold a lock one after the other, with growing tokens", async () => {

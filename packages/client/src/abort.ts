@@ -25,6 +25,8 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
 function listen(signal: AbortSignal): Listeners {
   const all = new ShortLivedSet<() => void>();
   const notify = (): void => {
+    // A weak map keeps its values until a full garbage collection.
+    bySignal.delete(signal);
     for (const listener of all) if (all.has(listener)) listener();
   };
   bySignal.set(signal, { all, notify });

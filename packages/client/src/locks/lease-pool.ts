@@ -26,8 +26,10 @@ import type { KeyLease, QueueKey } from "./queue-key.ts";
 
 /** The lease of a key that has lived longer is revoked. Also the longest time between two checks for attached keys. */
 const briefMs = 1_000;
-/** A shorter hold is over before another client can read its key. */
+/** A shorter hold adds little to the time for which its two writes leave the key visible. */
 const instantMs = 0.5;
+/** The same for a hold that has waited for no I/O. The holds of one batch of responses interleave, so each lasts as long as all. */
+const sameTaskMs = 10;
 const idleMax = 1_024;
 
 type IdleLease = SuspendedLease & {
@@ -205,7 +207,7 @@ class PooledLease implements KeyLease {
     const livedMs = key.createRevision === 0 ? 0 : nowMs - key.storedMs;
     if (this.queue === null || key.isInDoubt || key.lostWith !== null || livedMs > briefMs) return false;
     const isFrequent = this.pool.isFrequent(this.queue, this.lease);
-    if (livedMs >= instantMs) {
+    if (livedMs >= (key.isJustGranted ? sameTaskMs : instantMs)) {
       if (!isFrequent) return false;
       this.boundTo = this.queue;
     } else if (nowMs - this.checkedMs < briefMs) return true;

@@ -36,6 +36,9 @@ const placesMax = 32;
 const sparePlacesMax = 256;
 /** … or if this many more tasks have given up at its front than were served. */
 const giveUpsMax = 8;
+/** A timer that is later shows that this process has stalled. A wait for a free lock is extended for so many stalls. */
+const lateTimerMs = 10;
+const stallsMax = 2;
 /** An attempt with less time could fail on a cluster that has recovered. */
 const attemptMsMin = 2_000;
 /** A late task waits no longer for the outcome of another's request, and then makes its own. */
@@ -269,7 +272,7 @@ export class LocalQueue {
   private setDeadline(waiter: Waiter): () => void {
     const { clock } = this;
     const { waitMs, refusal } = waiter.request;
-    const cancel = setWaitTimer(clock, () => this.expire(waiter), waitMs);
+    const cancel = setWaitTimer(clock, () => this.expire(waiter, waiter.sinceMs + waitMs), waitMs);
     if (!hasFakeTimers(clock)) return cancel;
     // After a jump of fake time, only a request that may be about to succeed gets real time for its response.
     const refuseIfWaiting = (): unknown =>
@@ -282,18 +285,24 @@ export class LocalQueue {
     };
   }
 
-  private expire(waiter: Waiter): void {
+  private expire(waiter: Waiter, dueMs: number, stalls = 0): void {
     const { request, place } = waiter;
     if (request.recipe.isBlocked === undefined) {
       // Only some requests need a new lease or a renewal, so these must not use up the time for a free lock.
       const mayBeFree =
         place !== null && (this.entering.has(place) ? this.storedWeight === 0 : !place.isWaiting);
+      const nowMs = this.clock.now();
+      // Nor must this process's own work, during which that request cannot leave.
+      const hasStalled = nowMs - dueMs > lateTimerMs && stalls < stallsMax;
       const leftMs = mayBeFree
-        ? place.progressMs + Math.min(request.waitMs, attemptMsMin) - this.clock.now()
+        ? Math.min(request.waitMs, attemptMsMin) - (hasStalled ? 0 : nowMs - place.progressMs)
         : 0;
       if (leftMs < 1) return this.giveUp(waiter, request.refusal());
       waiter.cancelTimer?.();
-      waiter.cancelTimer = this.clock.setTimer(() => this.expire(waiter), leftMs);
+      waiter.cancelTimer = this.clock.setTimer(
+        () => this.expire(waiter, nowMs + leftMs, stalls + Number(hasStalled)),
+        leftMs,
+      );
     }
     this.late.add(waiter);
     if (place === null) this.advanceSoon();

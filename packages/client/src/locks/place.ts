@@ -151,7 +151,7 @@ export class Place {
     this.isGranted = true;
     this.progressMs = recipe.caller.settings.clock.now();
     await key.keyLease.refresh(limits.signal, outcome === "granted" ? slowPutMs : undefined);
-    if (outcome === "granted") key.storedMs = recipe.caller.settings.clock.now();
+    if (outcome === "granted") key.setGranted();
     check();
     return key;
   }

@@ -4,7 +4,7 @@
 
 import type { Compare } from "@quorate/etcd-api";
 import { pause } from "@quorate/foundation";
-import { Cancellation } from "../abort.ts";
+import { onAbort } from "../abort.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { dependOnLease } from "../calls/leased-writes.ts";
 import { ClientError, toClientError } from "../client-error.ts";
@@ -56,55 +56,37 @@ export type PositionDeps = { readonly caller: Caller; readonly watches: WatchHub
 /** The pause before a holder watches its key again. */
 const rewatchMs = 1000;
 
-const readers = Symbol("readers");
+const readLease = Symbol("readLease");
 
-/** All positions share these. V8 keeps an object's own accessors, and all that they refer to, until a full garbage collection. */
-const lazyProperties = { lease: lazyProperty("lease"), signal: lazyProperty("signal") };
-
-function lazyProperty<Name extends string>(name: Name): PropertyDescriptor {
-  return {
-    enumerable: true,
-    configurable: true,
-    get(this: { readonly [readers]: Record<Name, () => unknown> }) {
-      return this[readers][name]();
-    },
-    set(value: unknown) {
-      Object.defineProperty(this, name, { value, writable: true, enumerable: true, configurable: true });
-    },
-  };
-}
+/** All positions share it. V8 keeps an object's own accessors, and all that they refer to, until a full garbage collection. */
+const leaseProperty: PropertyDescriptor = {
+  enumerable: true,
+  configurable: true,
+  get(this: { readonly [readLease]: () => Lease }) {
+    return this[readLease]();
+  },
+};
 
 /** Holds a key that is first in its queue. */
 export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueKey): HeldPosition {
   const { key, lease, createRevision: fencingToken } = queueKey;
   const held = dependOnLease(compare.createRevision(key).equals(fencingToken), lease.id);
-  const ended = new Cancellation();
-  let isObserved = false;
-  let isReleased = false;
-  // Most holders never read the signal, and it and its error cost more than the rest of a position.
-  const observe = (): AbortSignal => {
-    isObserved = true;
-    if (isReleased && ended.reason === null)
-      ended.abort(new ClientError("lease-lost", `${new TextDecoder().decode(key)} was released`));
-    return ended.signal;
-  };
+  const ended = new AbortController();
+  const { signal } = ended;
   let exposed: Lease | null = null;
   let isWatching = false;
   const watchKey = (): void => {
     if (isWatching) return;
     isWatching = true;
-    void isDeleted(caller, watches, key, fencingToken, observe()).then((isGone) => isGone && queueKey.lose());
+    void isDeleted(caller, watches, key, fencingToken, signal).then((isGone) => isGone && queueKey.lose());
   };
   const leave = (options: CallOptions = {}): Promise<void> => {
-    isReleased = true;
-    cancelWatch();
-    if (isObserved) observe();
+    ended.abort(new ClientError("lease-lost", `${new TextDecoder().decode(key)} was released`));
     return queueKey.remove(options);
   };
-  const isHeld = (): boolean => lease.isHeld() && !isReleased && ended.reason === null;
+  const isHeld = (): boolean => lease.isHeld() && !signal.aborted;
 
-  const cancelWatch = caller.settings.clock.setTimer(watchKey, watchAfterMs);
-  ended.listener = cancelWatch;
+  onAbort(signal, caller.settings.clock.setTimer(watchKey, watchAfterMs));
   queueKey.whenOutdated((reason) => ended.abort(reason));
   queueKey.whenLost((reason) => {
     ended.abort(reason);
@@ -116,19 +98,20 @@ export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueK
     exposed ??= queueKey.keyLease.expose();
     return exposed;
   };
-  const plain: Omit<QueuePosition, keyof typeof lazyProperties> = {
+  const plain: Omit<QueuePosition, "lease"> = {
     key,
     fencingToken,
+    signal,
     held,
     isHeld,
     throwIfLost: () => {
-      if (!isHeld()) throw toClientError(observe().reason);
+      if (!isHeld()) throw toClientError(signal.reason);
     },
     guard: (txn) => txn.if(held),
     [Symbol.asyncDispose]: () => leave().catch(() => {}),
   };
-  Object.defineProperty(plain, readers, { value: { lease: expose, signal: observe } });
-  const position = Object.defineProperties(plain, lazyProperties) as QueuePosition;
+  Object.defineProperty(plain, readLease, { value: expose, configurable: true });
+  const position = Object.defineProperty(plain, "lease", leaseProperty) as QueuePosition;
   return { position, queueKey, leave };
 }
 

@@ -55,6 +55,8 @@ export class QueueKey {
   queueLength = 0;
   /** Since when the key has been waiting or held. */
   storedMs = 0;
+  /** Whether the key was granted at once, in the task of the event loop that is running now. */
+  isJustGranted = false;
   /** A put had an unknown outcome, so a copy of it may still arrive. */
   isInDoubt = false;
   /** Whether the removal must find out `wasGone`, even if that takes a request. */
@@ -107,6 +109,14 @@ export class QueueKey {
     this.storedMs = this.caller.settings.clock.now();
     this.caller.onHold();
     this.planAudit();
+  }
+
+  /** Records the grant of a key that has not waited. */
+  setGranted(): void {
+    const { clock } = this.caller.settings;
+    this.storedMs = clock.now();
+    this.isJustGranted = clock.afterTask !== undefined;
+    clock.afterTask?.(() => (this.isJustGranted = false));
   }
 
   /** Whether outside resources may reject the token of this stored key. */

@@ -9,14 +9,7 @@ import { keepUntilExit } from "./closed-copy.ts";
 import { type ClusterStatus, withoutMember } from "./cluster-status.ts";
 import { JoinError, type JoinErrorCode } from "./join-error.ts";
 import { HoldRecorder } from "./left-holds.ts";
-import {
-  type FromThread,
-  Inbox,
-  Outbox,
-  type ScheduleSample,
-  type ThreadData,
-  type ToThread,
-} from "./messages.ts";
+import { type FromThread, Outbox, type ScheduleSample, type ThreadData, type ToThread } from "./messages.ts";
 import { isWaiting, standardErrorLog } from "./standard-error-log.ts";
 import { ThreadChannel } from "./thread-channel.ts";
 
@@ -82,20 +75,21 @@ export class MemberHandle {
     this.ready = ready.promise;
     this.failed = failed.promise;
     this.exited = new Promise((resolve) => worker.once("exit", resolve));
-    const inbox = new Inbox(this.outbox, (message) => {
-      if (message.kind === "ready") ready.resolve(message.urls);
-      else if (message.kind === "failed") failed.resolve(failure(message.reason, message.message));
-      else if (message.kind === "log") this.write(message);
-      else if (message.kind === "health") this.noteStatus(message.status);
-      else if (message.kind === "kept-vote") this.handoverFailure = message.message;
-      else if (message.kind === "unsaved") this.unsaved = message;
-      else if (message.kind === "closed") keepUntilExit(message.dataDir, message.closedDir, message.isLocal);
-      else if (message.kind === "left") this.left = message;
-      else this.channel.receive(message);
-    });
     worker.on("message", (messages: unknown) => {
       // Under `node --watch`, Node reports the thread's imports on the same port.
-      if (Array.isArray(messages)) inbox.receive(messages as FromThread[]);
+      if (!Array.isArray(messages)) return;
+      for (const message of messages as readonly FromThread[]) {
+        if (message.kind === "ready") ready.resolve(message.urls);
+        else if (message.kind === "failed") failed.resolve(failure(message.reason, message.message));
+        else if (message.kind === "log") this.write(message);
+        else if (message.kind === "health") this.noteStatus(message.status);
+        else if (message.kind === "kept-vote") this.handoverFailure = message.message;
+        else if (message.kind === "unsaved") this.unsaved = message;
+        else if (message.kind === "closed")
+          keepUntilExit(message.dataDir, message.closedDir, message.isLocal);
+        else if (message.kind === "left") this.left = message;
+        else this.channel.receive(message);
+      }
     });
     worker.on("error", (cause: Error) =>
       failed.resolve(
@@ -103,7 +97,6 @@ export class MemberHandle {
       ),
     );
     worker.on("exit", (code) => {
-      inbox.flush();
       Atomics.store(this.ended, 0, 1);
       if (this.stopping === null)
         failed.resolve(new JoinError("crashed", `the member's thread has exited with code ${code}`));

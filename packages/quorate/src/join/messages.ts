@@ -110,8 +110,6 @@ const movedBytesMin = 1024 * 1024;
 
 /** Sends the messages of one task as one array, because each transfer between threads wakes the other one. It takes over their frames. */
 export class Outbox<Message extends ToThread | FromThread> {
-  /** While this is set, messages wait for a call of {@link flush}. */
-  isCorked = false;
   private readonly port: MessagePort | Worker;
   private messages: Message[] = [];
   private moved: ArrayBuffer[] = [];
@@ -123,7 +121,7 @@ export class Outbox<Message extends ToThread | FromThread> {
   send(message: Message): void {
     const frame = "frame" in message ? message.frame : null;
     if (frame !== null && frame.length >= movedBytesMin) this.moved.push(frame.buffer as ArrayBuffer);
-    if (this.messages.push(message) === 1) systemClock.afterTask(() => this.isCorked || this.flush());
+    if (this.messages.push(message) === 1) systemClock.afterTask(() => this.flush());
   }
 
   flush(): void {
@@ -131,44 +129,4 @@ export class Outbox<Message extends ToThread | FromThread> {
     this.moved = [];
     this.messages = [];
   }
-}
-
-/**
- * Delivers the thread's messages in order. The application continues after each response before it gets the next, as it would with a
- * socket. Otherwise the continuations of a batch would interleave, and every lock would count as held for the time of all of them, which
- * ends the reuse of its lease. The requests that they make still leave together.
- */
-export class Inbox {
-  private readonly outbox: Outbox<ToThread>;
-  private readonly deliver: (message: FromThread) => void;
-  /** The next message is last. */
-  private waiting: FromThread[] = [];
-
-  constructor(outbox: Outbox<ToThread>, deliver: (message: FromThread) => void) {
-    this.outbox = outbox;
-    this.deliver = deliver;
-  }
-
-  receive(messages: readonly FromThread[]): void {
-    this.flush();
-    this.waiting = messages.toReversed();
-    this.next();
-  }
-
-  /** Delivers all messages that wait. */
-  flush(): void {
-    while (this.waiting.length > 0) this.deliver(this.waiting.pop() as FromThread);
-  }
-
-  private readonly next = (): void => {
-    const { outbox, waiting } = this;
-    outbox.isCorked = waiting.length > 0;
-    if (!outbox.isCorked) return outbox.flush();
-    // A task that is queued from a microtask runs after all other microtasks.
-    void Promise.resolve().then(() => systemClock.afterTask(this.next));
-    for (let message = waiting.pop(); message !== undefined; message = waiting.pop()) {
-      this.deliver(message);
-      if (message.kind === "status") break;
-    }
-  };
 }
