@@ -58,7 +58,11 @@ export class DirectoryBucket implements Bucket {
 
   list(folder: string, after = ""): Promise<readonly string[]> {
     return this.inTurn(async () => {
-      const names = await unlessMissing(this.host.disk.list(joinPath(this.name, folder)));
+      const { disk } = this.host;
+      const path = joinPath(this.name, folder);
+      const names = await unlessMissing(
+        disk.listAfter?.(path, after.slice(folder.length + 1)) ?? disk.list(path),
+      );
       if (names === null) await this.checkParent();
       return (names ?? [])
         .map((name) => `${folder}/${name}`)

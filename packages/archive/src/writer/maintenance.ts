@@ -13,8 +13,9 @@ import { deleteExpired } from "./retention.ts";
 /** A listing costs as much as a write. */
 const everyMs = 6 * 3_600_000;
 const retryMs = 60_000;
-/** While the archive grows, its latest moment is checked this often. */
+/** While the archive grows, its latest moment is checked this often. A slow listing, as of a large directory, prolongs the pause. */
 const checkEveryMs = 60_000;
+const restPerCheck = 100;
 
 export class Maintenance {
   /** The time of the oldest snapshot after the last deletion; 0 before it. */
@@ -27,6 +28,7 @@ export class Maintenance {
   private running: AbortController | null = null;
   private error: Error | null = null;
   private startedAtMs = Number.NEGATIVE_INFINITY;
+  private restMs = 0;
   private checkedAtMs = Number.NEGATIVE_INFINITY;
   /** The wall clock minus the monotonic clock, at the previous start. */
   private offsetMs: number;
@@ -67,15 +69,19 @@ export class Maintenance {
 
   /** Looks for missing objects in the background, if that is due. */
   checkIfDue(head: Head): void {
-    if (this.objects.host.clock.now() - this.checkedAtMs >= checkEveryMs) void this.check(head);
+    if (this.objects.host.clock.now() - this.checkedAtMs >= Math.max(checkEveryMs, this.restMs))
+      void this.check(head);
   }
 
   /** Looks for missing objects among those of the latest moment. Never rejects. */
   async check(head: Head): Promise<void> {
     if (this.brokenAfter === head.snapshot.id) return;
-    this.checkedAtMs = this.objects.host.clock.now();
+    const { clock } = this.objects.host;
+    this.checkedAtMs = clock.now();
     try {
-      if (await hasLatest(this.objects, head)) return;
+      const isWhole = await hasLatest(this.objects, head);
+      this.restMs = restPerCheck * (clock.now() - this.checkedAtMs);
+      if (isWhole) return;
       this.error = this.noteLoss(head);
       this.onEnd(true);
     } catch (error) {

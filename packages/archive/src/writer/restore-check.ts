@@ -11,7 +11,8 @@ import type { ArchiveContext } from "../context.ts";
 import { type Head, headKey } from "../format/head.ts";
 import { hasLatest } from "../reader/completeness.ts";
 
-/** A result counts for this long per listed record, and at least for a tick, which bounds the cost of the listings. */
+/** A result counts for a tick, for this long per record, or for a multiple of its own duration, which bounds the cost of the listings. */
+const validPerCheck = 10;
 const validMsPerRecord = 10;
 const validMsMax = 60_000;
 
@@ -70,6 +71,7 @@ export class RestoreCheck {
       if (await hasLatest(objects, head)) {
         const validMs = Math.max(
           settings.tickMs,
+          validPerCheck * (host.clock.now() - startMs),
           (head.snapshot.segments + head.snapshot.copies) * validMsPerRecord,
         );
         this.passed = { lead, untilMs: startMs + Math.min(validMs, validMsMax) };

@@ -86,6 +86,8 @@ export type Disk = {
   createDirectory(directory: string): Promise<void>;
   /** Names of the files in a directory, in order of their names; without the lock's, and without the operating system's own. */
   list(directory: string): Promise<readonly string[]>;
+  /** The part of {@link list} after a name. A large directory does not stall the event loop. @internal */
+  listAfter?(directory: string, after: string): Promise<readonly string[]>;
   open(path: string, mode: OpenMode): Promise<DiskFile>;
   /** Moves a file in place of whatever has that name. Durable only after `syncDirectory()`. */
   rename(from: string, to: string): Promise<void>;

@@ -5,7 +5,7 @@
 import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { promisify } from "node:util";
+import { callbackify, promisify } from "node:util";
 import { errorMessage, nodeVersionProblem } from "@quorate/foundation";
 import {
   DiskError,
@@ -153,8 +153,14 @@ export class NodeDisk implements HostDisk {
   }
 
   async list(directory: string): Promise<readonly string[]> {
-    const names = await settle<string[]>(directory, (done) => fs.readdir(directory, done));
-    return names.filter((name) => name !== lockName && !isSystemName(name)).toSorted();
+    return listed(await settle<string[]>(directory, (done) => fs.readdir(directory, done)));
+  }
+
+  /** @internal */
+  async listAfter(directory: string, after: string): Promise<readonly string[]> {
+    return listed(
+      await settle<string[]>(directory, (done) => callbackify(namesAfter)(directory, after, done)),
+    );
   }
 
   async open(path: string, mode: OpenMode): Promise<DiskFile> {
@@ -368,4 +374,16 @@ async function isDirectory(path: string): Promise<boolean> {
     if (error instanceof DiskError && error.code === "not-found") return false;
     throw error;
   }
+}
+
+/** Reads a directory in portions. */
+async function namesAfter(directory: string, after: string): Promise<string[]> {
+  const names: string[] = [];
+  for await (const { name } of await fs.promises.opendir(directory, { bufferSize: 1024 }))
+    if (name > after) names.push(name);
+  return names;
+}
+
+function listed(names: readonly string[]): string[] {
+  return names.filter((name) => name !== lockName && !isSystemName(name)).toSorted();
 }
