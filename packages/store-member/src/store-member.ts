@@ -5,7 +5,7 @@
  * what is rejected before the log, what waits for which confirmation, and what only the leader does.
  */
 
-import { type CallAccount, OverloadError, toError } from "@quorate/foundation";
+import { type CallAccount, type ClientUsage, callEnded, OverloadError, toError } from "@quorate/foundation";
 import {
   type ApplicationHandler,
   type CallOptions,
@@ -115,6 +115,8 @@ export class StoreMember {
   private readonly compactor: AutoCompactor;
   private readonly unsubscribe: () => void;
   private readonly neighbours = new Map<Neighbour, ApplicationHandler>();
+  /** The last write of each connection that waits for this member to catch up. Later ones keep their order behind it. */
+  private readonly delayedWrites = new Map<ClientUsage, Promise<unknown>>();
   private isRaisingNoSpace = false;
   private hasFailed = false;
   private stopping: Promise<void> | null = null;
@@ -243,9 +245,23 @@ export class StoreMember {
   private propose(command: Command, options: StoreCallOptions): Promise<Outcome> {
     const { account } = options;
     if (account === undefined) return this.proposeNow(command, options);
-    if (!repeatsLists(command)) return this.writes.run(command, account, options);
+    const { client } = account;
+    const earlier =
+      account.isEssential || isEssentialCommand(command) ? undefined : this.delayedWrites.get(client);
     // The response is estimated from this member's state, and each list may repeat all that the member has yet to apply.
-    return this.confirm(options).then(() => this.writes.run(command, account, options));
+    const caughtUp = repeatsLists(command) ? this.confirm(options) : undefined;
+    if (earlier === undefined && caughtUp === undefined) return this.writes.run(command, account, options);
+    const outcome = Promise.withResolvers<Outcome>();
+    const queued: Promise<unknown> = Promise.allSettled([caughtUp, earlier])
+      .then(([confirmed]) => {
+        if (this.delayedWrites.get(client) === queued) this.delayedWrites.delete(client);
+        if (confirmed.status === "rejected") throw confirmed.reason;
+        if (account.isClosed) throw callEnded();
+        outcome.resolve(this.writes.run(command, account, options));
+      })
+      .catch(outcome.reject);
+    this.delayedWrites.set(client, queued);
+    return outcome.promise;
   }
 
   private proposeNow(command: Command, options: StoreCallOptions, meter?: ResponseMeter): Promise<Outcome> {

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { putRequest, rangeRequest, txnRequest } from "@quorate/store";
 import { testBudget } from "@quorate/testkit/fixtures/budget";
-import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { responseOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import { bytesOf } from "@quorate/testkit/text";
 
 test("a follower that is behind rejects a transaction whose lists exceed its budget, without effect", async () => {
@@ -21,4 +21,25 @@ test("a follower that is behind rejects a transaction whose lists exceed its bud
   const error = await all.cluster.rejection(follower.execute(request, { account }));
   assert.match(error.message, /for one response/);
   assert.equal(await all.run(leader.confirm()), revision);
+});
+
+test("writes keep their order behind one that waits for the member to catch up, and a canceled one has no effect", async () => {
+  const all = await StoreCluster.started();
+  await all.leader();
+  const follower = all.follower();
+  const budget = testBudget({}, all.cluster.clock);
+  const list = rangeRequest({ key: bytesOf("k"), rangeEnd: bytesOf("l") });
+  const put = putRequest({ key: bytesOf("k") });
+  const listing = txnRequest({ success: [list, put, list] });
+  const account = budget.open("client:1");
+  const canceled = assert.rejects(follower.execute(listing, { account }));
+  const others = [listing, put].map((command) =>
+    follower.execute(command, { account: budget.open("client:1") }),
+  );
+  account.close();
+  assert.deepEqual(
+    (await all.run(Promise.all(others))).map((outcome) => responseOf(outcome).revision),
+    [2, 3],
+  );
+  await canceled;
 });
