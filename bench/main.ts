@@ -16,7 +16,7 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
     ],
     coordination: [
       "join(), singleton failover and locks",
-      "[--only start|failover|cost] [--rounds N] [--ttl-seconds N]",
+      "[--only join,start,failover,locks,schedules,cost] [--against DIR] [--size N] [--rounds N] [--ttl-seconds N]",
     ],
     crashes: ["the time until crashed replicas work again, beside Redis", "[--rounds N] [--only REGEXP]"],
     deploy: ["the pause of writes in deploys of temporary replicas", "[--rounds N]"],

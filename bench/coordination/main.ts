@@ -1,6 +1,6 @@
 /**
- * Measures the start of `join()`, singleton failover, and the cost of locks and rate limits beside Redis:
- * `npm run bench -- coordination [--only start|failover|locks|schedules|cost] [--rounds N] [--ttl-seconds N]`.
+ * Measures what `join()` costs, its start, singleton failover, and locks and rate limits beside Redis:
+ * `npm run bench -- coordination`. `--against` names another built checkout for the part `join`, and `--size` multiplies its locks.
  * It needs `npm run build` first, and `/proc`. The Redis columns need `redis-server` and an npm registry.
  */
 
@@ -13,7 +13,8 @@ import { parseArgs } from "node:util";
 import { median } from "@quorate/foundation";
 import { isInstalled } from "@quorate/testkit";
 import { startTestbed } from "@quorate/testkit/fixtures/processes";
-import { UsageError } from "../command-line.ts";
+import { readNumber, readPath, UsageError } from "../command-line.ts";
+import { measureJoin } from "./join-cost.ts";
 import { type LoadResult, loads } from "./loads.ts";
 import { measureLocks } from "./locks.ts";
 import { installRedisPackages, startRedis } from "./redis.ts";
@@ -23,6 +24,8 @@ import { measureSchedules } from "./schedules.ts";
 const { values } = parseArgs({
   options: {
     only: { type: "string" },
+    against: { type: "string" },
+    size: { type: "string", default: "1" },
     rounds: { type: "string", default: "5" },
     "ttl-seconds": { type: "string", default: "3" },
   },
@@ -35,6 +38,9 @@ const warmUpLocks = 1_000;
 /** Followers apply and commit after the response, and that work belongs to the load. */
 const settleMs = 200;
 const entry = resolve(import.meta.dirname, "../../dist/index.js");
+const against = readPath(values.against);
+const entries = against === null ? [entry] : [entry, join(against, "dist/index.js")];
+const size = readNumber("--size", values.size, 1);
 
 function format(value: number): string {
   return value.toLocaleString("en", { maximumSignificantDigits: value < 100 ? 2 : 3 });
@@ -210,19 +216,26 @@ async function measureCost(scratch: string): Promise<void> {
   }
 }
 
+const only = values.only === undefined ? null : new Set(values.only.split(","));
 const parts = Object.entries({
+  join: (folder: string) => measureJoin(entries, folder, rounds, size),
   start: measureStart,
   failover: measureFailover,
   locks: () => measureLocks(entry, rounds),
   schedules: (folder: string) => measureSchedules(folder, rounds),
   cost: measureCost,
-}).filter(([name]) => name === (values.only ?? name));
-if (parts.length === 0)
-  throw new UsageError(`--only must be start, failover, locks, schedules or cost, not "${values.only}"`);
+}).filter(([name]) => only?.has(name) ?? true);
+if (parts.length < (only?.size ?? 0))
+  throw new UsageError(
+    `--only must list join, start, failover, locks, schedules or cost, not "${values.only}"`,
+  );
 if (![rounds, ttlSeconds].every((value) => Number.isInteger(value) && value >= 1 && value <= 1_000))
   throw new UsageError("--rounds and --ttl-seconds must be integers from 1 to 1000");
-if (!existsSync(entry))
-  throw new UsageError("this benchmark measures the built package; run npm run build first");
+for (const path of entries)
+  if (!existsSync(path))
+    throw new UsageError(
+      `this benchmark measures the built package, and ${path} is missing; run npm run build first`,
+    );
 const scratch = mkdtempSync(join(tmpdir(), "quorate-coordination-"));
 try {
   for (const [, measure] of parts) await measure(scratch);

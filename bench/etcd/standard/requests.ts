@@ -1,6 +1,6 @@
 /**
  * The loads of etcd's `benchmark` tool, sent to the leader, and an idle cluster. Cold rows measure a new cluster's first
- * calls, and warm rows later ones.
+ * calls, and steady rows a warm one with a fixed set of keys.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -21,7 +21,7 @@ type Requests = {
   readonly call: Call | null;
 };
 
-const keySpace = 1_000_000;
+const keySpace = 10_000;
 const listedKeys = 500;
 const idleMs = 5000;
 /** etcd's generator reports no p99 for fewer calls. */
@@ -62,6 +62,15 @@ function send(
   });
 }
 
+/** Discards the history, so that neither system's cost depends on how much it has written before. */
+async function compact({ cluster }: Trial): Promise<void> {
+  await using client = await connect({
+    endpoints: [(await findLeader(cluster)).leader],
+    requestTimeoutMs: 120_000,
+  });
+  await client.compact((await client.put("compacted", "")).revision, { physical: true });
+}
+
 async function measureIdle(trial: Trial, row: Row, waitMs = 3000, durationMs = idleMs): Promise<void> {
   // Both systems finish their start-up, or the last load, in the background.
   await sleep(waitMs);
@@ -78,7 +87,7 @@ const smallPuts = {
 };
 
 const coldPut: Row = { name: "put, 1 client, cold", unit: "µs" };
-const warmPut: Row = { name: "put, 1 client, warm", unit: "µs" };
+const warmPut: Row = { name: "put, 1 client, steady", unit: "µs" };
 const warmIdle: Row = { name: "idle, right after 18,000 puts", unit: "%" };
 const warmMemory: Row = { name: "memory after 18,000 puts", unit: "MiB" };
 
@@ -93,6 +102,7 @@ const singleClient: Scenario = {
     await trial.measure(coldPut, calls, () => send(leader, single, calls));
     if (!trial.wants(warmPut, warmMemory, warmIdle)) return;
     await send(leader, { ...single, clients: 3 }, trial.sized(14_000));
+    await compact(trial);
     await trial.measure(warmPut, calls, () => send(leader, single, calls));
     trial.recordMemory(warmMemory);
     if (trial.wants(warmIdle)) await measureIdle(trial, warmIdle);
@@ -124,11 +134,12 @@ const manyPuts: Concurrent = {
   name: "put, 1,000 clients",
   connections: 20,
   clients: 1000,
-  calls: 300_000,
+  calls: 60_000,
   ...smallPuts,
 };
 
-const laterLoads: readonly Concurrent[] = [
+const concurrentLoads: readonly Concurrent[] = [
+  manyPuts,
   {
     ...{ name: "put of 4 KiB, 200 clients", connections: 20, clients: 200, calls: 20_000 },
     args: `put --key-size 64 --val-size 4096 --key-space-size ${keySpace}`,
@@ -137,11 +148,11 @@ const laterLoads: readonly Concurrent[] = [
   {
     ...{ name: "transaction of 100 puts", connections: 10, clients: 10, calls: 1000 },
     args: `txn-put --txn-ops 100 --key-size 32 --val-size 256 --key-space-size ${keySpace}`,
-    call: bulk(Infinity),
+    call: bulk(null),
   },
   {
     ...{ name: "compare-and-swap", connections: 20, clients: 200, calls: 10_000 },
-    args: "stm --keys 100000 --keys-per-txn 2 --txn-wr-percent 50 --isolation s --val-size 256",
+    args: `stm --keys ${keySpace} --keys-per-txn 2 --txn-wr-percent 50 --isolation s --val-size 256`,
     call: null,
   },
   {
@@ -165,34 +176,32 @@ async function writeListedKeys({ cluster }: Trial, count: number): Promise<void>
   await Promise.all(Array.from({ length: 50 }, write));
 }
 
-/** Measures a share of the load's calls. The size multiplies the keys of a list, and otherwise the calls. */
+/** A share of the load's calls. The size multiplies the keys of a list, and otherwise the calls. */
+function callsOf(trial: Trial, load: Concurrent, share: number): number {
+  return Math.max(callsMin, load.reads === "list" ? load.calls * share : trial.sized(load.calls * share));
+}
+
 async function measure(trial: Trial, row: Row, load: Concurrent, share: number): Promise<void> {
   const { leader } = await findLeader(trial.cluster);
-  const calls = Math.max(
-    callsMin,
-    load.reads === "list" ? load.calls * share : trial.sized(load.calls * share),
-  );
+  const calls = callsOf(trial, load, share);
   await trial.measure(row, calls, () => send(leader, load, calls));
 }
 
 const rowOf = ({ name }: Concurrent, state: string): Row => ({ name: `${name}, ${state}`, unit: "µs" });
-const [coldPuts, warmPuts] = [rowOf(manyPuts, "cold"), rowOf(manyPuts, "warm")];
-const warmLoads = new Map(laterLoads.map((load) => [rowOf(load, "warm"), load]));
+const steadyLoads = new Map(concurrentLoads.map((load) => [rowOf(load, "steady"), load]));
 
-/**
- * The loads in order on one cluster, which the first one fills and warms up. Quorate gets cheaper as V8 optimizes its code, and etcd
- * more expensive as its database grows, so these rows and the cold ones are the two ends of a range.
- */
-const filledCluster: Scenario = {
-  rows: [coldPuts, warmPuts, ...warmLoads.keys()],
+/** The loads in order on one cluster. Each runs twice, and the first run writes its keys and warms its code up. */
+const steadyCluster: Scenario = {
+  rows: [...steadyLoads.keys()],
   prepare: () => prepare(manyPuts),
   async run(trial) {
-    await measure(trial, coldPuts, manyPuts, 0.1);
-    if (!trial.wants(warmPuts, ...warmLoads.keys())) return;
-    await measure(trial, warmPuts, manyPuts, 0.9);
     await writeListedKeys(trial, trial.sized(listedKeys));
-    for (const [row, load] of warmLoads)
-      if (trial.wants(row) && prepare(load) === false) await measure(trial, row, load, 1);
+    for (const [row, load] of steadyLoads) {
+      if (!trial.wants(row) || prepare(load) !== false) continue;
+      await send((await findLeader(trial.cluster)).leader, load, callsOf(trial, load, 1));
+      await compact(trial);
+      await measure(trial, row, load, 1);
+    }
   },
 };
 
@@ -215,6 +224,6 @@ function newCluster(load: Concurrent): Scenario {
 export const requests: readonly Scenario[] = [
   singleClient,
   idle,
-  filledCluster,
-  ...laterLoads.map(newCluster),
+  steadyCluster,
+  ...concurrentLoads.map(newCluster),
 ];
