@@ -1,6 +1,6 @@
 /**
  * A bucket behind Amazon's S3 API. Requests are signed (Signature Version 4), and cover a body through `Content-MD5`, because some servers,
- * such as SeaweedFS, do not check a signed SHA-256. A conditional write is never repeated here
+ * such as SeaweedFS, check neither a signed SHA-256 nor the cheaper `x-amz-checksum-crc32`. A conditional write is never repeated here
  * after an unknown outcome, because the repetition would fail against the first attempt.
  */
 
