@@ -240,8 +240,8 @@ async function report(
     string,
     { readonly namespace: string; readonly id: string; readonly fence: number }
   >();
-  const failed = new AbortController();
-  const signal = AbortSignal.any([cancelled, failed.signal]);
+  const ended = new AbortController();
+  const signal = AbortSignal.any([cancelled, ended.signal]);
   // One client's instances may belong to many members, and a slow member must not delay the other reports.
   const underWay = new Set<Promise<void>>();
   let isFull = false;
@@ -250,8 +250,10 @@ async function report(
     const [verdict = "unknown-instance"] = await api.report([beat], caller);
     const key = keyOf({ namespace, id });
     const fence = beat.fence ?? api.directory.instance(key)?.fence ?? 0;
-    if (verdict === "taken") spokenFor.set(key, { namespace, id, fence });
-    else if (beat.fence === null || spokenFor.get(key)?.fence === fence) spokenFor.delete(key);
+    if (verdict === "taken") {
+      spokenFor.set(key, { namespace, id, fence });
+      api.node.noteStream(namespace, id, ended.signal);
+    } else if (beat.fence === null || spokenFor.get(key)?.fence === fence) spokenFor.delete(key);
     if (!sink.write({ namespace, id, verdict, fence: beat.fence ?? 0 })) isFull = true;
   };
   let isEnded = false;
@@ -276,7 +278,7 @@ async function report(
         output: output === "" ? null : output,
       };
       const answering = answer(beat)
-        .catch((error: unknown) => failed.abort(error))
+        .catch((error: unknown) => ended.abort(error))
         .finally(() => underWay.delete(answering));
       underWay.add(answering);
       if (underWay.size >= reportsUnderWayMax) await Promise.race(underWay);
@@ -286,9 +288,10 @@ async function report(
       }
     }
     await Promise.all(underWay);
-    if (failed.signal.aborted) throw failed.signal.reason;
+    if (ended.signal.aborted) throw ended.signal.reason;
     isEnded = !cancelled.aborted;
   } finally {
+    ended.abort();
     // The death of a process says nothing about its successor.
     for (const [key, { namespace, id, fence }] of isEnded ? [] : spokenFor)
       if (api.directory.instance(key)?.fence === fence) api.node.doubt(namespace, id);

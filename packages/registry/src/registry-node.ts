@@ -372,6 +372,11 @@ export class RegistryNode {
     }
   }
 
+  /** An instance has just reported on a stream, which is open until `ended` is aborted. @internal */
+  noteStream(namespace: string, id: string, ended: AbortSignal): void {
+    this.recentReports.noteStream(keyOf({ namespace, id }), ended);
+  }
+
   /** The connection of an instance's client broke: the instance is probed now. */
   doubt(namespace: string, id: string): void {
     const key = keyOf({ namespace, id });

@@ -426,6 +426,28 @@ describe("an instance with a TTL check", () => {
     for (const id of [1, 2, 3]) assert.equal(cluster.seen(id), "");
   });
 
+  for (const [state, expected] of [
+    ["open", "a"],
+    ["closed", ""],
+  ]) {
+    test(`${expected ? "keeps its TTL" : "is removed at once"} when its former stream breaks, if its stream to another member is ${state}`, async () => {
+      const cluster = new RegistryCluster(3);
+      await cluster.clock.advance(1000);
+      cluster.node(1).register(reporting("a", 6000));
+      await cluster.clock.advance(100);
+      const stream = new AbortController();
+      await cluster.clock.run(cluster.node(2).report([beat("a")]));
+      cluster.node(2).noteStream("default", "a", stream.signal);
+      if (state === "closed") stream.abort();
+      cluster.looks = () => dead;
+      cluster.node(1).doubt("default", "a");
+      await cluster.clock.advance(4000);
+      for (const id of [1, 2, 3]) assert.equal(cluster.seen(id), expected);
+      await cluster.clock.advance(15_000);
+      for (const id of [1, 2, 3]) assert.equal(cluster.seen(id), "");
+    });
+  }
+
   test("is removed even if its port is still open at the moment its client disconnects", async () => {
     const cluster = new RegistryCluster(1);
     await cluster.clock.advance(1000);

@@ -325,8 +325,8 @@ export class HealthChecker {
       2,
     );
     if (sign.beat !== null) this.beat(sign.beat);
-    // The other member may have probed the instance, and be right.
-    if (record.kind === "removal") void this.doubt(key);
+    // The other member may have seen the process die, so the instance is probed, unless its stream here shows otherwise.
+    if (record.kind === "removal" && !this.deps.recentReports.hasOpenStream(key)) void this.doubt(key);
     return true;
   }
 

@@ -16,6 +16,8 @@ const freshMs = 30_000;
 export class RecentReports {
   private readonly awake: AwakeTime;
   private readonly recentReports = new Map<string, RecentReport>();
+  /** The end of the stream on which each instance has last reported. */
+  private readonly streamEnds = new Map<string, AbortSignal>();
 
   constructor(awake: AwakeTime) {
     this.awake = awake;
@@ -32,14 +34,25 @@ export class RecentReports {
     return sign?.fence === fence && this.awake.now - sign.atMs < Math.min(ms, freshMs) ? sign : null;
   }
 
+  /** Records that an instance reports on a stream, which is open until `ended` is aborted. */
+  noteStream(key: string, ended: AbortSignal): void {
+    if (this.recentReports.has(key)) this.streamEnds.set(key, ended);
+  }
+
+  /** Whether the instance has an open stream here. The death of its process would break that stream. */
+  hasOpenStream(key: string): boolean {
+    return this.streamEnds.get(key)?.aborted === false;
+  }
+
   /** This member has itself found that the instance is gone. */
   forget(key: string): void {
     this.recentReports.delete(key);
+    this.streamEnds.delete(key);
   }
 
   /** Drops reports that are no longer fresh. */
   sweep(): void {
     for (const [key, { atMs }] of this.recentReports)
-      if (this.awake.now - atMs >= freshMs) this.recentReports.delete(key);
+      if (this.awake.now - atMs >= freshMs) this.forget(key);
   }
 }
