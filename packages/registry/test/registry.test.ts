@@ -756,3 +756,22 @@ describe("failures and limits", () => {
     );
   });
 });
+
+test("a third member relays the changes that miss a peer whose link was up only for a moment", async () => {
+  for (let upMs = 1; upMs <= 24; upMs++) {
+    const cluster = new RegistryCluster(3, { timing: { gatherMs: 1, compareMs: 60_000 } });
+    await cluster.clock.advance(1000);
+    cluster.cutOneWay(1, 2);
+    cluster.node(1).register(bare("first"));
+    // Member 1 gives up on member 2 after a second, and compares with it at the next tick.
+    await cluster.clock.advance(1095);
+    cluster.heal();
+    for (let at = 0; at < upMs; at++) {
+      cluster.node(1).register(bare(`at-${at}`));
+      await cluster.clock.advance(1);
+    }
+    cluster.cutOneWay(1, 2);
+    await cluster.clock.advance(2500);
+    assert.deepEqual([upMs, cluster.seen(2)], [upMs, cluster.seen(1)]);
+  }
+});

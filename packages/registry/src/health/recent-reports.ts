@@ -52,7 +52,6 @@ export class RecentReports {
 
   /** Drops reports that are no longer fresh. */
   sweep(): void {
-    for (const [key, { atMs }] of this.recentReports)
-      if (this.awake.now - atMs >= freshMs) this.forget(key);
+    for (const [key, { atMs }] of this.recentReports) if (this.awake.now - atMs >= freshMs) this.forget(key);
   }
 }

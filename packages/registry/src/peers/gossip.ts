@@ -151,9 +151,10 @@ export class Gossip {
     const first = this.encodePush(firstKeys, false);
     const replicateTo = async (peer: NodeId): Promise<void> => {
       const outbox = this.outboxOf(peer);
-      const wasBehind = outbox.isBehind;
+      let wasBehind = true;
       try {
         for (let at = 0; at < keys.length; ) {
+          wasBehind &&= outbox.isBehind;
           const some = at === 0 ? firstKeys : this.batchOf(keys, at);
           await this.push(peer, outbox, some, at === 0 ? first : this.encodePush(some, false));
           at += some.length;
@@ -252,10 +253,13 @@ export class Gossip {
     if (outbox.isSending || this.isStopped) return true;
     if (outbox.keys.size > keysMax) outbox.isBehind = true;
     outbox.isSending = true;
-    const wasBehind = outbox.isBehind;
+    let wasBehind = true;
     let hasAnswered = true;
     try {
-      while (outbox.keys.size > 0 && outbox.isKept && !this.isStopped) await this.sendSome(peer, outbox);
+      while (outbox.keys.size > 0 && outbox.isKept && !this.isStopped) {
+        wasBehind &&= outbox.isBehind;
+        await this.sendSome(peer, outbox);
+      }
     } catch (error) {
       hasAnswered = false;
       this.giveUp(peer, outbox, error, wasBehind);
@@ -272,10 +276,10 @@ export class Gossip {
 
   /**
    * A peer does not respond; other members may still reach it. `wasBehind`: it was known to be behind when its keys were sent, so the
-   * others have been asked to relay them.
+   * others have been asked to relay them, unless a comparison has succeeded since.
    */
-  private giveUp(peer: NodeId, outbox: Outbox, error: unknown, wasBehind = outbox.isBehind): void {
-    if (!wasBehind) {
+  private giveUp(peer: NodeId, outbox: Outbox, error: unknown, wasBehind = true): void {
+    if (!wasBehind || !outbox.isBehind) {
       for (const other of this.outboxes.values()) {
         if (other === outbox || !other.isKept) continue;
         for (const key of outbox.keys) other.keys.add(key);
