@@ -10,6 +10,7 @@ import { asStorageError, StorageError, type StorageErrorCode } from "./storage-e
 export class Fuse {
   private blown: StorageError | null = null;
   private readonly emit: (event: StorageEvent) => void;
+  private readonly running = new Set<Promise<unknown>>();
 
   constructor(emit: (event: StorageEvent) => void) {
     this.emit = emit;
@@ -35,11 +36,21 @@ export class Fuse {
   /** Runs something; its disk errors become typed, and those with one of the fatal codes blow the fuse. */
   async guard<T>(work: () => Promise<T>, fatal: readonly StorageErrorCode[]): Promise<T> {
     this.check();
+    let running: Promise<T> | undefined;
     try {
-      return await work();
+      running = work();
+      this.running.add(running);
+      return await running;
     } catch (error) {
       throw this.note(error, fatal);
+    } finally {
+      if (running !== undefined) this.running.delete(running);
     }
+  }
+
+  /** Resolves when the guarded work that is running now has ended. Never rejects. */
+  async settled(): Promise<void> {
+    await Promise.allSettled(this.running);
   }
 
   /** Returns the typed form of an error, and blows if it has one of the fatal codes. */

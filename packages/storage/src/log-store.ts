@@ -311,7 +311,7 @@ export class LogStore {
   }
 
   /**
-   * Waits for writes in flight, writes the durable mark, and releases all resources. Later calls fail with `closed`.
+   * Waits for disk operations in flight, writes the durable mark, and releases all resources. Later calls fail with `closed`.
    */
   close(): Promise<void> {
     this.closing ??= typed(() => this.shutDown());
@@ -325,7 +325,14 @@ export class LogStore {
       fuse.blow(new StorageError("closed", { file: directory, what: "the log was closed", remedy }));
       return states.close();
     };
-    const steps = [() => writer.drain(), end, () => segments.close(), () => lock.release()];
+    // A snapshot or a compaction in progress would otherwise rename or remove the files of the directory's next owner.
+    const steps = [
+      () => writer.drain(),
+      end,
+      () => fuse.settled(),
+      () => segments.close(),
+      () => lock.release(),
+    ];
     const errors: unknown[] = [];
     for (const step of steps) await step().catch((error: unknown) => errors.push(error));
     if (errors.length > 0) throw errors[0];

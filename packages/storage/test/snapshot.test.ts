@@ -40,6 +40,28 @@ function latestOf(store: LogStore): Snapshot {
 }
 
 describe("writing a snapshot", () => {
+  test("close() waits for a snapshot or a compaction in progress, so that neither touches the next owner's files", async () => {
+    for (let number = 1; ; number++) {
+      const disk = new MemoryDisk();
+      const store = await withLog(disk, 10);
+      const work = async () => {
+        await takeSnapshot(store, 10, 1);
+        await store.compact(10);
+      };
+      if (!(await stopAt(disk, number, work))) return assert.ok(number > 5);
+      let isClosed = false;
+      const closed = store.close().then(() => (isClosed = true));
+      await settle();
+      assert.equal(isClosed, false, `operation ${number} is still in progress`);
+      disk.resume();
+      await closed;
+      const late = [];
+      disk.onOperation = ({ kind, path }) => (late.push(`${kind} ${path}`), null);
+      await settle();
+      assert.deepEqual(late, []);
+    }
+  });
+
   test("content can be read back from any offset, for any chunk sizes", async () => {
     const disk = new MemoryDisk();
     const store = await withLog(disk, 10);
