@@ -162,7 +162,7 @@ export class OperationExecutor {
 
   /** Deletes; if there is much to delete, in portions. */
   *deleteRangeInSteps(request: DeleteRangeRequest, pace: Pace): Steps<Result<DeleteRangeResponse>> {
-    const first = this.keys.reader.slots(keyRange(request.key, request.rangeEnd));
+    const first = this.firstSlots(request);
     if (pace.isLong(first.next === null ? first.cost : Number.POSITIVE_INFINITY)) yield;
     return whole(yield* this.deleteKeys(request, pace, first), pace);
   }
@@ -220,6 +220,11 @@ export class OperationExecutor {
     return target;
   }
 
+  private firstSlots({ key, rangeEnd }: DeleteRangeRequest): SlotRun {
+    const { reader } = this.keys;
+    return rangeEnd.length === 0 ? reader.slot(key) : reader.slots(keyRange(key, rangeEnd));
+  }
+
   private *deleteKeys(request: DeleteRangeRequest, pace: Pace, first?: SlotRun): Steps<DeleteRangeResponse> {
     this.counts.deletes++;
     const { low, high } = keyRange(request.key, request.rangeEnd);
@@ -227,7 +232,7 @@ export class OperationExecutor {
     const prevKvs: KeyValue[] = [];
     const kept = request.prevKv ? prevKvs : undefined;
     const { keys } = this.written;
-    const run = first ?? find(low);
+    const run = first ?? this.firstSlots(request);
     const isMany = !request.prevKv && keys.reader.index.fillsBlock(run.slots.length);
     const deleted = yield* isMany
       ? keys.deleteMany({ low, high }, pace)

@@ -75,6 +75,14 @@ export class VersionReader {
     return this.log.keyValue(this.log.read(sequence), key);
   }
 
+  /** {@link slots} of one key, which needs no cursor. */
+  slot(key: Uint8Array): SlotRun {
+    const entry = this.index.get(key);
+    if (!isLive(entry)) return { slots: [], cost: 0, next: null };
+    const cost = 1 + costOfBytes(key.length + entry.valueBytes);
+    return { slots: [{ key: new Uint8Array(key), entry }], cost, next: null };
+  }
+
   /** The first live keys of a range, for a caller that is about to delete them. */
   slots(range: KeyRange): SlotRun {
     const slots: LiveSlot[] = [];
