@@ -68,6 +68,29 @@ for (const expect of [1, 3])
     }),
   );
 
+for (const expect of [1, 2])
+  test(`a visitor gets no vote from ${expect} replicas with disks that restart`, () =>
+    simulate(async (deployment) => {
+      deployment.expect = expect;
+      deployment.isTemporary = false;
+      await deployment.start(expect);
+      await deployment.settle();
+      const replicas = [...deployment.pods];
+      deployment.isTemporary = true;
+      const [visitor] = await visit(deployment, 1);
+      await deployment.round.sleep(2000);
+      const endOutage = deployment.beginOutage();
+      for (const pod of replicas) pod.isClosing = true;
+      assert.deepEqual(
+        await Promise.all(replicas.map((pod) => pod.close())),
+        replicas.map(() => null),
+      );
+      deployment.kill(visitor);
+      await deployment.untilReady(replicas.map((pod) => deployment.restart(pod, true)));
+      endOutage();
+      await deployment.verify();
+    }));
+
 test("replicas that are listed late become voters, although visitors have all places", long, () =>
   simulate(async (deployment) => {
     await deployment.start(3);

@@ -32,6 +32,8 @@ import {
   decide,
   evictee,
   expectedVoters,
+  listingOf,
+  membersListedBy,
   wantsTemporaryMember,
 } from "./decide.ts";
 import { FailureHistory } from "./failure-history.ts";
@@ -186,13 +188,10 @@ export class Autopilot {
     const names = replica.roster.get(id)?.placement?.names;
     if (names === listedBy) return undefined;
     // A seed that has moved may be in the member list twice.
-    const { length } = this.listedBy(names).filter((one) => !this.silentSinceMs.has(one.id));
+    const { length } = membersListedBy(replica.roster, names).filter(
+      (one) => !this.silentSinceMs.has(one.id),
+    );
     return length >= voters && length > this.deps.names.length ? names : undefined;
-  }
-
-  private listedBy(names: string | undefined): readonly MemberInfo[] {
-    const { roster } = this.deps.engine.replica;
-    return roster.list().filter(({ placement }) => placement?.isListed === true && placement.names === names);
   }
 
   /** Earlier releases show an operator's choice only in the history. */
@@ -291,9 +290,8 @@ export class Autopilot {
         departedMs: durationOf(this.departedSinceMs, id, isDeparted),
       };
     });
-    const { voters: wantedVoters = 0, hasClients = false, listedBy } = roster.autopilot ?? {};
-    const hosts = this.deps.names.length >= wantedVoters ? "hosts" : undefined;
-    const listing = this.listedBy(listedBy).length > 0 ? "replicas" : hosts;
+    const { voters: wantedVoters = 0, hasClients = false } = roster.autopilot ?? {};
+    const listing = listingOf(roster, this.deps.names.length);
     return { leader: self, wantedVoters, hasClients, listing, members, timing };
   }
 

@@ -4,7 +4,7 @@
 
 import { majoritySize, type NodeId } from "@quorate/raft";
 import type { AutopilotTiming } from "../forming/settings.ts";
-import type { Placement } from "../replica/roster.ts";
+import type { MemberInfo, Placement, Roster } from "../replica/roster.ts";
 
 /** One member as the leader sees it. */
 export type Observed = {
@@ -24,6 +24,8 @@ export type Observed = {
   /** For how long its departure has been on record; null if there is none. A member that departs does not count as healthy. */
   readonly departedMs: number | null;
 };
+
+type Placed = { readonly placement?: Placement | null | undefined };
 
 export type ClusterView = {
   readonly leader: NodeId;
@@ -97,12 +99,44 @@ function visitorsOf({ members, listing }: ClusterView): readonly Observed[] {
   const stays = ({ placement, silentMs, departedMs }: Observed): boolean =>
     placement?.isListed === true && silentMs === null && departedMs === null;
   if (listing === undefined || !members.some(stays)) return [];
-  return members.filter(
-    (one) =>
-      one.placement?.names !== undefined &&
-      one.placement.isListed !== true &&
-      (listing === "replicas" || (zoneOf(one) === "" && priorityOf(one) === 0)),
+  return members.filter((one) => isUnlisted(one, listing));
+}
+
+function isUnlisted(member: Placed, listing: ClusterView["listing"]): boolean {
+  return (
+    listing !== undefined &&
+    member.placement?.names !== undefined &&
+    member.placement.isListed !== true &&
+    (listing === "replicas" || (zoneOf(member) === "" && priorityOf(member) === 0))
   );
+}
+
+/**
+ * Whether a voter keeps its vote from a standby. One or two voters need every vote, so a listed replica that will return with its disk gives
+ * none to a temporary script, which may end first.
+ */
+export function withholdsVote(
+  voter: Placed,
+  standby: Placed,
+  voters: number,
+  listing: ClusterView["listing"],
+): boolean {
+  const returns = voter.placement?.departure === "restart" && voter.placement.isListed === true;
+  return (
+    voters <= 2 && returns && !isTemporary(voter) && isTemporary(standby) && isUnlisted(standby, listing)
+  );
+}
+
+/** What the names to join stand for; see {@link ClusterView.listing}. `names` is their number. */
+export function listingOf(roster: Roster, names: number): ClusterView["listing"] {
+  const { voters = 0, listedBy } = roster.autopilot ?? {};
+  if (membersListedBy(roster, listedBy).length > 0) return "replicas";
+  return names >= voters ? "hosts" : undefined;
+}
+
+/** The members that the names to join with this hash have listed. */
+export function membersListedBy(roster: Roster, names: string | undefined): readonly MemberInfo[] {
+  return roster.list().filter(({ placement }) => placement?.isListed === true && placement.names === names);
 }
 
 /** The standby that makes way for a new member when the member list is full: the one that has been gone the longest. */
@@ -403,8 +437,10 @@ class Rules {
   }
 
   private swapAtOnce(voter: Observed, cause: string): ReturnType<Rules["swap"]> {
-    const stable = this.stable.filter((one) => !this.isVisitor(one));
-    return this.swap(voter, stable, cause) ?? this.swap(voter, this.ready, cause);
+    const { voters, view } = this;
+    const ready = this.ready.filter((one) => !withholdsVote(voter, one, voters.length, view.listing));
+    const stable = ready.filter((one) => this.isStable(one) && !this.isVisitor(one));
+    return this.swap(voter, stable, cause) ?? this.swap(voter, ready, cause);
   }
 
   /** Promotion and demotion are one joint change, so the quorum never grows in between. */
@@ -464,15 +500,15 @@ function countInZone(member: Observed, members: readonly Observed[]): number {
   return members.filter((other) => zoneOf(other) === zoneOf(member)).length;
 }
 
-function zoneOf({ placement }: Observed): string {
+function zoneOf({ placement }: Placed): string {
   return placement?.zone ?? "";
 }
 
-function priorityOf({ placement }: Observed): number {
+function priorityOf({ placement }: Placed): number {
   return placement?.leaderPriority ?? 0;
 }
 
-function isTemporary({ placement }: Observed): boolean {
+function isTemporary({ placement }: Placed): boolean {
   return placement?.isTemporary === true;
 }
 

@@ -8,7 +8,7 @@ import type { ManagementDeps } from "../cluster/peer-server.ts";
 import { pause, waitFor } from "../cluster/waiting.ts";
 import { definiteError, MemberError } from "../member-error.ts";
 import type { Candidate, Departure, MemberInfo } from "../replica/roster.ts";
-import { listingLagMs } from "./decide.ts";
+import { listingLagMs, listingOf, withholdsVote } from "./decide.ts";
 
 /** How long a handover may take from its beginning. */
 const timeoutsMs: Readonly<Record<Departure, number>> = { restart: 5000, permanent: 10_000 };
@@ -26,6 +26,8 @@ const exitTiming = { limitMs: 4000, newcomerMs: 1500, togetherMs: 200 };
 export class Handover {
   private readonly deps: ManagementDeps;
   private readonly self: Candidate;
+  /** This member's names to join. */
+  private readonly names: readonly string[];
   private departure: Departure | null = null;
   private beganAtMs = 0;
   /** Null unless the process is exiting. */
@@ -41,9 +43,10 @@ export class Handover {
   /** Whether the cluster ends with this member. */
   private isLast = false;
 
-  constructor(deps: ManagementDeps, self: Candidate) {
+  constructor(deps: ManagementDeps, self: Candidate, names: readonly string[]) {
     this.deps = deps;
     this.self = self;
+    this.names = names;
   }
 
   get hasBegun(): boolean {
@@ -261,9 +264,14 @@ export class Handover {
     const { node, replica } = this.deps.engine;
     const { voters, learners } = node.config;
     const { voters: wanted = 0, isPaused = true } = replica.roster.autopilot ?? {};
+    const own = replica.roster.get(this.self.id) ?? {};
+    const listing = listingOf(replica.roster, this.names.length);
     const takers = this.others.filter(
-      ({ id, placement }) =>
-        placement !== undefined && placement.departure === undefined && this.isRunning(id),
+      (other) =>
+        other.placement !== undefined &&
+        other.placement.departure === undefined &&
+        this.isRunning(other.id) &&
+        !withholdsVote(own, other, voters.length, listing),
     );
     return !isPaused && takers.some(({ id }) => voters.length > wanted || learners.includes(id));
   }

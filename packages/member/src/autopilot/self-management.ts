@@ -66,7 +66,7 @@ export class SelfManagement implements Management {
       life.resumedAtMs = () => leftover.resumedAtMs;
       life.beforeServing = () => leftover.beforeServing(deps.engine, life.tokens);
     }
-    this.handover = new Handover(deps, self);
+    this.handover = new Handover(deps, self, forming.names);
     const isStopping = (): boolean => this.isStopping;
     this.parts = {
       autopilot: new Autopilot({
