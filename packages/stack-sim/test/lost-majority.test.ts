@@ -296,6 +296,19 @@ scenario(
   { isTemporary: false },
 );
 
+scenario(
+  "voters with disks pass their votes at an exit to standbys with disks",
+  async (deployment, [first, second, third]) => {
+    await deployment.start(2);
+    await deployment.round.sleep(3000);
+    await Promise.all([first, second].map((pod) => deployment.exit(pod)));
+    for (const pod of [first, second]) deployment.kill(pod);
+    await deployment.round.sleep(3000);
+    await third.client.put("after", "", { timeoutMs: 2000 });
+  },
+  { isTemporary: false },
+);
+
 scenario("a full restart does not wait for a replica that a deploy has replaced", async (deployment, [a]) => {
   await deployment.start(1);
   await deployment.exit(a);

@@ -64,9 +64,12 @@ export class Handover {
   /** Like {@link begin}, for a process that exits and may be restarted. It also shortens a handover that has begun. */
   exit(): void {
     this.exitAtMs ??= this.deps.engine.clock.now();
-    // A member with a disk keeps its vote, because the standby that would take it may not return.
-    if (this.departure !== null || this.self.placement.isTemporary !== true) return;
-    this.mayResume = true;
+    if (this.departure !== null) return;
+    this.mayResume = this.self.placement.isTemporary === true;
+    // A member with a disk keeps its vote if a temporary standby could take it, because that one may not return.
+    const hasStandbys = this.deps.engine.node.config.learners.length > 0;
+    const haveAllDisks = this.others.every(({ placement }) => placement?.isTemporary !== true);
+    if (!this.mayResume && !(hasStandbys && haveAllDisks)) return;
     this.departure = "restart";
     this.beganAtMs = this.exitAtMs;
     this.announce();
