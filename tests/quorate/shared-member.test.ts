@@ -3,7 +3,7 @@
  */
 
 import assert from "node:assert/strict";
-import { readdirSync, statSync, writeFileSync } from "node:fs";
+import { readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join as joinPath, resolve } from "node:path";
 import { suite, test } from "node:test";
 import { pathToFileURL } from "node:url";
@@ -66,6 +66,22 @@ suite("one data directory", { timeout: 180_000 }, () => {
       code: "data-locked",
       message: /in use by the member a, and this one is b\. .* needs its own dataDir/,
     });
+  });
+
+  test("ends its member when it was removed and another process has made a new one", async (context) => {
+    const dataDir = joinPath(scratch(context), "data");
+    const failed = Promise.withResolvers();
+    await using former = await join({ dataDir, onError: failed.resolve });
+    const lock = await former.lock("lock");
+    rmSync(dataDir, { recursive: true });
+    await using owner = await join({ dataDir });
+    const error = await failed.promise;
+    assert.deepEqual([error.code, lock.isHeld()], ["data-missing", false]);
+    assert.match(error.message, /was removed while this process was using it/);
+    await former.close();
+    await owner.put("key", "new");
+    await using guest = await join({ dataDir });
+    assert.equal((await guest.get("key"))?.text(), "new");
   });
 
   test("reports an owner that is paused, and recovers when it resumes", async (context) => {

@@ -2,6 +2,7 @@
  * The part of `join`'s thread that only the owner of the data directory loads: the replica on a real server, and its log.
  */
 
+import type { Socket } from "node:net";
 import {
   completeSettings,
   EventLog,
@@ -197,7 +198,9 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
     const discovery = openOutsiderDiscovery(completeSettings(settings));
     return discovery.openTunnel(address).finally(() => discovery.close());
   });
-  const error = await directory.listen((socket) => replica.links.accept(socket, "guest"));
+  const onGuest = (socket: Socket): void => replica.links.accept(socket, "guest");
+  const error = await directory.listen(onGuest);
+  directory.watch(() => endAsReplaced(context), onGuest);
   if (error !== null && (!isTemporary || resumable !== null))
     write("configuration-note", `other processes cannot share this member: ${error.message}`);
   context.samples.send = (sample) => replica.noteSample(sample);
@@ -215,6 +218,14 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
   run.hasVote = replica.mayHaveVote;
   run.isStranded ||= message !== null;
   if (message !== null) outbox.send({ kind: "kept-vote", message });
+}
+
+/** Ends the thread at once. An orderly stop would serve beside the new owner, and write into its directory. */
+function endAsReplaced({ settings, outbox }: OwnerContext): never {
+  const message = `${settings.dataDir} was removed while this process was using it, and another process has started a new store there; restart this process, and keep the directory out of deploys and clean-ups`;
+  outbox.send({ kind: "failed", reason: "data-missing", message });
+  outbox.flush();
+  process.exit();
 }
 
 function isDown({ state }: ReplicaStatus): boolean {

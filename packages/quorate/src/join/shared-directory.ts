@@ -8,11 +8,14 @@ import { createHash, randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
 import { dirname, join } from "node:path";
-import { DataPaths, DiskError, type DiskLock, NodeDisk } from "@quorate/storage";
+import { alignedDelayMs, systemClock } from "@quorate/foundation/system-clock";
+import { DataPaths, DiskError, type DiskLock, lockName, NodeDisk } from "@quorate/storage";
 import { closedPrefix } from "./resumable-directory.ts";
 
 /** A socket's path is limited to about this length on every system. */
 const socketPathBytesMax = 100;
+/** A new owner takes longer than this to start. */
+const checkEveryMs = 200;
 
 export class SharedDirectory {
   readonly dataDir: string;
@@ -21,6 +24,7 @@ export class SharedDirectory {
   private socketPath: string | null = null;
   private descriptor: number | null = null;
   private closeSocket = (): void => undefined;
+  private cancelCheck = (): void => undefined;
 
   constructor(dataDir: string) {
     this.dataDir = dataDir;
@@ -52,6 +56,7 @@ export class SharedDirectory {
 
   /** Resolves to the error if the file system has no sockets. */
   async listen(onGuest: (socket: Socket) => void): Promise<Error | null> {
+    this.closeSocket();
     const server = createServer(onGuest);
     this.closeSocket = () => void server.close();
     return new Promise<Error | null>((resolve) => {
@@ -59,6 +64,26 @@ export class SharedDirectory {
       // Otherwise the primary process of `node:cluster` would own the socket.
       server.on("error", resolve).listen({ path: this.path(), exclusive: true }, () => resolve(null));
     }).catch((error: unknown) => error as Error);
+  }
+
+  /**
+   * Calls `onReplaced` if the directory was removed and another process has locked a new one at its path. A former owner removes its
+   * successor's socket when it ends, so a missing socket is opened again.
+   */
+  watch(onReplaced: () => void, onGuest: (socket: Socket) => void): void {
+    // The lock file stays open, so no new file can have its inode.
+    const own = inodeOf(join(this.folder, lockName));
+    let missing = 0;
+    const check = (): void => {
+      this.cancelCheck = systemClock.setTimer(check, alignedDelayMs(checkEveryMs));
+      const found = inodeOf(join(this.folder, lockName));
+      if (own === null || found === null) return;
+      if (found !== own) return onReplaced();
+      missing = fs.existsSync(join(this.folder, "socket")) ? 0 : missing + 1;
+      // At the first check, a removal of the directory may be in progress, which a new file would fail.
+      if (missing === 2) void this.listen(onGuest);
+    };
+    check();
   }
 
   /** Null if no owner listens. */
@@ -83,6 +108,7 @@ export class SharedDirectory {
   /** The socket's file is removed first, while it cannot be a successor's. */
   async release(): Promise<void> {
     const { lock, descriptor } = this;
+    this.cancelCheck();
     this.closeSocket();
     [this.lock, this.descriptor, this.socketPath] = [null, null, null];
     if (descriptor !== null) fs.closeSync(descriptor);
@@ -98,6 +124,7 @@ export class SharedDirectory {
   async moveAway(
     path = join(dirname(this.dataDir), closedPrefix + randomBytes(6).toString("hex")),
   ): Promise<string> {
+    this.cancelCheck();
     this.closeSocket();
     // Windows cannot rename a directory that has open files.
     if (process.platform === "win32") await this.release();
@@ -122,5 +149,13 @@ export class SharedDirectory {
       return `/proc/self/fd/${this.descriptor}/socket`;
     }
     throw new Error(`${path} is longer than the ${socketPathBytesMax} bytes that a socket allows`);
+  }
+}
+
+function inodeOf(path: string): bigint | null {
+  try {
+    return fs.statSync(path, { bigint: true }).ino;
+  } catch {
+    return null;
   }
 }
