@@ -489,14 +489,23 @@ for (const fate of ["stays down", "is cut off"])
         await deployment.round.sleep(700);
       }
       const heal = deployment.partition(fate === "is cut off" ? [last] : []);
-      // Nothing stops a side of a list, so its application does no work here.
-      last.isClosing = true;
       if (fate === "stays down") deployment.crash(last);
-      else last.client.destroy();
       const next = first.map((pod) => deployment.restart(pod, true));
-      await assertWork(deployment, next, "survivor", 45_000);
-      heal();
-      if (fate === "stays down") await deployment.untilReady([deployment.restart(last, true)]);
+      if (fate === "stays down") {
+        await assertWork(deployment, next, "survivor", 45_000);
+        await deployment.untilReady([deployment.restart(last, true)]);
+      } else {
+        // Nothing stops a side of a list, so the others must not continue beside it.
+        await deployment.round.sleep(60_000);
+        await last.client.put("late", "");
+        assert.equal(
+          next.some(({ isReady }) => isReady),
+          false,
+        );
+        heal();
+        await deployment.untilReady(next);
+        assert.ok(await next[0]?.client.get("late"));
+      }
       await deployment.round.sleep(45_000);
       await deployment.settle();
       assert.equal(new Set(deployment.pods.map(({ status }) => status?.leader)).size, 1);

@@ -257,11 +257,23 @@ export class MajorityWatch {
     const responding = listing.addresses.filter(
       (one) => self.addresses.includes(one) || "stage" in (responses.get(one) ?? {}),
     );
+    const { voters, votersOutgoing } = engine.node.config;
+    const otherVoters = others.filter(({ id }) => [...voters, ...votersOutgoing].includes(id));
+    const survivors = membersAmong(responses);
+    const isSilent = (address: string): boolean =>
+      listing.addresses.includes(address) &&
+      !responding.includes(address) &&
+      (responses.get(address) as Failure | undefined)?.sign !== "absent";
+    // A list gives no tenure, so a silent voter may be serving behind a partition.
+    const mayBeCutOff = otherVoters.some(
+      ({ id, addresses }) => addresses.some(isSilent) && survivors.every(({ node }) => node.id !== id),
+    );
     // Without a name, no member is ever shown to be gone. A successor is then as safe as the cluster that these processes could found.
     // Or it gives up only members that do not run: after a restart, those must reach most addresses before they campaign.
     const evidence =
       (areFounders || this.areOthersDown(responses)) &&
       !this.isBound &&
+      !mayBeCutOff &&
       2 * responding.length > listing.addresses.length
         ? {
             listing: { ...listing, addresses: responding },
@@ -269,10 +281,7 @@ export class MajorityWatch {
           }
         : { listing, members: others };
     const isDue = this.census.observe({ atMs, nowMs, responses, self, ...evidence, ...terms });
-    const survivors = membersAmong(responses);
     const { rank } = this;
-    const { voters, votersOutgoing } = engine.node.config;
-    const otherVoters = others.filter(({ id }) => [...voters, ...votersOutgoing].includes(id));
     this.unproven = areFounders ? undefined : this.findUnproven(otherVoters, responses)?.name;
     return (
       isDue &&
