@@ -496,7 +496,7 @@ for (const fate of ["stays down", "is cut off"])
         await deployment.untilReady([deployment.restart(last, true)]);
       } else {
         // Nothing stops a side of a list, so the others must not continue beside it.
-        await deployment.round.sleep(60_000);
+        await deployment.round.sleep(120_000);
         await last.client.put("late", "");
         assert.equal(
           next.some(({ isReady }) => isReady),

@@ -66,10 +66,12 @@ export class Handover {
     this.exitAtMs ??= this.deps.engine.clock.now();
     if (this.departure !== null) return;
     this.mayResume = this.self.placement.isTemporary === true;
-    // A member with a disk keeps its vote if a temporary standby could take it, because that one may not return.
+    // A member with a disk keeps its vote if a temporary replica or a script could take it, because those may not return.
     const hasStandbys = this.deps.engine.node.config.learners.length > 0;
-    const haveAllDisks = this.others.every(({ placement }) => placement?.isTemporary !== true);
-    if (!this.mayResume && !(hasStandbys && haveAllDisks)) return;
+    const willAllReturn = this.others.every(
+      ({ placement }) => placement?.isTemporary !== true && placement?.isListed === true,
+    );
+    if (!this.mayResume && !(hasStandbys && willAllReturn)) return;
     this.departure = "restart";
     this.beganAtMs = this.exitAtMs;
     this.announce();

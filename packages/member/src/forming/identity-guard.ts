@@ -410,7 +410,7 @@ export class IdentityGuard {
       life.recovery && membersAmong(poll.foreign).some((one) => this.rivals.isRival(one, poll.scope));
     const isOutdated = (): boolean =>
       (this.leftover?.hadFullStop === null && membersAmong(poll.responses).some(isSucceeded)) ||
-      this.leftover?.isInTheWay(poll, majority?.isCounting ?? false, hasRestoredRival) === true;
+      this.leftover?.isInTheWay(poll, majority?.isRecovering ?? false, hasRestoredRival) === true;
     const verdict =
       majority?.observe(poll, hadLeader, (one) => this.rivals.isRival(one, poll.scope)) ??
       ((this.isLeftover && isOutdated()) || this.isStranded(readState(), members) ? "outdated" : null);

@@ -64,6 +64,8 @@ export class MajorityWatch {
   private wasExempt = false;
   /** A missing voter that may only be cut off. */
   private unproven: string | undefined;
+  /** Whether a listed voter neither responds nor refuses connections. It may be serving behind a partition. */
+  private hasSilentVoter = false;
   private lost: readonly string[] = [];
   private checkedAtMs: number;
   /** After a pause of this process, links seem to work while it reads what has piled up. */
@@ -111,9 +113,9 @@ export class MajorityWatch {
     return this.roll.terms !== undefined && this.isBound;
   }
 
-  /** Whether nothing is in the way of a recovery. */
-  get isCounting(): boolean {
-    return this.roll.terms !== undefined && this.census.obstacle === null;
+  /** Whether a recovery is under way, or waits for a silent voter, beside which no new cluster may begin either. */
+  get isRecovering(): boolean {
+    return this.roll.terms !== undefined && (this.census.obstacle === null || this.hasSilentVoter);
   }
 
   /** Call ten times per second. Returns whether the member should poll at once. */
@@ -264,8 +266,7 @@ export class MajorityWatch {
       listing.addresses.includes(address) &&
       !responding.includes(address) &&
       (responses.get(address) as Failure | undefined)?.sign !== "absent";
-    // A list gives no tenure, so a silent voter may be serving behind a partition.
-    const mayBeCutOff = otherVoters.some(
+    this.hasSilentVoter = otherVoters.some(
       ({ id, addresses }) => addresses.some(isSilent) && survivors.every(({ node }) => node.id !== id),
     );
     // Without a name, no member is ever shown to be gone. A successor is then as safe as the cluster that these processes could found.
@@ -273,7 +274,7 @@ export class MajorityWatch {
     const evidence =
       (areFounders || this.areOthersDown(responses)) &&
       !this.isBound &&
-      !mayBeCutOff &&
+      !this.hasSilentVoter &&
       2 * responding.length > listing.addresses.length
         ? {
             listing: { ...listing, addresses: responding },
