@@ -67,18 +67,21 @@ export class SharedDirectory {
   }
 
   /**
-   * Calls `onReplaced` if the directory was removed and another process has locked a new one at its path. A former owner removes its
+   * Calls `onReplaced` if the directory was removed and another process has made a new one at its path. A former owner removes its
    * successor's socket when it ends, so a missing socket is opened again.
    */
   watch(onReplaced: () => void, onGuest: (socket: Socket) => void): void {
-    // The lock file stays open, so no new file can have its inode.
-    const own = inodeOf(join(this.folder, lockName));
+    // Windows cannot remove a directory that has open files.
+    if (process.platform === "win32") return;
+    // The lock file stays open, so neither its inode nor the folder's can be reused.
+    const paths = [this.folder, join(this.folder, lockName)];
+    const own = paths.map(inodeOf);
     let missing = 0;
     const check = (): void => {
       this.cancelCheck = systemClock.setTimer(check, alignedDelayMs(checkEveryMs));
-      const found = inodeOf(join(this.folder, lockName));
-      if (own === null || found === null) return;
-      if (found !== own) return onReplaced();
+      const found = paths.map(inodeOf);
+      if (own.includes(null) || found.includes(null)) return;
+      if (found.every((inode, at) => inode !== own[at])) return onReplaced();
       missing = fs.existsSync(join(this.folder, "socket")) ? 0 : missing + 1;
       // At the first check, a removal of the directory may be in progress, which a new file would fail.
       if (missing === 2) void this.listen(onGuest);
