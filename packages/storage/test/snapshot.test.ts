@@ -166,6 +166,28 @@ describe("writing a snapshot", () => {
     await store.close();
   });
 
+  test("a full disk at any write or sync leaves no draft, and the same snapshot can be taken later", async () => {
+    for (let number = 1; ; number++) {
+      const disk = new MemoryDisk();
+      const store = await withLog(disk, 10);
+      let count = 0;
+      disk.onOperation = ({ kind, path }) =>
+        ["write", "datasync"].includes(kind) && path.includes("draft-") && ++count === number
+          ? { kind: "error", code: "full" }
+          : null;
+      const error = await takeSnapshot(store, 4, 1).catch((cause) => cause);
+      if (count < number) return assert.ok(number > 3);
+      isError("full")(error);
+      assert.deepEqual(
+        disk.names(directory).filter((name) => name.startsWith("draft-")),
+        [],
+      );
+      await takeSnapshot(store, 4, 1);
+      assert.equal(await contentOf(store, 4, 1), "state at 4");
+      await store.close();
+    }
+  });
+
   test("a crash at any step leaves the old state or the new, and the log that goes with it", async () => {
     for (const keeps of ["nothing", "everything"] as const) {
       let steps = 0;

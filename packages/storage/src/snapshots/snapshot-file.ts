@@ -66,7 +66,15 @@ export class SnapshotFileWriter {
   ): Promise<SnapshotFileWriter> {
     await removeIfThere(disk, path);
     const file = await disk.open(path, "create");
-    await file.write(encodeSnapshotHeader(header, logSeed), 0);
+    try {
+      await file.write(encodeSnapshotHeader(header, logSeed), 0);
+    } catch (error) {
+      await file
+        .close()
+        .then(() => removeIfThere(disk, path))
+        .catch(() => undefined);
+      throw error;
+    }
     return new SnapshotFileWriter(file, logSeed);
   }
 

@@ -16,7 +16,7 @@ import type { SnapshotContent } from "./snapshot-format.ts";
 export type SnapshotDraft = {
   /** Adds content; the bytes may be used again when it resolves. */
   write(chunk: Uint8Array): Promise<void>;
-  /** Makes it durable and the latest. */
+  /** Makes it durable and the latest. If it cannot be written, it is thrown away. */
   commit(): Promise<Snapshot>;
   /** Throws it away. */
   abort(): Promise<void>;
@@ -124,12 +124,19 @@ export class SnapshotStore {
       this.busy.delete(name);
       await writer.close();
     };
+    const discard = async (): Promise<void> => {
+      if (!open) return;
+      await end().finally(() => removeIfThere(this.options.disk, path));
+    };
     return {
       write: (chunk) => this.guard(() => writer.write(chunk)),
       commit: () =>
         this.guard(async () => {
           const writtenMs = now();
-          const { totalBytes } = await writer.seal();
+          const { totalBytes } = await writer.seal().catch(async (error: unknown) => {
+            await discard().catch(() => undefined);
+            throw error;
+          });
           await end();
           await this.publish(path, metadata);
           this.current =
@@ -138,12 +145,7 @@ export class SnapshotStore {
           await this.retain();
           return this.reference(metadata);
         }),
-      abort: () =>
-        this.guard(async () => {
-          if (!open) return;
-          await end();
-          await removeIfThere(this.options.disk, path);
-        }),
+      abort: () => this.guard(discard),
     };
   }
 
