@@ -282,6 +282,34 @@ test("an overflowing inbox keeps the earliest appends, on which the later ones d
   assert.equal((await cluster.converged(3000)).length, 100);
 });
 
+for (const held of ["heartbeats", "responses"])
+  test(`a lagging follower gets few copies of an append when many ${held} arrive at once`, async () => {
+    const cluster = await VirtualCluster.started();
+    const lead = await cluster.leader();
+    const [follower] = cluster.followers();
+    const value = "x".repeat(10_000);
+    cluster.cutOff(follower);
+    await cluster.advance(1000);
+    // A new leader probes each follower.
+    await cluster.run(cluster.member(lead.name).stepDown({ force: true }));
+    await cluster.propose((await cluster.leader(lead)).name, value);
+    // The link returns, but stalls in one direction, and loses the appends.
+    const releasedAtMs = cluster.clock.now() + 3000;
+    const isHeld = ({ from, to }) => (held === "heartbeats" ? to : from) === follower.id;
+    const isAppend = ({ to, lane }) => to === follower.id && lane === "bulk";
+    cluster.delayMs = (envelope) => (isHeld(envelope) ? Math.max(1, releasedAtMs - cluster.clock.now()) : 1);
+    cluster.loses = isAppend;
+    cluster.heal();
+    await cluster.advance(2999);
+    let bytes = 0;
+    cluster.onEnvelope = (envelope) => void (bytes += isAppend(envelope) ? envelope.payload.length : 0);
+    await cluster.advance(10);
+    const copies = Math.floor(bytes / value.length);
+    assert.ok(copies >= 1 && copies <= 3, `${copies} copies`);
+    cluster.loses = () => false;
+    assert.deepEqual(await cluster.converged(), [value]);
+  });
+
 test("a command that is applied in parts gets as much time as the rest of a busy event loop", async () => {
   const cluster = await VirtualCluster.started({ names: ["a"] });
   const { clock, machine } = cluster.host("a");

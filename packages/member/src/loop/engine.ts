@@ -51,6 +51,7 @@ import { Reads } from "./reads.ts";
 import { Recovery } from "./recovery.ts";
 import { Snapshotter } from "./snapshotter.ts";
 import { StateFlusher } from "./state-flusher.ts";
+import { dropSupersededHeartbeats } from "./superseded-heartbeats.ts";
 import { TailGuard } from "./tail-guard.ts";
 import { Ticker } from "./ticker.ts";
 
@@ -457,7 +458,7 @@ export class Engine implements LoopContext {
 
   private takeInbox(nowMs: number): void {
     if (this.inbox.length === 0) return;
-    const { inbox } = this;
+    const inbox = dropSupersededHeartbeats(this.inbox);
     this.inbox = [];
     const { tracer } = this;
     for (const message of inbox) {
