@@ -7,7 +7,7 @@ import { readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join as joinPath, resolve } from "node:path";
 import { suite, test } from "node:test";
 import { pathToFileURL } from "node:url";
-import { join } from "@quorate/quorate";
+import { type JoinError, join } from "@quorate/quorate";
 import { Subprocess, scratch, until } from "@quorate/testkit";
 import { appPath, DeployEvents } from "../support/deploy-events.ts";
 
@@ -70,7 +70,7 @@ suite("one data directory", { timeout: 180_000 }, () => {
 
   test("ends its member when it was removed and another process has made a new one", async (context) => {
     const dataDir = joinPath(scratch(context), "data");
-    const failed = Promise.withResolvers();
+    const failed = Promise.withResolvers<JoinError>();
     await using former = await join({ dataDir, onError: failed.resolve });
     const lock = await former.lock("lock");
     rmSync(dataDir, { recursive: true });

@@ -286,7 +286,7 @@ for (const held of ["heartbeats", "responses"])
   test(`a lagging follower gets few copies of an append when many ${held} arrive at once`, async () => {
     const cluster = await VirtualCluster.started();
     const lead = await cluster.leader();
-    const [follower] = cluster.followers();
+    const [follower = assert.fail()] = cluster.followers();
     const value = "x".repeat(10_000);
     cluster.cutOff(follower);
     await cluster.advance(1000);
@@ -295,8 +295,9 @@ for (const held of ["heartbeats", "responses"])
     await cluster.propose((await cluster.leader(lead)).name, value);
     // The link returns, but stalls in one direction, and loses the appends.
     const releasedAtMs = cluster.clock.now() + 3000;
-    const isHeld = ({ from, to }) => (held === "heartbeats" ? to : from) === follower.id;
-    const isAppend = ({ to, lane }) => to === follower.id && lane === "bulk";
+    const isHeld: typeof cluster.loses = ({ from, to }) =>
+      (held === "heartbeats" ? to : from) === follower.id;
+    const isAppend: typeof cluster.loses = ({ to, lane }) => to === follower.id && lane === "bulk";
     cluster.delayMs = (envelope) => (isHeld(envelope) ? Math.max(1, releasedAtMs - cluster.clock.now()) : 1);
     cluster.loses = isAppend;
     cluster.heal();

@@ -77,7 +77,7 @@ for (const expect of [1, 2])
       await deployment.settle();
       const replicas = [...deployment.pods];
       deployment.isTemporary = true;
-      const [visitor] = await visit(deployment, 1);
+      const [visitor = assert.fail()] = await visit(deployment, 1);
       await deployment.round.sleep(2000);
       const endOutage = deployment.beginOutage();
       for (const pod of replicas) pod.isClosing = true;

@@ -55,8 +55,11 @@ describe("writing a snapshot", () => {
       assert.equal(isClosed, false, `operation ${number} is still in progress`);
       disk.resume();
       await closed;
-      const late = [];
-      disk.onOperation = ({ kind, path }) => (late.push(`${kind} ${path}`), null);
+      const late: string[] = [];
+      disk.onOperation = ({ kind, path }) => {
+        late.push(`${kind} ${path}`);
+        return null;
+      };
       await settle();
       assert.deepEqual(late, []);
     }
@@ -175,7 +178,7 @@ describe("writing a snapshot", () => {
         ["write", "datasync"].includes(kind) && path.includes("draft-") && ++count === number
           ? { kind: "error", code: "full" }
           : null;
-      const error = await takeSnapshot(store, 4, 1).catch((cause) => cause);
+      const error = await takeSnapshot(store, 4, 1).catch((cause: unknown) => cause);
       if (count < number) return assert.ok(number > 3);
       isError("full")(error);
       assert.deepEqual(

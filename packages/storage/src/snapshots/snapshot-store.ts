@@ -126,7 +126,11 @@ export class SnapshotStore {
     };
     const discard = async (): Promise<void> => {
       if (!open) return;
-      await end().finally(() => removeIfThere(this.options.disk, path));
+      try {
+        await end();
+      } finally {
+        await removeIfThere(this.options.disk, path);
+      }
     };
     return {
       write: (chunk) => this.guard(() => writer.write(chunk)),
