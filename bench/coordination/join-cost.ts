@@ -17,9 +17,9 @@ const program = `
     work: (name) => cluster.withLock(name, () => new Promise((resolve) => setTimeout(resolve, 2))),
     put: (name) => cluster.put(name, ""),
   };
-  process.on("message", async ({ call, callers = 0, each = 0 }) => {
+  process.on("message", async ({ call, callers = 0, from = 0, each = 0 }) => {
     await Promise.all(Array.from({ length: callers }, async (_, caller) => {
-      for (let at = 0; at < each; at++) await calls[call]([call, process.pid, caller, at].join("-"));
+      for (let at = from; at < from + each; at++) await calls[call]([call, process.pid, caller, at].join("-"));
     }));
     const { user, system } = process.cpuUsage();
     process.send({ cpuUs: user + system, bytes: process.memoryUsage.rss() });
@@ -34,14 +34,18 @@ async function nextMessage(replica: Subprocess): Promise<Usage> {
   return (await Promise.race([once(replica.child, "message"), ended]))[0] as Usage;
 }
 
-function ask(replica: Subprocess, load: Partial<Load>): Promise<Usage> {
+function ask(replica: Subprocess, load: Partial<Load & { readonly from: number }>): Promise<Usage> {
   replica.child.send(load);
   return nextMessage(replica);
 }
 
-/** The values of one new cluster, by the title of their row. Each load runs on one replica after the other. */
-async function runRound(entry: string, scratch: string, size: number): Promise<Map<string, number>> {
-  await using stack = new AsyncDisposableStack();
+/** One build's cluster in one round, and its values by the title of their row. */
+type Side = { readonly replicas: readonly Subprocess[]; readonly rows: Map<string, number> };
+
+/** The calls of one caller in a slice, which then takes about a second. */
+const sliceCalls = (callers: number): number => (callers === 1 ? 150 : 30);
+
+async function startSide(entry: string, scratch: string, stack: AsyncDisposableStack): Promise<Side> {
   const ports = await freePorts(3);
   const peers = ports.map((port) => `127.0.0.1:${port}`);
   // A new secret keeps the replicas from resuming the directories of an earlier round.
@@ -56,66 +60,99 @@ async function runRound(entry: string, scratch: string, size: number): Promise<M
     return stack.adopt(replica, async () => void (await replica.stop()));
   });
   await Promise.all(replicas.map(nextMessage));
-
-  const rows = new Map<string, number>();
-  const usage = (): Promise<Usage[]> => Promise.all(replicas.map((replica) => ask(replica, {})));
-  const cpuUs = async (): Promise<number> => (await usage()).reduce((sum, one) => sum + one.cpuUs, 0);
-  const memory = async (when: string): Promise<void> =>
-    void rows.set(
-      `resident memory ${when}, MiB`,
-      Math.max(...(await usage()).map(({ bytes }) => bytes)) / 2 ** 20,
-    );
-  const idle = async (when: string): Promise<void> => {
-    await sleep(15_000);
-    const [startUs, startMs] = [await cpuUs(), performance.now()];
-    await sleep(10_000);
-    rows.set(
-      `idle ${when}, % of a core per replica`,
-      ((await cpuUs()) - startUs) / (30 * (performance.now() - startMs)),
-    );
-    await memory(`when idle ${when}`);
-  };
-  const measure = async (title: string, load: Load): Promise<void> => {
-    const [startUs, startMs] = [await cpuUs(), performance.now()];
-    for (const replica of replicas) await ask(replica, load);
-    const calls = replicas.length * load.callers * load.each;
-    rows.set(`${title}, µs`, ((await cpuUs()) - startUs) / calls);
-    if (load.callers === 1) rows.set(`${title}, latency in ms`, (performance.now() - startMs) / calls);
-  };
-
-  await idle("after the start");
-  await measure("the first 900 locks", { call: "lock", callers: 1, each: 300 });
-  for (const replica of replicas) await ask(replica, { call: "lock", callers: 1, each: 1500 });
-  await measure("free lock, warm", { call: "lock", callers: 1, each: 600 * size });
-  await measure("locks from 50 callers", { call: "lock", callers: 50, each: 150 * size });
-  await memory("after these locks");
-  await measure("locks from 50 callers that hold for 2 ms", { call: "work", callers: 50, each: 30 });
-  await measure("put", { call: "put", callers: 1, each: 600 });
-  await idle("afterwards");
-  return rows;
+  return { replicas, rows: new Map() };
 }
 
-/** Prints the medians of one build, or of two in alternating order with their ratio. `size` multiplies the warm locks. */
+function usage({ replicas }: Side): Promise<Usage[]> {
+  return Promise.all(replicas.map((replica) => ask(replica, {})));
+}
+
+async function cpuUs(side: Side): Promise<number> {
+  return (await usage(side)).reduce((sum, one) => sum + one.cpuUs, 0);
+}
+
+async function measureMemory(sides: readonly Side[], when: string): Promise<void> {
+  for (const side of sides) {
+    const bytes = Math.max(...(await usage(side)).map((one) => one.bytes));
+    side.rows.set(`resident memory ${when}, MiB`, bytes / 2 ** 20);
+  }
+}
+
+async function measureIdle(sides: readonly Side[], when: string): Promise<void> {
+  console.error(`idle ${when}`);
+  await sleep(15_000);
+  const measure = async (side: Side): Promise<void> => {
+    const [startUs, startMs] = [await cpuUs(side), performance.now()];
+    await sleep(10_000);
+    const percent = ((await cpuUs(side)) - startUs) / (30 * (performance.now() - startMs));
+    side.rows.set(`idle ${when}, % of a core per replica`, percent);
+  };
+  await Promise.all(sides.map(measure));
+  await measureMemory(sides, `when idle ${when}`);
+}
+
+/** Runs a load on one replica after the other. The sides alternate in slices, because the machine's speed changes within a minute. */
+async function measureLoad(sides: readonly Side[], title: string, load: Load): Promise<void> {
+  console.error(title);
+  const totals = sides.map((side) => ({ side, us: 0, ms: 0 }));
+  const slice = sides.length === 1 ? load.each : sliceCalls(load.callers);
+  for (const replica of [0, 1, 2]) {
+    for (let from = 0; from < load.each; from += slice) {
+      for (const total of totals) {
+        const [startUs, startMs] = [await cpuUs(total.side), performance.now()];
+        const each = Math.min(slice, load.each - from);
+        await ask(total.side.replicas[replica] as Subprocess, { ...load, from, each });
+        total.ms += performance.now() - startMs;
+        total.us += (await cpuUs(total.side)) - startUs;
+      }
+    }
+  }
+  const calls = 3 * load.callers * load.each;
+  for (const { side, us, ms } of totals) {
+    side.rows.set(`${title}, µs`, us / calls);
+    if (load.callers === 1) side.rows.set(`${title}, latency in ms`, ms / calls);
+  }
+}
+
+/** The rows of each build, from new clusters. */
+async function runRound(entries: readonly string[], scratch: string, size: number): Promise<Side["rows"][]> {
+  await using stack = new AsyncDisposableStack();
+  const sides: Side[] = [];
+  for (const entry of entries) sides.push(await startSide(entry, scratch, stack));
+  await measureIdle(sides, "after the start");
+  await measureLoad(sides, "the first 900 locks", { call: "lock", callers: 1, each: 300 });
+  await measureLoad(sides, "the next 4,500 locks", { call: "lock", callers: 1, each: 1500 });
+  await measureLoad(sides, "free lock, warm", { call: "lock", callers: 1, each: 600 * size });
+  await measureLoad(sides, "locks from 50 callers", { call: "lock", callers: 50, each: 150 * size });
+  await measureMemory(sides, "after these locks");
+  await measureLoad(sides, "locks from 50 callers that hold for 2 ms", {
+    call: "work",
+    callers: 50,
+    each: 30,
+  });
+  await measureLoad(sides, "put", { call: "put", callers: 1, each: 600 });
+  await measureIdle(sides, "afterwards");
+  return sides.map(({ rows }) => rows);
+}
+
+/** Prints the medians of one build, or of two with their ratio. `size` multiplies the warm locks. */
 export async function measureJoin(
   entries: readonly string[],
   scratch: string,
   rounds: number,
   size: number,
 ): Promise<void> {
-  const builds = entries.map((entry) => ({ entry, results: [] as Map<string, number>[] }));
-  for (let round = 0; round < rounds; round++)
-    for (const { entry, results } of round % 2 === 0 ? builds : builds.toReversed())
-      results.push(await runRound(entry, scratch, size));
-  const isPair = builds.length > 1;
+  const results: Side["rows"][][] = [];
+  while (results.length < rounds) results.push(await runRound(entries, scratch, size));
+  const isPair = entries.length > 1;
   console.log(
     `\n| three replicas | this build |${isPair ? " the other | ratio |" : ""}\n|---|---|${isPair ? "---|---|" : ""}`,
   );
-  for (const title of builds[0]?.results[0]?.keys() ?? []) {
-    const [own = 0, other = 0] = builds.map(({ results }) =>
-      median(results.map((rows) => rows.get(title) ?? 0)),
-    );
-    console.log(
-      `| ${title} | ${(isPair ? [own, other, own / other] : [own]).map((value) => formatNumber(value)).join(" | ")} |`,
-    );
+  for (const title of results[0]?.[0]?.keys() ?? []) {
+    const values = results.map((round) => round.map((rows) => rows.get(title) ?? 0));
+    const cells = entries.map((_, build) => median(values.map((round) => round[build] ?? 0)));
+    // Only the values of one round come from the same state of the machine.
+    if (isPair) cells.push(median(values.map(([own = 0, other = 0]) => own / other)));
+    console.log(`| ${title} | ${cells.map((value) => formatNumber(value)).join(" | ")} |`);
   }
 }
