@@ -89,3 +89,24 @@ test("a released lease emits no event and leaves no timer", () => {
   assert.deepEqual(told, []);
   assert.equal(clock.timers, 0);
 });
+
+test("many leases are renewed at a few shared moments, slightly early and never late", () => {
+  const clock = new TestClock();
+  const dueAtMs = new Map<LeaseExpiry, number>();
+  const owner = {
+    hasManyLeases: true,
+    onDue: (expiry: LeaseExpiry) => dueAtMs.set(expiry, clock.now()),
+    onSilence: () => assert.fail("no renewal was sent"),
+    onLost: () => assert.fail("no TTL has passed"),
+  };
+  const leases = Array.from({ length: 1_000 }, (_, at) => {
+    clock.advanceSync(1);
+    return new LeaseExpiry(BigInt(at), 15, clock.now(), clock, owner);
+  });
+  clock.advanceSync(5_000);
+  assert.deepEqual([...new Set(dueAtMs.values())], [5_000, 5_250, 5_500, 5_750, 6_000]);
+  for (const lease of leases) {
+    const afterMs = (dueAtMs.get(lease) ?? 0) - lease.heldSinceMs;
+    assert.ok(afterMs > 4_750 && afterMs <= 5_000, `due after ${afterMs} ms`);
+  }
+});

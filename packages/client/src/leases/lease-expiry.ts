@@ -7,10 +7,13 @@
  */
 
 import type { Clock } from "@quorate/foundation";
+import { Cancellation } from "../abort.ts";
 import { ClientError } from "../client-error.ts";
 
 /** The callbacks of a {@link LeaseExpiry}. */
 export type LeaseExpiryListener = {
+  /** Renewals are then due at shared moments. */
+  readonly hasManyLeases?: boolean;
   /** Time to renew. */
   onDue(expiry: LeaseExpiry): void;
   /** A renewal has no response, and there is still time to try another member. */
@@ -24,15 +27,22 @@ const patienceMsMin = 200;
 /** … and no more. */
 const patienceMsMax = 5_000;
 
+/**
+ * Rounds a time down by less than a sixtieth of a TTL. The periodic requests of many leases then leave together, and share one
+ * confirmation of the leader, which costs far more than each of them.
+ */
+export function sharedMomentMs(atMs: number, ttlMs: number): number {
+  return atMs - (atMs % Math.max(1, Math.floor(ttlMs / 60)));
+}
+
 /** One lease, as long as it is ours. */
 export class LeaseExpiry {
   readonly id: bigint;
   /** Aborted when the lease may have expired, or was released. Its reason is a ClientError. */
-  readonly signal: AbortSignal;
+  readonly ended = new Cancellation();
 
   private readonly clock: Clock;
   private readonly owner: LeaseExpiryListener;
-  private readonly controller = new AbortController();
   private readonly trustedShare: number;
   private ttlMs: number;
   /** When the request that holds now was sent. */
@@ -53,7 +63,6 @@ export class LeaseExpiry {
     trustedShare = 1,
   ) {
     this.id = id;
-    this.signal = this.controller.signal;
     this.clock = clock;
     this.owner = owner;
     this.trustedShare = trustedShare;
@@ -62,9 +71,13 @@ export class LeaseExpiry {
     this.arm();
   }
 
+  get signal(): AbortSignal {
+    return this.ended.signal;
+  }
+
   /** Milliseconds until the lease may expire, by the clock alone. */
   remainingMs(): number {
-    if (this.signal.aborted) return 0;
+    if (this.ended.isAborted) return 0;
     const leftMs = this.heldSinceMs + this.ttlMs - this.clock.now();
     if (leftMs > 0) return leftMs;
     this.lose("its time to live has passed without a response");
@@ -110,9 +123,9 @@ export class LeaseExpiry {
   }
 
   /** Releases the lease: renewals stop, and the owner is not notified. */
-  release(error: ClientError): void {
+  release(error: ClientError | (() => ClientError)): void {
     this.cancelTimer();
-    if (!this.signal.aborted) this.controller.abort(error);
+    this.ended.abort(error);
   }
 
   /** Ends the lease, and notifies the owner. */
@@ -125,9 +138,9 @@ export class LeaseExpiry {
 
   private arm(): void {
     this.cancelTimer();
-    if (this.signal.aborted) return;
+    if (this.ended.isAborted) return;
     const times = [this.heldSinceMs + this.ttlMs];
-    if (!this.isDue) times.push(this.heldSinceMs + this.ttlMs / 3);
+    if (!this.isDue) times.push(this.dueAtMs());
     if (this.sentMs !== null) times.push(this.sentMs + this.patienceMs());
     const delayMs = Math.max(0, Math.min(...times) - this.clock.now());
     this.cancelTimer = this.clock.setTimer(() => this.tick(), delayMs);
@@ -138,11 +151,16 @@ export class LeaseExpiry {
     const nowMs = this.clock.now();
     const isSilent = this.sentMs !== null && nowMs >= this.sentMs + this.patienceMs();
     if (isSilent) this.sentMs = null;
-    const isDue = !this.isDue && nowMs >= this.heldSinceMs + this.ttlMs / 3;
+    const isDue = !this.isDue && nowMs >= this.dueAtMs();
     this.isDue ||= isDue;
     this.arm();
     if (isSilent) this.owner.onSilence(this);
     if (isDue) this.owner.onDue(this);
+  }
+
+  private dueAtMs(): number {
+    const dueAtMs = this.heldSinceMs + this.ttlMs / 3;
+    return this.owner.hasManyLeases === true ? sharedMomentMs(dueAtMs, this.ttlMs) : dueAtMs;
   }
 
   private patienceMs(): number {

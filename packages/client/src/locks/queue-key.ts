@@ -4,7 +4,6 @@
 
 import { joinBytes } from "@quorate/bytes";
 import { pause } from "@quorate/foundation";
-import { onAbort } from "../abort.ts";
 import { backOffMs } from "../backoff.ts";
 import type { Caller, CallOptions, InnerOptions } from "../calls/caller.ts";
 import { ClientError, toClientError } from "../client-error.ts";
@@ -13,6 +12,7 @@ import type { ReadOptions } from "../keys/operation.ts";
 import { toBytes } from "../keys/selection.ts";
 import { deleteKey } from "../leases/delete-key.ts";
 import { type Lease, releaseTimeoutMs } from "../leases/lease.ts";
+import { sharedMomentMs } from "../leases/lease-expiry.ts";
 
 /** A holder watches for the deletion of its key only after this time, which most never reach. */
 export const watchAfterMs = 250;
@@ -25,6 +25,8 @@ export type KeyLease = {
   readonly lease: Lease;
   /** Whether an earlier key has had this lease. */
   readonly isReused: boolean;
+  /** Calls the listener when the lease's signal is aborted. Returns the function that cancels this. */
+  whenEnded(listener: () => void): () => void;
   /** Resolves when the lease has its whole TTL; see `LeaseHub.refresh`. */
   refresh(signal?: AbortSignal, slackMs?: number): Promise<void>;
   /** Returns the lease for the program, which may attach keys to it or revoke it. */
@@ -41,8 +43,21 @@ export type KeyLease = {
   tidy(key: QueueKey): Promise<void>;
 };
 
-/** The latest audit of each client. They run one at a time, so that many keys cause no burst. */
-const audits = new WeakMap<Caller, Promise<void>>();
+/** Audits that run together share one confirmation of the leader. The limit keeps many keys from causing a burst. */
+const concurrentAuditsMax = 64;
+
+/** The audits that wait, for each client that is running some. */
+const dueAudits = new WeakMap<Caller, (() => Promise<void>)[]>();
+
+/** Runs an audit, which must not reject, after the client's earlier ones. */
+async function runAudit(caller: Caller, audit: () => Promise<void>): Promise<void> {
+  const waiting = dueAudits.get(caller);
+  if (waiting !== undefined) return void waiting.push(audit);
+  const due = [audit];
+  dueAudits.set(caller, due);
+  while (due.length > 0) await Promise.all(due.splice(0, concurrentAuditsMax).map((run) => run()));
+  dueAudits.delete(caller);
+}
 
 /** See the top of this file. */
 export class QueueKey {
@@ -91,7 +106,7 @@ export class QueueKey {
     this.lease = lease;
     this.key = joinBytes(prefix, toBytes(lease.id.toString(16)));
     caller.queueKeys.add(this);
-    this.forgetLease = onAbort(lease.signal, () => this.lose(toClientError(lease.signal.reason)));
+    this.forgetLease = keyLease.whenEnded(() => this.lose(toClientError(lease.signal.reason)));
   }
 
   /** The options of a transaction that puts the key if it is missing. */
@@ -276,10 +291,10 @@ export class QueueKey {
       this.planAudit();
     };
     if (isOver()) return;
-    this.cancelAudit = caller.settings.clock.setTimer(
-      () => audits.set(caller, (audits.get(caller) ?? Promise.resolve()).then(audit)),
-      this.lease.ttlSeconds * 1_000,
-    );
+    const { clock } = caller.settings;
+    const [nowMs, ttlMs] = [clock.now(), this.lease.ttlSeconds * 1_000];
+    const delayMs = sharedMomentMs(nowMs + ttlMs, ttlMs) - nowMs;
+    this.cancelAudit = clock.setTimer(() => void runAudit(caller, audit), delayMs);
   }
 }
 
