@@ -4,12 +4,16 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
   type Command,
+  CompareResult,
+  CompareTarget,
+  compare,
   deleteRangeRequest,
   MemoryBackend,
   putRequest,
   rangeRequest,
   SortOrder,
   Store,
+  txnRequest,
 } from "../src/index.ts";
 import { watched } from "./watched-backend.ts";
 
@@ -142,4 +146,29 @@ test("a hash reads one long value in a step, also while other changes wait for t
     assert.ok(watch.readBytes < 4_000_000, `one step read ${watch.readBytes} bytes`);
   }
   job.response.close();
+});
+
+test("a transaction is applied in several steps only if the branch that runs is long", () => {
+  const { store } = storeAfter(times((at) => put(`k${at}`)));
+  const list = rangeRequest(everything);
+  const clear = deleteRangeRequest({ key: bytes("k"), rangeEnd: bytes("l") });
+  const isLong = (existing: string, operation: typeof list | typeof clear, meter?: null): boolean => {
+    const exists = compare({
+      key: bytes(existing),
+      target: CompareTarget.version,
+      result: CompareResult.greater,
+    });
+    const nested = txnRequest({ compare: [exists], success: [put("b")], failure: [operation] });
+    const command = txnRequest({ success: [txnRequest({ success: [put("c")] }), nested] });
+    const entry = { index: store.appliedIndex + 1, term: 1, command, meter };
+    let pauses = 0;
+    while (store.applyPart(entry) === null) pauses++;
+    return pauses > 0;
+  };
+  assert.equal(isLong("a", list), false);
+  assert.equal(isLong("a", clear), false);
+  assert.equal(isLong("missing", list), true);
+  // Without a meter nobody reads the response, so ranges are skipped and deletions are not.
+  assert.equal(isLong("missing", list, null), false);
+  assert.equal(isLong("missing", clear, null), true);
 });

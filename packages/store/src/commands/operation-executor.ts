@@ -134,6 +134,16 @@ export class OperationExecutor {
     }
   }
 
+  /** Like {@link costOf}, for only the work that will be done. Counting a small range costs about as much as reading it. */
+  private costOfPath(request: TxnRequest, path: Path, pace: Pace): number {
+    let cost = this.sumOf(request.compare);
+    for (const operation of path.turns[path.at++] === true ? request.success : request.failure) {
+      if (operation.kind === "txn") cost += this.costOfPath(operation, path, pace);
+      else cost += operation.kind === "range" && !pace.wantsRows ? 1 : this.costOf(operation);
+    }
+    return cost;
+  }
+
   private sumOf(operations: readonly (Operation | Compare)[]): number {
     let cost = 0;
     for (const operation of operations) {
@@ -184,7 +194,11 @@ export class OperationExecutor {
     if (path.hasReadEncrypted) return refused("encryption-outdated");
     const code = this.branchRefusal(request, path);
     if (code !== null) return refused(code);
-    if (pace !== unbroken && pace.isLong(this.costOf(request) + costOfBytes(pace.meter?.expectedBytes ?? 0)))
+    path.at = 0;
+    if (
+      pace !== unbroken &&
+      pace.isLong(this.costOfPath(request, path, pace) + costOfBytes(pace.meter?.expectedBytes ?? 0))
+    )
       yield;
     path.at = 0;
     const returned: Returned = { bytes: 0, largest: 0, isCut: false };
