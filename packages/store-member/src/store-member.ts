@@ -172,7 +172,7 @@ export class StoreMember {
       member,
       store,
       clock,
-      hashKv: (revision) => this.hashKvAs("maintenance", revision),
+      hashKv: (revision) => this.hashKvAs("maintenance", revision, "only"),
       raise: (memberId) => this.raiseAlarm(memberId, AlarmType.corrupt),
       periodMs: deps.corruptCheckMs,
       afterCompaction: deps.compactHashCheck,
@@ -186,7 +186,7 @@ export class StoreMember {
         lessor: this.lessor,
         calls: this.calls,
         check: this.check,
-        hashKv: (revision) => this.hashKvAs("maintenance", revision),
+        hashKv: (revision) => this.hashKvAs("maintenance", revision, "only"),
         encryption: (key) => this.encryption.answer(key),
         askNeighbour: async (who, asker, question) => {
           const handler = this.neighbours.get(who);
@@ -478,7 +478,11 @@ export class StoreMember {
     return this.hashKvAs("hash", revision, false);
   }
 
-  private hashKvAs(kind: LongReadKind, revision: number, withHistory = true): Promise<Result<KvHash>> {
+  private hashKvAs(
+    kind: LongReadKind,
+    revision: number,
+    withHistory: boolean | "only" = true,
+  ): Promise<Result<KvHash>> {
     const start = () => resultJob(this.store.startKvHash(revision, withHistory));
     return this.measured("hash", () => this.longReads.run(kind, start));
   }

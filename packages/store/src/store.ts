@@ -803,8 +803,11 @@ export class Store {
     return leaseKeysJob(this.buffer.pin(), this.state.generation, id);
   }
 
-  /** Starts HashKV at a revision (0: the current one). Without `withHistory` it reads only live keys, and has no `historyHash`. */
-  startKvHash(revision: number, withHistory = true): Result<DigestJob<KvHash>> {
+  /**
+   * Starts HashKV at a revision (0: the current one). Without `withHistory` it reads only live keys, and has no `historyHash`.
+   * With "only", `hash` repeats `historyHash`, which saves hashing the live values twice.
+   */
+  startKvHash(revision: number, withHistory: boolean | "only" = true): Result<DigestJob<KvHash>> {
     return this.startDigest(revision, (at) => {
       const view = this.buffer.pin();
       return kvHashJob(view, this.state.keys.pinned(view), at, this.encryption?.resealings ?? 0, withHistory);

@@ -58,7 +58,7 @@ class Run {
     else if (roll < 85) feed(store, snapshotBytes(store, below(2) === 0), 10_000);
     else if (roll < 88) this.readPinned();
     else if (roll < 93) this.readPages();
-    else if (roll < 95) this.hashLiveKeys();
+    else if (roll < 95) this.hashEachPart();
     else this.read();
   }
 
@@ -223,11 +223,16 @@ class Run {
     assert.deepEqual(runJob(job.response), before.response);
   }
 
-  private hashLiveKeys(): void {
+  private hashEachPart(): void {
     const revision = this.revision - this.below(this.revision - Math.max(0, this.compacted - 1));
     const job = this.store.startKvHash(revision, false);
     assert.ok(job.ok);
     assert.partialDeepStrictEqual(this.store.hashKv(revision), { response: runJob(job.response) });
+    const history = this.store.startKvHash(revision, "only");
+    assert.ok(history.ok);
+    const { hash, historyHash } = runJob(history.response);
+    assert.equal(hash, historyHash);
+    assert.partialDeepStrictEqual(this.store.hashKv(revision), { response: { historyHash } });
   }
 }
 

@@ -52,15 +52,20 @@ export function kvHashJob(
   { reader, compactRevision }: ReadableKeys,
   revision: number,
   resealings: number,
-  withHistory: boolean,
+  withHistory: boolean | "only",
 ): DigestJob<KvHash> {
   const hasher = new KvHasher(
     reader,
     revision,
     withHistory ? new VisibleVersions(reader, revision, compactRevision) : null,
+    withHistory !== "only",
   );
   const result = (): KvHash => ({
-    ...{ hash: hasher.living.flush(), compactRevision, hashRevision: revision },
+    ...{
+      hash: (withHistory === "only" ? hasher.history : hasher.living).flush(),
+      compactRevision,
+      hashRevision: revision,
+    },
     ...(withHistory ? { historyHash: hasher.history.flush() } : {}),
     ...(resealings === 0 ? {} : { resealings }),
   });
@@ -74,13 +79,20 @@ class KvHasher {
   private readonly reader: VersionReader;
   private readonly revision: number;
   private readonly keys: IndexCursor;
+  private readonly hashesLiving: boolean;
   /** Null if only the live keys are hashed. */
   private readonly versions: VisibleVersions | null;
   /** The unhashed remainder of a long value, and whether its key has no later version. */
   private rest = noBytes;
   private isLiving = true;
 
-  constructor(reader: VersionReader, revision: number, versions: VisibleVersions | null) {
+  constructor(
+    reader: VersionReader,
+    revision: number,
+    versions: VisibleVersions | null,
+    hashesLiving: boolean,
+  ) {
+    this.hashesLiving = hashesLiving;
     this.reader = reader;
     this.revision = revision;
     this.keys = new IndexCursor(reader.index, { low: noBytes, high: null }, false, true);
@@ -109,7 +121,7 @@ class KvHasher {
     if (!versions.step()) return 0;
     if (versions.sequence === 0) return 1;
     const record = versions.read();
-    this.isLiving = versions.isNewest && record.version > 0;
+    this.isLiving = this.hashesLiving && versions.isNewest && record.version > 0;
     return 1 + this.add(record);
   }
 
