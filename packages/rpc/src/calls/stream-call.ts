@@ -24,6 +24,10 @@ const requestUnits = 4;
 /** A server-streaming or bidirectional route. */
 type StreamRoute = Exclude<Route, { kind: "unary" }>;
 
+/** Every stream that succeeds ends its requests with these. They are shared, because a stack trace is expensive. */
+const ended = new Error("the call has ended");
+const unread = new Error("the handler has stopped reading requests");
+
 /** One streaming call. */
 export class StreamCall implements CallReceiver, ResponseSink<object> {
   private readonly environment: CallEnvironment;
@@ -222,7 +226,7 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
 
   private succeed(): void {
     if (this.isEnded) return;
-    this.finish(RpcCode.ok, new Error("the call has ended"));
+    this.finish(RpcCode.ok, ended);
     this.wire.end(null, RpcCode.ok, "");
   }
 
@@ -319,7 +323,7 @@ class RequestQueue<T> implements AsyncIterableIterator<T, undefined> {
 
   /** The handler stopped iterating, so further requests are dropped. */
   return(): Promise<IteratorResult<T, undefined>> {
-    this.fail(new Error("the handler has stopped reading requests"));
+    this.fail(unread);
     return Promise.resolve({ value: undefined, done: true });
   }
 
