@@ -6,7 +6,7 @@
 import { scratch } from "@quorate/testkit";
 import { describeDisk, describeMachine } from "../environment.ts";
 import type { Side } from "./measure.ts";
-import { checkout, isList, isSelected, keys, kind, part, rounds } from "./options.ts";
+import { against, checkout, isList, isSelected, keys, kind, part, rounds } from "./options.ts";
 import { withLittleData, withManyKeys } from "./other-loads.ts";
 import { atScale } from "./scale.ts";
 import { etcdServer, quorateServer, type Server } from "./servers.ts";
@@ -15,9 +15,10 @@ import { printTable, selectScenarios } from "./standard/table.ts";
 async function prepareServers(): Promise<Server[]> {
   const etcd = kind === "quorate" ? [] : [etcdServer()];
   const quorate = kind === "etcd" ? [] : [await quorateServer(checkout)];
+  const other = against === null ? [] : [await quorateServer(against)];
   console.log(`${describeMachine()}; ${describeDisk(scratch())}.`);
   console.log("Three members and the load run on this machine, with fsync on.");
-  return [...quorate, ...etcd];
+  return [...quorate, ...other, ...etcd];
 }
 
 async function onClusters(

@@ -16,6 +16,7 @@ const usage = `Measures Quorate beside etcd: three members of each, on this mach
   --growth         measure the rows that depend on the data's size at two sizes, 1 : 10
   --kind KIND      quorate, etcd or both (default both; with --growth quorate)
   --checkout DIR   measure the existing build in DIR/dist (default: build this checkout)
+  --against DIR    measure the build in DIR/dist too, in the part standard
   --part PART      standard (default); other: single keys, watches and maintenance;
                    scale: --keys keys against ten times as many
   --keys N         keys in the parts other and scale (default 1000000)
@@ -32,6 +33,7 @@ const { values } = parseArgs({
     size: { type: "string", default: "1" },
     growth: { type: "boolean", default: false },
     kind: { type: "string" },
+    against: { type: "string" },
     checkout: { type: "string" },
     part: { type: "string", default: "standard" },
     keys: { type: "string", default: "1000000" },
@@ -71,11 +73,12 @@ export const kind = readChoice("--kind", values.kind ?? (isGrowth ? "quorate" : 
 export const rounds = readNumber("--rounds", values.rounds ?? (isGrowth ? "1" : "3"), 1);
 export const size = readPositive("--size", values.size);
 export const checkout = readPath(values.checkout);
+export const against = readPath(values.against);
 export const seconds = readPositive("--seconds", values.seconds);
 export const keys = readNumber("--keys", values.keys, 0);
 
-if (part !== "standard" && (isGrowth || isList))
-  throw new UsageError(`--growth and --list do not apply to --part ${part}`);
+if (part !== "standard" && (isGrowth || isList || against !== null))
+  throw new UsageError(`--growth, --list and --against do not apply to --part ${part}`);
 
 /** Whether `--only` selects the row. */
 export function isSelected(name: string): boolean {

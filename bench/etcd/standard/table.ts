@@ -91,8 +91,8 @@ function samplesOf(row: Row, trials: readonly Trial[]): Sample[] {
 }
 
 async function printComparison(scenarios: readonly Scenario[], servers: readonly Server[]): Promise<void> {
-  const hasRatio = servers.length > 1;
-  printHeader(["load", ...servers.map(({ name }) => name), ...(hasRatio ? ["ratio"] : [])]);
+  const ratioTitles = servers.slice(1).map(({ name }) => `ratio to ${name}`);
+  printHeader(["load", ...servers.map(({ name }) => name), ...ratioTitles]);
   for (const scenario of scenarios) {
     const columns = await runRounds(
       scenario,
@@ -101,7 +101,7 @@ async function printComparison(scenarios: readonly Scenario[], servers: readonly
     for (const row of scenario.rows) {
       const samples = columns.map((trials) => samplesOf(row, trials));
       const cells = samples.map((each) => formatCell(row, each));
-      printLine([row.name, ...cells, ...(hasRatio ? [formatRatio(samples[0], samples[1])] : [])]);
+      printLine([row.name, ...cells, ...samples.slice(1).map((other) => formatRatio(samples[0], other))]);
     }
   }
 }
