@@ -558,6 +558,35 @@ onBothServers("shared leases", { timeout: 120_000 }, (start) => {
       });
     }
 
+    test("each of many locks notices a restore that has its lease but not its key", async (context) => {
+      await using restored = await start();
+      const [client, proxy] = await openThroughProxy(context);
+      const locks = await Promise.all(
+        range(150).map((id) => client.lock(`audited/${id}`, { ttlSeconds: 8 })),
+      );
+      const operator = await open(context, { endpoints: restored.endpoints });
+      await Promise.all(locks.map(({ lease }) => operator.lease({ ttlSeconds: 600, id: lease.id })));
+      const redirected = Object.assign(new Proxy(restored.endpoints[0] ?? ""), { port: proxy.port });
+      await proxy.stop();
+      await redirected.start();
+      context.after(() => redirected.stop());
+      for (const lock of locks) {
+        if (!lock.signal.aborted) await once(lock.signal, "abort");
+        assert.throws(() => lock.throwIfLost(), { code: "lease-lost", message: /key .* is gone/ });
+      }
+    });
+
+    test("the signals of a lock and a lease are plain properties, which tests can replace", async (context) => {
+      await using lock = await (await open(context)).lock("replaced");
+      for (const held of [lock, lock.lease])
+        assert.deepEqual(Object.getOwnPropertyDescriptor(held, "signal"), {
+          value: held.signal,
+          writable: true,
+          enumerable: true,
+          configurable: true,
+        });
+    });
+
     test("locks that are held at once each have their own lease", async (context) => {
       const client = await open(context);
       await Promise.all(range(40).map((id) => client.lock(`many/${id}`, { ttlSeconds: 60 + (id % 2) })));

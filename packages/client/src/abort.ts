@@ -36,39 +36,22 @@ function listen(signal: AbortSignal): Listeners {
 
 /** An AbortController that creates its signal, which takes more than a kilobyte, only on first use. */
 export class Cancellation {
-  /** One listener that needs no signal. If there is a signal, this is its first listener. */
+  /** Null until it is aborted. */
+  reason: Error | null = null;
+  /** One listener that needs no signal. */
   listener: ((reason: Error) => void) | null = null;
   private controller: AbortController | null = null;
-  private cause: Error | (() => Error) | null = null;
-
-  get isAborted(): boolean {
-    return this.cause !== null;
-  }
-
-  /** Null until it is aborted. */
-  get reason(): Error | null {
-    if (typeof this.cause === "function") this.cause = this.cause();
-    return this.cause;
-  }
 
   get signal(): AbortSignal {
-    if (this.controller === null) {
-      this.controller = new AbortController();
-      if (this.isAborted) this.controller.abort(this.reason);
-      else this.controller.signal.addEventListener("abort", () => this.notify(), { once: true });
-    }
+    this.controller ??= new AbortController();
+    if (this.reason !== null) this.controller.abort(this.reason);
     return this.controller.signal;
   }
 
-  /** A function is called only when the reason is needed, because an error's stack trace is expensive. */
-  abort(reason: Error | (() => Error)): void {
-    if (this.isAborted) return;
-    this.cause = reason;
-    if (this.controller === null) this.notify();
-    else this.controller.abort(this.reason);
-  }
-
-  private notify(): void {
-    this.listener?.(this.reason as Error);
+  abort(reason: Error): void {
+    if (this.reason !== null) return;
+    this.reason = reason;
+    this.listener?.(reason);
+    this.controller?.abort(reason);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Collections and properties for objects that last about as long as a call.
+ * Collections for entries that last about as long as a call.
  *
  * A `Map` or `Set` that is used this way allocates a new table every few operations. Once one table has reached V8's old generation,
  * all its successors begin there, and keep their deleted entries alive until the next full collection. The application's heap then grows
@@ -10,30 +10,6 @@
  */
 
 const deletionsMin = 256;
-
-/**
- * Returns a function that gives an object an own, enumerable property whose value comes from `read`. All such objects share one
- * accessor, because V8 keeps an object's own accessors, and all that they refer to, until a full garbage collection.
- */
-export function lazyProperty<Name extends string>(
-  name: Name,
-): <Target extends object, Value>(
-  target: Target,
-  read: () => Value,
-) => Target & Readonly<Record<Name, Value>> {
-  const reader = Symbol(name);
-  const property: PropertyDescriptor = {
-    enumerable: true,
-    configurable: true,
-    get(this: { readonly [reader]: () => unknown }) {
-      return this[reader]();
-    },
-  };
-  return (target, read) => {
-    Object.defineProperty(target, reader, { value: read, configurable: true });
-    return Object.defineProperty(target, name, property) as never;
-  };
-}
 
 /** Iteration is over a copy. */
 export class ShortLivedMap<Key, Value> {

@@ -340,7 +340,7 @@ export class Caller {
     token: { used: string },
   ): Promise<Response> {
     await endpoint.connection.ready(this.dialLimits(plan));
-    if (plan.withToken && this.hasCredentials) token.used = await this.tokenFor(method);
+    if (plan.withToken) token.used = await this.tokenFor(method);
     const limits = { timeoutMs: this.attemptMs(plan), signal: plan.signal };
     if (limits.timeoutMs <= 0) throw new ClientError("timeout", `no time was left for ${method.name}`);
     plan.onSend?.();

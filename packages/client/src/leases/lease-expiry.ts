@@ -7,7 +7,6 @@
  */
 
 import type { Clock } from "@quorate/foundation";
-import { Cancellation } from "../abort.ts";
 import { ClientError } from "../client-error.ts";
 
 /** The callbacks of a {@link LeaseExpiry}. */
@@ -39,10 +38,11 @@ export function sharedMomentMs(atMs: number, ttlMs: number): number {
 export class LeaseExpiry {
   readonly id: bigint;
   /** Aborted when the lease may have expired, or was released. Its reason is a ClientError. */
-  readonly ended = new Cancellation();
+  readonly signal: AbortSignal;
 
   private readonly clock: Clock;
   private readonly owner: LeaseExpiryListener;
+  private readonly controller = new AbortController();
   private readonly trustedShare: number;
   private ttlMs: number;
   /** When the request that holds now was sent. */
@@ -63,6 +63,7 @@ export class LeaseExpiry {
     trustedShare = 1,
   ) {
     this.id = id;
+    this.signal = this.controller.signal;
     this.clock = clock;
     this.owner = owner;
     this.trustedShare = trustedShare;
@@ -71,13 +72,9 @@ export class LeaseExpiry {
     this.arm();
   }
 
-  get signal(): AbortSignal {
-    return this.ended.signal;
-  }
-
   /** Milliseconds until the lease may expire, by the clock alone. */
   remainingMs(): number {
-    if (this.ended.isAborted) return 0;
+    if (this.signal.aborted) return 0;
     const leftMs = this.heldSinceMs + this.ttlMs - this.clock.now();
     if (leftMs > 0) return leftMs;
     this.lose("its time to live has passed without a response");
@@ -123,9 +120,9 @@ export class LeaseExpiry {
   }
 
   /** Releases the lease: renewals stop, and the owner is not notified. */
-  release(error: ClientError | (() => ClientError)): void {
+  release(error: ClientError): void {
     this.cancelTimer();
-    this.ended.abort(error);
+    if (!this.signal.aborted) this.controller.abort(error);
   }
 
   /** Ends the lease, and notifies the owner. */
@@ -138,7 +135,7 @@ export class LeaseExpiry {
 
   private arm(): void {
     this.cancelTimer();
-    if (this.ended.isAborted) return;
+    if (this.signal.aborted) return;
     const times = [this.heldSinceMs + this.ttlMs];
     if (!this.isDue) times.push(this.dueAtMs());
     if (this.sentMs !== null) times.push(this.sentMs + this.patienceMs());

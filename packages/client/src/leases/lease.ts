@@ -9,13 +9,12 @@ import {
   leaseService,
 } from "@quorate/etcd-api";
 import { pause, toError } from "@quorate/foundation";
-import { onAbort } from "../abort.ts";
 import { checkOptions } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { type Caller, type CallOptions, callRules } from "../calls/caller.ts";
 import { within } from "../calls/within.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
-import { lazyProperty, ShortLivedMap } from "../short-lived.ts";
+import { ShortLivedMap } from "../short-lived.ts";
 import { LeaseExpiry, type LeaseExpiryListener } from "./lease-expiry.ts";
 import { LeaseStream } from "./lease-stream.ts";
 
@@ -49,15 +48,13 @@ export type SuspendedLease = {
   readonly resume: () => Lease;
 };
 
-const withSignal = lazyProperty("signal");
-
 /** A lease that this client keeps alive. */
 export class Lease implements AsyncDisposable {
   readonly id: bigint;
   /** The time to live that the server granted. */
   readonly ttlSeconds: number;
   /** Aborted when the lease may have expired or was revoked. The reason is a ClientError. */
-  declare readonly signal: AbortSignal;
+  readonly signal: AbortSignal;
 
   private readonly hub: LeaseHub;
   private readonly expiry: LeaseExpiry;
@@ -66,7 +63,7 @@ export class Lease implements AsyncDisposable {
   constructor(hub: LeaseHub, expiry: LeaseExpiry, ttlSeconds: number) {
     this.id = expiry.id;
     this.ttlSeconds = ttlSeconds;
-    withSignal(this, () => expiry.signal);
+    this.signal = expiry.signal;
     this.hub = hub;
     this.expiry = expiry;
   }
@@ -128,6 +125,9 @@ export class LeaseHub {
   /** The lease that replaced another. */
   private readonly successors = new WeakMap<Lease, Lease>();
 
+  /** Ends the objects of all suspended leases, which the program has not seen. A stack trace for each would be expensive. */
+  private readonly suspension = new ClientError("lease-lost", "the lease was released");
+
   /** `trustedShare`: the part of its TTL for which a lease counts as held. Less than 1 allows for clock drift. */
   constructor(caller: Caller, trustedShare = 1) {
     this.caller = caller;
@@ -180,21 +180,13 @@ export class LeaseHub {
     if (entry === undefined || entry.expiry.isRenewing) return null;
     const { requestedSeconds } = entry;
     const sinceMs = untilMs - ttlSeconds * 1_000 * this.trustedShare;
-    this.release(lease);
+    this.release(lease, this.suspension);
     return {
       id,
       requestedSeconds,
       isUsable: () => !lifetime.aborted && untilMs - settings.clock.now() > ttlSeconds * 500,
       resume: () => this.keepAlive(id, ttlSeconds, sinceMs, { ttlSeconds: requestedSeconds }),
     };
-  }
-
-  /** Like `onAbort` on the lease's signal, for one listener and without creating the signal. */
-  whenEnded(lease: Lease, listener: () => void): () => void {
-    const ended = this.held.get(lease)?.expiry.ended;
-    if (ended === undefined) return onAbort(lease.signal, listener);
-    ended.listener = listener;
-    return () => void (ended.listener = null);
   }
 
   /** Returns a released lease, or a stand-in with an unknown ID while a revocation of the real one would hit another user. */
@@ -270,7 +262,7 @@ export class LeaseHub {
 
   /** Reports all leases as lost. */
   loseAll(why: string): void {
-    for (const { expiry } of this.held.values()) if (!expiry.ended.isAborted) expiry.lose(why);
+    for (const { expiry } of this.held.values()) if (!expiry.signal.aborted) expiry.lose(why);
   }
 
   /** Stops renewing all leases without revoking them. `reason` aborts their signals. */
@@ -286,7 +278,7 @@ export class LeaseHub {
     if (entry === undefined) return;
     this.held.delete(lease);
     entry.expiry.release(
-      error ?? (() => new ClientError("lease-lost", `lease ${lease.id.toString(16)} was released`)),
+      error ?? new ClientError("lease-lost", `lease ${lease.id.toString(16)} was released`),
     );
     entry.stream.forget(entry.expiry);
   }

@@ -7,7 +7,6 @@
  */
 
 import { pause } from "@quorate/foundation";
-import { onAbort } from "../abort.ts";
 import { backOffMs } from "../backoff.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { op } from "../keys/operation.ts";
@@ -28,7 +27,6 @@ export function useGivenLease(caller: Caller, lease: Lease, isUsed: () => boolea
   return {
     lease,
     isReused: false,
-    whenEnded: (listener) => onAbort(lease.signal, listener),
     refresh: () => Promise.resolve(),
     expose: () => lease,
     hasOtherUses: () => Promise.resolve(false),

@@ -141,10 +141,6 @@ class PooledLease implements KeyLease {
     this.checkedMs = idle?.checkedMs ?? pool.caller.settings.clock.now();
   }
 
-  whenEnded(listener: () => void): () => void {
-    return this.pool.hub.whenEnded(this.lease, listener);
-  }
-
   refresh(signal?: AbortSignal, slackMs?: number): Promise<void> {
     return this.pool.hub.refresh(this.lease, signal, slackMs);
   }

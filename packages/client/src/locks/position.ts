@@ -4,7 +4,7 @@
 
 import type { Compare } from "@quorate/etcd-api";
 import { pause } from "@quorate/foundation";
-import { Cancellation } from "../abort.ts";
+import { onAbort } from "../abort.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { dependOnLease } from "../calls/leased-writes.ts";
 import { ClientError, toClientError } from "../client-error.ts";
@@ -12,7 +12,6 @@ import { get } from "../keys/kv.ts";
 import type { Operation } from "../keys/operation.ts";
 import { compare, type Txn } from "../keys/txn.ts";
 import type { Lease } from "../leases/lease.ts";
-import { lazyProperty } from "../short-lived.ts";
 import { Watch } from "../watches/watch.ts";
 import type { WatchHub } from "../watches/watch-hub.ts";
 import { type QueueKey, watchAfterMs } from "./queue-key.ts";
@@ -57,37 +56,41 @@ export type PositionDeps = { readonly caller: Caller; readonly watches: WatchHub
 /** The pause before a holder watches its key again. */
 const rewatchMs = 1000;
 
-const withLease = lazyProperty("lease");
-const withSignal = lazyProperty("signal");
+const readLease = Symbol("readLease");
+
+/** All positions share it. V8 keeps an object's own accessors, and all that they refer to, until a full garbage collection. */
+const leaseProperty: PropertyDescriptor = {
+  enumerable: true,
+  configurable: true,
+  get(this: { readonly [readLease]: () => Lease }) {
+    return this[readLease]();
+  },
+};
 
 /** Holds a key that is first in its queue. */
 export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueKey): HeldPosition {
   const { key, lease, createRevision: fencingToken } = queueKey;
   const held = dependOnLease(compare.createRevision(key).equals(fencingToken), lease.id);
-  const ended = new Cancellation();
+  // Creating the signal on first use would save a few percent, but programs replace this property, which fails for a getter.
+  const ended = new AbortController();
+  const { signal } = ended;
   let exposed: Lease | null = null;
   let isWatching = false;
   const watchKey = (): void => {
     if (isWatching) return;
     isWatching = true;
-    void isDeleted(caller, watches, key, fencingToken, ended.signal).then(
-      (isGone) => isGone && queueKey.lose(),
-    );
-  };
-  const cancelWatch = caller.settings.clock.setTimer(watchKey, watchAfterMs);
-  const end: Cancellation["abort"] = (reason) => {
-    cancelWatch();
-    ended.abort(reason);
+    void isDeleted(caller, watches, key, fencingToken, signal).then((isGone) => isGone && queueKey.lose());
   };
   const leave = (options: CallOptions = {}): Promise<void> => {
-    end(() => new ClientError("lease-lost", `${new TextDecoder().decode(key)} was released`));
+    ended.abort(new ClientError("lease-lost", `${new TextDecoder().decode(key)} was released`));
     return queueKey.remove(options);
   };
-  const isHeld = (): boolean => lease.isHeld() && !ended.isAborted;
+  const isHeld = (): boolean => lease.isHeld() && !signal.aborted;
 
-  queueKey.whenOutdated(end);
+  onAbort(signal, caller.settings.clock.setTimer(watchKey, watchAfterMs));
+  queueKey.whenOutdated((reason) => ended.abort(reason));
   queueKey.whenLost((reason) => {
-    end(reason);
+    ended.abort(reason);
     void queueKey.vacate();
   });
   const expose = (): Lease => {
@@ -96,18 +99,20 @@ export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueK
     exposed ??= queueKey.keyLease.expose();
     return exposed;
   };
-  const plain: Omit<QueuePosition, "lease" | "signal"> = {
+  const plain: Omit<QueuePosition, "lease"> = {
     key,
     fencingToken,
+    signal,
     held,
     isHeld,
     throwIfLost: () => {
-      if (!isHeld()) throw toClientError(ended.reason);
+      if (!isHeld()) throw toClientError(signal.reason);
     },
     guard: (txn) => txn.if(held),
     [Symbol.asyncDispose]: () => leave().catch(() => {}),
   };
-  const position = withSignal(withLease(plain, expose), () => ended.signal);
+  Object.defineProperty(plain, readLease, { value: expose, configurable: true });
+  const position = Object.defineProperty(plain, "lease", leaseProperty) as QueuePosition;
   return { position, queueKey, leave };
 }
 

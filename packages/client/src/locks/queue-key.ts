@@ -4,6 +4,7 @@
 
 import { joinBytes } from "@quorate/bytes";
 import { pause } from "@quorate/foundation";
+import { onAbort } from "../abort.ts";
 import { backOffMs } from "../backoff.ts";
 import type { Caller, CallOptions, InnerOptions } from "../calls/caller.ts";
 import { ClientError, toClientError } from "../client-error.ts";
@@ -25,8 +26,6 @@ export type KeyLease = {
   readonly lease: Lease;
   /** Whether an earlier key has had this lease. */
   readonly isReused: boolean;
-  /** Calls the listener when the lease's signal is aborted. Returns the function that cancels this. */
-  whenEnded(listener: () => void): () => void;
   /** Resolves when the lease has its whole TTL; see `LeaseHub.refresh`. */
   refresh(signal?: AbortSignal, slackMs?: number): Promise<void>;
   /** Returns the lease for the program, which may attach keys to it or revoke it. */
@@ -106,7 +105,7 @@ export class QueueKey {
     this.lease = lease;
     this.key = joinBytes(prefix, toBytes(lease.id.toString(16)));
     caller.queueKeys.add(this);
-    this.forgetLease = keyLease.whenEnded(() => this.lose(toClientError(lease.signal.reason)));
+    this.forgetLease = onAbort(lease.signal, () => this.lose(toClientError(lease.signal.reason)));
   }
 
   /** The options of a transaction that puts the key if it is missing. */
