@@ -16,7 +16,10 @@ import { ThreadChannel } from "./thread-channel.ts";
 /** A graceful stop takes less, even if its handover and its last upload time out, unless the disk hangs. */
 const stopTimeoutMs = 35_000;
 
-/** By default, a burst leaves the thread with up to 128 MiB of young generation. */
+/**
+ * By default, a burst leaves the thread with up to 128 MiB of young generation. With 3 MiB, concurrent locks took a fifth more CPU time
+ * and no less memory. The V8 flags of `quorate serve` are not used, because they would change the whole application.
+ */
 const youngGenerationMiB = 12;
 
 /** The remedies in terms of `join`'s options. */
