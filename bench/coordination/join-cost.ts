@@ -15,6 +15,7 @@ const program = `
   const calls = {
     lock: (name) => cluster.withLock(name, () => {}),
     work: (name) => cluster.withLock(name, () => new Promise((resolve) => setTimeout(resolve, 2))),
+    hold: (name) => cluster.lock(name),
     put: (name) => cluster.put(name, ""),
   };
   process.on("message", async ({ call, callers = 0, from = 0, each = 0 }) => {
@@ -26,7 +27,11 @@ const program = `
   });
   process.send("ready");`;
 
-type Load = { readonly call: "lock" | "work" | "put"; readonly callers: number; readonly each: number };
+type Load = {
+  readonly call: "lock" | "work" | "hold" | "put";
+  readonly callers: number;
+  readonly each: number;
+};
 type Usage = { readonly cpuUs: number; readonly bytes: number };
 
 async function nextMessage(replica: Subprocess): Promise<Usage> {
@@ -78,12 +83,12 @@ async function measureMemory(sides: readonly Side[], when: string): Promise<void
   }
 }
 
-async function measureIdle(sides: readonly Side[], when: string): Promise<void> {
+async function measureIdle(sides: readonly Side[], when: string, durationMs = 10_000): Promise<void> {
   console.error(`idle ${when}`);
   await sleep(15_000);
   const measure = async (side: Side): Promise<void> => {
     const [startUs, startMs] = [await cpuUs(side), performance.now()];
-    await sleep(10_000);
+    await sleep(durationMs);
     const percent = ((await cpuUs(side)) - startUs) / (30 * (performance.now() - startMs));
     side.rows.set(`idle ${when}, % of a core per replica`, percent);
   };
@@ -132,6 +137,9 @@ async function runRound(entries: readonly string[], scratch: string, size: numbe
   });
   await measureLoad(sides, "put", { call: "put", callers: 1, each: 600 });
   await measureIdle(sides, "afterwards");
+  await measureLoad(sides, "acquiring 4,500 locks", { call: "hold", callers: 50, each: 30 });
+  // One TTL, which includes one audit of each lock.
+  await measureIdle(sides, "while holding them", 15_000);
   return sides.map(({ rows }) => rows);
 }
 
