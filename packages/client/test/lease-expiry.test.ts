@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { TestClock } from "@quorate/testkit/clock";
 import { ClientError } from "../src/index.ts";
-import { LeaseExpiry } from "../src/leases/lease-expiry.ts";
+import { LeaseExpiry, sharedMomentMs } from "../src/leases/lease-expiry.ts";
 
 function hold(ttlSeconds = 9): { clock: TestClock; expiry: LeaseExpiry; told: string[] } {
   const clock = new TestClock();
@@ -108,5 +108,13 @@ test("many leases are renewed at a few shared moments, slightly early and never 
   for (const lease of leases) {
     const afterMs = (dueAtMs.get(lease) ?? 0) - lease.heldSinceMs;
     assert.ok(afterMs > 4_750 && afterMs <= 5_000, `due after ${afterMs} ms`);
+  }
+});
+
+test("a group of renewals spans a quarter of a second at most, so that it fits a member's rate limit", () => {
+  for (const ttlMs of [15_000, 300_000, 3_600_000]) {
+    const times = Array.from({ length: 2_000 }, (_, at) => ttlMs + at);
+    const groups = Map.groupBy(times, (atMs) => sharedMomentMs(atMs, ttlMs));
+    assert.equal(Math.max(...groups.values().map(({ length }) => length)), 250);
   }
 });

@@ -25,13 +25,15 @@ export type LeaseExpiryListener = {
 const patienceMsMin = 200;
 /** … and no more. */
 const patienceMsMax = 5_000;
+/** A member's rate limit allows a burst of one second's requests, and a group must stay well below that. */
+const groupMsMax = 250;
 
 /**
  * Rounds a time down by less than a sixtieth of a TTL. The periodic requests of many leases then leave together, and share one
  * confirmation of the leader, which costs far more than each of them.
  */
 export function sharedMomentMs(atMs: number, ttlMs: number): number {
-  return atMs - (atMs % Math.max(1, Math.floor(ttlMs / 60)));
+  return atMs - (atMs % Math.max(1, Math.min(groupMsMax, Math.floor(ttlMs / 60))));
 }
 
 /** One lease, as long as it is ours. */
