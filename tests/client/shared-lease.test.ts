@@ -576,6 +576,20 @@ onBothServers("shared leases", { timeout: 120_000 }, (start) => {
       }
     });
 
+    test("a burst of locks over many names is served in turn, so that later locks reuse leases", async (context) => {
+      // No time passes, so every lease is kept for reuse.
+      const client = await open(context, { clock: new TestClock() });
+      const leases = await Promise.all(
+        range(1_200).map((id) =>
+          client.withLock(`burst/${id}`, ({ key }) => Buffer.from(key).toString().split("/")[2], {
+            ttlSeconds: 600,
+          }),
+        ),
+      );
+      assert.ok(new Set(leases).size < leases.length, "no lock has waited for the lease of an earlier one");
+      assert.deepEqual(await other.getAll("burst/"), []);
+    });
+
     test("the signals of a lock and a lease are plain properties, which tests can replace", async (context) => {
       await using lock = await (await open(context)).lock("replaced");
       for (const held of [lock, lock.lease])

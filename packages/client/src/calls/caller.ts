@@ -21,8 +21,10 @@ import { ShortLivedSet } from "../short-lived.ts";
 import { Balancer } from "./balancer.ts";
 import type { CallMetadata, DuplexStream } from "./connection.ts";
 import { canceledError, type Endpoint, encodeToBuffer } from "./endpoint.ts";
+import { EntryWindow } from "./entry-window.ts";
 import { LeasedWrites } from "./leased-writes.ts";
 import { OwnDeletions } from "./own-deletions.ts";
+import { PeriodicChecks } from "./periodic-checks.ts";
 import { followsWatches, isRepeatable, needsLeader } from "./repeatable.ts";
 import { TokenSource } from "./token.ts";
 
@@ -98,6 +100,10 @@ export class Caller {
   readonly leasedWrites = new LeasedWrites();
   /** @internal */
   readonly ownDeletions = new OwnDeletions();
+  /** @internal */
+  readonly entryWindow: EntryWindow;
+  /** @internal */
+  readonly checks = new PeriodicChecks();
   /** The keys that wait or hold in a queue. @internal */
   readonly queueKeys = new ShortLivedSet<{
     readonly key: Uint8Array;
@@ -116,6 +122,7 @@ export class Caller {
   constructor(settings: Settings) {
     this.settings = settings;
     this.balancer = new Balancer(settings);
+    this.entryWindow = new EntryWindow(settings.clock);
     this.lifetime = this.closing.signal;
     this.tokens = settings.credentials === null ? null : new TokenSource(() => this.authenticate());
   }

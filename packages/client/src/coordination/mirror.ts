@@ -9,6 +9,7 @@ import { pause } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import { backOffMs } from "../backoff.ts";
 import { canceledError } from "../calls/endpoint.ts";
+import type { PeriodicChecks } from "../calls/periodic-checks.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
 import { KeyValue } from "../keys/key-value.ts";
 import { rangeCall } from "../keys/kv.ts";
@@ -25,6 +26,8 @@ export type KeyChange = { readonly key: Uint8Array; readonly keyValue: KeyValue 
 /** Options of a {@link Mirror}. */
 export type MirrorOptions = {
   readonly probeEveryMs: number;
+  /** Where the regular reads wait, if they may be late. */
+  readonly checks?: PeriodicChecks;
   /** Awaited before the changes become visible in the mirror. Must not throw. */
   readonly beforeChanges?: (changes: readonly KeyChange[]) => Promise<void>;
   /** Called at the moment at which the changes have become visible. */
@@ -220,7 +223,8 @@ export class Mirror {
   }
 
   private async probeRegularly(): Promise<void> {
-    const { probeEveryMs } = this.options;
+    const { probeEveryMs, checks } = this.options;
+    const probe = (): Promise<number | null> => this.probe(2 * probeEveryMs, this.signal);
     /** The copy's revision when the previous read found the store ahead. */
     let behindAt = 0;
     for (;;) {
@@ -229,7 +233,7 @@ export class Mirror {
       const { revision } = this;
       if (revision === 0) continue;
       try {
-        const isBehind = (await this.probe(2 * probeEveryMs, this.signal)) !== null;
+        const isBehind = (await (checks?.run(probe) ?? probe())) !== null;
         if (isBehind && behindAt === this.revision && !this.isUpdating) this.reloading.abort();
         behindAt = isBehind ? revision : 0;
       } catch (error) {

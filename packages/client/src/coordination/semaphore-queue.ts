@@ -85,7 +85,10 @@ export class SemaphoreQueue {
 
   /** A copy of the store's queue, which is opened on first use and closed when the local queue is empty. */
   private get mirror(): Mirror {
-    this.openMirror ??= new Mirror(this.coordinator, this.prefix, { probeEveryMs });
+    this.openMirror ??= new Mirror(this.coordinator, this.prefix, {
+      probeEveryMs,
+      checks: this.coordinator.caller.checks,
+    });
     return this.openMirror;
   }
 

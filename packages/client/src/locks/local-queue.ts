@@ -194,7 +194,7 @@ export class LocalQueue {
   }
 
   private open(opener: Waiter): void {
-    const { recipe, weight, limit, timeoutMs } = opener.request;
+    const { recipe, weight, limit, timeoutMs, waitMs } = opener.request;
     const { next, outageSinceMs } = this;
     const startMs = this.clock.now();
     const isSpare = this.placedWeight >= limit;
@@ -243,7 +243,9 @@ export class LocalQueue {
       if (waiter === opener && !rejoins) return this.fail(waiter, error);
       this.rejoin(waiter, place);
     };
-    place.enter(Math.min(timeoutMs, Math.max(attemptMsMin, this.patienceMs(opener)))).then(
+    // A short wait would be used up behind the requests for other names.
+    const isUrgent = waitMs > 0 && waitMs < recipe.caller.settings.requestTimeoutMs;
+    place.enter(Math.min(timeoutMs, Math.max(attemptMsMin, this.patienceMs(opener))), isUrgent).then(
       (key) => this.waiterAt.has(place) && (key === null ? onRefused() : this.grant(place, key)),
       (cause: unknown) => this.waiterAt.has(place) && onError(toClientError(cause)),
     );

@@ -4,6 +4,7 @@
  */
 
 import type { Caller, CallOptions } from "../calls/caller.ts";
+import type { EntryWindow } from "../calls/entry-window.ts";
 import { type ClientError, toClientError } from "../client-error.ts";
 import type { QueueKey } from "./queue-key.ts";
 
@@ -58,6 +59,8 @@ export class Place {
   private attempt = new AbortController();
   private entered: Promise<unknown> = Promise.resolve();
   private key: QueueKey | null = null;
+  /** Set while the place has room in it. */
+  private window: EntryWindow | null = null;
   private isGranted = false;
   private isWithdrawn = false;
 
@@ -77,10 +80,13 @@ export class Place {
     return !this.isTry && caller === this.recipe.caller && id === this.recipe.id;
   }
 
-  /** Resolves to the granted key, or to null for a refused try. Throws ClientError. Without a grant, call `withdraw`. */
-  enter(timeoutMs: number): Promise<QueueKey | null> {
-    const entered = this.run(timeoutMs);
-    this.entered = entered.catch(() => undefined);
+  /**
+   * Resolves to the granted key, or to null for a refused try. Throws ClientError. Without a grant, call `withdraw`. An urgent place
+   * does not wait for the client's {@link EntryWindow}.
+   */
+  enter(timeoutMs: number, isUrgent: boolean): Promise<QueueKey | null> {
+    const entered = this.run(timeoutMs, isUrgent ? null : this.recipe.caller.entryWindow);
+    this.entered = entered.catch(() => this.leaveWindow(false));
     return entered;
   }
 
@@ -108,9 +114,11 @@ export class Place {
     else await this.key.withdraw(isHurried);
   }
 
-  private async run(timeoutMs: number): Promise<QueueKey | null> {
+  private async run(timeoutMs: number, window: EntryWindow | null): Promise<QueueKey | null> {
     const { clock } = this.recipe.caller.settings;
-    const endMs = clock.now() + timeoutMs;
+    const mustWait = window?.tryToEnter() === false;
+    const endMs = mustWait ? await window.enter(timeoutMs, this.attempt.signal) : clock.now() + timeoutMs;
+    this.window = window;
     for (; ; this.attempt = new AbortController()) {
       const { attempt } = this;
       const limits = { timeoutMs: Math.max(1, endMs - clock.now()), signal: attempt.signal };
@@ -134,6 +142,11 @@ export class Place {
     }
   }
 
+  private leaveWindow(hasResponse: boolean): void {
+    this.window?.leave(hasResponse);
+    this.window = null;
+  }
+
   private async contend(key: QueueKey, limits: Limits): Promise<QueueKey | null> {
     const { recipe, listener } = this;
     const check = (): void => {
@@ -142,6 +155,7 @@ export class Place {
     };
     check();
     const outcome = await recipe.put(key, this.isTry, limits);
+    this.leaveWindow(true);
     check();
     if (outcome === "refused") return null;
     this.isGranted = outcome === "granted";

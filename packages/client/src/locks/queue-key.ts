@@ -42,22 +42,6 @@ export type KeyLease = {
   tidy(key: QueueKey): Promise<void>;
 };
 
-/** Audits that run together share one confirmation of the leader. The limit keeps many keys from causing a burst. */
-const concurrentAuditsMax = 64;
-
-/** The audits that wait, for each client that is running some. */
-const dueAudits = new WeakMap<Caller, (() => Promise<void>)[]>();
-
-/** Runs an audit, which must not reject, after the client's earlier ones. */
-async function runAudit(caller: Caller, audit: () => Promise<void>): Promise<void> {
-  const waiting = dueAudits.get(caller);
-  if (waiting !== undefined) return void waiting.push(audit);
-  const due = [audit];
-  dueAudits.set(caller, due);
-  while (due.length > 0) await Promise.all(due.splice(0, concurrentAuditsMax).map((run) => run()));
-  dueAudits.delete(caller);
-}
-
 /** See the top of this file. */
 export class QueueKey {
   readonly key: Uint8Array;
@@ -293,7 +277,7 @@ export class QueueKey {
     const { clock } = caller.settings;
     const [nowMs, ttlMs] = [clock.now(), this.lease.ttlSeconds * 1_000];
     const delayMs = sharedMomentMs(nowMs + ttlMs, ttlMs) - nowMs;
-    this.cancelAudit = clock.setTimer(() => void runAudit(caller, audit), delayMs);
+    this.cancelAudit = clock.setTimer(() => void caller.checks.run(audit), delayMs);
   }
 }
 

@@ -1,0 +1,66 @@
+/**
+ * Limits how many keys one client puts into queues at once, over all names.
+ *
+ * A request's timeout and a lease's TTL run from the moment when they are sent. In a burst of thousands, both would run out in this
+ * process's own queues, and so would the renewals of what it already holds. So the rest of a burst waits here, without a lease.
+ */
+
+import type { Clock } from "@quorate/foundation";
+import { onAbort } from "../abort.ts";
+import { ClientError } from "../client-error.ts";
+import { canceledError } from "./endpoint.ts";
+
+/** Enough for efficient batches, and served within a small part of a TTL. */
+const enteringMax = 256;
+
+/** See the top of this file. */
+export class EntryWindow {
+  private readonly clock: Clock;
+  private readonly waiting = new Set<() => void>();
+  private entering = 0;
+  private respondedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: Clock) {
+    this.clock = clock;
+  }
+
+  /** Takes room if there is any. */
+  tryToEnter(): boolean {
+    if (this.entering >= enteringMax) return false;
+    this.entering++;
+    return true;
+  }
+
+  /**
+   * Waits for room, and resolves to the time at which the timeout ends. The timeout begins anew with each response to an earlier
+   * request, so only an outage uses it up. Throws ClientError `timeout`, `canceled`.
+   */
+  enter(timeoutMs: number, signal: AbortSignal): Promise<number> {
+    const { clock } = this;
+    const startMs = clock.now();
+    const endMs = (): number => Math.max(startMs, this.respondedMs) + timeoutMs;
+    const { promise, resolve, reject } = Promise.withResolvers<number>();
+    const admit = (): void => resolve(endMs());
+    const fail = (error: ClientError): unknown => this.waiting.delete(admit) && reject(error);
+    const check = (): void => {
+      const text = `the cluster has not responded to this client's earlier requests for ${Math.round(timeoutMs)} ms`;
+      if (clock.now() < endMs()) cancelTimer = clock.setTimer(check, endMs() - clock.now());
+      else fail(new ClientError("timeout", text, { isTransient: true }));
+    };
+    let cancelTimer = Number.isFinite(timeoutMs) ? clock.setTimer(check, timeoutMs) : null;
+    this.waiting.add(admit);
+    const forget = onAbort(signal, () => fail(canceledError(signal, null)));
+    return promise.finally(() => {
+      cancelTimer?.();
+      forget();
+    });
+  }
+
+  /** Passes the room to the request that has waited longest. */
+  leave(hasResponse: boolean): void {
+    if (hasResponse) this.respondedMs = this.clock.now();
+    const [admit] = this.waiting;
+    if (admit === undefined) this.entering--;
+    else if (this.waiting.delete(admit)) admit();
+  }
+}
