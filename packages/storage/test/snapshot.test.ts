@@ -374,6 +374,41 @@ describe("receiving a snapshot", () => {
     await store.close();
   });
 
+  test("a second transfer of the same index is rejected until the first one's file is in place", async () => {
+    const one = await peerSnapshot(50, 3, "first");
+    const other = await peerSnapshot(50, 3, "second");
+    for (let number = 1; ; number++) {
+      const disk = new MemoryDisk();
+      const store = await withLog(disk, 10, 5);
+      if (!(await stopAt(disk, number, () => transfer(one.store, store, one.snapshot))))
+        return assert.ok(number > 5);
+      const second = transfer(other.store, store, other.snapshot, 0).catch((error: unknown) => error);
+      await settle();
+      disk.resume();
+      await settle();
+      assert.equal(await contentOf(store, 50, 3), "first");
+      assert.ok(isError("busy")(await second));
+      await store.close();
+    }
+  });
+
+  test("does not replace a local snapshot of the same index while that is being committed", async () => {
+    const peer = await peerSnapshot(10, 1, "received");
+    const disk = new MemoryDisk();
+    const store = await withLog(disk, 10);
+    let renames = 0;
+    disk.onOperation = ({ kind }) => (kind === "rename" && ++renames === 1 ? { kind: "stall" } : null);
+    const local = takeSnapshot(store, 10, 1);
+    await settle();
+    const received = transfer(peer.store, store, peer.snapshot);
+    await settle();
+    assert.equal(renames, 1);
+    disk.resume();
+    await Promise.all([local, received]);
+    assert.equal(await contentOf(store, 10, 1), "received");
+    await store.close();
+  });
+
   test("discards content that does not match the offer", async () => {
     const { snapshot } = await peerSnapshot(50, 3, "content");
     const disk = new MemoryDisk();

@@ -73,6 +73,7 @@ export class SnapshotStore {
   private readonly options: SnapshotStoreOptions;
   private readonly logSeed: number;
   private readonly busy = new Set<string>();
+  private completing = Promise.resolve();
   /** All durable ones, oldest first. */
   private durable: SnapshotMetadata[];
   private current: SnapshotMetadata | null;
@@ -141,12 +142,14 @@ export class SnapshotStore {
             await discard().catch(() => undefined);
             throw error;
           });
-          await end();
-          await this.publish(path, metadata);
-          this.current =
-            this.current !== null && this.current.index > metadata.index ? this.current : metadata;
-          this.tell(metadata, totalBytes, false, beganMs, writtenMs);
-          await this.retain();
+          open = false;
+          await this.complete(name, writer, async () => {
+            await this.publish(path, metadata);
+            this.current =
+              this.current !== null && this.current.index > metadata.index ? this.current : metadata;
+            this.tell(metadata, totalBytes, false, beganMs, writtenMs);
+            await this.retain();
+          });
           return this.reference(metadata);
         }),
       abort: () => this.guard(discard),
@@ -201,17 +204,19 @@ export class SnapshotStore {
         this.guard(async () => {
           const writtenMs = now();
           const trailer = await writer.seal();
-          await end();
-          if (trailer.totalBytes !== content.totalBytes || trailer.checksum !== content.checksum) {
-            await removeIfThere(this.options.disk, path);
-            throw new StorageError("mismatch", {
-              file: path,
-              what: "the snapshot received is not the one that was offered",
-              remedy: "The snapshot was discarded; the transfer will restart",
-            });
-          }
-          await this.publish(path, metadata);
-          this.tell(metadata, trailer.totalBytes, true, beganMs, writtenMs);
+          open = false;
+          await this.complete(name, writer, async () => {
+            if (trailer.totalBytes !== content.totalBytes || trailer.checksum !== content.checksum) {
+              await removeIfThere(this.options.disk, path);
+              throw new StorageError("mismatch", {
+                file: path,
+                what: "the snapshot received is not the one that was offered",
+                remedy: "The snapshot was discarded; the transfer will restart",
+              });
+            }
+            await this.publish(path, metadata);
+            this.tell(metadata, trailer.totalBytes, true, beganMs, writtenMs);
+          });
         }),
       close: () => this.guard(end),
     };
@@ -303,6 +308,24 @@ export class SnapshotStore {
     }
     this.durable = this.durable.filter((one) => !surplus.includes(one));
     await disk.syncDirectory(directory);
+  }
+
+  /**
+   * Closes a sealed file and publishes it. Its name stays claimed until then, or a second transfer could put a partial file in its place.
+   * One file is published at a time, because a local and a received snapshot of the same index get the same name.
+   */
+  private async complete(
+    name: string,
+    writer: SnapshotFileWriter,
+    publish: () => Promise<void>,
+  ): Promise<void> {
+    const completed = this.completing.then(async () => {
+      await writer.close();
+      // After a failed sync of the directory, a later one proves nothing.
+      await this.guard(publish);
+    });
+    this.completing = completed.catch(() => undefined);
+    await completed.finally(() => this.busy.delete(name));
   }
 
   /** From here on it is durable: the file was synced, now its name. */
