@@ -590,6 +590,19 @@ onBothServers("shared leases", { timeout: 120_000 }, (start) => {
       assert.deepEqual(await other.getAll("burst/"), []);
     });
 
+    test("requests with and without waitMs keep their order behind a burst over other names", async (context) => {
+      const client = await open(context, { clock: new TestClock() });
+      const semaphore = client.semaphore("behind-burst", { limit: 2, ttlSeconds: 600 });
+      await semaphore.acquire();
+      const burst = range(600).map((id) => client.lock(`ahead/${id}`, { ttlSeconds: 600 }));
+      const first = semaphore.run(({ fencingToken }) => fencingToken);
+      await nextTurn();
+      burst.push(...range(600).map((id) => client.lock(`between/${id}`, { ttlSeconds: 600 })));
+      const second = semaphore.run(({ fencingToken }) => fencingToken, { waitMs: 9_000 });
+      await Promise.all(burst);
+      assert.ok((await first) < (await second));
+    });
+
     test("the signals of a lock and a lease are plain properties, which tests can replace", async (context) => {
       await using lock = await (await open(context)).lock("replaced");
       for (const held of [lock, lock.lease])

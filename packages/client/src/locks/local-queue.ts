@@ -194,7 +194,7 @@ export class LocalQueue {
   }
 
   private open(opener: Waiter): void {
-    const { recipe, weight, limit, timeoutMs, waitMs } = opener.request;
+    const { recipe, weight, limit, timeoutMs } = opener.request;
     const { next, outageSinceMs } = this;
     const startMs = this.clock.now();
     const isSpare = this.placedWeight >= limit;
@@ -243,9 +243,7 @@ export class LocalQueue {
       if (waiter === opener && !rejoins) return this.fail(waiter, error);
       this.rejoin(waiter, place);
     };
-    // A short wait would be used up behind the requests for other names.
-    const isUrgent = waitMs > 0 && waitMs < recipe.caller.settings.requestTimeoutMs;
-    place.enter(Math.min(timeoutMs, Math.max(attemptMsMin, this.patienceMs(opener))), isUrgent).then(
+    place.enter(Math.min(timeoutMs, Math.max(attemptMsMin, this.patienceMs(opener)))).then(
       (key) => this.waiterAt.has(place) && (key === null ? onRefused() : this.grant(place, key)),
       (cause: unknown) => this.waiterAt.has(place) && onError(toClientError(cause)),
     );
@@ -295,7 +293,7 @@ export class LocalQueue {
         place !== null && (this.entering.has(place) ? this.storedWeight === 0 : !place.isWaiting);
       const nowMs = this.clock.now();
       // Nor must this process's own work, during which that request cannot leave.
-      const hasStalled = nowMs - dueMs > lateTimerMs && stalls < stallsMax;
+      const hasStalled = (nowMs - dueMs > lateTimerMs || place?.wasDelayed === true) && stalls < stallsMax;
       const leftMs = mayBeFree
         ? Math.min(request.waitMs, attemptMsMin) - (hasStalled ? 0 : nowMs - place.progressMs)
         : 0;

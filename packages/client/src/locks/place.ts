@@ -53,6 +53,8 @@ export class Place {
   requestsBefore = 0;
   /** When the place got its lease, and then when it became first. One more request follows each. */
   progressMs = Number.NEGATIVE_INFINITY;
+  /** Whether it has had to wait behind this client's requests for other places. */
+  wasDelayed = false;
   private readonly recipe: Recipe;
   private readonly listener: PlaceListener;
   /** Ends the present attempt. */
@@ -80,12 +82,9 @@ export class Place {
     return !this.isTry && caller === this.recipe.caller && id === this.recipe.id;
   }
 
-  /**
-   * Resolves to the granted key, or to null for a refused try. Throws ClientError. Without a grant, call `withdraw`. An urgent place
-   * does not wait for the client's {@link EntryWindow}.
-   */
-  enter(timeoutMs: number, isUrgent: boolean): Promise<QueueKey | null> {
-    const entered = this.run(timeoutMs, isUrgent ? null : this.recipe.caller.entryWindow);
+  /** Resolves to the granted key, or to null for a refused try. Throws ClientError. Without a grant, call `withdraw`. */
+  enter(timeoutMs: number): Promise<QueueKey | null> {
+    const entered = this.run(timeoutMs);
     this.entered = entered.catch(() => this.leaveWindow(false));
     return entered;
   }
@@ -114,10 +113,13 @@ export class Place {
     else await this.key.withdraw(isHurried);
   }
 
-  private async run(timeoutMs: number, window: EntryWindow | null): Promise<QueueKey | null> {
+  private async run(timeoutMs: number): Promise<QueueKey | null> {
     const { clock } = this.recipe.caller.settings;
-    const mustWait = window?.tryToEnter() === false;
-    const endMs = mustWait ? await window.enter(timeoutMs, this.attempt.signal) : clock.now() + timeoutMs;
+    const window = this.recipe.caller.entryWindow;
+    this.wasDelayed = !window.tryToEnter();
+    const endMs = this.wasDelayed
+      ? await window.enter(timeoutMs, this.attempt.signal)
+      : clock.now() + timeoutMs;
     this.window = window;
     for (; ; this.attempt = new AbortController()) {
       const { attempt } = this;
