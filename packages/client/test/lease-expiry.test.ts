@@ -115,6 +115,6 @@ test("a group of renewals spans a quarter of a second at most, so that it fits a
   for (const ttlMs of [15_000, 300_000, 3_600_000]) {
     const times = Array.from({ length: 2_000 }, (_, at) => ttlMs + at);
     const groups = Map.groupBy(times, (atMs) => sharedMomentMs(atMs, ttlMs));
-    assert.equal(Math.max(...groups.values().map(({ length }) => length)), 250);
+    assert.equal(Math.max(...Array.from(groups.values(), ({ length }) => length)), 250);
   }
 });
