@@ -558,51 +558,6 @@ onBothServers("shared leases", { timeout: 120_000 }, (start) => {
       });
     }
 
-    test("each of many locks notices a restore that has its lease but not its key", async (context) => {
-      await using restored = await start();
-      const [client, proxy] = await openThroughProxy(context);
-      const locks = await Promise.all(
-        range(150).map((id) => client.lock(`audited/${id}`, { ttlSeconds: 8 })),
-      );
-      const operator = await open(context, { endpoints: restored.endpoints });
-      await Promise.all(locks.map(({ lease }) => operator.lease({ ttlSeconds: 600, id: lease.id })));
-      const redirected = Object.assign(new Proxy(restored.endpoints[0] ?? ""), { port: proxy.port });
-      await proxy.stop();
-      await redirected.start();
-      context.after(() => redirected.stop());
-      for (const lock of locks) {
-        if (!lock.signal.aborted) await once(lock.signal, "abort");
-        assert.throws(() => lock.throwIfLost(), { code: "lease-lost", message: /key .* is gone/ });
-      }
-    });
-
-    test("a burst of locks over many names is served in turn, so that later locks reuse leases", async (context) => {
-      // No time passes, so every lease is kept for reuse.
-      const client = await open(context, { clock: new TestClock() });
-      const leases = await Promise.all(
-        range(1_200).map((id) =>
-          client.withLock(`burst/${id}`, ({ key }) => Buffer.from(key).toString().split("/")[2], {
-            ttlSeconds: 600,
-          }),
-        ),
-      );
-      assert.ok(new Set(leases).size < leases.length, "no lock has waited for the lease of an earlier one");
-      assert.deepEqual(await other.getAll("burst/"), []);
-    });
-
-    test("requests with and without waitMs keep their order behind a burst over other names", async (context) => {
-      const client = await open(context, { clock: new TestClock() });
-      const semaphore = client.semaphore("behind-burst", { limit: 2, ttlSeconds: 600 });
-      await semaphore.acquire();
-      const burst = range(600).map((id) => client.lock(`ahead/${id}`, { ttlSeconds: 600 }));
-      const first = semaphore.run(({ fencingToken }) => fencingToken);
-      await nextTurn();
-      burst.push(...range(600).map((id) => client.lock(`between/${id}`, { ttlSeconds: 600 })));
-      const second = semaphore.run(({ fencingToken }) => fencingToken, { waitMs: 9_000 });
-      await Promise.all(burst);
-      assert.ok((await first) < (await second));
-    });
-
     test("the signals of a lock and a lease are plain properties, which tests can replace", async (context) => {
       await using lock = await (await open(context)).lock("replaced");
       for (const held of [lock, lock.lease])

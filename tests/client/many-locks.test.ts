@@ -1,0 +1,71 @@
+/** Hundreds of locks of one client. A burst keeps this process busy, so it must not run beside tests with short TTLs. */
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type TestContext, test } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { type Client, type ClientOptions, connect } from "@quorate/client";
+import { TestClock } from "@quorate/testkit/clock";
+import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
+import { onBothServers } from "./both-servers.ts";
+
+const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
+
+async function open(context: TestContext, options: ClientOptions): Promise<Client> {
+  const client = await connect(options);
+  context.after(() => client.destroy());
+  return client;
+}
+
+onBothServers("many held locks", { timeout: 120_000 }, (start) => {
+  test("each of many locks notices a restore that has its lease but not its key", async (context) => {
+    await using cluster = await start();
+    await using restored = await start();
+    const proxy = new Proxy(cluster.endpoints[0] ?? "");
+    await proxy.start();
+    context.after(() => proxy.stop());
+    const client = await open(context, { endpoints: [proxy.url] });
+    const locks = await Promise.all(range(150).map((id) => client.lock(`audited/${id}`, { ttlSeconds: 8 })));
+    const operator = await open(context, { endpoints: restored.endpoints });
+    await Promise.all(locks.map(({ lease }) => operator.lease({ ttlSeconds: 600, id: lease.id })));
+    const redirected = Object.assign(new Proxy(restored.endpoints[0] ?? ""), { port: proxy.port });
+    await proxy.stop();
+    await redirected.start();
+    context.after(() => redirected.stop());
+    for (const lock of locks) {
+      if (!lock.signal.aborted) await once(lock.signal, "abort");
+      assert.throws(() => lock.throwIfLost(), { code: "lease-lost", message: /key .* is gone/ });
+    }
+  });
+});
+
+onBothServers("bursts of locks", { timeout: 120_000 }, (start) => {
+  test("a burst of locks over many names is served in turn, so that later locks reuse leases", async (context) => {
+    await using cluster = await start();
+    // No time passes, so every lease is kept for reuse.
+    const client = await open(context, { endpoints: cluster.endpoints, clock: new TestClock() });
+    const leases = await Promise.all(
+      range(1_200).map((id) =>
+        client.withLock(`burst/${id}`, ({ key }) => Buffer.from(key).toString().split("/")[2], {
+          ttlSeconds: 600,
+        }),
+      ),
+    );
+    assert.ok(new Set(leases).size < leases.length, "no lock has waited for the lease of an earlier one");
+    assert.deepEqual(await client.getAll("burst/"), []);
+  });
+
+  test("requests with and without waitMs keep their order behind a burst over other names", async (context) => {
+    await using cluster = await start();
+    const client = await open(context, { endpoints: cluster.endpoints, clock: new TestClock() });
+    const semaphore = client.semaphore("behind-burst", { limit: 2, ttlSeconds: 600 });
+    await semaphore.acquire();
+    const burst = range(600).map((id) => client.lock(`ahead/${id}`, { ttlSeconds: 600 }));
+    const first = semaphore.run(({ fencingToken }) => fencingToken);
+    await nextTurn();
+    burst.push(...range(600).map((id) => client.lock(`between/${id}`, { ttlSeconds: 600 })));
+    const second = semaphore.run(({ fencingToken }) => fencingToken, { waitMs: 9_000 });
+    await Promise.all(burst);
+    assert.ok((await first) < (await second));
+  });
+});
