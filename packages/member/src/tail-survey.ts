@@ -61,6 +61,8 @@ export class TailSurvey {
   private readonly silenceMs: number;
   private readonly heardAtMs = new Map<NodeId, number>();
   private readonly pending = new Set<NodeId>();
+  /** The peers that have reported a tail, and then left the latest query unanswered. */
+  private readonly lapsed = new Set<NodeId>();
   /** When the latest peer appeared. The waits count from there, because members tend to return together. */
   private sinceMs: number;
 
@@ -114,11 +116,14 @@ export class TailSurvey {
       const options = { timeoutMs: this.silenceMs };
       const bytes = await transport.request(peer, requestKind.tail, new Uint8Array(0), options);
       this.tails.set(peer, decodeTail(bytes, incarnation));
-      this.hear(peer);
+      // A lapsed peer must respond twice in a row, because one that receives only now and then cannot win.
+      if (!this.lapsed.delete(peer)) this.hear(peer);
     } catch (error) {
       // A peer that is starting, or runs an earlier release, rejects the request.
       if (error instanceof FormatError || (error instanceof TransportError && error.code === "refused"))
         this.hear(peer);
+      else if (error instanceof TransportError && error.code === "timeout" && this.tails.has(peer))
+        this.lapsed.add(peer);
     } finally {
       this.pending.delete(peer);
     }

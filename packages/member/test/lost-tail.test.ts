@@ -37,15 +37,23 @@ async function afterLoss(seed: number, isCopyClean = false) {
 
 /** Makes a host reject requests for its tail, as a member does that is starting or runs an earlier release. */
 function rejectTailRequests(host: VirtualHost): void {
+  interceptTailRequests(host, () => Promise.reject(new TransportError("refused", "unknown request", false)));
+}
+
+/** Requests for which `intercept` returns null reach the member. With `isDeaf`, no Raft message does. */
+function interceptTailRequests(
+  host: VirtualHost,
+  intercept: (peer: number) => Promise<never> | null,
+  isDeaf = false,
+): void {
   host.program = (settings, seams) => {
     const start = seams.transport.start.bind(seams.transport);
     seams.transport.start = (handlers) =>
       start({
         ...handlers,
         onRequest: (peer, kind, ...rest) =>
-          kind === requestKind.tail
-            ? Promise.reject(new TransportError("refused", "unknown request", false))
-            : handlers.onRequest(peer, kind, ...rest),
+          (kind === requestKind.tail ? intercept(peer) : null) ?? handlers.onRequest(peer, kind, ...rest),
+        ...(isDeaf ? { onMessage: () => undefined } : {}),
       });
     return assembleMember(settings, seams);
   };
@@ -99,6 +107,23 @@ test("a voter that campaigns but receives nothing is awaited only as long as a s
   await cluster.leader();
   assert.ok(cluster.clock.now() - beganMs <= 2000 + 4 * electionTimeoutMs);
   assert.notDeepEqual(cluster.events.of("tail-waiting"), []);
+});
+
+test("a voter that receives only an occasional query is awaited only as long as a silent one (seed 13302707)", async () => {
+  const { cluster, intact, damaged, behind } = await afterLoss(7);
+  const answered = new Set<number>();
+  const loseEverySecond = (peer: number) => {
+    if (answered.delete(peer)) return new Promise<never>(() => undefined);
+    answered.add(peer);
+    return null;
+  };
+  interceptTailRequests(intact, loseEverySecond, true);
+  for (const host of [damaged, behind])
+    host.settings = { timing: { electionMinMs: 900, electionMaxMs: 1000 } };
+  cluster.startAll();
+  const beganMs = cluster.clock.now();
+  await cluster.leader();
+  assert.ok(cluster.clock.now() - beganMs <= 4500, `${cluster.clock.now() - beganMs} ms`);
 });
 
 test("a restarted follower delays no election once it has reached the current or last leader", async () => {
