@@ -12,8 +12,8 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { basename, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { billFile } from "./package/bundled-packages.ts";
 import { clientPackageName } from "./package/client-package.ts";
-import { inlinedListFile } from "./package/inlined-libraries.ts";
 
 const root = resolve(import.meta.dirname, "..");
 const outputDir = join(root, "release");
@@ -66,21 +66,8 @@ function billOfMaterials(packageName: string): string {
     // The subject is the package, not the folder that it was installed in.
     const subject = bill.components.find((component) => component.name === packageName);
     if (subject === undefined) throw new Error(`npm's bill of materials does not name ${packageName}`);
-    const { inlinedDependencies } = JSON.parse(
-      readFileSync(join(folder, "node_modules", packageName, "package.json"), "utf8"),
-    ) as { readonly inlinedDependencies?: Readonly<Record<string, string>> };
-    const inlinedPackages =
-      inlinedDependencies === undefined
-        ? (JSON.parse(
-            readFileSync(join(folder, "node_modules", packageName, "dist", inlinedListFile), "utf8"),
-          ) as readonly Record<"name" | "version", string>[])
-        : Object.entries(inlinedDependencies).map(([name, version]) => ({ name, version }));
-    subject.components = inlinedPackages.map(({ name: inlined, version: inlinedVersion }) => ({
-      type: "library",
-      name: inlined,
-      version: inlinedVersion,
-      purl: `pkg:npm/${inlined.replace("@", "%40")}@${inlinedVersion}`,
-    }));
+    const embedded = readFileSync(join(folder, "node_modules", packageName, "dist", billFile), "utf8");
+    subject.components = (JSON.parse(embedded) as Bill).components;
     const folderRef = bill.metadata.component["bom-ref"];
     bill.metadata.component = subject;
     bill.components = bill.components.filter((component) => component !== subject);

@@ -66,3 +66,25 @@ jobs:
           node-version: 24
       - run: npm ci
       - run: npm run mutants
+
+  advisories:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      - run: npm ci && npm run build
+      # The libraries that the packages embed, which npm audit does not see.
+      - run: >-
+          go run github.com/google/osv-scanner/v2/cmd/osv-scanner@v2.2.2 scan source
+          --lockfile dist/embedded.cdx.json --lockfile dist-client/dist/embedded.cdx.json
+      - run: npm audit --omit dev
+        if: ${{ !cancelled() }}

@@ -1,6 +1,6 @@
 /**
  * The workspace's packages as plain JavaScript in a few files: one for each entry, and the parts that several of them
- * share. Dependencies from npm stay dependencies, except for the inlined libraries.
+ * share. Dependencies from npm stay dependencies, except for gRPC.
  *
  * `quorate serve` and the member of `join()` are bundled separately, by `server-script.ts`.
  */
@@ -9,8 +9,15 @@ import { execFileSync } from "node:child_process";
 import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
-import { type BuildOptions, build, type OnLoadArgs, type OnLoadResult, type Plugin } from "esbuild";
-import { fileOf, inlinedLibraries, linkLibraries, writeLibraries } from "./inlined-libraries.ts";
+import {
+  type BuildOptions,
+  build,
+  type Metafile,
+  type OnLoadArgs,
+  type OnLoadResult,
+  type Plugin,
+} from "esbuild";
+import { linkGrpc, writeLibraries } from "./inlined-libraries.ts";
 import { serverEntries, writeServerScript } from "./server-script.ts";
 import { tracedFiles, tracedImport, writeTracedFiles } from "./traced-files.ts";
 import { readDependencies, readPeers } from "./workspace.ts";
@@ -72,8 +79,6 @@ const linkServe: Plugin = {
 
 /** Files that run in a thread or process of their own, and folders that are read, as sources name them. */
 const urlPattern = /new URL\("([^"]+(?:\.ts|\/))", import\.meta\.url\)/g;
-/** A dependency that is loaded synchronously on first use. */
-const requirePattern = /createRequire\(import\.meta\.url\)\("([^"]+)"\)/g;
 
 /**
  * Programs beside the code become entries of their own, and folders are copied; either is then found next to every built
@@ -98,10 +103,7 @@ function placeUrls(programs: Map<string, string>, folders: Set<string>, isScan: 
       const text = `${relative(root, path)} looks for files by import.meta.dirname, which the package cannot follow`;
       return { errors: [{ text, notes: [{ text: 'write new URL("…", import.meta.url)' }] }] };
     }
-    const linked = contents.replaceAll(requirePattern, (call, name: string) =>
-      inlinedLibraries.includes(name) ? call.replace(name, fileOf(name)) : call,
-    );
-    return { contents: linked + imports, loader: "ts" };
+    return { contents: contents + imports, loader: "ts" };
   };
   return {
     name: "urls",
@@ -121,6 +123,21 @@ async function builtPage(pageModule: string): Promise<string> {
     readonly readPage: () => Promise<string>;
   };
   return `exports.readPage = async () => ${JSON.stringify(await readPage())};`;
+}
+
+/** What the scripts of the pages are built from. */
+async function scanPages(): Promise<Metafile> {
+  const { metafile } = await build({
+    entryPoints: [...pageModules.keys()].map((module) => join(dirname(module), "page/main.ts")),
+    outdir: "unused",
+    absWorkingDir: root,
+    bundle: true,
+    external: ["node:*"],
+    write: false,
+    metafile: true,
+    logLevel: "error",
+  });
+  return metafile;
 }
 
 /** The checked-out commit, or null outside a Git checkout. */
@@ -146,8 +163,8 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
     ...Object.keys(readDependencies(root, "dependencies")),
     ...Object.keys(readDependencies(root, "optionalDependencies")),
     ...readPeers(root),
-  ].filter((name) => !inlinedLibraries.includes(name));
-  const links = [linkLibraries, linkPages, skipReleased];
+  ];
+  const links = [linkGrpc, linkPages, skipReleased];
   const options: BuildOptions = {
     outdir: outputDir,
     absWorkingDir: root,
@@ -175,16 +192,16 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
   });
   const urls = placeUrls(programs, folders, false);
   rmSync(outputDir, { recursive: true, force: true });
-  await Promise.all([
+  const [{ metafile }, script] = await Promise.all([
     build({
       ...options,
+      metafile: true,
       entryPoints: { ...entries, ...Object.fromEntries(programs) },
       plugins: [...links, urls, linkServe],
     }),
-    writeServerScript(root, outputDir, { ...options, plugins: [...links, urls] }).then((script) =>
-      writeLibraries(root, outputDir, external, script),
-    ),
+    writeServerScript(root, outputDir, { ...options, plugins: [...links, urls] }),
   ]);
+  await writeLibraries(root, outputDir, external, [metafile, script, await scanPages()]);
   writeTracedFiles(root, outputDir);
   for (const [module, file] of pageModules) writeFileSync(join(outputDir, file), await builtPage(module));
   for (const folder of folders) cpSync(folder, join(outputDir, basename(folder)), { recursive: true });

@@ -2,10 +2,9 @@
  * Includes `@grpc/grpc-js` in a bundle, so that `quorate-client` does not install protobufjs, which has an install script.
  */
 
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
-import { join } from "node:path";
-import type { Metafile, Plugin } from "esbuild";
+import type { Plugin } from "esbuild";
 
 export const grpcPackage = "@grpc/grpc-js";
 
@@ -15,7 +14,7 @@ export const grpcPackages: readonly string[] = [grpcPackage, "@js-sdsl/ordered-m
 /** Declares `Metadata`, the only name of the library in the client's types. Relative to the repository root. */
 export const grpcTypesFile = `node_modules/${grpcPackage}/build/src/metadata.d.ts`;
 
-const protoLoader = "@grpc/proto-loader";
+export const protoLoader = "@grpc/proto-loader";
 const namespace = "stand-in";
 
 /**
@@ -29,7 +28,7 @@ export const bundledGrpc: Plugin = {
       kind === "require-call" && (path === protoLoader || isBuiltin(path)) ? { path, namespace } : null,
     );
     setup.onLoad({ filter: /@grpc[\\/]grpc-js[\\/].*\.js$/, namespace: "file" }, ({ path }) => ({
-      contents: withSystemClock(readFileSync(path, "utf8")),
+      contents: withSystemClock(path, readFileSync(path, "utf8")),
     }));
     setup.onLoad({ filter: /^/, namespace }, ({ path }) => ({
       contents:
@@ -40,51 +39,19 @@ export const bundledGrpc: Plugin = {
   },
 };
 
-/** Defers the library's callbacks through the system clock, so that fake timers do not stall calls. */
-function withSystemClock(source: string): string {
+/**
+ * Defers the library's callbacks through the system clock, so that fake timers do not stall calls.
+ * @throws Error if the file uses one of the two functions in a form that is not replaced
+ */
+export function withSystemClock(path: string, source: string): string {
   const changed = source
     .replaceAll(/^( *)process\.nextTick\(/gm, "$1afterTask(")
     .replaceAll(/^( *)setImmediate\(/gm, "$1systemClock.defer(");
+  const missed = /^(?! *(?:\/?\*|\/\/)).*\b(?:nextTick|setImmediate)\b.*/m.exec(changed)?.[0];
+  if (missed !== undefined)
+    throw new Error(`${path} would stall under fake timers; adapt the rewrite to: ${missed.trim()}`);
   if (changed === source) return source;
   return `${changed}
 var { systemClock } = require("@quorate/foundation/system-clock");
 function afterTask(callback, ...args) { systemClock.afterTask(() => callback(...args)); }`;
-}
-
-/** A third-party package whose code is in a bundle. */
-export type BundledPackage = {
-  readonly name: string;
-  readonly version: string;
-  /** The text of its licence and notice files. */
-  readonly notices: string;
-};
-
-/**
- * The third-party packages that a build read.
- * @throws Error for one without a licence file
- */
-export function bundledPackages(root: string, { inputs }: Metafile): BundledPackage[] {
-  const folders = Object.keys(inputs).flatMap(
-    (file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? [],
-  );
-  return [...new Set(folders)].toSorted().map((folder) => {
-    const read = (file: string): string => readFileSync(join(root, folder, file), "utf8").trim();
-    const { name, version } = JSON.parse(read("package.json")) as BundledPackage;
-    const files = readdirSync(join(root, folder)).filter((file) => /^(?:licen[cs]e|notice)/i.test(file));
-    if (files.length === 0) throw new Error(`${name} has no licence file, so it cannot be bundled`);
-    const copyrights = Object.keys(inputs)
-      .filter((file) => file.startsWith(`${folder}/`))
-      .flatMap((file) => /^ \* (Copyright .+)$/m.exec(read(file.slice(folder.length)))?.[1] ?? []);
-    const header = [...new Set(copyrights)].toSorted().join("\n");
-    return { name, version, notices: [header, ...files.map(read)].join("\n\n").trim() };
-  });
-}
-
-/** The text of THIRD-PARTY-NOTICES.txt. */
-export function licenceNotices(packages: readonly BundledPackage[]): string {
-  const introduction =
-    "The files in dist include the packages below, converted by a bundler. " +
-    `${grpcPackage} is included without ${protoLoader}, and with its calls of process.nextTick and setImmediate redirected.`;
-  const sections = packages.map(({ name, version, notices }) => `== ${name} ${version} ==\n\n${notices}`);
-  return `${[introduction, ...sections].join("\n\n")}\n`;
 }

@@ -9,14 +9,8 @@ import { build } from "esbuild";
 import type { PublishedSubpath } from "./api.ts";
 import { packageExports, packageTypes } from "./api-list.ts";
 import { target } from "./bundle.ts";
-import {
-  bundledGrpc,
-  bundledPackages,
-  grpcPackage,
-  grpcPackages,
-  grpcTypesFile,
-  licenceNotices,
-} from "./bundled-grpc.ts";
+import { bundledGrpc, grpcPackage, grpcPackages, grpcTypesFile } from "./bundled-grpc.ts";
+import { bundledPackages, licenceNotices, writeBill } from "./bundled-packages.ts";
 import { writeCommonJs } from "./commonjs.ts";
 import { copyDeclarations } from "./declarations.ts";
 import { bundledModules, writeEntries } from "./entries.ts";
@@ -114,11 +108,12 @@ export async function buildClientPackage(
     dependencies: importedRanges(dependencies, imported),
     peerDependencies: peers,
     peerDependenciesMeta: Object.fromEntries(Object.keys(peers).map((name) => [name, { optional: true }])),
-    // npm ignores this field. The release adds its entries to the bill of materials.
+    // npm ignores this field.
     inlinedDependencies: Object.fromEntries(bundled.map((one) => [one.name, one.version])),
   };
   writeFileSync(join(folder, "package.json"), `${JSON.stringify(clientManifest, null, 2)}\n`);
   writeFileSync(join(folder, "THIRD-PARTY-NOTICES.txt"), licenceNotices(bundled));
+  writeBill(outdir, bundled);
   cpSync(join(root, "LICENSE"), join(folder, "LICENSE"));
   cpSync(join(import.meta.dirname, "client-readme.md"), join(folder, "README.md"));
 }

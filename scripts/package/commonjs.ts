@@ -7,6 +7,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
 import type { PublishedSubpath } from "./api.ts";
+import { linkJestLibraries } from "./inlined-libraries.ts";
 
 /** Inside Jest's sandbox, Node's own errors are not instances of `Error`, so the code would miss an ENOENT. */
 const banner = `"use strict";
@@ -15,6 +16,14 @@ const ErrorOfAnyRealm = {
   [Symbol.hasInstance]: (value) =>
     Error.prototype.isPrototypeOf(value) || /Error|DOMException/.test(Object.prototype.toString.call(value)),
 };`;
+
+/** @throws Error if the text has no such test, or if the bundler has renamed `Error` in one */
+export function withErrorsOfAnyRealm(text: string): string {
+  const changed = text.replaceAll(/\binstanceof\s+Error\b/g, "instanceof ErrorOfAnyRealm");
+  if (changed === text || /\binstanceof[\s(]+(?:globalThis\.)?Error\d*\b/.test(changed))
+    throw new Error("the CommonJS build spells `instanceof Error` in an unknown way; adapt the rewrite");
+  return changed;
+}
 
 /**
  * Converts the finished ES modules in `folder` to one file, in which each is evaluated on first use, and adds an entry for each
@@ -41,10 +50,10 @@ export async function writeCommonJs(folder: string, subpaths: readonly Published
     banner: { js: banner },
     minifyWhitespace: true,
     lineLimit: 120,
+    plugins: [linkJestLibraries],
     logLevel: "warning",
   });
-  const text = readFileSync(outfile, "utf8");
-  writeFileSync(outfile, text.replaceAll(/\binstanceof\s+Error\b/g, "instanceof ErrorOfAnyRealm"));
+  writeFileSync(outfile, withErrorsOfAnyRealm(readFileSync(outfile, "utf8")));
   for (const { output } of subpaths)
     writeFileSync(
       join(folder, `${output}.cjs`),

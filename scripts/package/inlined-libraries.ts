@@ -1,32 +1,25 @@
 /**
- * Third-party libraries of which the package uses its own copies, so that they load in Jest and work under fake timers. They are
- * dependencies too, because applications import them without declaring them.
- *
- * Each becomes one CommonJS file, `dist/library-NAME.cjs`, which all bundles share and load when they would have loaded the library.
+ * Third-party libraries of which the package has copies, each in one CommonJS file, `dist/library-NAME.cjs`. They are dependencies
+ * too. Only gRPC's copy runs outside Jest: the original stalls under fake timers.
  */
 
 import { writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { build, type Metafile, type Plugin } from "esbuild";
-import { bundledGrpc, bundledPackages, grpcPackage, licenceNotices } from "./bundled-grpc.ts";
+import { bundledGrpc, grpcPackage } from "./bundled-grpc.ts";
+import { bundledPackages, licenceNotices, writeBill } from "./bundled-packages.ts";
 
-export const inlinedLibraries: readonly string[] = [
-  grpcPackage,
+/** These are ES modules, or call `import()`. Jest supports neither by default, so the CommonJS build uses copies. */
+const jestLibraries: readonly string[] = [
   "@opentelemetry/exporter-trace-otlp-grpc",
   "@opentelemetry/exporter-trace-otlp-http",
   "@opentelemetry/exporter-trace-otlp-proto",
-  "@opentelemetry/resources",
-  "@opentelemetry/sdk-trace",
   "cockatiel",
   "jose",
-  "pprof-format",
-  "re2js",
-  "yaml",
 ];
 
-/** Lists the name and version of each package whose code is included, for the bill of materials. */
-export const inlinedListFile = "inlined-dependencies.json";
+export const inlinedLibraries: readonly string[] = [grpcPackage, ...jestLibraries];
 
 /** A name resolver must be registered in the application's own copy of gRPC. Without one, the subpath stays importable. */
 const applicationGrpc = {
@@ -46,31 +39,36 @@ exports.status = grpc.status;
 };
 
 /** A library's file, relative to the other files of `dist`. */
-export function fileOf(library: string): string {
+function fileOf(library: string): string {
   return `./library-${library.replace("@", "").replace("/", "-")}.cjs`;
 }
 
 /** Redirects the imports of the libraries to their files. */
-export const linkLibraries: Plugin = {
-  name: "inlined-libraries",
-  setup(setup) {
-    setup.onResolve({ filter: new RegExp(`^(?:${inlinedLibraries.join("|")})$`) }, ({ path, importer }) => {
-      if (importer === "<stdin>") return null;
-      const isForApplication = path === grpcPackage && applicationGrpc.importer.test(importer);
-      return { path: isForApplication ? applicationGrpc.file : fileOf(path), external: true };
-    });
-  },
-};
+function link(libraries: readonly string[]): Plugin {
+  return {
+    name: "inlined-libraries",
+    setup(setup) {
+      setup.onResolve({ filter: new RegExp(`^(?:${libraries.join("|")})$`) }, ({ path, importer }) => {
+        if (importer === "<stdin>") return null;
+        const isForApplication = path === grpcPackage && applicationGrpc.importer.test(importer);
+        return { path: isForApplication ? applicationGrpc.file : fileOf(path), external: true };
+      });
+    },
+  };
+}
+
+export const linkGrpc: Plugin = link([grpcPackage]);
+export const linkJestLibraries: Plugin = link(jestLibraries);
 
 /**
  * Writes the libraries, their licences and their list into `folder`. `external` names the packages that stay dependencies. The
- * licences and the list also cover the packages in `script`.
+ * licences and the list also cover any package in `bundles`.
  */
 export async function writeLibraries(
   root: string,
   folder: string,
   external: readonly string[],
-  script: Metafile,
+  bundles: readonly Metafile[],
 ): Promise<void> {
   const require = createRequire(join(root, "package.json"));
   const results = await Promise.all(
@@ -89,20 +87,21 @@ export async function writeLibraries(
         conditions: library.endsWith("otlp-grpc") ? ["require"] : [],
         logOverride: { "empty-import-meta": "error" },
         supported: { "dynamic-import": false },
-        external: [...external],
+        external: external.filter((name) => name !== library),
         minifyWhitespace: true,
         lineLimit: 120,
         metafile: true,
-        plugins: [linkLibraries, bundledGrpc],
+        plugins: [linkGrpc, bundledGrpc],
         logLevel: "warning",
       });
     }),
   );
-  const metafiles = [script, ...results.map(({ metafile }) => metafile)];
+  const metafiles = [...bundles, ...results.map(({ metafile }) => metafile)];
   const inputs = Object.fromEntries(metafiles.flatMap((metafile) => Object.entries(metafile.inputs)));
   const packages = bundledPackages(root, { inputs, outputs: {} });
   const list = packages.map(({ name, version }) => ({ name, version }));
   writeFileSync(join(folder, applicationGrpc.file), applicationGrpc.text);
   writeFileSync(join(folder, "THIRD-PARTY-NOTICES.txt"), licenceNotices(packages));
-  writeFileSync(join(folder, inlinedListFile), `${JSON.stringify(list, null, 2)}\n`);
+  writeFileSync(join(folder, "inlined-dependencies.json"), `${JSON.stringify(list, null, 2)}\n`);
+  writeBill(folder, packages);
 }

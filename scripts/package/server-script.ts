@@ -5,10 +5,10 @@
  * module has run. This script holds only the server, and [its loader](./script-loader.ts) caches every function that a start runs.
  */
 
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { type BuildOptions, build, type Metafile, type Plugin } from "esbuild";
+import { type BuildOptions, build, type Metafile } from "esbuild";
 import { lazyImports } from "./lazy-imports.ts";
 
 /** The modules that the script exports, by the name of their entry, and the functions that others import from them. */
@@ -16,26 +16,6 @@ export const serverEntries = {
   serve: { source: "packages/cli/src/serve/run-serve.ts", functions: ["runServe", "runServeCommand"] },
   "serve-member": { source: "packages/quorate/src/join/run-member.ts", functions: ["runMember"] },
 } as const;
-
-/** Dependencies of many small files that every start loads. The script has copies, which load five times faster. */
-const copiedDependencies = new Set(["pino", "prom-client"]);
-
-const copyDependencies: Plugin = {
-  name: "copied-dependencies",
-  setup(setup) {
-    // Only pino's transports use it.
-    setup.onResolve({ filter: /^thread-stream$/ }, ({ path }) => ({ path, namespace: "unused" }));
-    setup.onLoad({ filter: /^/, namespace: "unused" }, () => ({ contents: "" }));
-    // esbuild follows only `require`, and a computed path only if it is relative.
-    setup.onLoad({ filter: /metrics[\\/]prometheus\.ts$/ }, ({ path }) => ({
-      contents: readFileSync(path, "utf8").replaceAll(
-        /\bload\((["`])prom-client\//g,
-        "require($1../../../../node_modules/prom-client/",
-      ),
-      loader: "ts",
-    }));
-  },
-};
 
 /** `options` are those of the other bundles. Returns what the script was built from. */
 export async function writeServerScript(
@@ -52,12 +32,11 @@ export async function writeServerScript(
     metafile: true,
     splitting: false,
     format: "cjs",
-    external: (options.external ?? []).filter((name) => !copiedDependencies.has(name)),
     // Code from a cache cannot use `import()`.
     supported: { "dynamic-import": false },
     define: { ...options.define, "import.meta.url": "moduleUrl" },
     banner: { js: '"use strict";const moduleUrl = require("node:url").pathToFileURL(__filename).href;' },
-    plugins: [copyDependencies, ...(options.plugins ?? []), lazyImports(["bcryptjs", "lmdb"])],
+    plugins: [...(options.plugins ?? []), lazyImports(["bcryptjs", "lmdb"])],
   });
   mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, "serve.cjs"), toAscii(outputFiles[0]?.text ?? ""));

@@ -34,8 +34,9 @@ export function writeTracedFiles(root: string, folder: string): void {
       "bcryptjs",
       "lmdb",
       "prom-client",
-      "./library-re2js.cjs",
+      "re2js",
       "ws",
+      "yaml",
     ],
     ...binaries,
   ];

@@ -135,7 +135,7 @@ export function describeHosts(context: PackageTestContext): void {
       });
 
       for (const protocol of ["grpc", "http/protobuf", "http/json"])
-        test(`the included OpenTelemetry SDK exports traces with ${protocol}`, {
+        test(`the installed OpenTelemetry SDK exports traces with ${protocol}`, {
           skip: protocol === "http/json" && context.isShort,
         }, async (running) => {
           const collector = protocol === "grpc" ? createHttp2Server() : createServer();
@@ -150,7 +150,7 @@ export function describeHosts(context: PackageTestContext): void {
             "listen-peer-urls": peerUrl,
             "enable-distributed-tracing": true,
           };
-          // A configuration file also needs the included YAML parser.
+          // A configuration file also needs the YAML parser.
           writeFileSync(
             join(cwd, "member.yaml"),
             Object.entries(settings)

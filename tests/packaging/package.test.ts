@@ -30,6 +30,7 @@ import { describeArchive } from "./archive.ts";
 import { describeClientPackage } from "./client-package.ts";
 import { describeHosts } from "./hosts.ts";
 import { describeOperating } from "./operating.ts";
+import { describeOtherPlatforms } from "./other-platforms.ts";
 import { describeReplicatedApp } from "./replicated-app.ts";
 import { compileSnippets, documents, runServices, runSnippets, snippetText } from "./snippets.ts";
 
@@ -95,7 +96,7 @@ test("the manifest gives TypeScript's node10 resolution the types of every expor
 
 test("the package contains only runtime files, types, licence and README", () => {
   const expected =
-    /^(?:package\.json|README\.md|LICENSE|dist\/[\w-]+\.c?js|dist\/(?:THIRD-PARTY-NOTICES\.txt|inlined-dependencies\.json|types\/package\.json)|dist\/scenarios\/[\w-]+\.json|dist\/types\/.+\.d\.ts|packages\/cli\/bin\/[\w-]+\.js)$/;
+    /^(?:package\.json|README\.md|LICENSE|dist\/[\w-]+\.c?js|dist\/(?:THIRD-PARTY-NOTICES\.txt|inlined-dependencies\.json|embedded\.cdx\.json|types\/package\.json)|dist\/scenarios\/[\w-]+\.json|dist\/types\/.+\.d\.ts|packages\/cli\/bin\/[\w-]+\.js)$/;
   assert.deepEqual(
     packed.filter((path) => !expected.test(path)),
     [],
@@ -392,6 +393,24 @@ describe("installed from the packed file", () => {
     assert.equal(stdout, "quorate:///web\n");
   });
 
+  test("outside Jest, only gRPC runs from a copy, and the bill of materials lists every copy", () => {
+    const read = (path: string): string => readFileSync(join(folder, "node_modules/quorate", path), "utf8");
+    const code = packed
+      .filter((path) => /^dist\/(?:[\w-]+\.js|serve\.cjs)$/.test(path))
+      .map(read)
+      .join("")
+      .replaceAll("\\\n", "");
+    assert.deepEqual(
+      new Set(code.match(/library-[\w-]+(?=\.cjs)/g)),
+      new Set(["library-application-grpc", "library-grpc-grpc-js"]),
+    );
+    const { components } = JSON.parse(read("dist/embedded.cdx.json")) as { components: { name: string }[] };
+    assert.deepEqual(
+      components.map(({ name }) => name).filter((name) => !name.startsWith("@opentelemetry/")),
+      ["@grpc/grpc-js", "@js-sdsl/ordered-map", "cockatiel", "jose", "valibot"],
+    );
+  });
+
   test("a program that only uses the client loads nothing of the server", async () => {
     const text = `
       import { registerHooks } from "node:module";
@@ -399,7 +418,7 @@ describe("installed from the packed file", () => {
       registerHooks({ load(url, context, next) { seen.push(url); return next(url, context); } });
       await import("quorate/client");
       await import("quorate");
-      console.log(seen.filter((url) => /node_modules.(lmdb|pino|prom-client|commander).|library-(jose|yaml)/.test(url)).join());
+      console.log(seen.filter((url) => /node_modules.(lmdb|pino|prom-client|commander|jose|yaml)./.test(url)).join());
     `;
     writeFileSync(join(folder, "light.js"), text);
     const { stdout } = await exec(process.execPath, ["light.js"], { cwd: folder, env });
@@ -435,6 +454,7 @@ describeHosts(context);
 describeArchive(context, unpack);
 describeReplicatedApp(context, unpack);
 describeOperating(context, unpack);
+describeOtherPlatforms(context, unpack);
 
 function importOfEveryName(): string {
   const statements = readApiList(root).map(({ specifier, names }, index) => {

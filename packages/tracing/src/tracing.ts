@@ -137,7 +137,8 @@ function rareAlways(usual: Sampler, always: Sampler): Sampler {
 }
 
 function explain(error: unknown): Error {
-  const isMissing = error instanceof Error && "code" in error && error.code === "ERR_MODULE_NOT_FOUND";
+  const isMissing =
+    error instanceof Error && "code" in error && String(error.code).endsWith("MODULE_NOT_FOUND");
   if (!isMissing) return toError(error);
   const packages = [
     "sdk-trace",
