@@ -1,9 +1,9 @@
 /**
- * Parses the part of proto3 that this package's definitions use: messages with nested enums and oneofs, enums, services
+ * Reads, with protobufjs, the part of proto3 that this package's definitions use: messages with nested enums and oneofs, enums, services
  * and imports. Anything else is an error, including options, maps, extensions and nested messages.
  */
 
-import { type Token, tokenize } from "./proto-lexer.ts";
+import protobuf from "protobufjs";
 
 /** A field as written. */
 export type FieldSyntax = {
@@ -58,147 +58,66 @@ export type FileSyntax = {
 
 /** Parses one file; `file` is its name, for errors. */
 export function parseProto(file: string, text: string): FileSyntax {
-  return new Parser(file, tokenize(file, text)).parseFile();
+  try {
+    if (!/^syntax = "proto3";$/m.test(text)) throw new Error("the syntax must be proto3");
+    const {
+      root,
+      package: packageName = "",
+      imports = [],
+    } = protobuf.parse(text, { keepCase: true, alternateCommentMode: true });
+    const { nestedArray } = supported(root.define(packageName));
+    for (const one of nestedArray) supported(one, !(one instanceof protobuf.Field));
+    return {
+      file,
+      packageName,
+      imports,
+      messages: nestedArray.filter((one) => one instanceof protobuf.Type).map(messageOf),
+      enums: nestedArray.filter((one) => one instanceof protobuf.Enum).map(enumOf),
+      services: nestedArray.filter((one) => one instanceof protobuf.Service).map(serviceOf),
+    };
+  } catch (error) {
+    throw new Error(`${file}: ${(error as Error).message}`, { cause: error });
+  }
 }
 
-class Parser {
-  private readonly file: string;
-  private readonly tokens: readonly Token[];
-  private at = 0;
+function supported<Definition extends protobuf.ReflectionObject>(
+  definition: Definition,
+  isSupported = true,
+): Definition {
+  if (isSupported && !definition.options) return definition;
+  throw new Error(`${definition.fullName.slice(1)} is outside the supported part of proto3`);
+}
 
-  constructor(file: string, tokens: readonly Token[]) {
-    this.file = file;
-    this.tokens = tokens;
-  }
+function named(definition: protobuf.ReflectionObject): Pick<MessageSyntax, "name" | "comment"> {
+  const { name, comment } = supported(definition);
+  return { name, comment: comment?.split("\n") ?? [] };
+}
 
-  parseFile(): FileSyntax {
-    for (const word of ["syntax", "=", '"proto3"', ";"]) this.expect(word);
-    let packageName = "";
-    const imports: string[] = [];
-    const messages: MessageSyntax[] = [];
-    const enums: EnumSyntax[] = [];
-    const services: ServiceSyntax[] = [];
-    while (this.at < this.tokens.length) {
-      const token = this.next();
-      if (token.text === "package") packageName = this.statement();
-      else if (token.text === "import") imports.push(this.statement().slice(1, -1));
-      else if (token.text === "message") messages.push(this.message(token.comment));
-      else if (token.text === "enum") enums.push(this.enum(token.comment));
-      else if (token.text === "service") services.push(this.service(token.comment));
-      else this.fail(token, `"${token.text}" is not understood`);
-    }
-    return { file: this.file, packageName, imports, messages, enums, services };
-  }
+function messageOf(type: protobuf.Type): MessageSyntax {
+  const fields = type.fieldsArray.map((field) => ({
+    ...named(supported(field, !field.map)),
+    number: field.id,
+    typeName: field.type,
+    repeated: field.repeated,
+    oneof: field.partOf?.name ?? null,
+  }));
+  const enums = type.nestedArray.map((one) =>
+    enumOf(supported(one as protobuf.Enum, one instanceof protobuf.Enum)),
+  );
+  return { ...named(type), fields, enums };
+}
 
-  private message(comment: readonly string[]): MessageSyntax {
-    const name = this.name();
-    const fields: FieldSyntax[] = [];
-    const enums: EnumSyntax[] = [];
-    this.expect("{");
-    while (!this.takes("}")) {
-      const token = this.next();
-      if (token.text === "enum") enums.push(this.enum(token.comment));
-      else if (token.text === "oneof") fields.push(...this.oneof());
-      else fields.push(this.field(token, null));
-    }
-    return { name, fields, enums, comment };
-  }
+function enumOf(type: protobuf.Enum): EnumSyntax {
+  return { ...named(type), values: Object.entries(type.values).map(([name, number]) => ({ name, number })) };
+}
 
-  private oneof(): FieldSyntax[] {
-    const name = this.name();
-    const fields: FieldSyntax[] = [];
-    this.expect("{");
-    while (!this.takes("}")) fields.push(this.field(this.next(), name));
-    return fields;
-  }
-
-  private field(first: Token, oneof: string | null): FieldSyntax {
-    const repeated = first.text === "repeated";
-    const typeName = repeated ? this.name() : first.text;
-    const name = this.name();
-    this.expect("=");
-    const number = this.number();
-    this.expect(";");
-    return { name, number, typeName, repeated, oneof, comment: first.comment };
-  }
-
-  private enum(comment: readonly string[]): EnumSyntax {
-    const name = this.name();
-    const values: { name: string; number: number }[] = [];
-    this.expect("{");
-    while (!this.takes("}")) {
-      const value = this.name();
-      this.expect("=");
-      values.push({ name: value, number: this.number() });
-      this.expect(";");
-    }
-    return { name, values, comment };
-  }
-
-  private service(comment: readonly string[]): ServiceSyntax {
-    const name = this.name();
-    const methods: MethodSyntax[] = [];
-    this.expect("{");
-    while (!this.takes("}")) {
-      this.expect("rpc");
-      const method = this.name();
-      const request = this.parameter();
-      this.expect("returns");
-      const response = this.parameter();
-      this.expect(";");
-      methods.push({
-        name: method,
-        requestName: request.name,
-        responseName: response.name,
-        clientStreams: request.streams,
-        serverStreams: response.streams,
-      });
-    }
-    return { name, methods, comment };
-  }
-
-  private parameter(): { name: string; streams: boolean } {
-    this.expect("(");
-    const streams = this.takes("stream");
-    const name = this.name();
-    this.expect(")");
-    return { name, streams };
-  }
-
-  private statement(): string {
-    const { text } = this.next();
-    this.expect(";");
-    return text;
-  }
-
-  private name(): string {
-    const token = this.next();
-    return /^[A-Za-z_][\w.]*$/.test(token.text) ? token.text : this.fail(token, `"${token.text}" is no name`);
-  }
-
-  private number(): number {
-    const token = this.next();
-    return /^\d+$/.test(token.text) ? Number(token.text) : this.fail(token, `"${token.text}" is no number`);
-  }
-
-  private takes(text: string): boolean {
-    if (this.tokens[this.at]?.text !== text) return false;
-    this.at++;
-    return true;
-  }
-
-  private expect(text: string): void {
-    const token = this.next();
-    if (token.text !== text) this.fail(token, `"${token.text}" where "${text}" should be`);
-  }
-
-  private next(): Token {
-    const token = this.tokens[this.at++];
-    if (token === undefined) throw new Error(`${this.file}: ends too early`);
-    return token;
-  }
-
-  private fail(token: Token, what: string): never {
-    throw new Error(`${this.file}:${token.line}: ${what}`);
-  }
+function serviceOf(service: protobuf.Service): ServiceSyntax {
+  const methods = service.methodsArray.map((method) => ({
+    name: supported(method).name,
+    requestName: method.requestType,
+    responseName: method.responseType,
+    clientStreams: method.requestStream === true,
+    serverStreams: method.responseStream === true,
+  }));
+  return { ...named(service), methods };
 }

@@ -225,8 +225,6 @@ function linkService(
 function checkFields(fullName: string, fields: readonly FieldSchema[]): void {
   const properties = new Set<string>();
   for (const [index, field] of fields.entries()) {
-    if (fields[index - 1]?.number === field.number)
-      throw new Error(`${fullName}: number ${field.number} twice`);
     const inOneof = field.oneof !== null;
     const isNewOneof = inOneof && fields[index - 1]?.oneof !== field.oneof;
     const names = inOneof ? (isNewOneof ? [field.oneof] : []) : [field.property];

@@ -27,14 +27,14 @@ function link(body: string): () => void {
 }
 
 test("invalid definitions are rejected with their location", () => {
-  assert.throws(link("message A { map<string, string> a = 1; }"), /x\.proto:3: "<" is no name/);
-  assert.throws(link("message A { option deprecated = true; }"), /x\.proto:3/);
+  assert.throws(link("message A { map<string, string> a = 1; }"), /x\.proto: x\.A\.a is outside/);
+  assert.throws(link("message A { option deprecated = true; }"), /x\.proto: x\.A is outside/);
   assert.throws(link("message A { B b = 1; }"), /x\.A\.b: there is no type B/);
-  assert.throws(link("message A { bool a = 1; bool b = 1; }"), /number 1 twice/);
+  assert.throws(link("message A { bool a = 1; bool b = 1; }"), /x\.proto: duplicate id 1/);
   assert.throws(link("message A { bool a_b = 1; bool aB = 2; }"), /"aB" twice/);
   assert.throws(link("message A { int64 a = 1; }"), /add it to long-fields\.ts/);
   assert.throws(link("message A { double a = 1; }"), /no type double/);
   assert.throws(link("enum E { ONE = 1; }"), /the first value must be 0/);
-  assert.throws(link("message A {"), /ends too early/);
+  assert.throws(link("message A {"), /x\.proto: .*line 3/);
   assert.throws(link("service S { rpc M(A) returns (A); } message A { }"), /add it to gateway-paths\.ts/);
 });
