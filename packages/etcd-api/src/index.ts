@@ -5,6 +5,7 @@
  * creates one, and {@link encode} and {@link decode} take the constant.
  */
 
+export { aborted } from "@quorate/foundation";
 export { DecodeError, type DecodeErrorCode } from "./decode-error.ts";
 export { Any } from "./gen/any.ts";
 export { archiveService, WaitForArchiveRequest, WaitForArchiveResponse } from "./gen/archive.ts";
@@ -219,7 +220,7 @@ export {
   type LongForm,
   type MessageType,
 } from "./message-type.ts";
-export { aborted, untilAborted } from "./request-stream.ts";
+export { untilAborted } from "./request-stream.ts";
 export { RpcCode, RpcError } from "./rpc-error.ts";
 export type { Method, Service } from "./service.ts";
 export { type DecodeLimits, defaultDecodeLimits, noBytes, WireReader } from "./wire-reader.ts";

@@ -29,7 +29,8 @@ export type WallClock = () => number;
 export const timerMsMax = 2 ** 31 - 1;
 
 /** Resolves after `delayMs`, or as soon as the signal is aborted. The caller must check the signal. */
-export function pause(clock: Clock, delayMs: number, signal: AbortSignal): Promise<void> {
+export function pause(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
+  if (signal === undefined) return new Promise((resolve) => clock.setTimer(resolve, delayMs));
   if (signal.aborted) return Promise.resolve();
   return new Promise((resolve) => {
     const finish = (): void => {
@@ -39,5 +40,13 @@ export function pause(clock: Clock, delayMs: number, signal: AbortSignal): Promi
     };
     const cancel = clock.setTimer(finish, delayMs);
     signal.addEventListener("abort", finish);
+  });
+}
+
+/** Resolves when the signal is aborted. */
+export function aborted(signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    if (signal.aborted) resolve();
+    else signal.addEventListener("abort", () => resolve(), { once: true });
   });
 }

@@ -17,7 +17,7 @@ export { OverloadError } from "./budget/overload-error.ts";
 export { restartResponse, smallResponseBytes } from "./budget/response-memory.ts";
 export { RowMemory } from "./budget/row-memory.ts";
 export { sliceUnits, workUnitBytes } from "./budget/time-slices.ts";
-export { type CancelTimer, type Clock, pause, timerMsMax, type WallClock } from "./clock.ts";
+export { aborted, type CancelTimer, type Clock, pause, timerMsMax, type WallClock } from "./clock.ts";
 export { type ConnectionError, connectionErrorOf } from "./connection-error.ts";
 export { formatDuration, parseDaysMs, parseDurationMs } from "./duration.ts";
 export { compareHashes, type HashComparison, type MemberHash } from "./hash-comparison.ts";
@@ -36,3 +36,4 @@ export {
 export { shellWord } from "./shell-word.ts";
 export { describeMember, settingName, useJoinTerms } from "./terms.ts";
 export { errorMessage, errorStack, isError, toError } from "./thrown.ts";
+export { type Rate, TokenBucket } from "./token-bucket.ts";

@@ -5,6 +5,7 @@
 
 import { ArchiveReader, type Bucket } from "@quorate/archive";
 import { type ClientOptions, createClient } from "@quorate/client";
+import { pause } from "@quorate/foundation";
 import type { Disk } from "@quorate/storage";
 import * as store from "@quorate/store-member/node";
 import { accessWith, type ClusterAccess } from "./cluster-access.ts";
@@ -54,14 +55,7 @@ async function sleep(
   delayMs: number,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  signal?.throwIfAborted();
-  const { promise, resolve } = Promise.withResolvers<void>();
-  const wake = (): void => resolve();
-  const cancel = clock.setTimer(wake, delayMs);
-  signal?.addEventListener("abort", wake);
-  await promise;
-  cancel();
-  signal?.removeEventListener("abort", wake);
+  await pause(clock, delayMs, signal);
   signal?.throwIfAborted();
 }
 

@@ -3,7 +3,7 @@
  * list without it, and responses that may be cached have expired.
  */
 
-import type { Clock } from "@quorate/foundation";
+import { type Clock, pause } from "@quorate/foundation";
 import type { Directory } from "./directory.ts";
 import { encodeMessage, fieldsOf } from "./peers/messages.ts";
 import { namespaceOf } from "./records/instance.ts";
@@ -51,7 +51,7 @@ export class DrainConfirmation {
     const endMs = clock.now() + limitMs;
     while (directory.instance(key)?.isDraining === false) {
       if (clock.now() >= endMs) return [`all clients of ${links.nameOf(links.self)}`];
-      await this.pause();
+      await pause(this.deps.clock, pollMs);
     }
     const index = directory.serviceIndex(namespace, service);
     const cachedUntilMs = directory.cachedUntilMs(namespace, service);
@@ -63,13 +63,7 @@ export class DrainConfirmation {
         return isCached
           ? [...unconfirmed, "a client that has just disconnected, or uses a cached response"]
           : unconfirmed;
-      await this.pause();
+      await pause(this.deps.clock, pollMs);
     }
-  }
-
-  private pause(): Promise<void> {
-    return new Promise((resolve) => {
-      this.deps.clock.setTimer(resolve, pollMs);
-    });
   }
 }

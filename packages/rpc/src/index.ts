@@ -2,6 +2,7 @@
  * The exports of `@quorate/rpc`: a gRPC server with its own HTTP/2, a JSON gateway and rate limits.
  */
 
+export type { Rate } from "@quorate/foundation";
 export { acceptCall, type CallHead } from "./calls/accept-call.ts";
 export type {
   CallContext,
@@ -51,5 +52,5 @@ export {
   type RpcServerOptions,
 } from "./listen/rpc-server.ts";
 export type { TlsSettings } from "./listen/tls-settings.ts";
-export { hostOf, type Now, type Rate, RateLimit } from "./rate-limit.ts";
+export { hostOf, type Now, RateLimit } from "./rate-limit.ts";
 export { type RpcLimits, rpcLimitsDefault } from "./rpc-limits.ts";

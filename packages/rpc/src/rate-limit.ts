@@ -2,58 +2,10 @@
  * Token-bucket rate limits, used for requests, logins, log lines and stream resets.
  */
 
-/** The parameters of a token bucket. */
-export type Rate = {
-  /** The sustained rate. */
-  readonly perSecond: number;
-  /** The bucket's capacity. */
-  readonly burst: number;
-};
+import { type Rate, TokenBucket } from "@quorate/foundation";
 
 /** Returns monotonic time in milliseconds. */
 export type Now = () => number;
-
-/** A token bucket that starts full. Times are monotonic milliseconds. */
-export class TokenBucket {
-  private readonly rate: Rate;
-  private tokens: number;
-  private atMs = 0;
-
-  constructor(rate: Rate) {
-    this.rate = rate;
-    this.tokens = rate.burst;
-  }
-
-  /** Takes a token. Returns false if the bucket is empty. */
-  take(nowMs: number): boolean {
-    if (!this.has(nowMs)) return false;
-    this.tokens -= 1;
-    return true;
-  }
-
-  /** Whether {@link take} would succeed. */
-  has(nowMs: number): boolean {
-    this.tokens = this.tokensAt(nowMs);
-    this.atMs = nowMs;
-    return this.tokens >= 1;
-  }
-
-  /** Returns an unused token. */
-  giveBack(nowMs: number): void {
-    this.tokens = Math.min(this.rate.burst, this.tokensAt(nowMs) + 1);
-    this.atMs = nowMs;
-  }
-
-  /** Whether the bucket is full, and so equivalent to a new one. */
-  isFull(nowMs: number): boolean {
-    return this.tokensAt(nowMs) >= this.rate.burst;
-  }
-
-  private tokensAt(nowMs: number): number {
-    const { perSecond, burst } = this.rate;
-    return Math.min(burst, this.tokens + ((nowMs - this.atMs) * perSecond) / 1000);
-  }
-}
 
 /** The maximum number of buckets in memory. */
 const bucketsMax = 16_384;

@@ -49,13 +49,6 @@ export function beginCall<Value>(
   };
 }
 
-/** Resolves after `delayMs`. */
-export function sleep(clock: MemberClock, delayMs: number): Promise<void> {
-  return new Promise((resolve) => {
-    clock.setTimer(resolve, delayMs);
-  });
-}
-
 /** Runs work that yields periodically, one part per event-loop iteration. */
 export async function doInTurns<Value>(
   clock: MemberClock,

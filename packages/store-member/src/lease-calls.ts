@@ -3,11 +3,11 @@
  * changes.
  */
 
-import { toError } from "@quorate/foundation";
+import { pause, toError } from "@quorate/foundation";
 import { type CallOptions, definiteError, type Member, type MemberClock, MemberError } from "@quorate/member";
 import { none } from "@quorate/raft";
 import type { Outcome, Store } from "@quorate/store";
-import { beginCall, type PendingCall, sleep } from "./call-deadline.ts";
+import { beginCall, type PendingCall } from "./call-deadline.ts";
 import type { Lessor } from "./lessor.ts";
 import {
   decodeLeaseSeconds,
@@ -151,7 +151,7 @@ export class LeaseCalls {
             decodeLeaseSeconds(await ask(encodeStoreRequest({ kind: "lease-time", id }), timeoutMs)),
         );
         if (found !== null) return call.resolve(found);
-        await sleep(this.deps.clock, retryAfterMs);
+        await pause(this.deps.clock, retryAfterMs);
       }
     } catch (error) {
       call.reject(toError(error));

@@ -16,6 +16,7 @@
  *   committed and not applied yet.
  */
 
+import { pause } from "@quorate/foundation";
 import { type Member, type MemberClock, MemberError, tickMs } from "@quorate/member";
 import {
   AlarmType,
@@ -25,7 +26,6 @@ import {
   type Store,
   type StoreEvent,
 } from "@quorate/store";
-import { sleep } from "./call-deadline.ts";
 import { DeadlineQueue } from "./deadline-queue.ts";
 import { confirmLeadership, leaderTerm, leadsIn } from "./leader-term.ts";
 
@@ -222,7 +222,7 @@ export class Lessor {
     } catch (error) {
       if (!(error instanceof MemberError)) throw error;
     }
-    await sleep(clock, tickMs);
+    await pause(clock, tickMs);
     return 0;
   }
 

@@ -3,9 +3,9 @@
  * Under heavy writes, apply does further steps of the compaction itself (`Store.throttle`).
  */
 
+import { pause } from "@quorate/foundation";
 import { definiteError, indeterminateError, type MemberClock, type MemberLimits } from "@quorate/member";
 import { type Store, StoreError } from "@quorate/store";
-import { sleep } from "./call-deadline.ts";
 
 /** Interval between commits, unless the volume of changes makes the store commit earlier. */
 const flushEveryMs = 100;
@@ -65,7 +65,7 @@ export class StoreMaintenance {
         if (!(cause instanceof StoreError)) throw cause;
         if (cause.code !== "busy" || tries === defragmentTries)
           throw indeterminateError("failed", `the state was not defragmented: ${cause.message}`, { cause });
-        await sleep(this.clock, defragmentRetryMs);
+        await pause(this.clock, defragmentRetryMs);
       }
     }
   }
@@ -76,7 +76,7 @@ export class StoreMaintenance {
     try {
       for (let [bytes, records] = [0, 0]; ; ) {
         // Pause first, because this may have been called inside apply.
-        await sleep(this.clock, compactEveryMs);
+        await pause(this.clock, compactEveryMs);
         this.checkRunning();
         const { bufferedBytes, pendingEntries } = store;
         if (store.compactStep(compactionChanges)) return;
@@ -96,7 +96,7 @@ export class StoreMaintenance {
   /** Resolves when no commit is in progress or, since under load one always is, when an entry after `index` is durable. */
   private async flushed(index: number): Promise<void> {
     const { store } = this;
-    while (store.flushing && store.durableIndex() <= index) await sleep(this.clock, compactEveryMs);
+    while (store.flushing && store.durableIndex() <= index) await pause(this.clock, compactEveryMs);
   }
 
   private armFlush(): void {

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { pause } from "@quorate/foundation";
 import {
   AlarmAction,
   AlarmType,
@@ -15,7 +16,6 @@ import {
 import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import { replaceText } from "@quorate/testkit/fixtures/store/stored-state";
 import { bytesOf } from "@quorate/testkit/text";
-import { sleep } from "../src/call-deadline.ts";
 import { blame, blameByVote, CorruptionCheck } from "../src/corruption-check.ts";
 import { asServer, type StoreMember } from "../src/index.ts";
 
@@ -240,7 +240,7 @@ test("with a compaction every minute, a hash that takes 2 s runs every fourth mi
     raise: () => assert.fail(),
     async hashKv(revision) {
       minutes.push(Math.round((all.nowMs - startMs) / minuteMs));
-      await sleep(clock, 2000);
+      await pause(clock, 2000);
       return leader.hashKv(revision);
     },
   });

@@ -2,7 +2,7 @@
  * A bucket in a directory. A conditional write holds the directory's lock between its check and its rename.
  */
 
-import { type Clock, errorMessage } from "@quorate/foundation";
+import { type Clock, errorMessage, pause } from "@quorate/foundation";
 import type { Random } from "@quorate/raft";
 import { type Disk, DiskError, type DiskLock, joinPath, NodeDisk, nodeSha256 } from "@quorate/storage";
 import { ArchiveError } from "../archive-error.ts";
@@ -115,7 +115,7 @@ export class DirectoryBucket implements Bucket {
         return await (disk instanceof NodeDisk ? lockInThread(this.name) : disk.lock(this.name));
       } catch (error) {
         if (!(error instanceof DiskError && error.code === "locked") || clock.now() > endMs) throw error;
-        await new Promise<void>((resolve) => clock.setTimer(resolve, lockRetryMs));
+        await pause(clock, lockRetryMs);
       }
     }
   }

@@ -100,7 +100,7 @@ export class Objects {
   probe(): Promise<void> {
     const { clock, wallNow } = this.host;
     const key = `notes/${Math.floor(wallNow())}-probe-${this.newId()}`;
-    return probeBucket(this.bucket, key, () => new Promise((resolve) => clock.setTimer(resolve, 1100)));
+    return probeBucket(this.bucket, key, () => pause(clock, 1100));
   }
 
   /** Repeats a request a few times while the bucket is unreachable. */

@@ -2,7 +2,7 @@
  * A task that runs on one replica at a time.
  */
 
-import { pause } from "@quorate/foundation";
+import { aborted, pause } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import { checkFunction, checkInteger, checkOptions, type Rules } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
@@ -180,8 +180,4 @@ export class Singleton implements AsyncDisposable {
   private report(error: unknown): void {
     this.coordinator.report(this.subject, error, this.onError);
   }
-}
-
-function aborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => onAbort(signal, () => resolve()));
 }

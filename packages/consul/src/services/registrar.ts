@@ -5,6 +5,7 @@
  * Any other is floating. `identity.ts` decides which instance an ID means.
  */
 
+import { pause } from "@quorate/foundation";
 import {
   type Check,
   type Health,
@@ -81,7 +82,7 @@ export class Registrar {
           (error.code === RpcCode.alreadyExists || error.code === RpcCode.aborted);
         if (!isTaken || retries === retriesMax) throw error;
         // The directory follows the store, and shows the other registration in a moment.
-        await new Promise<void>((resolve) => this.deps.clock.setTimer(resolve, retryMs * 2 ** retries));
+        await pause(this.deps.clock, retryMs * 2 ** retries);
       }
     }
   }

@@ -3,9 +3,10 @@
  * "Departures" in the README.
  */
 
+import { pause } from "@quorate/foundation";
 import { majoritySize, type NodeId, none, Role } from "@quorate/raft";
 import type { ManagementDeps } from "../cluster/peer-server.ts";
-import { pause, waitFor } from "../cluster/waiting.ts";
+import { waitFor } from "../cluster/waiting.ts";
 import { definiteError, MemberError } from "../member-error.ts";
 import type { Candidate, Departure, MemberInfo } from "../replica/roster.ts";
 import { listingLagMs, listingOf, withholdsVote } from "./decide.ts";
@@ -109,7 +110,7 @@ export class Handover {
         return;
       } catch (error) {
         if (!(error instanceof MemberError) || error.code === "member-not-found") return;
-        await pause(engine, 50);
+        await pause(engine.clock, 50);
       }
     }
   }

@@ -20,6 +20,7 @@
  */
 
 import { ByteWriter } from "@quorate/bytes";
+import { pause } from "@quorate/foundation";
 import { majoritySize, type NodeId, none, type Random } from "@quorate/raft";
 import { type Transport, TransportError } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
@@ -221,7 +222,7 @@ export class Bootstrap {
       if (this.chooses && !hasAsked) continue;
       const isFollowing = this.follows() !== none && this.follows() !== self;
       const waitMs = isFollowing ? followEveryMs : askEveryMs;
-      await new Promise<void>((resolve) => clock.setTimer(resolve, waitMs));
+      await pause(clock, waitMs);
     }
   }
 

@@ -8,11 +8,11 @@
  * grows with them, because work that is always aborted is useless; the fencing token still protects.
  */
 
+import { aborted, pause } from "@quorate/foundation";
 import { Role } from "@quorate/raft";
 import type { Engine } from "../loop/engine.ts";
 import { definiteError, MemberError } from "../member-error.ts";
 import { tickMs } from "../timing.ts";
-import { pause } from "./waiting.ts";
 
 /** The abort signal and fencing token passed to work that runs only on the leader. */
 export type Leadership = {
@@ -83,7 +83,7 @@ async function becomesLeader(engine: Engine, stop: AbortSignal): Promise<Proven>
     } catch (error) {
       if (!(error instanceof MemberError) || !engine.isRunning) throw error;
       // Rejections can be immediate, so retrying without a pause would starve the event loop.
-      await pause(engine, tickMs);
+      await pause(engine.clock, tickMs);
       continue;
     }
     if (engine.node.role === Role.leader && engine.node.term === term)
@@ -194,11 +194,4 @@ class LeadershipProof {
     this.roundMs += (tookMs - this.roundMs) / 8;
     this.provenAtMs = Math.max(this.provenAtMs, askedAtMs);
   }
-}
-
-function aborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve();
-    else signal.addEventListener("abort", () => resolve(), { once: true });
-  });
 }

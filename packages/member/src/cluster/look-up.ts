@@ -7,7 +7,7 @@
  */
 
 import { encodeText } from "@quorate/bytes";
-import { errorMessage } from "@quorate/foundation";
+import { errorMessage, pause } from "@quorate/foundation";
 import type { ConfState, NodeId } from "@quorate/raft";
 import type { MemberClock } from "../clock.ts";
 import { decodeText, FormatError } from "../format.ts";
@@ -77,7 +77,7 @@ export async function lookUp(question: LookUpQuestion): Promise<LookedUp> {
       throw reason;
     throwIfAborted(question.signal, reason.message);
     question.onWaiting?.(reason);
-    await new Promise<void>((resolve) => clock.setTimer(resolve, askEveryMs));
+    await pause(clock, askEveryMs);
   }
 }
 

@@ -3,7 +3,7 @@
  */
 
 import { encodeText } from "@quorate/bytes";
-import { errorMessage } from "@quorate/foundation";
+import { errorMessage, pause } from "@quorate/foundation";
 import { type NodeId, none, Role } from "@quorate/raft";
 import { TransportError, type TransportHandlers } from "@quorate/transport";
 import { decodeText } from "../format.ts";
@@ -27,7 +27,7 @@ import { MembershipChanger, type MembershipRequest, VotePromoter } from "./membe
 import { MembershipChecks } from "./membership-checks.ts";
 import { takeRemovalNotice } from "./removal-notice.ts";
 import { planStepDown, type StepDownOptions, stepDown } from "./step-down.ts";
-import { pause, waitFor } from "./waiting.ts";
+import { waitFor } from "./waiting.ts";
 
 /** An administrative request. The leader handles all of them except `leave`, which any member handles. */
 export type AdminRequest =
@@ -382,7 +382,7 @@ export class PeerServer {
       } catch (error) {
         const mayPass = error instanceof MemberError && error.code === "no-leader" && error.definite;
         if (!mayPass || engine.clock.now() >= deadlineMs) throw error;
-        await pause(engine, 50);
+        await pause(engine.clock, 50);
       }
     }
   }

@@ -2,9 +2,9 @@
  * Publishes this member's name and client URLs when the roster's differ, and retries until that succeeds.
  */
 
+import { pause } from "@quorate/foundation";
 import type { Engine } from "../loop/engine.ts";
 import { MemberError } from "../member-error.ts";
-import { pause } from "./waiting.ts";
 
 /** What a member publishes about itself. Null leaves the client URLs unchanged. */
 export type Publication = { readonly name: string; readonly clientUrls: readonly string[] | null };
@@ -26,7 +26,7 @@ export async function publish(engine: Engine, publication: Publication): Promise
         engine.emit({ kind: "membership", step: "publish", message: error.message });
       }
     }
-    await pause(engine, retryMs);
+    await pause(engine.clock, retryMs);
     retryMs = Math.min(2 * retryMs, retryMsMax);
   }
 }

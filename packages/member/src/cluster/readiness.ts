@@ -2,10 +2,10 @@
  * Waits until a member that has just started may serve clients.
  */
 
+import { pause } from "@quorate/foundation";
 import type { Engine } from "../loop/engine.ts";
 import { MemberError } from "../member-error.ts";
 import type { PeerServer } from "./peer-server.ts";
-import { pause } from "./waiting.ts";
 
 const retryMs = 50;
 
@@ -23,7 +23,7 @@ export async function waitUntilReady(
     // A read also times out while a long log or a snapshot is being transferred, which is worth waiting for.
     if (await succeeds(() => server.admin({ kind: "lags" }, timeoutMs))) contactAtMs = clock.now();
     else if (engine.isRecovered && clock.now() - contactAtMs >= quorumWaitMs) break;
-    await pause(engine, retryMs);
+    await pause(engine.clock, retryMs);
   }
   return false;
 }

@@ -2,6 +2,7 @@
  * Sessions: commands take effect exactly once, however often they are retried (thesis §6.3).
  */
 
+import { pause } from "@quorate/foundation";
 import type { Engine } from "../loop/engine.ts";
 import { indeterminateError, MemberError } from "../member-error.ts";
 
@@ -67,7 +68,7 @@ export class Session<Result> {
         const mayRetry = error.code === "timeout" || retryable.has(error.code);
         if (!mayRetry || clock.now() + 10 >= deadlineMs)
           throw mayHaveHappened ? indeterminateError(error.code, error.message, { cause: error }) : error;
-        await new Promise<void>((resolve) => clock.setTimer(resolve, 10));
+        await pause(clock, 10);
       }
     }
   }

@@ -2,12 +2,8 @@
  * Waiting for a condition, with the member's clock.
  */
 
+import { pause } from "@quorate/foundation";
 import type { Engine } from "../loop/engine.ts";
-
-/** Resolves after `delayMs`. */
-export function pause(engine: Engine, delayMs: number): Promise<void> {
-  return new Promise((resolve) => engine.clock.setTimer(resolve, delayMs));
-}
 
 const pollIntervalMs = 20;
 
@@ -25,6 +21,6 @@ export async function waitFor<Value>(
     const value = poll();
     if (value !== null) return value;
     if (!engine.isRunning || engine.clock.now() >= deadlineMs) return null;
-    await pause(engine, pollIntervalMs);
+    await pause(engine.clock, pollIntervalMs);
   }
 }

@@ -3,7 +3,7 @@
  * cluster" in the README.
  */
 
-import { settingName } from "@quorate/foundation";
+import { pause, settingName } from "@quorate/foundation";
 import type { NodeId, Random } from "@quorate/raft";
 import type { RecordFile } from "@quorate/storage";
 import { isAddress, isLoopback, parseAddress } from "@quorate/transport";
@@ -161,7 +161,7 @@ export class Newcomer {
         const pauseMs = isCongested
           ? Math.ceil(Math.min(clock.now() - polledAtMs + usualMs, congestedPauseMsMax))
           : usualMs;
-        await new Promise<void>((resolve) => clock.setTimer(resolve, pauseMs / 2 + random.below(pauseMs)));
+        await pause(clock, pauseMs / 2 + random.below(pauseMs));
       }
     } finally {
       await unlock();

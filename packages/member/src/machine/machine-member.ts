@@ -2,6 +2,7 @@
  * MachineMember: a running member of a typed machine.
  */
 
+import { pause } from "@quorate/foundation";
 import type { MemberClock } from "../clock.ts";
 import { type CallOptions, type Member, type ReadOptions, untilAborted } from "../member.ts";
 import { definiteError, MemberError } from "../member-error.ts";
@@ -113,7 +114,7 @@ export class MachineMember<State, Commands> {
       } catch (error) {
         const mayPass = error instanceof MemberError && error.code !== "aborted" && this.member.isRunning;
         if (isLast || !mayPass) throw error;
-        await new Promise<void>((resolve) => clock.setTimer(resolve, waitPollMs));
+        await pause(clock, waitPollMs);
       }
     }
   }

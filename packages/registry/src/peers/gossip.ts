@@ -8,7 +8,7 @@
  * addition each peer is compared in rotation, so that no unforeseen cause leaves a lasting difference.
  */
 
-import type { CancelTimer, Clock } from "@quorate/foundation";
+import { type CancelTimer, type Clock, pause } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
 import type { RecordChange, RecordStore } from "../record-store.ts";
 import { isPast } from "../records/catalog.ts";
@@ -374,7 +374,7 @@ export class Gossip {
       return [recordStore.catalog.digest.slice(), theirs];
     };
     const [oursBefore, theirsBefore] = await look();
-    await new Promise<void>((resolve) => clock.setTimer(resolve, timing.gatherMs * 2));
+    await pause(clock, timing.gatherMs * 2);
     const [ours, theirs] = await look();
     return recordStore.catalog
       .differences(theirs)

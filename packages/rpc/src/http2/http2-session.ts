@@ -7,9 +7,8 @@
  */
 
 import type { Duplex } from "node:stream";
-import type { CancelTimer, Clock } from "@quorate/foundation";
+import { type CancelTimer, type Clock, TokenBucket } from "@quorate/foundation";
 import { consumeSocket } from "@quorate/transport";
-import { TokenBucket } from "../rate-limit.ts";
 import { FrameFlag, FrameType, SettingId, windowBytesDefault } from "./frame.ts";
 import { FrameReader, type FrameSink } from "./frame-reader.ts";
 import { HeaderBlocks, unpad } from "./header-blocks.ts";

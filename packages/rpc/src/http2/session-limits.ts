@@ -2,8 +2,7 @@
  * The limits of an HTTP/2 connection, and the state that a server's connections share.
  */
 
-import type { Clock } from "@quorate/foundation";
-import type { Rate } from "../rate-limit.ts";
+import type { Clock, Rate } from "@quorate/foundation";
 import type { BufferPool } from "./frame-writer.ts";
 import type { CommonResponse } from "./hpack-encoder.ts";
 

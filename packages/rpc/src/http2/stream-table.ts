@@ -7,8 +7,7 @@
  */
 
 import type { Duplex } from "node:stream";
-import { type Clock, RisingMap } from "@quorate/foundation";
-import { TokenBucket } from "../rate-limit.ts";
+import { type Clock, RisingMap, TokenBucket } from "@quorate/foundation";
 import { FrameFlag, SettingId, windowBytesDefault } from "./frame.ts";
 import type { DataSink } from "./frame-reader.ts";
 import type { BlockSink } from "./header-blocks.ts";

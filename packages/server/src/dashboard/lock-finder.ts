@@ -4,6 +4,7 @@
  */
 
 import type { LockKeysView } from "@quorate/dashboard";
+import { pause } from "@quorate/foundation";
 import type { ServerCore } from "../services/core.ts";
 
 /** Keys per event-loop iteration, and per search. */
@@ -66,7 +67,7 @@ export class LockFinder {
       const isComplete = slice.length < sliceKeys;
       if (isComplete || searched >= searchedKeysMax || keys.length >= foundKeysMax)
         return { keys: keys.sort((one, other) => one.compare(other)), isComplete };
-      await new Promise<void>((resolve) => clock.setTimer(resolve, 0));
+      await pause(clock, 0);
       slice = storeMember.store.leases.attachedKeys(slice.at(-1) ?? null, sliceKeys);
     }
   }

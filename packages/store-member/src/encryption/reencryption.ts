@@ -5,6 +5,7 @@
  * store, whatever the replicated state claims: a cluster may have recorded a rotation as complete while stale versions were left.
  */
 
+import { pause } from "@quorate/foundation";
 import { MemberError } from "@quorate/member";
 import {
   activeKey,
@@ -16,7 +17,6 @@ import {
   type Outcome,
   StoreError,
 } from "@quorate/store";
-import { sleep } from "../call-deadline.ts";
 import type { EncryptionDeps } from "./agreement.ts";
 
 /** The result of a whole scan. */
@@ -149,7 +149,7 @@ export class Reencryption {
     const bytesMax = Math.min(commandBytesMax, member.limits.commandBytesMax / 2);
     const counts = new Map<string | null, number>();
     let failure: Error | null = null;
-    for (let from: Uint8Array | null = null; ; await sleep(clock, stepPauseMs)) {
+    for (let from: Uint8Array | null = null; ; await pause(clock, stepPauseMs)) {
       const isSame = this.restores === restores && policyOf(store.encryption ?? agreed) === policy;
       if (this.isStopped || !isSame) return false;
       const portion = store.findUnswept(from, bytesMax, selects);

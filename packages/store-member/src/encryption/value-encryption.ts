@@ -4,6 +4,7 @@
  */
 
 import { equalBytes } from "@quorate/bytes";
+import { pause } from "@quorate/foundation";
 import { definiteError, MemberError } from "@quorate/member";
 import {
   activeKey,
@@ -21,7 +22,7 @@ import {
   type ValueKeys,
 } from "@quorate/store";
 import type { StoreCallOptions } from "../auth-calls.ts";
-import { doInTurns, sleep } from "../call-deadline.ts";
+import { doInTurns } from "../call-deadline.ts";
 import type { EncryptionResponse } from "../peer-requests.ts";
 import { type EncryptionDeps, EncryptionNegotiator } from "./agreement.ts";
 import { encryptPut, encryptTxn, finishTxn, secretConditions, writesUnder } from "./encrypted-commands.ts";
@@ -229,7 +230,7 @@ export class ValueEncryption {
         const why = this.agreement.obstacle ?? "the cluster has not agreed on it yet";
         throw definiteError("failed", `this value must be encrypted, which is not possible yet: ${why}`);
       }
-      await sleep(clock, retryMs);
+      await pause(clock, retryMs);
     }
   }
 

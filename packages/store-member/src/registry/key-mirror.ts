@@ -5,6 +5,7 @@
  * or without a leader, would treat the consistent ones as always available.
  */
 
+import { pause } from "@quorate/foundation";
 import { definiteError, type MemberClock, nextIteration } from "@quorate/member";
 import { EventType, type KeyValue, prefixEnd, rangeRequest, successorOf } from "@quorate/store";
 import type { StoreMember } from "../store-member.ts";
@@ -61,7 +62,7 @@ export class KeyMirror {
           "timeout",
           `this member has not loaded the keys below ${textOf(this.prefix)} yet`,
         );
-      await new Promise<void>((resolve) => this.clock.setTimer(resolve, 5));
+      await pause(this.clock, 5);
     }
   }
 
