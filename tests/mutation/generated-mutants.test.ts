@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { test } from "node:test";
+import { CoveringTests } from "./covering-tests.ts";
 import { generate, isJudged } from "./generated.ts";
 import { type Mutant, mutate, root } from "./mutant.ts";
-import { PackageTests } from "./package-tests.ts";
 
 test("generated mutants match their files, and the seed determines them", () => {
   const mutants = generate("bytes", 5, 7);
@@ -19,13 +19,21 @@ test("generated mutants match their files, and the seed determines them", () => 
   assert.notDeepEqual(generate("bytes", 5, 8), mutants);
 });
 
-test("package tests: report the test that kills a mutant, and the number of covering files", async () => {
-  const tests = await PackageTests.measured("bytes");
-  const found = await tests.judge(bugIn("byte-string.ts", "left.length === right.length &&", "false &&"));
-  assert.ok(found.killedBy?.startsWith("(") === false && found.files > 0, `${found.files} files`);
+test("covering tests: report the test that kills a mutant, and the number of covering files", async () => {
+  const tests = await CoveringTests.measured(1, ["packages/bytes"]);
+  const found = await tests.judge(bugIn("byte-string.ts", "left.length === right.length &&", "false &&"), 60);
+  assert.ok(found.killedBy?.includes(": (") === false && found.files > 0, `${found.files} files`);
   // PEM files are tested where they are used.
-  const missed = await tests.judge(bugIn("saved-text.ts", "line.trim()", "line"));
+  const missed = await tests.judge(bugIn("saved-text.ts", "line.trim()", "line"), 60);
   assert.deepEqual(missed, { killedBy: null, files: 0 });
+});
+
+test("covering tests: another package's test kills a mutant", async () => {
+  const path = "packages/transport/test/rate-limit.test.ts";
+  const tests = await CoveringTests.measured(1, [path]);
+  const bug = { ...bugIn("", "- count", "+ count"), file: "packages/foundation/src/token-bucket.ts" };
+  const { killedBy } = await tests.judge(bug, 60);
+  assert.ok(killedBy?.startsWith(path), String(killedBy));
 });
 
 test("a review applies only to a mutant with the same file, search text and replacement", () => {

@@ -6,12 +6,12 @@ import { availableParallelism } from "node:os";
 import { Command, InvalidArgumentError } from "commander";
 import { wholeNumber } from "../../packages/cli/src/sim/register-sim.ts";
 import { describeTrial, loadDefaultTask, MutantCampaigns, replayArguments } from "./campaigns.ts";
+import { CoveringTests } from "./covering-tests.ts";
 import { tryGenerated } from "./generated.ts";
 import { loadMutants, type Mutant, mutantFlag } from "./mutant.ts";
-import { PackageTests } from "./package-tests.ts";
 import { shrinkMutant } from "./shrink-mutant.ts";
 
-type Options = Record<"seconds" | "firstSeed" | "jobs" | "shrinkRuns" | "seed", number> &
+type Options = Record<"seconds" | "testSeconds" | "firstSeed" | "jobs" | "shrinkRuns" | "seed", number> &
   Record<"package" | "out", string> & {
     only?: string;
     dir?: string;
@@ -30,14 +30,20 @@ const command = new Command("npm run mutants --")
   .option("--jobs <n>", "mutants to run at once", positive, availableParallelism())
   .option("--shrink <dir>", "shrink each failing run to a scenario file, and check that file")
   .option("--shrink-runs <n>", "maximum number of runs to shrink a failure", wholeNumber, 400)
-  .option("--tests", "run the mutated package's tests instead of the simulator")
+  .option("--tests", "run the tests that cover the mutated code instead of the simulator")
+  .option("--test-seconds <s>", "CPU time of the tests for each mutant", positive, 120)
   .option("--generate <n>", "generate mutants, and run the tests and the simulator on them", wholeNumber)
-  .option("--package <name>", "with --generate, the package to mutate", "raft")
+  .option(
+    "--package <name>",
+    "with --generate, the package to mutate, or all code that decides about data and ownership",
+    "critical",
+  )
   .option("--seed <n>", "with --generate, selects the mutants", wholeNumber, 1)
   .option("--out <file>", "with --generate, receives the survivors", "survivors.json");
 const options = command.parse().opts<Options>();
 const campaigns = new MutantCampaigns(await loadDefaultTask(), options.firstSeed, options.seconds);
-const testsByPackage = new Map<string, Promise<PackageTests>>();
+const jobs = Math.ceil(options.jobs);
+let tests: Promise<CoveringTests> | undefined;
 
 function positive(text: string): number {
   if (Number.isFinite(Number(text)) && Number(text) > 0) return Number(text);
@@ -60,10 +66,8 @@ async function isKilledBySimulator(mutant: Mutant): Promise<boolean> {
 }
 
 async function isKilledByTests(mutant: Mutant): Promise<boolean> {
-  const name = mutant.file.split("/")[1] ?? "";
-  const tests = testsByPackage.get(name) ?? PackageTests.measured(name);
-  testsByPackage.set(name, tests);
-  const { killedBy, files } = await (await tests).judge(mutant);
+  tests ??= CoveringTests.measured(jobs);
+  const { killedBy, files } = await (await tests).judge(mutant, options.testSeconds);
   print(
     `${String(mutant.id).padStart(3)} ${mutant.title}\n    ${killedBy ?? `SURVIVED ${files} test files`}`,
   );
@@ -84,16 +88,17 @@ async function score(): Promise<void> {
   const work = async (): Promise<void> => {
     for (const mutant of queue) if (await isKilled(mutant)) killed.push(mutant);
   };
-  await Promise.all(mutants.slice(0, Math.ceil(options.jobs)).map(work));
+  await Promise.all(mutants.slice(0, jobs).map(work));
   const percent = Math.floor((100 * killed.length) / Math.max(1, mutants.length));
   print(`killed ${killed.length} of ${mutants.length} (${percent} %)`);
   for (const mutant of mutants) if (!killed.includes(mutant)) print(`survived: ${mutant.id} ${mutant.title}`);
   if (percent < percentMin) process.exitCode = 1;
 }
 
-const { generate: count, package: name, seed, out } = options;
+const { generate: count, package: name, seed, out, testSeconds } = options;
 if (count === undefined) await score();
-else if ((await tryGenerated(campaigns, { name, count, seed, out })) > 0) process.exitCode = 1;
+else if ((await tryGenerated(campaigns, { name, count, seed, out, jobs, testSeconds })) > 0)
+  process.exitCode = 1;
 for (const replay of campaigns.failingUnchanged) {
   print(`THE UNCHANGED CODE FAILS quorate sim ${replay}`);
   process.exitCode = 1;

@@ -1,5 +1,5 @@
 /**
- * `node tests/mutation/small-changes.ts PACKAGE COUNT SEED`: prints mutants of a package as JSON. Each is a
+ * `node tests/mutation/small-changes.ts PACKAGE COUNT SEED`: prints mutants of a package, or of `critical` code, as JSON. Each is a
  * small, plausible mistake that still compiles.
  *
  * They are derived from TypeScript's syntax tree, whose API is marked unstable. Events and error messages are not mutated.
@@ -38,6 +38,16 @@ const root = resolve(import.meta.dirname, "../..");
 const project = join(root, "tsconfig.small-changes.json");
 /** Generated mutants are numbered above the hand-written ones. */
 const firstId = 1001;
+
+/** The code that decides about data and ownership. */
+const criticalSources = [
+  "packages/{raft,store,archive}/src/**/*.ts",
+  "packages/storage/src/{log-store.ts,{log,recovery,repair,snapshots}/**/*.ts}",
+  "packages/member/src/{life-cycle,forming}/**/*.ts",
+  "packages/store-member/src/{rescue,begin-cluster,lessor,lease-calls,encryption/*}.ts",
+  "packages/server/src/encryption/*.ts",
+  "packages/client/src/{leases,locks}/*.ts",
+];
 
 /** The replacement for each operator. */
 const operators: Readonly<Record<string, string>> = {
@@ -205,7 +215,7 @@ function shuffled<Item>(items: readonly Item[], seed: number): Item[] {
 }
 
 const [name = "raft", count = "20", seed = "1"] = process.argv.slice(2);
-const files = globSync(`packages/${name}/src/**/*.ts`, { cwd: root })
+const files = globSync(name === "critical" ? criticalSources : `packages/${name}/src/**/*.ts`, { cwd: root })
   .map((path) => relative(root, join(root, path)))
   .filter((path) => !path.endsWith("index.ts"))
   .toSorted();

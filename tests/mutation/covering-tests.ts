@@ -1,0 +1,180 @@
+/**
+ * Runs the test files that cover a mutant's code, from any package, until one fails.
+ *
+ * V8 measures each file's coverage once. The result is cached until that file, or any package's sources, change.
+ */
+
+import { spawn } from "node:child_process";
+import { createHash } from "node:crypto";
+import { once } from "node:events";
+import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { placeholderPrefix } from "../../scripts/run-test-files.ts";
+import { batchesOf, testsAt } from "../../scripts/test-selection.ts";
+import { type Mutant, mutantFlag, root } from "./mutant.ts";
+
+/** `[start, end)` in characters. */
+export type Stretch = readonly [start: number, end: number];
+
+/** What one test file took, and the executed ranges of each source. All paths here are relative to the repository's root. */
+export type Coverage = {
+  readonly cpuMs: number;
+  readonly touched: Readonly<Record<string, readonly Stretch[]>>;
+};
+
+type TestFile = Coverage & { readonly path: string };
+
+/** The result of the tests on a mutant. */
+export type TestVerdict = {
+  /** The file and the test that failed; null if none did. */
+  readonly killedBy: string | null;
+  /** The number of test files that cover the mutated code. */
+  readonly files: number;
+};
+
+/** The first failure in the file at `index`. */
+type Failure = { readonly index: number; readonly name: string };
+
+/** The other integration tests run the product in child processes, which load no mutant. */
+const foldersDefault = ["packages", "tests/archive", "tests/client", "tests/member", "tests/server"];
+const cacheFolder = join(root, "node_modules/.cache/quorate/coverage");
+/** The files that cover most of a source are usually its own tests, so this many of them run first. */
+const widestFiles = 3;
+/** A process that reports no test for this long hangs. It is the default timeout of a test. */
+const silenceMsMax = 180_000;
+
+const read = (path: string): string => readFileSync(join(root, path), "utf8");
+
+/** Test files and their coverage. */
+export class CoveringTests {
+  private readonly files: readonly TestFile[];
+
+  private constructor(files: readonly TestFile[]) {
+    this.files = files;
+  }
+
+  /** Runs the test files whose coverage is not cached. One that fails on the unchanged code is reported and left out. */
+  static async measured(jobs: number, folders: readonly string[] = foldersDefault): Promise<CoveringTests> {
+    const sources = createHash("sha256");
+    for (const path of globSync("packages/*/src/**/*.ts", { cwd: root }).toSorted())
+      sources.update(read(path));
+    const cacheOf = (path: string): string =>
+      join(cacheFolder, sources.copy().update(path).update(read(path)).digest("hex"));
+    const paths = folders.flatMap(testsAt);
+    const batches = batchesOf(paths.filter((path) => !existsSync(cacheOf(path)))).values();
+    mkdirSync(cacheFolder, { recursive: true });
+    const work = async (job: number): Promise<void> => {
+      const output = join(cacheFolder, `${process.pid}-${job}.jsonl`);
+      for (const batch of batches)
+        while (batch.length > 0) {
+          writeFileSync(output, "");
+          // Cached code has no block counters.
+          const failure = await runTests(batch, [], {
+            NODE_DISABLE_COMPILE_CACHE: "1",
+            QUORATE_COVERAGE_FILE: output,
+          });
+          const lines = readFileSync(output, "utf8").split("\n");
+          rmSync(output);
+          for (const [index, path] of batch.splice(0, failure?.index ?? batch.length).entries())
+            writeFileSync(cacheOf(path), lines[index] ?? "");
+          if (failure !== null)
+            process.stderr.write(`THE UNCHANGED CODE FAILS ${batch.shift()}: ${failure.name}\n`);
+        }
+    };
+    await Promise.all(Array.from({ length: jobs }, (_, job) => work(job)));
+    return new CoveringTests(
+      paths
+        .filter((path) => existsSync(cacheOf(path)))
+        .map((path) => ({ path, ...(JSON.parse(readFileSync(cacheOf(path), "utf8")) as Coverage) })),
+    );
+  }
+
+  /**
+   * Runs the covering files that usually take `cpuSeconds` together. A failure counts if the file fails again by itself, because a busy
+   * machine can fail a test too.
+   * @throws MutantError
+   */
+  async judge(mutant: Mutant, cpuSeconds: number): Promise<TestVerdict> {
+    const covering = this.covering(mutant);
+    let leftMs = 1000 * cpuSeconds;
+    const queue = covering.filter(({ cpuMs }) => (leftMs -= cpuMs) + cpuMs > 0);
+    const run = (files: readonly TestFile[]): Promise<Failure | null> => {
+      // The limit ends a mutant that loops forever.
+      const secondsMax = files.reduce((sum, { cpuMs }) => sum + cpuMs / 500, 20);
+      const env = { NODE_COMPILE_CACHE: join(cacheFolder, "compiled") };
+      return runTests(
+        files.map(({ path }) => path),
+        [mutantFlag(mutant, secondsMax)],
+        env,
+      );
+    };
+    for (let count = widestFiles; queue.length > 0; count = 12) {
+      const failure = await run(queue.slice(0, count));
+      const suspect = queue.splice(0, failure === null ? count : failure.index + 1).slice(-1);
+      if (failure !== null && (await run(suspect)) !== null)
+        return { killedBy: `${suspect[0]?.path}: ${failure.name}`, files: covering.length };
+    }
+    return { killedBy: null, files: covering.length };
+  }
+
+  /** In running order: the widest and the cheapest files of the mutant's package, the widest of all, and then the rest. */
+  private covering({ file, search, replace }: Mutant): TestFile[] {
+    let common = 0;
+    while (common < search.length - 1 && search[common] === replace[common]) common++;
+    const source = read(file);
+    const place = source.indexOf(search) + common;
+    const isConstant = /^(?:export )?const /.test(source.slice(source.lastIndexOf("\n", place) + 1));
+    const width = ({ touched }: TestFile): number =>
+      (touched[file] ?? []).reduce((sum, [start, end]) => sum + end - start, 0);
+    const all = this.files
+      .filter(({ touched }) =>
+        touched[file]?.some(([start, end]) => isConstant || (start <= place && place < end)),
+      )
+      .toSorted((one, other) => one.cpuMs - other.cpuMs);
+    const own = all.filter(({ path }) => path.split("/")[1] === file.split("/")[1]);
+    const widest = (files: TestFile[]) =>
+      files.toSorted((one, other) => width(other) - width(one)).slice(0, widestFiles);
+    return [...new Set([...widest(own), ...own.slice(0, 24), ...widest(all), ...own, ...all])];
+  }
+}
+
+/** Runs test files in one process, and ends it and its children at the first failure. */
+async function runTests(
+  paths: readonly string[],
+  nodeFlags: readonly string[],
+  env: NodeJS.ProcessEnv,
+): Promise<Failure | null> {
+  const program = join(import.meta.dirname, "test-process.ts");
+  const child = spawn(
+    process.execPath,
+    ["--test-reporter=tap", "--min-semi-space-size=64", ...nodeFlags, program, ...paths],
+    {
+      cwd: root,
+      stdio: ["ignore", "pipe", "ignore"],
+      env: { ...process.env, NODE_TEST_CONTEXT: undefined, ...env },
+      detached: true,
+    },
+  );
+  let index = 0;
+  let failure: Failure | null = null;
+  const fail = (name: string): void => {
+    failure ??= { index: Math.min(index, paths.length - 1), name };
+    try {
+      if (child.pid !== undefined) process.kill(-child.pid, "SIGKILL");
+    } catch {
+      // All of them have exited.
+    }
+  };
+  const timer = setTimeout(() => fail("(the tests do not finish)"), silenceMsMax);
+  createInterface(child.stdout).on("line", (line) => {
+    const [, verdict, name = ""] = /^\s*(ok|not ok) \d+ - (.*)$/.exec(line) ?? [];
+    if (verdict !== undefined) timer.refresh();
+    if (verdict === "not ok") fail(name);
+    else if (name.startsWith(`${placeholderPrefix}cleaning up`)) index++;
+  });
+  const [code, signal] = (await once(child, "close")) as [number | null, string | null];
+  clearTimeout(timer);
+  if (code !== 0) fail(signal === "SIGALRM" ? "(the tests do not finish)" : "(the tests crash)");
+  return failure;
+}
