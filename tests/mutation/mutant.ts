@@ -1,11 +1,12 @@
 /**
  * Mutants: bugs as data. Each names a text that occurs exactly once in a production file, its replacement, and the
  * invariants that are expected to detect the change.
+ *
+ * This module imports no package, because what it loads could no longer be mutated.
  */
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { errorMessage } from "@quorate/foundation";
 
 /** The root of the repository. */
 export const root = resolve(import.meta.dirname, "../..");
@@ -50,7 +51,7 @@ export function parseMutant(name: string, text: string): Mutant {
   try {
     value = JSON.parse(text);
   } catch (error) {
-    throw new MutantError(`${name}: ${errorMessage(error)}`);
+    throw new MutantError(`${name}: ${(error as Error).message}`);
   }
   if (!isRecord(value)) throw new MutantError(`${name}: not an object`);
   const { id, expected } = value;
