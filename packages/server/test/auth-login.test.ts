@@ -66,6 +66,12 @@ describe("a login", () => {
     for (const server of kit.servers.values()) await server.call(range, { key }, { metadata });
   });
 
+  it("succeeds beside a hundred others of the same user and address", async () => {
+    const server = (await authKit()).server();
+    const logins = await Promise.all(Array.from({ length: 100 }, () => loginAs(server, "rita")));
+    assert.equal(new Set(logins.map(({ metadata }) => metadata?.["token"])).size, 100);
+  });
+
   it("is slowed down after failures, by user and by address", async () => {
     const kit = await authKit();
     const server = kit.server();

@@ -10,10 +10,11 @@
 
 import type { MemberClock, MemberSeams } from "@quorate/member";
 import type { Identity } from "@quorate/rpc";
-import { hostOf, type Now, type Rate, RateLimit, RpcCode, RpcError } from "@quorate/rpc";
+import { RpcCode, RpcError } from "@quorate/rpc";
 import { systemPrincipal } from "@quorate/store";
 import type { StoreMember } from "@quorate/store-member";
 import { etcdError, rejectionError } from "../protocol/error-table.ts";
+import { LoginThrottle } from "./login-throttle.ts";
 import { isTooLong, passwordBytesMax } from "./password-job.ts";
 import type { PasswordThread } from "./password-thread.ts";
 import { passwordMarkOf, type SignedTokens } from "./signed-tokens.ts";
@@ -31,20 +32,17 @@ export type LoginServiceDeps = {
   readonly random: MemberSeams["random"];
 };
 
-/** Failed logins per user: a burst of ten, then one a second. */
-const userRate: Rate = { perSecond: 1, burst: 10 };
-/** Failed logins per client address. */
-const addressRate: Rate = { perSecond: 5, burst: 50 };
-
-/** Longer names share one bucket, which bounds the memory for names that do not exist. */
-const nameLengthMax = 256;
 /** A login fails if the users change during each of this many attempts. */
 const triesMax = 8;
+
+/** The longest wait behind other logins for a request that has no timeout. */
+const turnWaitMs = 5000;
 
 /** Logs users in, and hashes new passwords. */
 export class LoginService {
   private readonly deps: LoginServiceDeps;
   private readonly throttle: LoginThrottle;
+  private readonly comparisons = new Map<string, Promise<unknown>>();
 
   constructor(deps: LoginServiceDeps) {
     this.deps = deps;
@@ -72,17 +70,8 @@ export class LoginService {
    * Returns a token. `peer` is the client's `address:port`.
    * @throws RpcError
    */
-  async authenticate(name: string, password: string, peer: string, timeoutMs: number): Promise<string> {
-    if (!this.throttle.begin(name, peer)) throw etcdError("tooManyRequests");
-    let isGuess = false;
-    try {
-      return await this.tokenFor(name, password, timeoutMs);
-    } catch (error) {
-      isGuess = error === etcdError("authenticationFailed");
-      throw error;
-    } finally {
-      if (!isGuess) this.throttle.succeeded(name, peer);
-    }
+  authenticate(name: string, password: string, peer: string, timeoutMs: number): Promise<string> {
+    return this.throttle.run(name, peer, timeoutMs, () => this.tokenFor(name, password, timeoutMs));
   }
 
   /**
@@ -91,14 +80,8 @@ export class LoginService {
    * @throws RpcError
    */
   async recognize(name: string, password: string, peer: string): Promise<Identity> {
-    if (!this.throttle.begin(name, peer)) throw etcdError("tooManyRequests");
-    const { storeMember, passwords, bcryptCost: cost } = this.deps;
-    const { view } = storeMember.auth;
-    const passwordHash = view.passwordHash(name);
-    const hash = passwordHash === null ? null : Buffer.from(passwordHash).toString("latin1");
-    const isRight = await passwords.run({ kind: "verify", password, hash, cost });
-    if (isRight !== true || passwordHash === null) throw etcdError("authenticationFailed");
-    this.throttle.succeeded(name, peer);
+    const { view } = this.deps.storeMember.auth;
+    const passwordHash = await this.throttle.run(name, peer, turnWaitMs, () => this.verify(name, password));
     const principal = { kind: "user", name, authRevision: view.revision } as const;
     return { user: name, by: "password", principal, passwordHash, version: -1 };
   }
@@ -122,17 +105,29 @@ export class LoginService {
     this.deps.passwords.close();
   }
 
-  private async tokenFor(name: string, password: string, timeoutMs: number): Promise<string> {
+  /** Resolves to the user's hash if the password matches it. Equal logins share a comparison, as replicas that start together do. */
+  private async verify(name: string, password: string): Promise<Uint8Array> {
     const { storeMember, passwords, bcryptCost: cost } = this.deps;
+    const { comparisons } = this;
+    const stored = storeMember.auth.view.passwordHash(name);
+    const hash = stored === null ? null : Buffer.from(stored).toString("latin1");
+    const key = JSON.stringify([name, password, hash]);
+    const comparison =
+      comparisons.get(key) ??
+      passwords.run({ kind: "verify", password, hash, cost }).finally(() => comparisons.delete(key));
+    comparisons.set(key, comparison);
+    if ((await comparison) !== true || stored === null) throw etcdError("authenticationFailed");
+    return stored;
+  }
+
+  private async tokenFor(name: string, password: string, timeoutMs: number): Promise<string> {
+    const { storeMember } = this.deps;
     const { view } = storeMember.auth;
     await storeMember.confirm({ timeoutMs });
     for (let tries = 0; tries < triesMax; tries++) {
       if (!view.enabled) throw etcdError("authNotEnabled");
       const { revision } = view;
-      const stored = view.passwordHash(name);
-      const hash = stored === null ? null : Buffer.from(stored).toString("latin1");
-      const isRight = await passwords.run({ kind: "verify", password, hash, cost });
-      if (isRight !== true || stored === null) throw etcdError("authenticationFailed");
+      const stored = await this.verify(name, password);
       const token = await this.tokenAt(name, revision, stored, timeoutMs);
       if (token !== null) return token;
     }
@@ -167,38 +162,4 @@ export class LoginService {
     if (response.kind !== "auth-token") throw new Error(`a login returned ${response.kind}`);
     return tokenText({ letters, index: response.index });
   }
-}
-
-/**
- * Slows down password guessing by counting failed logins per user and per client address. A login takes from both
- * buckets before the password is compared and is refunded on success, so parallel guesses gain nothing. An empty
- * bucket rejects the login before any hashing. A user's bucket is shared by all addresses, so an attacker can block
- * that user's logins, though not its existing tokens. An address has a larger bucket, because many users may share
- * it.
- */
-class LoginThrottle {
-  private readonly users: RateLimit;
-  private readonly addresses: RateLimit;
-
-  constructor(now: Now) {
-    this.users = new RateLimit(userRate, now);
-    this.addresses = new RateLimit(addressRate, now);
-  }
-
-  /** Whether a login may be tried; it counts as failed until {@link succeeded}. `peer` is `address:port`. */
-  begin(user: string, peer: string): boolean {
-    const [name, address] = [nameOf(user), hostOf(peer)];
-    if (!this.users.has(name) || !this.addresses.has(address)) return false;
-    return this.users.take(name) && this.addresses.take(address);
-  }
-
-  /** Refunds an attempt whose password was correct or was never compared. */
-  succeeded(user: string, peer: string): void {
-    this.users.giveBack(nameOf(user));
-    this.addresses.giveBack(hostOf(peer));
-  }
-}
-
-function nameOf(user: string): string {
-  return user.length > nameLengthMax ? "\0" : user;
 }
