@@ -94,6 +94,16 @@ const failures: readonly (readonly [text: string, reason: string, problem: strin
   ],
 ];
 
+test("a line of join()'s default log means what its code says, not a failed start", () => {
+  const kindsOf = (last: string) =>
+    eventsOf([...quorate("a", [[0, 0, "starting"]]), last]).map(({ kind }) => kind);
+  const [asJson = ""] = quorate("a", [
+    [1, 0, "slow", { level: "warn", event: "disk-slow", durationMs: 900 }],
+  ]);
+  assert.deepEqual(kindsOf("quorate: slow event=disk-slow durationMs=900"), kindsOf(asJson));
+  assert.equal(kindsOf("quorate: no space event=member-failed reason=disk-full").at(-1), "failed");
+});
+
 test("a failed start names its problem by its reason, or in older logs by its text", () => {
   const problemOf = (last: string) => eventsOf([...quorate("a", [[0, 0, "starting"]]), last]).at(-1)?.problem;
   for (const [text, reason, problem] of failures) {

@@ -38,6 +38,8 @@ export function parseLine(content: string | LineFields, level = ""): Line | null
   if (typeof content !== "string") return parseRecord(content, level);
   const text = content.trimEnd();
   if (text.startsWith("{")) return parseRecord(parseJsonFields(text), level) ?? parseUnknown(text, level);
+  const ofReplica = parseReplicaText(text);
+  if (ofReplica !== null) return ofReplica;
   // What Quorate or V8 prints when the process exits on an error, whatever the format of the log.
   if (text.startsWith("quorate: ") || /^FATAL ERROR: .*JavaScript heap/.test(text))
     return { ...etcdLine("unknown", null, "fatal", text), product: "quorate" };
@@ -88,6 +90,17 @@ function parseQuorateText(text: string): Line | null {
   const fields = first < 0 ? noFields : parseTextFields(rest.slice(first));
   const line = etcdLine("member", parseTime(time), level, message, fields);
   return { ...line, product: "quorate", node, term: Number(term), index: Number(index) };
+}
+
+/** `quorate: message event=code name=value`, as `join()` logs by default. */
+function parseReplicaText(text: string): Line | null {
+  if (!text.startsWith("quorate: ") || !text.includes(" event=")) return null;
+  const first = text.search(/ [a-zA-Z]\w*=/);
+  const message = text.slice("quorate: ".length, first);
+  const given = parseTextFields(text.slice(first));
+  // The line omits an error that is part of its message.
+  const fields = String(given["event"]).endsWith("-failed") ? { error: message, ...given } : given;
+  return { ...etcdLine("unknown", null, "warn", message, fields), product: "quorate" };
 }
 
 const zapConsole =
