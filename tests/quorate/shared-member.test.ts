@@ -153,7 +153,7 @@ test("a bare join() warns in a worker of node:cluster, and removes what killed p
   assert.deepEqual([dataDirs().length, dataDirs().includes(inUse[0] ?? ""), running.stderr], [2, true, []]);
 });
 
-test("the member's thread does not run modules that NODE_OPTIONS preloads", {
+test("the member's thread does not run modules that NODE_OPTIONS preloads, even beside a flag for the whole process", {
   timeout: 60_000,
 }, async (context) => {
   const folder = scratch(context);
@@ -164,7 +164,10 @@ test("the member's thread does not run modules that NODE_OPTIONS preloads", {
   );
   const program = `const { join } = await import(${JSON.stringify(pathToFileURL(entry))}); await (await join()).close();`;
   const app = new Subprocess([process.execPath, "--input-type=module", "--eval", program], {
-    env: { ...process.env, NODE_OPTIONS: `--require ${JSON.stringify(preload)}` },
+    env: {
+      ...process.env,
+      NODE_OPTIONS: `--require ${JSON.stringify(preload)} --use-openssl-ca --title app --v8-pool-size=2`,
+    },
     test: context,
   });
   assert.equal((await app.ended).code, 0, app.output);

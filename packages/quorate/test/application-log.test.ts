@@ -22,3 +22,16 @@ test("a pino logger gets the fields as fields", () => {
   toServerLog(pino({ base: null, timestamp: false }, stream))?.write("warn", message, { event: "disk-slow" });
   assert.deepEqual(JSON.parse(stream.read() as string), { level: 40, event: "disk-slow", msg: message });
 });
+
+test("a logger that is also a stream, as winston's is, gets the message and the fields by level", () => {
+  const calls: unknown[] = [];
+  const note = (...parts: unknown[]): unknown => calls.push(parts);
+  const logger = Object.assign(new PassThrough({ objectMode: true }), {
+    info: note,
+    warn: note,
+    error: note,
+    child: note,
+  });
+  toServerLog(logger)?.write("warn", message, { event: "disk-slow" });
+  assert.deepEqual([calls, logger.read()], [[[{ event: "disk-slow", message }]], null]);
+});

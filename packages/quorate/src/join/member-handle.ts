@@ -2,7 +2,7 @@
  * The application's handle of its member's thread.
  */
 
-import { Worker } from "node:worker_threads";
+import { Worker, type WorkerOptions } from "node:worker_threads";
 import { systemClock } from "@quorate/foundation/system-clock";
 import type { ServerLog } from "@quorate/server";
 import { keepUntilExit } from "./closed-copy.ts";
@@ -63,12 +63,11 @@ export class MemberHandle {
     log: ServerLog = standardErrorLog(),
   ) {
     // The thread must not inherit the process's flags (inspector, loaders, test runners).
-    const worker = new Worker(threadFile, {
+    const worker = startThread(threadFile, withoutPreloads(process.env["NODE_OPTIONS"] ?? ""), {
       name: "quorate",
       workerData: { ...data, ended: this.ended },
       execArgv: [],
       resourceLimits: { maxYoungGenerationSizeMb: youngGenerationMiB },
-      env: { ...process.env, NODE_OPTIONS: withoutPreloads(process.env["NODE_OPTIONS"] ?? "") },
     });
     const [ready, failed] = [Promise.withResolvers<readonly string[]>(), Promise.withResolvers<JoinError>()];
     this.destination = log;
@@ -176,6 +175,18 @@ export class MemberHandle {
     } catch {
       // The responses behind this line must still be delivered.
     }
+  }
+}
+
+/** Node rejects a flag for the whole process in a thread's own NODE_OPTIONS. Such a flag applies anyway, so it is removed. */
+function startThread(file: string | URL, nodeOptions: string, options: WorkerOptions): Worker {
+  try {
+    return new Worker(file, { ...options, env: { ...process.env, NODE_OPTIONS: nodeOptions } });
+  } catch (error) {
+    const flag = /(--[\w-]+)=? is not allowed in NODE_OPTIONS/.exec(String(error))?.[1];
+    const withValue = new RegExp(`(?<!\\S)${flag}(?:(?:=|\\s+(?![-\\s]))(?:"[^"]*"|\\S)+)?(?!\\S)`);
+    if (flag === undefined || !withValue.test(nodeOptions)) throw error;
+    return startThread(file, nodeOptions.replace(withValue, ""), options);
   }
 }
 
