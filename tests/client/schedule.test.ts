@@ -318,6 +318,31 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     assert.deepEqual(errors, []);
   });
 
+  test("a job's close waits for the other jobs, and that wait does not count against its own timeout", async (context) => {
+    const { open, statuses } = await setUp(context);
+    const client = await open("job");
+    const [started, closed] = [Promise.withResolvers<void>(), Promise.withResolvers<string[]>()];
+    const slowJob = async ({ signal }: JobContext): Promise<void> => {
+      started.resolve();
+      await once(signal, "abort");
+    };
+    await client
+      .schedule("other", daily, slowJob, { stopTimeoutMs: 1500, onError: () => undefined })
+      .runNow();
+    await started.promise;
+    const job = async (): Promise<void> => {
+      await client.close();
+      closed.resolve(statuses("other"));
+    };
+    await client
+      .schedule("closer", daily, job, { stopTimeoutMs: 1000 })
+      .runNow()
+      .catch(() => undefined);
+    assert.equal((await closed.promise).length, 1);
+    await until(async () => (await statuses("closer")).length > 0);
+    assert.deepEqual(await statuses("closer"), ["succeeded"]);
+  });
+
   test("a stop from outside waits for a job that has stopped its own schedule, and so does another job", async (context) => {
     const { observer, statuses } = await setUp(context);
     const [stoppedItself, finish] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];

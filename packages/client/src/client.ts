@@ -383,7 +383,7 @@ export class Client implements AsyncDisposable {
    * Closes the client. Singletons, schedules and permits are stopped first, and pass to other replicas, and waiters
    * leave the queues of locks and elections. Then watches end without an error and pending calls fail with `closed`.
    * Leases from `lease` and those of held locks are not revoked. For a job or a singleton's task that awaits it, it
-   * resolves at once, and the client closes when that has ended.
+   * resolves when the other schedules and singletons have stopped, and the client closes when the caller has ended.
    */
   async close(): Promise<void> {
     const stopping = this.coordinator.stop(this.deps.leasePool);

@@ -17,7 +17,7 @@ import { WatchHub } from "../watches/watch-hub.ts";
 import { messageWithCauses } from "./errors.ts";
 import { HistoryLimit } from "./history-limit.ts";
 import { escapeName, type Kind } from "./key-layout.ts";
-import { RunningJobs } from "./running-jobs.ts";
+import { type JobOwner, RunningJobs } from "./running-jobs.ts";
 
 /** Receives the errors of background work. */
 export type ErrorListener = (error: Error) => unknown;
@@ -190,6 +190,13 @@ export class Coordinator {
     promise.then(end, end);
     await pause(waitClock(this.clock), timeoutMs, settled.signal);
     return settled.signal.aborted;
+  }
+
+  /** Like {@link settlesWithin}, for the jobs of `owner`. The time for which the client's close has held one of them does not count. */
+  async jobsEndWithin(owner: JobOwner, ended: Promise<unknown>, timeoutMs: number): Promise<boolean> {
+    if (await this.settlesWithin(ended, timeoutMs)) return true;
+    const delayMs = await this.jobs.delayOf(owner);
+    return delayMs > 0 && this.settlesWithin(ended, Math.min(delayMs, timeoutMs));
   }
 }
 

@@ -9,20 +9,26 @@
 import { type Clock, pause } from "@quorate/foundation";
 
 const checkEveryMsMax = 200;
+const othersPollMs = 20;
 let jobCount = 0;
+
+/** A schedule or a singleton. */
+export type JobOwner = { stop(): Promise<void> };
 
 /** The jobs and singleton tasks of one client that have not returned. */
 export class RunningJobs {
   private readonly clock: Clock;
   /** The schedule or singleton of each job, by the name of its calling function. */
-  private readonly owners = new Map<string, object>();
+  private readonly owners = new Map<string, JobOwner>();
+  /** The owners of jobs that have awaited the client's close, and how long the other jobs made them wait. */
+  private readonly closers = new Map<JobOwner, Promise<number>>();
 
   constructor(clock: Clock) {
     this.clock = clock;
   }
 
   /** Calls a job of `owner` at once. */
-  call(owner: object, job: () => unknown): Promise<unknown> {
+  call(owner: JobOwner, job: () => unknown): Promise<unknown> {
     const { owners } = this;
     const name = `quorateJob${++jobCount}`;
     const caller = async (): Promise<unknown> => {
@@ -36,20 +42,43 @@ export class RunningJobs {
     return Object.defineProperty(caller, "name", { value: name })();
   }
 
-  /** Resolves when `stopped` does, or as soon as a job awaits the result. With an `owner`, only its jobs count. */
-  async waitUnlessAwaited(stopped: Promise<void>, owner?: object): Promise<void> {
+  /** Resolves to the milliseconds that a job of `owner` has spent waiting for other jobs, which extend its time to stop. */
+  async delayOf(owner: JobOwner): Promise<number> {
+    return this.closers.get(owner) ?? 0;
+  }
+
+  /**
+   * Resolves when `stopped` does, or earlier if a job awaits the result: at once for a job of `owner`, and without an `owner` when the
+   * other schedules and singletons have stopped.
+   */
+  async waitUnlessAwaited(stopped: Promise<void>, owner?: JobOwner): Promise<void> {
     const settled = new AbortController();
     const end = (): void => settled.abort();
     stopped.then(end, end);
     const isOwn = (name: string): boolean =>
       this.owners.has(name) && (owner === undefined || this.owners.get(name) === owner);
+    const active = new Set(this.owners.values());
     // The job may await the result later than it has called.
     for (let delayMs = 1; this.owners.size > 0; delayMs = Math.min(checkEveryMsMax, 2 * delayMs)) {
       await pause(this.clock, delayMs, settled.signal);
       if (settled.signal.aborted) break;
-      if (callerNames().some(isOwn)) return;
+      const caller = this.owners.get(callerNames().find(isOwn) ?? "");
+      if (caller === undefined) continue;
+      if (owner !== undefined) return;
+      active.delete(caller);
+      if (!this.closers.has(caller)) this.closers.set(caller, this.waitForOthers(active));
+      await this.closers.get(caller);
+      return;
     }
     await stopped;
+  }
+
+  /** Jobs that await the close too are not waited for. Resolves to the duration in milliseconds. */
+  private async waitForOthers(others: Set<JobOwner>): Promise<number> {
+    const startMs = this.clock.now();
+    for (const other of others) void other.stop().then(() => others.delete(other));
+    while ([...others].some((other) => !this.closers.has(other))) await pause(this.clock, othersPollMs);
+    return this.clock.now() - startMs;
   }
 }
 

@@ -82,7 +82,7 @@ export class Singleton implements AsyncDisposable {
 
   /**
    * Aborts the task's signal, waits for the task to end, and hands over to the next replica. If the task itself awaits it, it
-   * resolves at once, and the handover follows when the task has ended. Never rejects.
+   * resolves at once, and the handover follows when the task has ended, or after `stopTimeoutMs`. Never rejects.
    */
   stop(): Promise<void> {
     return this.coordinator.jobs.waitUnlessAwaited(this.end(), this);
@@ -170,7 +170,7 @@ export class Singleton implements AsyncDisposable {
     await Promise.race([finished, stop.promise]);
     forget();
     const { stopTimeoutMs } = this.settings;
-    if (await this.coordinator.settlesWithin(finished, stopTimeoutMs)) return;
+    if (await this.coordinator.jobsEndWithin(this, finished, stopTimeoutMs)) return;
     const remedy = "make the task stop when its signal is aborted, or raise stopTimeoutMs";
     this.report(
       new ClientError("timeout", `${this.subject} still runs ${stopTimeoutMs} ms after its stop`, { remedy }),

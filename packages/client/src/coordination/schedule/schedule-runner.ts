@@ -15,6 +15,7 @@ import { op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { explain, lostError, stoppedError } from "../errors.ts";
+import { type JobOwner } from "../running-jobs.ts";
 import { Candidacy } from "./candidacy.ts";
 import { type Job, LocalRun, type RunDeps } from "./local-run.ts";
 import { ScheduleHub } from "./schedule-hub.ts";
@@ -47,6 +48,7 @@ export type RunnerDeps = {
   readonly prefix: string;
   readonly settings: ScheduleSettings;
   readonly job: Job;
+  readonly owner: JobOwner;
   /** Called for the runs that succeed or fail here, and for the lost and skipped ones that this replica records. */
   readonly onRun: (run: PastRun) => void;
 };
@@ -144,7 +146,7 @@ export class ScheduleRunner {
     // A claim that is in flight may still start a job.
     await coordinator.settlesWithin(this.running, Math.min(lastWriteMs, settings.stopTimeoutMs));
     const jobs = Promise.all([...runs.values()].map(({ finished }) => finished));
-    await coordinator.settlesWithin(jobs, Math.max(0, endMs - clock.now()));
+    await coordinator.jobsEndWithin(this.deps.owner, jobs, Math.max(0, endMs - clock.now()));
     abortRuns();
     if (runs.size > 0) await coordinator.settlesWithin(this.running, lastWriteMs);
     this.closing.abort();

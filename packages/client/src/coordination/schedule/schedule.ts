@@ -55,7 +55,7 @@ export class Schedule implements AsyncDisposable {
     this.key = prefix + scheduleKeys.state;
     this.slots = settings.rules.slots;
     this.runner = new ScheduleRunner({
-      ...{ coordinator, name, subject: this.subject, prefix, settings },
+      ...{ coordinator, owner: this, name, subject: this.subject, prefix, settings },
       job: (context) => coordinator.jobs.call(this, () => job(context)),
       onRun: (run) => this.announce(run),
     });
