@@ -3,6 +3,8 @@
  */
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
 import { after, before, test } from "node:test";
 import { type Client, ClientError, compare, connect, op } from "@quorate/client";
 import { kvService, RangeRequest } from "@quorate/etcd-api";
@@ -141,6 +143,15 @@ onBothServers("keys", {}, (start) => {
     await other.close();
     await pending;
     await assert.rejects(other.get("a"), { code: "closed" });
+  });
+
+  test("connecting succeeds beside endpoints that accept and never respond", async (context) => {
+    const frozen = createServer((socket) => context.after(() => void socket.destroy()));
+    context.after(() => void frozen.close());
+    await once(frozen.listen(0, "127.0.0.1"), "listening");
+    const url = `http://127.0.0.1:${(frozen.address() as AddressInfo).port}`;
+    await using other = await connect({ endpoints: [url, ...cluster.endpoints], random: () => 0 });
+    assert.equal(await other.get("absent", { timeoutMs: 4000 }), null);
   });
 
   test("connecting to a dead endpoint fails in time with the reason", async () => {

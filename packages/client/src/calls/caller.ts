@@ -79,6 +79,8 @@ export type InnerOptions = CallOptions & {
 
 /** An attempt with less time would probably time out, which hides the known error and makes the outcome of a write unknown. */
 const attemptMsMin = 50;
+/** The longest wait for a connection before the next endpoint is dialed too. */
+const nextDialMs = 1000;
 /** Fake time often passes the default timeout by accident, so the call gets enough real time for an election. */
 const defaultTimeoutGraceMs = 3_000;
 /** How often one call gets another token. */
@@ -381,20 +383,31 @@ export class Caller {
   }
 
   /** The first endpoint that a connection can be made to. Throws the last error. */
-  private async connected(plan: Plan): Promise<Endpoint> {
-    const tried = new Set<Endpoint>();
-    for (;;) {
-      const endpoint = plan.pinned ?? this.balancer.pick(tried);
-      tried.add(endpoint);
-      try {
-        await endpoint.connection.ready(this.dialLimits(plan));
-        return endpoint;
-      } catch (cause) {
+  private async connected(plan: Plan, tried = new Set<Endpoint>()): Promise<Endpoint> {
+    const { balancer, settings } = this;
+    const endpoint = plan.pinned ?? balancer.pick(tried);
+    const limits = this.dialLimits(plan);
+    tried.add(endpoint);
+    const dial = endpoint.connection.ready(limits).then(
+      () => endpoint,
+      (cause: unknown) => {
         const error = toClientError(cause);
         this.judge(endpoint, error);
-        if (plan.pinned !== null || plan.isOnce || tried.size === this.balancer.endpoints.length) throw error;
-      }
-    }
+        throw error;
+      },
+    );
+    if (plan.pinned !== null || plan.isOnce || tried.size === balancer.endpoints.length) return dial;
+    // A frozen server would use up the time, so the next endpoint is dialed beside a slow one.
+    const slow = Promise.withResolvers<null>();
+    const cancelTimer = settings.clock.setTimer(
+      () => slow.resolve(null),
+      Math.min(nextDialMs, Math.max(0, limits.timeoutMs / 4)),
+    );
+    const winner = await Promise.race([dial.catch(() => null), slow.promise]);
+    cancelTimer();
+    if (winner !== null) return winner;
+    const next = this.connected(plan, tried);
+    return Promise.any([dial, next]).catch(() => next);
   }
 
   private timeoutOf({ timeoutMs }: CallOptions): number {
