@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { inspect } from "node:util";
 import { DeregisterRequest, DrainRequest, registryService, SetMaintenanceRequest } from "@quorate/etcd-api";
 import { until } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
@@ -53,3 +54,24 @@ for (const namespace of ["default", "core"]) {
     assert.deepEqual(await client.getAll("quorate/registry/out-of-service/core/maintained"), []);
   });
 }
+
+test("a drained instance that has expired does not take its role again, until its process restarts", async (context) => {
+  const [member = assert.fail()] = await startMembers(1);
+  await makeConsistent([member], "core");
+  const proxy = new Proxy(member.url);
+  await proxy.start();
+  context.after(() => proxy.stop());
+  const { registry: stalling, events } = open(context, [proxy.url], { namespace: "core" });
+  const { registry: direct } = open(context, [member.url], { namespace: "core" });
+  const count = () => member.server.registry.directory.instances("core", "web").length;
+  const primary = { ...web, id: "a", role: "primary", stopMs: 1000 };
+  await stalling.register(primary);
+  await direct.client.rpc(methods.drain, DrainRequest.create({ namespace: "core", id: "a" }));
+  await proxy.stop();
+  await until(() => count() === 0);
+  await proxy.start();
+  await until(() => count() > 0 || inspect(events).includes("a is drained"));
+  assert.equal(count(), 0);
+  await direct.register(primary);
+  await until(() => count() === 1);
+});

@@ -298,6 +298,12 @@ export class ConsistentNamespaces {
     const isResumed = options.isAutomatic === true && kept === null;
     const note = isResumed ? (former?.instance ?? readNote(await this.findNote(registration))) : null;
     const resumed = note !== null && note.fence >= (formerFence ?? 0) ? note : null;
+    // It would hold the role without being offered, and keep the other candidates from it.
+    if (role !== "" && resumed?.isDraining === true)
+      throw new NamespaceError(
+        "taken",
+        `${id} is drained, so it cannot be ${role} of ${service}; restart its process`,
+      );
     const write = {
       draft: {
         ...toDraft(registration, kept, options, Math.round(this.deps.wallNow())),
