@@ -81,6 +81,7 @@ export function describeOtherPlatforms(
         const common = {
           peers: ports.map((port) => `127.0.0.1:${port}`),
           host: "127.0.0.1",
+          expect: 3,
           secret: "the secret of this test",
         };
 
