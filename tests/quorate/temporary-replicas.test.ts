@@ -206,6 +206,20 @@ suite("replicas that come and go", { concurrency: 3, timeout: 180_000 }, () => {
     assert.equal((await forced.get("key"))?.text(), "kept");
   });
 
+  test("the last temporary replica keeps the writes that a stopped replica with a disk lacks", async (context) => {
+    const dataDir = scratch(context);
+    const { start } = await makeReplicas(context, { expect: 1, recoverAfterMs: Number.POSITIVE_INFINITY });
+    const durable = await start(0, [0], { dataDir });
+    const temporary = await start(1, [0, 1]);
+    await durable.close();
+    await temporary.put("key", "late");
+    await temporary.close();
+    const limit = { startTimeoutMs: 30_000 };
+    const restarted = await Promise.all([start(0, [0], { ...limit, dataDir }), start(1, [0, 1], limit)]);
+    assert.equal((await restarted[0].get("key"))?.text(), "late");
+    await restarted[1].close();
+  });
+
   test("close() rejects if a temporary replica cannot hand its vote over", async (context) => {
     const { start } = await makeReplicas(context, { expect: 2 });
     const [temporary, withDisk] = await Promise.all([

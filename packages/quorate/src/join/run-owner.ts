@@ -57,6 +57,8 @@ type Run = {
   hadGuests: boolean;
   /** Whether all members are temporary, and a survivor would continue without the others. */
   recovers: boolean;
+  /** Whether a member has a disk. It expects to find the cluster when it returns. */
+  hasDurablePeer: boolean;
   /** Whether it has closed during an outage, or could not hand over. */
   isStranded: boolean;
   /** Why it may have the only copy of writes that belong in the archive. */
@@ -72,6 +74,7 @@ const run: Run = {
   hasVote: true,
   hadGuests: false,
   recovers: false,
+  hasDurablePeer: false,
   isStranded: false,
   uploadFailure: null,
 };
@@ -130,10 +133,15 @@ async function leaveDirectory(
 }
 
 /** Whether a later process should find the data. */
-function isNeeded({ exit }: OwnerContext, resumable: ResumableDirectory, hasFailed: boolean): boolean {
+function isNeeded(
+  { exit, settings }: OwnerContext,
+  resumable: ResumableDirectory,
+  hasFailed: boolean,
+): boolean {
   if (exit.aborted || run.uploadFailure !== null) return true;
   if (!run.wasReady) return resumable.isResumed;
   if (hasFailed || (run.hasVote && (run.hadGuests || resumable.isBorrowed))) return true;
+  if (run.hasVote && run.hasDurablePeer && !mayBeTest(settings)) return true;
   // Where no survivor continues by itself, its data would keep the next replicas from starting.
   return run.isStranded && run.recovers;
 }
@@ -176,8 +184,10 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
           ...(resumable && { dataDir }),
         });
       outage = message;
-      if (status.members.length > 0)
-        run.recovers = status.holds?.terms !== undefined && status.members.every((one) => one.isTemporary);
+      if (status.members.length > 0) {
+        run.hasDurablePeer = status.members.some((one) => !one.isTemporary);
+        run.recovers = status.holds?.terms !== undefined && !run.hasDurablePeer;
+      }
       isAvailable = status.state !== "unavailable";
       outbox.send({ kind: "health", status });
     },
