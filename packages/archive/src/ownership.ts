@@ -13,7 +13,7 @@ const rememberedMax = 32;
 /** A restore starts no higher, which leaves half of the safe integers for the writes that follow. */
 const revisionMax = 2 ** 52;
 /** The first write of the head follows a snapshot and a copy of the registry. */
-const recordsBeforeHeadMax = 2;
+const isAfterHead = ({ sequence }: RecordName): boolean => sequence > 2;
 
 /** A cluster that is about to take an archive over. It may have uploaded its first snapshot, and release the head at once. */
 export type Successor = Pick<Head, "cluster" | "members" | "place" | "leaseMs" | "deployment"> &
@@ -73,14 +73,17 @@ export class Ownership {
     return head !== null && head.leaseMs > 0 && this.unchangedMs >= expiryMs(head) + delayMs;
   }
 
-  /** `select` returns the records that count as an archive if the head is missing. Default: all. @throws ArchiveError */
-  async read(select = (listed: readonly RecordName[]) => listed): Promise<Head | null> {
+  /** `hadHead` tells from the records whether a missing head was lost. @throws ArchiveError */
+  async read(
+    hadHead = (listed: readonly RecordName[]) =>
+      listed.some((one) => one.kind === "segment" || isAfterHead(one)),
+  ): Promise<Head | null> {
     const { objects, head: before } = this;
     this.head = undefined;
     let stored = await objects.bucket.get(headKey);
     const listed =
       stored === null ? (await objects.bucket.list("log")).flatMap((key) => parseKey(key) ?? []) : [];
-    if (select(listed).some(({ sequence }) => sequence > recordsBeforeHeadMax)) {
+    if (hadHead(listed)) {
       // It may have been created since the first request.
       stored = await objects.bucket.get(headKey);
       this.etag = null;
@@ -113,7 +116,7 @@ export class Ownership {
     known: Head | null = null,
   ): Promise<Head | null> {
     const startMs = this.objects.host.clock.now();
-    const head = await this.read((listed) => restorable(listed, known));
+    const head = await this.read((listed) => restorable(listed, known).some(isAfterHead));
     if (head === null ? mayServeWithoutHead : head.cluster === cluster && head.leaseMs === 0)
       this.extend(startMs + leaseMs);
     return head;

@@ -144,3 +144,8 @@ function readerOf(bytes: Uint8Array): ByteReader {
 export function describeMoment({ revision, atMs }: Moment): string {
   return `revision ${revision} (${new Date(atMs).toISOString()})`;
 }
+
+/** The parts that precede the contents of a snapshot's or a registry copy's record. */
+export function partKeysOf(record: RecordName, { parts, startedAtMs }: StreamHeader): string[] {
+  return Array.from({ length: parts }, (_, at) => partKey(startedAtMs, streamIdOf(record), at));
+}

@@ -192,7 +192,12 @@ async function deriveHead(
   if (last === undefined || snapshot === undefined) return null;
   const { cluster, term } = splitBody<StreamHeader>(await objects.read(keyOf(snapshot), signal)).header;
   const head = { ...emptyHead(cluster), last: { sequence: last.sequence, id: last.id } };
-  const { index = 0, to = snapshot } = spansOf(chainOf(listed, head)).at(-1) ?? {};
+  const chain = chainOf(listed, head);
+  const span = spansOf(chain).at(-1);
+  const segment = chain.findLast(({ kind }) => kind === "segment");
+  // A segment beyond the last span shows that records are missing.
+  const isBeyond = segment !== undefined && segment.revision > (span?.to.revision ?? 0);
+  const { index = 0, to = snapshot } = isBeyond ? { index: segment.index, to: segment } : (span ?? {});
   const reserve = ceilingsAbove(0, 0, 0);
   return {
     ...head,

@@ -13,17 +13,16 @@ import {
   keyOf,
   type Mark,
   type Moment,
-  partKey,
+  partKeysOf,
   type RecordName,
   readEntries,
   type SegmentHeader,
   type StreamHeader,
   skewMsMax,
   splitBody,
-  streamIdOf,
 } from "../format/records.ts";
 import { type Catalog, findSpan, type Span, type Target } from "./catalog.ts";
-import { lacksRegistry } from "./completeness.ts";
+import { findDamage, lacksRegistry } from "./completeness.ts";
 
 /** Objects that are downloaded at once, so that thousands of small segments do not each cost a round trip. */
 const prefetched = 16;
@@ -262,10 +261,16 @@ class Replay {
       this.options.onDamage?.(
         `the registry's copy is missing from ${objects.bucket.name}, so the instances of AP namespaces must register again`,
       );
-    const open = (record: RecordName) => this.openStream(record);
-    return async function* () {
-      if (copy !== undefined) yield* (await open(copy)).chunks;
-    };
+    return () => this.readRegistry(copy);
+  }
+
+  /** Instances can register again, so a damaged copy does not prevent the restore of the keys. */
+  private async *readRegistry(copy: RecordName | undefined): AsyncGenerator<Uint8Array, void, void> {
+    const { onDamage, signal } = this.options;
+    if (copy === undefined) return;
+    const damage = onDamage === undefined ? null : await findDamage(this.catalog.objects, [copy], signal);
+    if (damage === null) yield* (await this.openStream(copy)).chunks;
+    else onDamage?.(`${damage.message}, so the instances of AP namespaces must register again`);
   }
 
   private async openStream(
@@ -273,9 +278,7 @@ class Replay {
   ): Promise<{ readonly header: StreamHeader; readonly chunks: AsyncIterable<Uint8Array> }> {
     const body = await this.catalog.objects.read(keyOf(record), this.options.signal);
     const { header, contents } = splitBody<StreamHeader>(body);
-    const parts = this.readAll(
-      Array.from({ length: header.parts }, (_, at) => partKey(header.startedAtMs, streamIdOf(record), at)),
-    );
+    const parts = this.readAll(partKeysOf(record, header));
     async function* chunks(): AsyncGenerator<Uint8Array, void, void> {
       for await (const part of parts) yield new Uint8Array(part.buffer, part.byteOffset, part.length);
       if (contents.length > 0) yield contents;

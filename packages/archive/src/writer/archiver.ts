@@ -343,6 +343,7 @@ export class Archiver {
     const { member } = this.storeMember;
     const { host, settings } = this.context;
     const mayRelease = this.leaseMs !== null && this.isLastMember;
+    let mustReadBack = this.isLastMember && member.life?.settings.isTemporary === true;
     await Promise.all([this.working, this.polling]);
     const { index } = this.mark();
     for (
@@ -358,7 +359,9 @@ export class Archiver {
           continue;
         }
         if (leader.isExempt && !member.isLeader && member.lead !== 0) return;
-        if (!(await writer.flush(mayRelease ? "release" : "keep"))) return;
+        const flushed = writer.flush(mayRelease ? "release" : "keep", mustReadBack);
+        mustReadBack = false;
+        if (!(await flushed)) return;
         const isReleased = !mayRelease || this.ownership.head?.isReleased === true;
         if (this.hasArchived(index) && uploader.isRegistryArchived && isReleased) return;
       } catch (error) {

@@ -97,11 +97,11 @@ export class HeadWriter {
   }
 
   /** One attempt of a stopping member to archive all that it has. Resolves to false if it must leave that to others. */
-  async flush(action: "keep" | "release"): Promise<boolean> {
+  async flush(action: "keep" | "release", isLastCopy = false): Promise<boolean> {
     const { uploader } = this.deps;
     const head = await this.load();
     if (head === null) return false;
-    await uploader.checkObjectsBriefly(head);
+    await uploader.checkObjectsBriefly(head, isLastCopy);
     uploader.startUploads(head, true);
     await uploader.awaitUploads(head);
     uploader.checkUploads();

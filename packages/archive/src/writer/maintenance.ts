@@ -7,7 +7,7 @@ import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { Head } from "../format/head.ts";
 import type { Objects } from "../format/objects.ts";
 import { listRecords } from "../reader/catalog.ts";
-import { hasLatest, hasParts, hasRecords } from "../reader/completeness.ts";
+import { findDamage, hasLatest, hasParts, hasRecords, latestRecords } from "../reader/completeness.ts";
 import { deleteExpired } from "./retention.ts";
 
 /** A listing costs as much as a write. */
@@ -88,6 +88,17 @@ export class Maintenance {
       // The uploads report an outage.
       if (!hasCode(error, "unreachable")) this.error = toError(error);
     }
+  }
+
+  /** Downloads the objects of the latest moment to find a damaged one, until the signal is aborted. Never rejects. */
+  async readBack(head: Head, signal: AbortSignal): Promise<void> {
+    const { objects } = this;
+    const damage = await listRecords(objects)
+      .then((listed) => findDamage(objects, latestRecords(head, listed), signal))
+      .catch(() => null);
+    if (damage === null) return;
+    this.brokenAfter = head.snapshot.id;
+    this.onEnd(true);
   }
 
   /** The error of the last run, once. */

@@ -111,11 +111,14 @@ export class Uploader {
     if (isOwn(head)) await this.maintenance.check(head);
   }
 
-  /** The same before a stop, whose last upload no error of a listing may prevent. */
-  async checkObjectsBriefly(head: Head): Promise<void> {
+  /** The same before a stop, whose last upload no error of a listing may prevent. With `isLastCopy`, contents are checked too. */
+  async checkObjectsBriefly(head: Head, isLastCopy: boolean): Promise<void> {
     const ended = new AbortController();
-    void this.checkObjects(head).then(() => ended.abort());
+    const readBack =
+      isLastCopy && isOwn(head) ? this.maintenance.readBack(head, ended.signal) : Promise.resolve();
+    void Promise.all([this.checkObjects(head), readBack]).then(() => ended.abort());
     await pause(this.deps.objects.host.clock, lastCheckMsMax, ended.signal);
+    ended.abort();
     this.maintenance.takeError();
   }
 

@@ -81,11 +81,25 @@ export class Maintenance {
 
   /**
    * Resolves when a revision is in the cluster's archive, so that it survives the loss of every disk, and returns the last archived
-   * revision. 0 stands for every write that was acknowledged before the call. It fails if a restore has skipped the revision.
+   * revision. 0 stands for every write that was acknowledged before the call. It fails if a restore has skipped the revision; with 0,
+   * it fails once if a restore has skipped this client's last write.
    */
   async waitForArchive(revision = 0, options: CallOptions = {}): Promise<number> {
     const request = WaitForArchiveRequest.create({ revision });
-    return (await this.caller.checked(archiveService.methods.wait, request, options)).revision;
+    const { caller } = this;
+    const { wait } = archiveService.methods;
+    const written = caller.writtenRevision;
+    const response = await caller.checked(wait, request, options);
+    // A successor of the cluster that acknowledged the write may have responded.
+    if (revision === 0 && written > 0 && response.revision > written)
+      await caller
+        .checked(wait, WaitForArchiveRequest.create({ revision: written }), options)
+        .catch((error: unknown) => {
+          if (!toClientError(error).isTransient && caller.writtenRevision === written)
+            caller.writtenRevision = 0;
+          throw error;
+        });
+    return response.revision;
   }
 
   /** Lists the active alarms. */

@@ -6,9 +6,11 @@
 import {
   AuthenticateRequest,
   authService,
+  kvService,
   type LeaseRevokeRequest,
   leaseService,
   type Method,
+  type PutResponse,
   registryService,
 } from "@quorate/etcd-api";
 import { pause } from "@quorate/foundation";
@@ -79,6 +81,9 @@ export type InnerOptions = CallOptions & {
 
 /** An attempt with less time would probably time out, which hides the known error and makes the outcome of a write unknown. */
 const attemptMsMin = 50;
+const writePaths = new Set(
+  (["put", "deleteRange", "txn"] as const).map((name) => kvService.methods[name].path),
+);
 /** The longest wait for a connection before the next endpoint is dialed too. */
 const nextDialMs = 1000;
 /** Fake time often passes the default timeout by accident, so the call gets enough real time for an election. */
@@ -98,6 +103,8 @@ export class Caller {
   readonly lifetime: AbortSignal;
   /** The number of successful calls that needed a leader. An increase shows that an outage is over. */
   leaderResponses = 0;
+  /** The store's revision in the latest response to a write. */
+  writtenRevision = 0;
   /** @internal */
   readonly leasedWrites = new LeasedWrites();
   /** @internal */
@@ -168,6 +175,8 @@ export class Caller {
         const response = await this.attempt(method, message, endpoint, plan, token);
         this.balancer.succeeded(endpoint);
         if (plan.requiresLeader) this.leaderResponses++;
+        if (writePaths.has(method.path))
+          this.writtenRevision = (response as PutResponse).header?.revision ?? 0;
         this.ownDeletions.report(method, request, response);
         return response;
       } catch (cause) {

@@ -1,0 +1,83 @@
+/** Lost and damaged objects never pass for a complete archive. */
+
+import assert from "node:assert/strict";
+import { RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
+import { keyOf, type RecordName } from "../src/format/records.ts";
+import { Ownership } from "../src/ownership.ts";
+import { archiveKey, automatic, type Site, scenario } from "./site.ts";
+
+const recovering = { lagMs: 1000, ...automatic };
+
+function truncate(site: Site, record: RecordName = assert.fail()): void {
+  site.bucket.objects.set(keyOf(record), { bytes: new Uint8Array(0), etag: "changed" });
+}
+
+scenario("a snapshot and one segment without a head do not count as an empty archive", async (site) => {
+  const machine = await site.startAlone();
+  await archiveKey(machine, "a");
+  machine.kill();
+  for (const key of ["head", ...site.records().slice(2).map(keyOf)]) site.bucket.objects.delete(key);
+  await assert.rejects(new Ownership(site.objects).read(), { code: "damaged" });
+});
+
+scenario("without a head, the moment before a missing segment is not the latest", async (site) => {
+  const machine = await site.startAlone();
+  for (const key of "abc") await archiveKey(machine, key);
+  machine.kill();
+  for (const key of ["head", ...site.records("segment").slice(-2, -1).map(keyOf)])
+    site.bucket.objects.delete(key);
+  await assert.rejects(site.replay(), /should reach revision 4.* --to 2 /);
+  assert.deepEqual((await site.replay({ revision: 2 })).keys, ["a=v"]);
+});
+
+for (const kind of ["segment", "snapshot"] as const)
+  scenario(`the last temporary replica replaces a damaged ${kind} before it stops`, async (site) => {
+    site.archive = recovering;
+    const machine = site.addTemporary("a");
+    await machine.start();
+    for (const key of "ab") await archiveKey(machine, key);
+    truncate(site, site.records(kind).at(-1));
+    await archiveKey(machine, "c");
+    await machine.stop();
+    assert.deepEqual((await site.replay()).keys, ["a=v", "b=v", "c=v"]);
+  });
+
+for (const isMissing of [false, true])
+  scenario(
+    `a ${isMissing ? "missing" : "damaged"} copy of the registry is reported, and the keys are restored`,
+    async (site) => {
+      const [first, second] = [await site.startAlone(), site.add("b")];
+      const registration = Registration.create({ service: "db", id: "one", address: "10.9.9.9", port: 1 });
+      await first.client.rpc(registryService.methods.register, RegisterRequest.create({ registration }));
+      await site.until(() => site.head.hasRegistry);
+      await archiveKey(first, "a");
+      await first.stop();
+      for (const copy of site.records("registry"))
+        if (isMissing) site.bucket.objects.delete(keyOf(copy));
+        else truncate(site, copy);
+      if (isMissing) assert.match((await site.open()).status().damage.join(), /registry's copy is missing/);
+      const warnings: string[] = [];
+      await second.restore({ onWarning: (text) => warnings.push(text) });
+      assert.equal(warnings.filter((text) => text.includes("must register again")).length, 1);
+      await second.start();
+      assert.deepEqual(second.keys, ["a=v"]);
+    },
+  );
+
+scenario(
+  "a wait without a revision fails once if a recovery has lost the client's last write",
+  async (site) => {
+    site.archive = recovering;
+    const machine = await site.startAlone();
+    const client = machine.connect({ requestTimeoutMs: 60_000 });
+    await archiveKey(machine, "a");
+    await client.put("lost", "v");
+    machine.kill();
+    const waiting = assert.rejects(client.maintenance.waitForArchive(), /may be lost/);
+    await machine.wipe();
+    await machine.start();
+    await waiting;
+    assert.deepEqual(machine.keys, ["a=v"]);
+    await client.maintenance.waitForArchive();
+  },
+);
