@@ -23,7 +23,8 @@ export async function untilCurrent(
   while (!signal.aborted && !member.isIsolated) {
     try {
       await storeMember.confirm({ signal });
-      if (member.members().some(({ id, awaitsVote }) => id === member.id && !awaitsVote)) return;
+      const hasRole = member.members().some(({ id, awaitsVote }) => id === member.id && !awaitsVote);
+      if (hasRole && !member.awaitsFormerVote) return;
     } catch (error) {
       // A missing leader, a lost quorum and a backlog may all be temporary.
       if (!(error instanceof MemberError)) throw error;

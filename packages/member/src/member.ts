@@ -7,6 +7,7 @@ import type { Handover } from "./autopilot/handover.ts";
 import type { ApplicationHandler } from "./cluster/application-requests.ts";
 import { type Leadership, runWhileLeader } from "./cluster/leadership.ts";
 import {
+  awaitsFormerVote,
   describeHealth,
   describeLinks,
   describeStatus,
@@ -258,6 +259,11 @@ export class Member<Result> {
   /** `health().isLearner`, cheap enough for every request. @internal */
   get isLearner(): boolean {
     return isPermanentLearner(this.engine);
+  }
+
+  /** Whether this member replaces a voter that lost its data, and the cluster still counts that one. @internal */
+  get awaitsFormerVote(): boolean {
+    return awaitsFormerVote(this.engine);
   }
 
   /** Measurements of the links to the other members. */

@@ -223,3 +223,26 @@ test("with visitors, the decisions end, and the listed voters are a majority", (
   );
   fc.assert(property, { seed: 1, numRuns: process.env["QUORATE_LONG_TESTS"] === undefined ? 3000 : 60_000 });
 });
+
+test("a standby with the highest priority in the leader's zone becomes the leader", () => {
+  for (const formerPriority of [0, 5]) {
+    const places = [
+      ["x", formerPriority],
+      ["y", 0],
+      ["z", 0],
+      ["x", 10],
+    ] as const;
+    const all = places.map(([zone, leaderPriority], at) => ({
+      ...{ id: at + 1, label: `m${at + 1}`, isVoter: at < 3, departedMs: null, ...conditions.stable },
+      placement: { zone, leaderPriority },
+    }));
+    const view = settle({
+      leader: 1,
+      wantedVoters: 3,
+      hasClients: false,
+      timing: autopilotTimingDefault,
+      members: all,
+    });
+    assert.deepEqual([view.leader, votersOf(view).map(({ id }) => id)], [4, [2, 3, 4]]);
+  }
+});

@@ -1,6 +1,7 @@
 /** Ways in which clusters that form and heal by themselves have failed elsewhere. `SEEDS=A-B` runs each with other seeds. */
 
 import assert from "node:assert/strict";
+import { untilCurrent } from "@quorate/daemon";
 import { failureTolerance } from "@quorate/member";
 import { deadStandbyMs, deadVoterMs, type SelfFormingCluster, scenario } from "./self-forming-cluster.ts";
 
@@ -52,6 +53,19 @@ scenario("all members come back at new addresses", async (cluster) => {
   );
   assert.equal(cluster.roles, "abc+d");
   assert.ok(cluster.logged(/autopilot: d has moved to 10\.0\.0\.4:2381/));
+});
+
+scenario("a member that lost its disk is ready only when it has its vote again", async (cluster) => {
+  await cluster.form("abc");
+  for (const machine of cluster.machines("abc")) {
+    await cluster.wipe(machine.name);
+    cluster.start(machine.name);
+    await cluster.until(() => machine.server !== null);
+    const { storeMember } = machine.server ?? assert.fail();
+    await untilCurrent(storeMember, new AbortController().signal, cluster.testbed.clock);
+    const { voters, votersOutgoing } = storeMember.member.status().config;
+    assert.deepEqual([voters.includes(storeMember.member.id), votersOutgoing], [true, []]);
+  }
 });
 
 scenario("a member that lost its disk rejoins with a new ID", async (cluster) => {

@@ -413,7 +413,16 @@ class Rules {
     );
     if (top === undefined) return null;
     const leader = voters.find(({ id }) => id === view.leader);
-    if (leader !== undefined && priorityOf(top) > priorityOf(leader))
+    const preferredTo = (voter: Observed): readonly Observed[] => {
+      const rest = voters.filter((other) => other !== voter);
+      return stable.filter(
+        (one) =>
+          voter.placement !== null &&
+          priorityOf(one) > priorityOf(top) &&
+          countInZone(one, rest) <= countInZone(voter, rest),
+      );
+    };
+    if (leader !== undefined && priorityOf(top) > priorityOf(leader) && preferredTo(top).length === 0)
       return {
         transferTo: top.id,
         reason: `${top.label} has the higher leader priority, so it becomes the leader`,
@@ -422,18 +431,22 @@ class Rules {
       const rest = voters.filter((other) => other !== voter);
       const crowd = countInZone(voter, rest);
       const spreading = stable.filter((one) => zoneOf(one) !== "" && countInZone(one, rest) < crowd);
-      const preferred = stable.filter(
-        (one) => priorityOf(one) > priorityOf(top) && countInZone(one, rest) <= crowd,
-      );
       const swap =
         this.swap(
           voter,
           zoneOf(voter) === "" ? [] : spreading,
           `zone ${zoneOf(voter)} has ${crowd + 1} voters`,
-        ) ?? this.swap(voter, preferred, "a standby has the highest leader priority");
+        ) ?? this.swap(voter, preferredTo(voter), "a standby has the highest leader priority");
       if (swap !== null) return swap;
     }
-    return null;
+    // The leader cannot lose its vote, so it makes way first.
+    const [heir] = leader === undefined ? [] : preferredTo(leader);
+    const interim = this.weakest().at(-1);
+    if (heir === undefined || interim === undefined || this.isVisitor(interim)) return null;
+    return {
+      transferTo: interim.id,
+      reason: `${heir.label} has the highest leader priority and needs the leader's vote, so ${interim.label} leads meanwhile`,
+    };
   }
 
   private swapAtOnce(voter: Observed, cause: string): ReturnType<Rules["swap"]> {

@@ -181,3 +181,15 @@ export function isPermanentLearner({ id, node, replica }: Engine): boolean {
   const own = replica.roster.get(id);
   return own?.awaitsVote === false && own.placement === undefined;
 }
+
+/** Whether the autopilot has yet to give this member the vote of the ID that it had before it lost its data. */
+export function awaitsFormerVote({ id, node, replica: { roster } }: Engine): boolean {
+  const { voters, votersOutgoing } = node.config;
+  const name = roster.get(id)?.name ?? "";
+  const hasFormer = (ids: readonly number[]): boolean =>
+    ids.some((voter) => roster.get(voter)?.placement?.formerName === name);
+  return (
+    roster.autopilot?.isPaused === false &&
+    (hasFormer(votersOutgoing) || (!voters.includes(id) && hasFormer(voters)))
+  );
+}

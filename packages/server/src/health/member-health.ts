@@ -51,7 +51,8 @@ export class MemberHealth implements HealthSource {
   }
 
   get isLearner(): boolean {
-    return this.storeMember?.member.health().isLearner ?? false;
+    const member = this.storeMember?.member;
+    return member !== undefined && (member.isLearner || member.awaitsFormerVote);
   }
 
   get alarms(): readonly string[] {
