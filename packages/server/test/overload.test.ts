@@ -87,6 +87,19 @@ async function assertAllReturned(kit: ServerKit, ...connections: MeteredConnecti
   }
 }
 
+test("the list of a lease's keys counts against the budget", async () => {
+  const { kit, server, light } = await start(0);
+  const { leaseTimeToLive } = leaseService.methods;
+  await server.call(leaseGrant, { ttl: 600, id: 1n });
+  for (let at = 0; at < 200; at++) await server.put(String(at).padEnd(20_000), "", 1n);
+  limitProcess(server, 2 * 1024 * 1024);
+  await assert.rejects(
+    kit.time.run(light.begin(leaseTimeToLive, { id: 1n, keys: true }).response()),
+    /too little free memory/,
+  );
+  await assertAllReturned(kit, light);
+});
+
 describe("a list that is sent in pieces", () => {
   const valueOf = (at: number): Buffer => Buffer.alloc(2000 + ((at * 997) % 8000), `${at},`);
   async function startWithObjects() {

@@ -141,6 +141,23 @@ describe("lease keep alive", () => {
     assert.ok((await follower.call(leaseTimeToLive, { id: 7n })).ttl > 0);
   });
 
+  it("renews other leases while a slow revocation holds one response back", async () => {
+    const kit = await ServerKit.started({ names: ["a", "b", "c"] });
+    const { leader } = kit;
+    await leader.call(leaseGrant, { ttl: 2, id: 7n });
+    await leader.call(leaseGrant, { ttl: 10, id: 8n });
+    // Heartbeats still confirm the leader, but the revocation is not committed.
+    kit.cluster.loses = ({ lane }) => lane === "bulk";
+    await kit.time.advance(3000);
+    const stream = leader.stream(leaseKeepAlive).send({ id: 7n }).send({ id: 8n });
+    await kit.time.advance(500);
+    const responses = () => stream.received.map(({ id, ttl }) => `${id}: ${ttl}`);
+    assert.deepEqual(responses(), ["8: 10"]);
+    kit.cluster.loses = () => false;
+    await kit.until(() => stream.received.length === 2);
+    assert.deepEqual(responses(), ["8: 10", "7: 0"]);
+  });
+
   it("returns the revision from before the renewal", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();

@@ -47,7 +47,11 @@ export type LeaseCallsDeps = {
   readonly electionTimeoutMs: number;
 };
 
-type KeepAlive = PendingCall<KeptAlive> & { readonly id: bigint; readonly revision: number };
+/** `onEnding` is called at each attempt that finds the lease being revoked. */
+export type KeepAliveOptions = CallOptions & { readonly onEnding?: (() => void) | undefined };
+
+type KeepAlive = PendingCall<KeptAlive> &
+  Pick<KeepAliveOptions, "onEnding"> & { readonly id: bigint; readonly revision: number };
 
 /** The calls about leases at one member. */
 export class LeaseCalls {
@@ -61,7 +65,7 @@ export class LeaseCalls {
   }
 
   /** Renews a lease. @throws MemberError */
-  keepAlive(id: bigint, options: CallOptions): Promise<KeptAlive> {
+  keepAlive(id: bigint, options: KeepAliveOptions): Promise<KeptAlive> {
     const { clock, store, requestTimeoutMs } = this.deps;
     if (this.count >= callsMax) {
       return Promise.reject(
@@ -70,7 +74,7 @@ export class LeaseCalls {
     }
     const call = beginCall<KeptAlive>(clock, options.timeoutMs ?? requestTimeoutMs, options, noLeader);
     // The revision is taken before the renewal: a lease that a client sees alive at a revision existed at that revision.
-    this.waiting.push({ ...call, id, revision: store.revision });
+    this.waiting.push({ ...call, id, revision: store.revision, onEnding: options.onEnding });
     this.count++;
     this.schedule();
     return call.promise.finally(() => {
@@ -137,7 +141,9 @@ export class LeaseCalls {
       const ttlSeconds = renewals[position] as number;
       const waiting = batch.get(id) ?? [];
       if (ttlSeconds < 0) this.later(waiting, endingAfterMs);
-      else for (const call of waiting) call.resolve({ ttlSeconds, revision: call.revision });
+      for (const call of waiting)
+        if (ttlSeconds < 0) call.onEnding?.();
+        else call.resolve({ ttlSeconds, revision: call.revision });
     }
   }
 

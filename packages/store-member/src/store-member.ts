@@ -44,7 +44,7 @@ import { type AutoCompaction, AutoCompactor } from "./auto-compaction.ts";
 import { doInTurns } from "./call-deadline.ts";
 import { CorruptionCheck } from "./corruption-check.ts";
 import { type EncryptionSettings, noKeys, ValueEncryption } from "./encryption/value-encryption.ts";
-import { type KeptAlive, LeaseCalls, type LeaseTime } from "./lease-calls.ts";
+import { type KeepAliveOptions, type KeptAlive, LeaseCalls, type LeaseTime } from "./lease-calls.ts";
 import { Lessor } from "./lessor.ts";
 import { type LongReadKind, LongReads, resultJob } from "./long-reads.ts";
 import { StoreMaintenance } from "./maintenance.ts";
@@ -416,7 +416,7 @@ export class StoreMember {
   }
 
   /** Renews a lease at the leader, which first confirms its leadership. @throws MemberError */
-  keepLeaseAlive(id: bigint, options: CallOptions = {}): Promise<KeptAlive> {
+  keepLeaseAlive(id: bigint, options: KeepAliveOptions = {}): Promise<KeptAlive> {
     return this.calls.keepAlive(id, options);
   }
 
@@ -431,7 +431,7 @@ export class StoreMember {
   }
 
   /** A lease's remaining time according to the leader, and its keys according to this member. @throws MemberError */
-  async leaseTime(id: bigint, withKeys: boolean, options: CallOptions = {}): Promise<LeaseTime> {
+  async leaseTime(id: bigint, withKeys: boolean, options: StoreCallOptions = {}): Promise<LeaseTime> {
     const { remainingSeconds, grantedSeconds } = await this.calls.remaining(id, options);
     const wantsKeys = withKeys && remainingSeconds >= 0;
     // The state that the leader reported may not be applied here yet.
@@ -439,7 +439,9 @@ export class StoreMember {
     let { revision } = this.store;
     const start = () => {
       revision = this.store.revision;
-      return this.store.startLeaseKeys(id);
+      return this.store.startLeaseKeys(id, (bytes) => {
+        if (options.account?.add(bytes) === false) throw options.account.responseError();
+      });
     };
     const keys = wantsKeys ? await this.longReads.run("range", start, options) : [];
     return { revision, remainingSeconds, grantedSeconds, keys };

@@ -797,10 +797,10 @@ export class Store {
     return this.state.sidecars.get(sidecarKey(this.state.generation, name)) ?? null;
   }
 
-  /** Begins to list the keys of a lease as they are now, whatever is applied meanwhile; there may be very many. */
-  startLeaseKeys(id: bigint): DigestJob<readonly Uint8Array[]> {
+  /** Begins to list the keys of a lease as they are now, whatever is applied meanwhile; `charge` gets the memory of each, and may throw. */
+  startLeaseKeys(id: bigint, charge?: (bytes: number) => void): DigestJob<readonly Uint8Array[]> {
     this.assertUsable();
-    return leaseKeysJob(this.buffer.pin(), this.state.generation, id);
+    return leaseKeysJob(this.buffer.pin(), this.state.generation, id, charge);
   }
 
   /**

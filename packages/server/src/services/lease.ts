@@ -58,7 +58,10 @@ export function registerLease(router: Router, core: ServerCore, guard: LeaderGua
   );
 }
 
-/** One keep-alive stream. Requests run concurrently, and responses keep their order. */
+/** After this many attempts, 50 ms apart, later responses pass that of a lease which is being revoked. Their leases would expire. */
+const endingAttemptsMax = 4;
+
+/** One keep-alive stream. Requests run concurrently, and responses keep their order, except behind a slow revocation. */
 class KeepAliveStream {
   private readonly core: ServerCore;
   private readonly context: CallContext;
@@ -87,7 +90,7 @@ class KeepAliveStream {
         this.begin(id, stop);
         while (this.count >= keepAlivesMax && this.failure === null) await this.change();
       }
-      if (!signal.aborted) await this.responded;
+      while (!signal.aborted && this.count > 0 && this.failure === null) await this.change();
     } finally {
       signal.removeEventListener("abort", stop);
     }
@@ -102,19 +105,31 @@ class KeepAliveStream {
 
   private begin(id: bigint, stop: () => void): void {
     this.count++;
+    const turn = Promise.withResolvers<void>();
+    const earlier = this.responded;
+    this.responded = turn.promise;
+    let attempts = 0;
+    const onEnding = (): void => {
+      if (++attempts === endingAttemptsMax) turn.resolve(earlier);
+    };
     // The client's timeout covers the stream, so each renewal uses the server's own.
-    const kept = this.core.storeMember.keepLeaseAlive(id, { timeoutMs: this.core.requestTimeoutMs });
+    const kept = this.core.storeMember.keepLeaseAlive(id, {
+      timeoutMs: this.core.requestTimeoutMs,
+      onEnding,
+    });
     kept.catch(() => undefined);
-    this.responded = this.responded.then(async () => {
+    void earlier.then(async () => {
       try {
         if (this.failure !== null || this.context.signal.aborted) return;
         const { ttlSeconds, revision } = await kept;
+        if (this.failure !== null) return;
         const header = this.core.header(revision);
         if (!this.sink.write({ header, id, ttl: ttlSeconds })) await this.sink.drained();
       } catch (error) {
         this.failure ??= { error };
         stop();
       } finally {
+        turn.resolve();
         this.count--;
         this.proceed?.();
         this.proceed = null;

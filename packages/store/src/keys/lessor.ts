@@ -6,7 +6,7 @@
 import { ByteWriter, joinBytes, noBytes } from "@quorate/bytes";
 import type { PinnedView } from "../backend/backend.ts";
 import { checkedCursor } from "../backend/checked-records.ts";
-import { type DigestJob, jobOf, portionKeys } from "../steps.ts";
+import { type DigestJob, jobOf, portionKeys, rowOverheadBytes } from "../steps.ts";
 import { ByteReader } from "../store-error.ts";
 import {
   leaseKey,
@@ -42,6 +42,7 @@ export function leaseKeysJob(
   view: PinnedView,
   generation: number,
   id: bigint,
+  charge?: (bytes: number) => void,
 ): DigestJob<readonly Uint8Array[]> {
   const { low, high } = prefixOfLease(generation, id);
   const cursor = checkedCursor(view.cursor(low, high, false));
@@ -49,6 +50,7 @@ export function leaseKeysJob(
   const next = (): number => {
     if (cursor.skipDeleted?.()) return portionKeys;
     if (!cursor.next()) return 0;
+    charge?.(rowOverheadBytes + cursor.key.length);
     keys.push(leaseKeyPart(cursor.key));
     return 1;
   };

@@ -6,6 +6,7 @@
  * been listed as ready, and joins a group when its consumer has emptied its buffer and polls again.
  */
 
+import { noBytes } from "@quorate/bytes";
 import { bytesText, OverloadError } from "@quorate/foundation";
 import { EventType, type WatchEvent } from "../keys/change.ts";
 import { isEmptyRange, keyRange } from "../keys/key-range.ts";
@@ -518,5 +519,9 @@ export class WatchHub {
 
 /** A copy with memory of its own. A view would keep a whole log entry or slab alive, beyond what is counted. */
 function copyOf(kv: KeyValue): KeyValue {
-  return { ...kv, key: new Uint8Array(kv.key), value: new Uint8Array(kv.value) };
+  return {
+    ...kv,
+    key: new Uint8Array(kv.key),
+    value: kv.value.length === 0 ? noBytes : new Uint8Array(kv.value),
+  };
 }
