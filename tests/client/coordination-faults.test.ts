@@ -9,7 +9,7 @@ import { systemClock } from "@quorate/foundation/system-clock";
 import { until } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
-import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
+import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { Caller } from "../../packages/client/src/calls/caller.ts";
 import { newGrpcConnection } from "../../packages/client/src/calls/grpc-connection.ts";
 import { HistoryLimit } from "../../packages/client/src/coordination/history-limit.ts";
@@ -212,4 +212,17 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     assert.equal(warnings.length, 1);
     assert.match(warnings[0] ?? "", /--auto-compaction-retention/);
   });
+});
+
+test("a watch fails when a cluster with the same ID and fewer revisions has replaced its own", async (context) => {
+  await using first = await startTestbed("quorate", { members: 1 });
+  await using second = await startTestbed("quorate", { members: 1 });
+  const proxy = await proxyFor(context, first);
+  const client = await clientFor(context, { endpoints: [proxy.url] });
+  const events = client.watch({ key: "key", signal: AbortSignal.timeout(20_000) }).events();
+  await client.put("key", "old");
+  await events.next();
+  await proxy.stop();
+  await proxyFor(context, second, proxy.port);
+  await assert.rejects(events.next(), { code: "cluster-changed" });
 });

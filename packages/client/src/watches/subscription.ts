@@ -112,6 +112,8 @@ export class Subscription {
   nextRevision: number;
   /** Cancelled at the server until the consumer has caught up. */
   isParked = false;
+  /** The highest revision that the store has been seen to have. */
+  seenRevision = 0;
   /** Resolves to the first watched revision at the first confirmation. Rejects if the watch fails before that. */
   readonly started: Promise<number>;
 
@@ -180,6 +182,7 @@ export class Subscription {
   /** Records that the server started the watch at this store revision. */
   confirm(storeRevision: number): void {
     this.isConfirmed = true;
+    this.seenRevision = Math.max(this.seenRevision, storeRevision);
     if (this.nextRevision === 0) this.nextRevision = storeRevision + 1;
     this.start.resolve(this.nextRevision);
   }
@@ -194,6 +197,7 @@ export class Subscription {
     const fresh = all.slice(0, complete).filter(({ kv }) => (kv?.modRevision ?? 0) >= this.freshRevision);
     const revision = fresh.at(-1)?.kv?.modRevision;
     if (revision === undefined) return;
+    this.seenRevision = Math.max(this.seenRevision, revision);
     this.nextRevision = revision + 1;
     this.freshRevision = this.nextRevision;
     if (this.raw !== null) return;
@@ -211,6 +215,7 @@ export class Subscription {
   /** Records that nothing changed up to this revision. `isSure`: a later stream may safely resume after it. */
   progress(revision: number, isSure = true): void {
     if (revision < this.nextRevision - 1 || this.tail.length > 0) return;
+    this.seenRevision = Math.max(this.seenRevision, revision);
     if (isSure) this.nextRevision = revision + 1;
     if (this.options.withProgress !== true) return;
     this.push({ kind: "progress", events: noEvents, revision, fromRevision: 0 }, []);

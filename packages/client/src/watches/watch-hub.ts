@@ -2,7 +2,7 @@
  * All watches of a client. They share one stream, and resume at their positions on a new one when it ends.
  */
 
-import type { WatchResponse } from "@quorate/etcd-api";
+import { kvService, RangeRequest, type WatchResponse } from "@quorate/etcd-api";
 import { pause } from "@quorate/foundation";
 import { backOffMs } from "../backoff.ts";
 import { type Caller, callMetadata } from "../calls/caller.ts";
@@ -10,6 +10,7 @@ import type { Endpoint } from "../calls/endpoint.ts";
 import { statusError } from "../calls/status.ts";
 import { conceal } from "../calls/token.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
+import { toWireRange } from "../keys/selection.ts";
 import { type RawWatch, Subscription, type WatchOptions } from "./subscription.ts";
 import { reportsProgressInOrder, WatchStream, type WatchStreamOwner } from "./watch-stream.ts";
 
@@ -169,7 +170,12 @@ export class WatchHub {
   private owner(endpoint: Endpoint): WatchStreamOwner {
     return {
       onAlive: () => this.onAlive(endpoint),
-      onConfirmed: (subscription, clusterId) => this.isSameCluster(subscription, clusterId),
+      onConfirmed: (subscription, clusterId, revision) => {
+        if (!this.isSameCluster(subscription, clusterId)) return false;
+        if (revision < subscription.seenRevision && subscription.raw === null)
+          void this.checkHistory(subscription);
+        return true;
+      },
       onTaken: (subscription) => {
         if (subscription.isFull && !subscription.isParked) this.park(subscription);
       },
@@ -204,6 +210,20 @@ export class WatchHub {
       "revisions of different clusters cannot be compared: read everything again with a new client";
     this.finish(subscription, new ClientError("cluster-changed", text, { remedy }));
     return false;
+  }
+
+  /**
+   * Ends a watch that has seen a later revision than the cluster has. The member may only lag, so a linearizable read decides. A new or
+   * restored cluster can have the same ID, and the watch would skip its events.
+   */
+  private async checkHistory(subscription: Subscription): Promise<void> {
+    const { seenRevision, options } = subscription;
+    const request = RangeRequest.create({ key: toWireRange(options).key, countOnly: true });
+    const response = await this.caller.unary(kvService.methods.range, request).catch(() => null);
+    const revision = response?.header?.revision ?? seenRevision;
+    if (revision >= seenRevision) return;
+    const text = `the watch has seen revision ${seenRevision}, but the cluster is at ${revision}, so it was replaced or restored`;
+    this.finish(subscription, new ClientError("cluster-changed", text, { remedy: "read everything again" }));
   }
 
   private onCanceled(subscription: Subscription, response: WatchResponse): void {

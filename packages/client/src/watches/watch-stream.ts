@@ -31,7 +31,7 @@ export type WatchStreamOwner = {
   /** The first response has arrived. */
   onAlive(): void;
   /** This cluster has confirmed a watch. Returning false cancels the watch. */
-  onConfirmed(subscription: Subscription, clusterId: bigint): boolean;
+  onConfirmed(subscription: Subscription, clusterId: bigint, revision: number): boolean;
   /** A watch has received events or progress. */
   onTaken(subscription: Subscription): void;
   /** The server has cancelled a watch on its own initiative. */
@@ -164,7 +164,10 @@ export class WatchStream {
     }
     creation.id = watchId;
     this.byId.set(watchId, creation);
-    if (creation.isWanted && !this.owner.onConfirmed(subscription, header?.clusterId ?? 0n)) {
+    if (
+      creation.isWanted &&
+      !this.owner.onConfirmed(subscription, header?.clusterId ?? 0n, revisionOf(header))
+    ) {
       creation.isWanted = false;
       this.bySubscription.delete(subscription);
     }
