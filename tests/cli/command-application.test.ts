@@ -303,6 +303,7 @@ test("without --endpoints, a command uses a server, or else the only application
     process.chdir("shop");
     show(await runCommand(["get", "where", "--command-timeout=1s"]));
     const refused = [await runCommand(["map", "set", "flags", "beta", "true", "--command-timeout=1s"])];
+    const foreign = await runCommand(["get", "where", "--endpoints=replica://"]);
     process.chdir("..");
     for (const args of [["del", "where"], ["endpoint", "health"]])
       refused.push(await runCommand([...args, "--command-timeout=1s"], { isTerminal: true }));
@@ -322,6 +323,7 @@ test("without --endpoints, a command uses a server, or else the only application
     show(await runCommand(["map", "set", "flags", "beta", "true"]));
     console.log(refused.map(({ code, stderr }) => code !== 0 && stderr.includes("add --endpoints replica://")).join());
     console.log([waited.code, waited.stdout.includes("application")].join());
+    console.log([refused[0], foreign].map(({ stderr }) => stderr.includes(JSON.stringify(process.cwd()))).join());
     process.exit();`,
   );
   const script = `ip link set lo up && exec "$0" program.mjs`;
@@ -338,6 +340,7 @@ test("without --endpoints, a command uses a server, or else the only application
   assert.match(elsewhere ?? "", /ECONNREFUSED 127.0.0.1:2379/);
   assert.equal(viaServer, JSON.stringify([0, "where\nserver\n", null]));
   assert.equal(inApplication, "application");
+  assert.equal(program.stdout[8], "true,true", "an application of another directory is named");
   assert.deepEqual([refused, waited], ["true,true,true", "0,false"]);
   assert.match(ambiguous ?? "", /^\[2,""," {2}--endpoints replica:\/\/\/.* # (?:shop|blog)"\]$/);
 });

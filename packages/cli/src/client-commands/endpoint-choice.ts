@@ -99,8 +99,9 @@ export class EndpointChoice {
     const isShared = fallback === "after-timeout" && ["/", homedir()].includes(process.cwd());
     const isOwnApplication = !isShared && (await routes.restrictTo(process.cwd()));
     if (fallback === "suggest" || (fallback !== "at-once" && !isOwnApplication)) {
+      const folders = new Set((await routes.replicas()).map(({ folder }) => JSON.stringify(folder)));
       this.io.stderr.write(
-        `A replica of join() runs on this machine. If you mean that one, add --endpoints ${replicaScheme}\n`,
+        `A replica of join() runs on this machine, in ${[...folders].join(" and ")}. If you mean that one, add --endpoints ${replicaScheme}\n`,
       );
       return defaultEndpoint;
     }
@@ -123,7 +124,7 @@ export class EndpointChoice {
 
   private async loadRoutes(): Promise<ReplicaRoutes> {
     const { ReplicaRoutes } = await import("./replica-routes.ts");
-    return (this.routes ??= new ReplicaRoutes());
+    return (this.routes ??= new ReplicaRoutes((line) => void this.io.stderr.write(line)));
   }
 }
 

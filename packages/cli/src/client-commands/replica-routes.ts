@@ -27,6 +27,12 @@ export class ReplicaRoutes {
   /** The replica of the first route. Later ones stay in its cluster. */
   private chosen: LocalReplica | null = null;
 
+  private readonly note: (line: string) => void;
+
+  constructor(note: (line: string) => void) {
+    this.note = note;
+  }
+
   /** The replicas that run on this machine. */
   replicas(): Promise<readonly LocalReplica[]> {
     this.found ??= Promise.all(findDirectories().map(describeReplica)).then((all) =>
@@ -70,6 +76,11 @@ export class ReplicaRoutes {
     const isDirectory = isAbsolute(wanted) || wanted.startsWith(".");
     const replica = isDirectory ? await inDirectory(wanted) : (this.chosen ?? (await this.choose(wanted)));
     const member = isDirectory || wanted === "" ? replica.name : wanted;
+    // The application of this directory may be down, and another one running.
+    if (this.chosen === null && wanted === "" && replica.folder !== process.cwd())
+      this.note(
+        `This is the application in ${JSON.stringify(replica.folder)}, not in the working directory\n`,
+      );
     this.chosen ??= replica;
     this.routes.set(replicaScheme + member, { socketPath: replica.socketPath, member });
     return replicaScheme + member;
