@@ -290,7 +290,36 @@ scenario(
   },
 );
 
+scenario("a leader puts a lost head back, and keeps serving", async (site) => {
+  site.archive = recovering;
+  const machine = await site.startAlone();
+  for (const key of "abc") await archiveKey(machine, key);
+  site.bucket.objects.delete("head");
+  await site.sleep(2 * leaseMs);
+  await archiveKey(machine, "d");
+  assert.deepEqual([(await site.replay()).keys, site.head.generation], [machine.keys, 1]);
+});
+
 for (const [title, other] of Object.entries({ "an archive": { lagMs: 1000 }, "no archive": null })) {
+  scenario(
+    `rolling restart: a partitioned leader does not continue alone beside followers with ${title}`,
+    async (site) => {
+      site.archive = recovering;
+      const [leader, ...followers] = await site.startThree();
+      for (const follower of followers) {
+        await follower.stop();
+        follower.archive = other;
+        follower.link = unreachable;
+        await follower.start();
+        await site.sleep(leaseMs / 2);
+      }
+      assert.ok(leader.running.storeMember.member.isLeader);
+      site.testbed.disconnect(leader);
+      await site.sleep(4 * leaseMs);
+      assert.deepEqual([site.head.generation, await followers[0].accepts("key")], [1, true]);
+    },
+  );
+
   scenario(
     `rolling restart: a cluster with ${title} turns automatic recovery on and off, and keeps serving`,
     async (site) => {

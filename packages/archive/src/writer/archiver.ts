@@ -87,6 +87,7 @@ export class Archiver {
     const uploader = new Uploader({
       ...{ objects, ownership, settings, storeMember, marks, registry, release, place, deployment },
       mark: () => this.mark(),
+      hasExemptVoter: () => this.leader.hasExemptVoter,
       wake: () => this.wake(),
       onSnapshot(revision, bytes, isAfterGap) {
         const fields = { archive: objects.bucket.name, revision, bytes };
@@ -256,8 +257,10 @@ export class Archiver {
     if (parts === null || !this.isActive) return;
     this.mark();
     this.logFence();
-    if (member.isLeader) this.leader.problem = null;
-    else {
+    if (member.isLeader) {
+      this.leader.problem = null;
+      if (this.leaseMs !== null) this.leader.queryQuietVoters();
+    } else {
       this.followedAtMs = this.now();
       if (this.working === null) parts.writer.resign();
       this.pollIfDue();

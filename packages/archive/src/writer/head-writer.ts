@@ -42,6 +42,7 @@ export class HeadWriter {
   private checkedTerm = 0;
   /** The last head that this member has tried to continue. */
   private continued: Head | null = null;
+  private continuedTerm = 0;
   private hadHead = false;
   private probe: Promise<void> | null = null;
   private probeError: Error | null = null;
@@ -116,7 +117,7 @@ export class HeadWriter {
   private async append(head: Head, action: LeaseAction): Promise<void> {
     const { context, ownership, uploader } = this.deps;
     const startMs = this.now();
-    if (head.writeId !== "") this.continued = head;
+    if (head.writeId !== "") [this.continued, this.continuedTerm] = [head, this.checkedTerm];
     const isWritten = await uploader.append(head, context.settings.leaseMs > 0 ? action : "keep");
     if (!isWritten || !ownership.head || ownership.head === head) return;
     this.hadHead = true;
@@ -138,7 +139,15 @@ export class HeadWriter {
     const cluster = this.deps.cluster();
     this.checkedTerm = 0;
     this.waiting = null;
-    const head = await ownership.readAsOwner(cluster, leaseMs, ownership.remainingMs > 0, this.continued);
+    const read = () => ownership.readAsOwner(cluster, leaseMs, ownership.remainingMs > 0, this.continued);
+    const head = await read().catch(async (error: unknown) => {
+      const { continued } = this;
+      const isWriter = member.isLeader && this.continuedTerm === term && ownership.remainingMs > 0;
+      if (!hasCode(error, "damaged") || !isWriter || !continued?.leaseMs) throw error;
+      // Nobody can have claimed the archive during the lease, so the leader puts its last version of the head back.
+      await ownership.write(continued);
+      return read();
+    });
     // An emptied bucket has also lost the registry, and the parts of uploads that are in progress.
     if (head === null && this.hadHead) this.deps.uploader.reset();
     this.hadHead = head !== null;

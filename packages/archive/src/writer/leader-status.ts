@@ -18,6 +18,8 @@ type StatusRequest = {
   readonly hasLease: boolean;
   /** The member has missed objects in the bucket. */
   readonly hasLoss?: boolean;
+  /** As the leader, the member would serve without a lease on this archive. */
+  readonly isExempt?: boolean;
 };
 /** `leaseMs` is what remains of the leader's lease; null if it does not recover automatically. */
 type StatusResponse = {
@@ -51,17 +53,48 @@ export class LeaderStatus {
   polledId = 0;
   private readonly deps: LeaderStatusDeps;
   private followerLeaseAtMs = Number.NEGATIVE_INFINITY;
+  /** Whether each other member would serve without a lease on this archive, and when that was last learned or queried. */
+  private readonly followers = new Map<number, { readonly isExempt: boolean; readonly atMs: number }>();
+  private hasOtherBucket = false;
 
   /** From here on the member responds. */
   constructor(deps: LeaderStatusDeps) {
     this.deps = deps;
-    deps.storeMember.serveNeighbours(async (_peer, bytes) => this.respond(bytes), "archive");
+    deps.storeMember.serveNeighbours(async (peer, bytes) => this.respond(peer, bytes), "archive");
   }
 
   /** Whether a follower has lately reported a lease. That gives none to this member, because the report may have been delayed. */
   get hasFollowerWithLease(): boolean {
     const { host, settings } = this.deps.context;
     return host.clock.now() - this.followerLeaseAtMs < settings.leaseMs;
+  }
+
+  /** Whether a voter could lead without a lease. Nobody may then take the archive over by itself (rule 8). */
+  get hasExemptVoter(): boolean {
+    const { voters } = this.deps.storeMember.member.status().config;
+    return voters.some((id) => this.followers.get(id)?.isExempt === true);
+  }
+
+  /** For the leader: queries the healthy voters that send no requests. One without an archive refuses. */
+  queryQuietVoters(): void {
+    const { context, storeMember } = this.deps;
+    const { followers } = this;
+    const { member } = storeMember;
+    const [atMs, quietMs] = [context.host.clock.now(), context.settings.leaseMs / 4];
+    for (const id of followers.keys()) if (member.isRemovedMember(id)) followers.delete(id);
+    for (const id of member.health().healthyVoters) {
+      const known = followers.get(id);
+      if (id === member.id || (known !== undefined && atMs - known.atMs < quietMs)) continue;
+      const queried = { isExempt: known?.isExempt ?? false, atMs };
+      followers.set(id, queried);
+      const request: StatusRequest = { revision: 0, isStopping: false, hasLease: false };
+      storeMember
+        .askNeighbour(id, encodeText(JSON.stringify(request)), quietMs, "archive")
+        .catch((error: unknown) => {
+          if (error instanceof MemberError && error.code === "refused" && followers.get(id) === queried)
+            followers.set(id, { isExempt: true, atMs });
+        });
+    }
   }
 
   /** Resolves to whether the leader archives. Never rejects. */
@@ -73,7 +106,14 @@ export class LeaderStatus {
     this.polledAtMs = startMs;
     this.polledId = lead;
     const hasLease = ownership.remainingMs > 0;
-    const request: StatusRequest = { ...progress.wanted, isStopping, hasLease, ...(hasLoss && { hasLoss }) };
+    const isExempt = context.settings.leaseMs === 0 || this.hasOtherBucket;
+    const request: StatusRequest = {
+      ...progress.wanted,
+      isStopping,
+      hasLease,
+      isExempt,
+      ...(hasLoss && { hasLoss }),
+    };
     try {
       const timeoutMs = Math.min(limits.requestTimeoutMs, 4 * context.settings.tickMs + 200);
       const bytes = await storeMember.askNeighbour(
@@ -84,6 +124,10 @@ export class LeaderStatus {
       );
       const { archived, leaseMs, problem, name } = JSON.parse(decodeText(bytes) ?? "") as StatusResponse;
       this.isExempt = leaseMs === null;
+      const own = context.objects.bucket.name;
+      // A directory may have another path on each machine.
+      this.hasOtherBucket =
+        name !== undefined && name !== own && [name, own].some((one) => one.startsWith("s3:"));
       const mismatch = this.findMismatch(archived, name);
       this.problem = mismatch ?? problem;
       // Counted from the request, so that a late response gives no more than the leader had.
@@ -97,18 +141,18 @@ export class LeaderStatus {
     }
   }
 
-  /** Why this member could not restore what the leader has archived. A directory may have another path on each machine. */
+  /** Why this member could not restore what the leader has archived. */
   private findMismatch({ secretIds }: Archived, name: string | undefined): string | null {
     const { objects } = this.deps.context;
     const own = objects.bucket.name;
-    if (name !== undefined && name !== own && [name, own].some((one) => one.startsWith("s3:")))
+    if (this.hasOtherBucket)
       return `the leader archives to ${name}, and not to ${own}; give every member the same settings`;
     return objects.hasSecrets(secretIds)
       ? null
       : `this member's secrets do not open what the leader has written to ${own}; give every member the same`;
   }
 
-  private respond(bytes: Uint8Array): Uint8Array {
+  private respond(peer: number, bytes: Uint8Array): Uint8Array {
     const { context, storeMember, progress, describe, wake } = this.deps;
     const { member, store } = storeMember;
     if (!member.isLeader) throw definiteError("not-leader", "this member is not the leader");
@@ -118,7 +162,9 @@ export class LeaderStatus {
       isStopping,
       hasLease,
       hasLoss,
+      isExempt = false,
     } = JSON.parse(decodeText(bytes) ?? "") as StatusRequest;
+    this.followers.set(peer, { isExempt, atMs: context.host.clock.now() });
     if (hasLoss === true) this.deps.onLoss();
     if (hasLease) {
       if (!this.hasFollowerWithLease) wake();

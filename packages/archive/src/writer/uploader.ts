@@ -38,6 +38,8 @@ export type UploaderDeps = {
   readonly marks: Marks;
   /** Marks the present state. */
   readonly mark: () => Mark;
+  /** Whether the head must have no lease, because a voter would not respect it. */
+  readonly hasExemptVoter: () => boolean;
   readonly registry: RegistrySource;
   /** The release of Quorate. Entries are replayed by later releases, so each begins with a snapshot of its own. */
   readonly release: string;
@@ -382,7 +384,8 @@ export class Uploader {
       settings.leaseMs > 0 && nowMs < this.longerLeaseUntilMs
         ? Math.max(settings.leaseMs, head.leaseMs)
         : settings.leaseMs;
-    const leaseMs = ownLeaseMs === 0 || (isOwn(head) && action !== "keep") ? ownLeaseMs : head.leaseMs;
+    const nextLeaseMs = isOwn(head) && action !== "keep" ? ownLeaseMs : head.leaseMs;
+    const leaseMs = ownLeaseMs === 0 || this.deps.hasExemptVoter() ? 0 : nextLeaseMs;
     const isReleased = action === "release" && isOwn(head) && head.tip.index >= this.deps.marks.latest.index;
     // A renewal or a release covers all earlier leases, so it may lower a ceiling that is ahead of the clock.
     const mayLower = followsClock(store.revision) && action !== "keep" && head.leaseMs > 0;

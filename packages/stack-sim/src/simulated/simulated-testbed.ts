@@ -212,7 +212,7 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     };
   }
 
-  disconnect({ ip }: Application): () => void {
+  disconnect({ ip }: Pick<Application, "ip">): () => void {
     const unblock = this.buckets.begin("outage", [ip]);
     this.disconnectedIps.add(ip);
     return () => {
