@@ -220,6 +220,19 @@ suite("replicas that come and go", { concurrency: 3, timeout: 180_000 }, () => {
     await restarted[1].close();
   });
 
+  test("a member leaves when all processes that share it leave together", async (context) => {
+    const { start } = await makeReplicas(context, { expect: 2 });
+    const dataDir = scratch(context);
+    const [staying, owner] = await Promise.all([
+      start(0, [0, 1], { dataDir: scratch(context) }),
+      start(1, [0, 1], { dataDir }),
+    ]);
+    const guest = await start(1, [0, 1], { dataDir });
+    await Promise.all([owner, guest].map((one) => one.close({ leave: true })));
+    await staying.put("key", "value");
+    await until(() => votersOf(staying) === "app-0");
+  });
+
   test("close() rejects if a temporary replica cannot hand its vote over", async (context) => {
     const { start } = await makeReplicas(context, { expect: 2 });
     const [temporary, withDisk] = await Promise.all([

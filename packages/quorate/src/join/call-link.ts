@@ -37,6 +37,8 @@ export type Note = {
   readonly isDismissed?: boolean;
   /** From a client that will not become a member. */
   readonly declinesInvitations?: boolean;
+  /** From a guest whose application has begun to close for good. */
+  readonly isLeaving?: boolean;
   /** For the member's metrics. A caller's other notes are empty. */
   readonly sample?: ScheduleSample;
   /** In a caller's first note: after the reply, the socket is a connection to this member's client API. See `operator-relay.ts`. */

@@ -127,12 +127,18 @@ export class Replica {
     return this.handoverFailure;
   }
 
-  /** Begins the handover, while calls are still served. A member that other processes share does not leave. */
+  /** Begins the handover, while calls are still served. A member that other processes share leaves only if they all do. */
   depart(isPermanent: boolean): void {
     if (this.isLeaving === null) this.checkpointing = this.checkpointLeases();
-    this.isLeaving ??= isPermanent && !this.links.has("guest");
+    this.isLeaving ??= isPermanent;
     if (this.client !== null) this.client.acceptsInvitations = false;
-    this.member?.handover?.begin(this.isLeaving);
+    this.beginHandover(this.member);
+  }
+
+  /** With guests, a permanent departure is decided at the stop. */
+  private beginHandover(member: Replica["member"]): void {
+    const { isLeaving } = this;
+    if (isLeaving !== null && !(isLeaving && this.links.has("guest"))) member?.handover?.begin(isLeaving);
   }
 
   /** Like {@link stop}, for a process that exits and may be restarted: the handover is short, and the member stays listed. */
@@ -209,7 +215,7 @@ export class Replica {
     this.readTokenFloor = () => 0;
     this.checkpointLeases = () => storeMember.checkpointLeases();
     if (this.isExiting) member.handover?.exit();
-    if (this.isLeaving !== null) member.handover?.begin(this.isLeaving);
+    this.beginHandover(member);
     this.links.onSample = (sample) => server.schedules.note(sample);
     router.route(calls);
     this.client?.end();
@@ -228,6 +234,8 @@ export class Replica {
     await ending;
     over.abort();
     if (signal.aborted) {
+      if (this.isLeaving === true && !this.isExiting)
+        member.handover?.begin(await this.links.untilGuestsLeave());
       this.handoverFailure = (await member.handover?.complete()) ?? null;
       const { voters, votersOutgoing } = member.status().config;
       this.mayHaveVote = [...voters, ...votersOutgoing].includes(member.id);

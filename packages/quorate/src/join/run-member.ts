@@ -175,6 +175,9 @@ async function visit(): Promise<boolean> {
     if (note.urls !== undefined) outbox.send({ kind: "ready", urls: note.urls });
   });
   context.samples.send = (sample) => upstream.link.note({ sample });
+  void departure.promise.then(
+    (isLeaving) => isLeaving && !socket.destroyed && upstream.link.note({ isLeaving }),
+  );
   const leave = (): void => upstream.link.close();
   stopping.signal.addEventListener("abort", leave);
   if (stopping.signal.aborted) leave();

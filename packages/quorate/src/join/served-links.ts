@@ -12,6 +12,9 @@ import type { Route } from "./operator-relay.ts";
 /** A guest is a process with the same data directory. */
 export type LinkKind = "guest" | "client";
 
+const guestsAnnounceMs = 500;
+const guestsLeaveMs = 10_000;
+
 export class ServedLinks {
   /** Receives the samples of the callers. */
   onSample: (sample: ScheduleSample) => void = () => undefined;
@@ -23,6 +26,7 @@ export class ServedLinks {
   private readonly links = new Map<CallLink, LinkKind>();
   private readonly all = new Set<CallLink>();
   private readonly declining = new WeakSet<CallLink>();
+  private readonly leaving = new WeakSet<CallLink>();
   private state: Note = {};
   private isDismissing = false;
   private count = 0;
@@ -34,6 +38,16 @@ export class ServedLinks {
 
   has(kind: LinkKind): boolean {
     return [...this.links.values()].includes(kind);
+  }
+
+  /** Resolves to whether all guests have gone. They get a moment to announce that they leave too, and then the time to stop their jobs. */
+  async untilGuestsLeave(): Promise<boolean> {
+    const { clock, links, leaving } = this;
+    for (const startMs = clock.now(); this.has("guest"); await pause(clock, 20)) {
+      const areLeaving = [...links].every(([link, kind]) => kind !== "guest" || leaving.has(link));
+      if (clock.now() - startMs >= (areLeaving ? guestsLeaveMs : guestsAnnounceMs)) return false;
+    }
+    return true;
   }
 
   /** Without a `kind`, only the command line is served. */
@@ -48,6 +62,7 @@ export class ServedLinks {
         link.note(this.links.has(link) ? {} : this.greeting());
         this.links.set(link, kind);
         if (message.note.declinesInvitations === true) this.declining.add(link);
+        if (message.note.isLeaving === true) this.leaving.add(link);
         if (message.note.sample !== undefined) this.onSample(message.note.sample);
       } else if (message.kind !== "status") caller.receive(message);
     });
