@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { connect } from "@quorate/client";
+import { connect, op } from "@quorate/client";
 import { startCluster } from "../support/command-cluster-fixture.ts";
 
 test("an update's function can set and delete its key, while others' writes keep their order", async (context) => {
@@ -35,4 +35,26 @@ test("sets pass a stalled update, which then gets their value", async () => {
   await Promise.all([map.set("key", 10), map.set("key", 20)]);
   resume.resolve();
   assert.deepEqual(await Promise.all(updates), [21, 22]);
+});
+
+test("concurrent syncs of a large map share their scans, and see every earlier write", async () => {
+  const { server } = (await startCluster(["a"])).members[0];
+  await using client = await connect({ endpoints: server.urls });
+  for (let batch = 0; batch < 11; batch++)
+    await client
+      .txn()
+      .do(...Array.from({ length: 100 }, (_, at) => op.put(`/quorate/map/large/${batch}-${at}`, "1")))
+      .commit();
+  const map = await client.map<number>("large");
+  const transactions = async (): Promise<number> => {
+    const metrics = await (await fetch(`${server.urls[0]}/metrics`)).text();
+    return Number(/^grpc_server_started_total\{.*"Txn".* (\d+)$/m.exec(metrics)?.[1]);
+  };
+  const before = await transactions();
+  const early = map.sync();
+  await client.put("/quorate/map/large/new", "2");
+  const seen = await Promise.all(Array.from({ length: 100 }, () => map.sync().then(() => map.get("new"))));
+  await early;
+  assert.deepEqual(new Set(seen), new Set([2]));
+  assert.ok((await transactions()) - before < 20);
 });

@@ -8,7 +8,8 @@ import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, suite, test } from "node:test";
 import { type Client, connect, type Watch, type WatchEvent } from "@quorate/client";
-import { scratch } from "@quorate/testkit";
+import { scratch, until } from "@quorate/testkit";
+import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 
 const root = { username: "root", password: "pw of root" };
@@ -174,4 +175,42 @@ suite("a client that logs in by signed tokens", () => {
       ["denied another"],
     );
   });
+});
+
+test("a lease whose renewal is denied does not take the client's other leases with it", async () => {
+  await using cluster = await startTestbed("quorate", { members: 1 });
+  const { endpoints } = cluster;
+  await addUsers(endpoints);
+  await using admin = await connect({ endpoints, credentials: root });
+  await admin.auth.grantPermission("app", "readwrite", { prefix: "old/" });
+  await using client = await connect({ endpoints, credentials: app, onEvent: () => undefined });
+  const kept = await client.lease({ ttlSeconds: 6 });
+  const denied = await client.lease({ ttlSeconds: 6 });
+  const later = await client.lease({ ttlSeconds: 6 });
+  await client.put("old/key", "", { lease: denied.id });
+  await admin.auth.revokePermission("app", { prefix: "old/" });
+  await until(() => denied.remainingMs() < 1500);
+  assert.ok(kept.remainingMs() > 2000 && later.remainingMs() > 2000);
+});
+
+test("watches resume although they exceed the user's rate limit together", async (context) => {
+  await using cluster = await startTestbed("quorate", { members: 1, args: ["--user-rate-limit=10"] });
+  await addUsers(cluster.endpoints);
+  const proxy = new Proxy(cluster.endpoints[0] ?? "");
+  await proxy.start();
+  context.after(() => proxy.stop());
+  await using client = await connect({ endpoints: [proxy.url], credentials: app });
+  const watches: AsyncIterator<WatchEvent, void>[] = [];
+  await until(async () => {
+    await begun(client.watch({ key: "app/key" })).then(
+      (events) => watches.push(events),
+      () => undefined,
+    );
+    return watches.length === 20;
+  });
+  await proxy.stop();
+  await proxy.start();
+  await using admin = await connect({ endpoints: cluster.endpoints, credentials: root });
+  await admin.put("app/key", "value");
+  assert.deepEqual(new Set(await Promise.all(watches.map(nextText))), new Set(["value"]));
 });

@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { TestClock } from "@quorate/testkit/clock";
 import { TokenSource } from "../src/calls/token.ts";
 import { ClientError } from "../src/client-error.ts";
+import { type Connection, createClient } from "../src/index.ts";
 
 const serverText = "etcdserver: authentication failed, invalid user ID or password";
 const wrongPassword = new ClientError("unauthenticated", serverText, { serverText });
@@ -27,4 +29,27 @@ test("concurrent calls with a wrong password cause two logins in all", { timeout
   });
   await Promise.all(Array.from({ length: 20 }, () => assert.rejects(tokens.get(), wrongPassword)));
   assert.equal(logins, 2);
+});
+
+test("a call's timeout and signal end its wait for a login", { timeout: 5000 }, async () => {
+  const clock = new TestClock();
+  const unary = () => new Promise(() => undefined);
+  const dial = () =>
+    ({ ready: () => Promise.resolve(), unary, close: () => undefined }) as unknown as Connection;
+  const client = createClient({
+    endpoints: ["http://a:2379"],
+    clock,
+    dial,
+    credentials: { username: "u", password: "p" },
+  });
+  await assert.rejects(clock.run(client.put("k", "v", { timeoutMs: 300 })), {
+    code: "timeout",
+    outcome: "refused",
+  });
+  await assert.rejects(clock.run(client.lock("l", { waitMs: 300 })), { code: "lock-timeout" });
+  const canceled = new AbortController();
+  clock.setTimer(() => canceled.abort(), 300);
+  await assert.rejects(clock.run(client.get("k", { signal: canceled.signal })), { code: "canceled" });
+  assert.ok(clock.now() < 1000, `${clock.now()} ms`);
+  client.destroy();
 });

@@ -29,6 +29,7 @@ import { OwnDeletions } from "./own-deletions.ts";
 import { PeriodicChecks } from "./periodic-checks.ts";
 import { followsWatches, isRepeatable, needsLeader } from "./repeatable.ts";
 import { TokenSource } from "./token.ts";
+import { within } from "./within.ts";
 
 /** Options that every call takes. */
 export type CallOptions = {
@@ -221,7 +222,7 @@ export class Caller {
       let token = "";
       let hasBegun = false;
       try {
-        if (plan.withToken) token = await this.tokenFor(method);
+        if (plan.withToken) token = await this.tokenWithin(method, plan);
         const metadata = this.metadataFor(method, token, plan.requiresLeader);
         for await (const response of endpoint.connection.serverStream(
           method,
@@ -256,7 +257,11 @@ export class Caller {
       const pinned = { ...options, endpoint: endpoint.url, once: true, requiresLeader: false };
       await this.unary(listNamespaces, listNamespaces.request.create(), pinned).catch(() => undefined);
     }
-    const metadata = this.metadataFor(method, await this.tokenFor(method), options.requiresLeader ?? true);
+    const metadata = this.metadataFor(
+      method,
+      await this.tokenWithin(method, plan),
+      options.requiresLeader ?? true,
+    );
     return { endpoint: endpoint.url, stream: endpoint.connection.duplex(method, metadata, plan.signal) };
   }
 
@@ -343,6 +348,18 @@ export class Caller {
     this.balancer.close();
   }
 
+  /** {@link tokenFor} within a call's limits. A call with about as much time as the login waits for that one's more precise error. */
+  private tokenWithin(method: Pick<Method, "path">, plan: Plan): Promise<string> {
+    const token = this.tokenFor(method);
+    if (this.tokens?.isFetching !== true) return token;
+    const leftMs = Math.max(0, this.leftMs(plan));
+    const timeoutMs = leftMs < 0.9 * this.settings.requestTimeoutMs ? leftMs : Infinity;
+    return within(this, token, "the login has not finished in time", {
+      timeoutMs,
+      signal: plan.signal ?? undefined,
+    });
+  }
+
   /** The credentials as HTTP Basic authentication, for methods that take them. That scheme allows no colon in a name. */
   private passwordFor({ path }: Pick<Method, "path">): string | null {
     const { credentials } = this.settings;
@@ -358,7 +375,7 @@ export class Caller {
     token: { used: string },
   ): Promise<Response> {
     await endpoint.connection.ready(this.dialLimits(plan));
-    if (plan.withToken) token.used = await this.tokenFor(method);
+    if (plan.withToken) token.used = await this.tokenWithin(method, plan);
     const limits = { timeoutMs: this.attemptMs(plan), signal: plan.signal };
     if (limits.timeoutMs <= 0) throw new ClientError("timeout", `no time was left for ${method.name}`);
     plan.onSend?.();

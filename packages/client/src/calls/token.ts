@@ -18,7 +18,8 @@ export class TokenSource {
   private readonly authenticate: () => Promise<string>;
   /** The token, or the attempt to get one. Null: none is at hand. */
   private token: Promise<string> | null = null;
-  private isFetching = false;
+  /** Whether a login is in progress. */
+  isFetching = false;
 
   /** `authenticate` requests a token from a server; throws ClientError. */
   constructor(authenticate: () => Promise<string>) {
@@ -39,7 +40,7 @@ export class TokenSource {
   /** A server rejected the token. The next {@link get} fetches another, unless that has already happened. */
   async refuse(refused: string): Promise<void> {
     const current = this.token;
-    if (current === null) return;
+    if (current === null || this.isFetching) return;
     const token = await current.catch(() => refused);
     if (token === refused && this.token === current) this.token = null;
   }

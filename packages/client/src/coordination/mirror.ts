@@ -10,6 +10,7 @@ import { onAbort } from "../abort.ts";
 import { backOffMs } from "../backoff.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import type { PeriodicChecks } from "../calls/periodic-checks.ts";
+import { within } from "../calls/within.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
 import { KeyValue } from "../keys/key-value.ts";
 import { rangeCall } from "../keys/kv.ts";
@@ -40,6 +41,8 @@ const pageSize = 1_000;
 const unconfirmedMax = 16;
 /** How long `sync` waits for the watch before it reads again. */
 const syncRetryMs = 200;
+/** For a smaller copy, a probe costs less than the wait for a shared one. */
+const sharedProbeKeysMin = 1000;
 
 /** See the top of this file. */
 export class Mirror {
@@ -63,6 +66,8 @@ export class Mirror {
   /** Whether a load or a change is in progress, and how many have ended. */
   private isUpdating = false;
   private updates = 0;
+  private lastProbe: Promise<unknown> = Promise.resolve();
+  private nextProbe: Promise<number | null> | null = null;
 
   constructor(coordinator: Coordinator, prefix: string, options: MirrorOptions) {
     this.coordinator = coordinator;
@@ -129,7 +134,9 @@ export class Mirror {
           new ClientError("timeout", `no current data after ${timeoutMs} ms`, { isTransient: true })
         );
       const { revision } = this;
-      const storeRevision = await this.probe(leftMs, signal);
+      const storeRevision = await (this.size < sharedProbeKeysMin
+        ? this.probe(leftMs, signal)
+        : this.probeTogether(leftMs, signal));
       if (storeRevision === null) return;
       if (storeRevision >= revision) target = Math.min(target, storeRevision);
       const hasNews = (): boolean => this.revision !== revision || this.revision >= target;
@@ -240,6 +247,20 @@ export class Mirror {
         this.fail(toClientError(error));
       }
     }
+  }
+
+  /** A probe scans every key, so the callers that arrive during one share the next. */
+  private probeTogether(timeoutMs: number, signal: AbortSignal | undefined): Promise<number | null> {
+    const { caller } = this.coordinator;
+    this.nextProbe ??= this.lastProbe.then(() => {
+      this.nextProbe = null;
+      return this.probe(Math.max(timeoutMs, caller.settings.requestTimeoutMs), this.signal);
+    });
+    this.lastProbe = this.nextProbe.catch(() => null);
+    return within(caller, this.nextProbe, `no current data after ${Math.round(timeoutMs)} ms`, {
+      timeoutMs,
+      signal,
+    });
   }
 
   /** Compares the copy with the store. Resolves to null if they are equal, and otherwise to the store's revision. */

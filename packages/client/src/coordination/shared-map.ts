@@ -178,7 +178,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
         remove(this.coordinator.caller, storeKey, {}),
       );
       hasExisted = deleted > 0;
-      return hasExisted ? revision : null;
+      return hasExisted || revision === this.mirror.revision ? revision : null;
     });
     return hasExisted;
   }

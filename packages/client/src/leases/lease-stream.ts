@@ -15,6 +15,9 @@ import type { LeaseExpiry } from "./lease-expiry.ts";
 
 type Open = { readonly endpoint: Endpoint; readonly stream: OpenStream<LeaseKeepAliveRequest> };
 
+/** Keeps the backoff after denials below half a second, because the other leases wait for the stream too. */
+const deniedFailuresMax = 4;
+
 /** See the top of this file. */
 export class LeaseStream {
   /** The number of its leases. */
@@ -28,6 +31,8 @@ export class LeaseStream {
   private readonly due = new Set<LeaseExpiry>();
   /** The renewals that await a response on this stream. */
   private readonly sent = new Map<bigint, LeaseExpiry>();
+  /** A denied renewal ends the stream without naming its lease. Those that it may have been are renewed one at a time. */
+  private readonly suspects = new Set<LeaseExpiry>();
 
   constructor(caller: Caller) {
     this.caller = caller;
@@ -53,7 +58,9 @@ export class LeaseStream {
   forget(expiry: LeaseExpiry): void {
     this.due.delete(expiry);
     this.sent.delete(expiry.id);
+    this.suspects.delete(expiry);
     if (--this.leases === 0) this.close();
+    else if (this.due.size > 0) this.flush();
   }
 
   /** Ends the stream. */
@@ -69,12 +76,17 @@ export class LeaseStream {
       if (this.due.size > 0) this.connect();
       return;
     }
-    for (const expiry of this.due) {
-      this.sent.set(expiry.id, expiry);
+    const { due, sent, suspects, open } = this;
+    if (suspects.size > 0 && [...sent.values()].some((expiry) => suspects.has(expiry))) return;
+    const send = (expiry: LeaseExpiry): void => {
+      due.delete(expiry);
+      sent.set(expiry.id, expiry);
       expiry.sent();
-      this.open.stream.send(LeaseKeepAliveRequest.create({ id: expiry.id }));
-    }
-    this.due.clear();
+      open.stream.send(LeaseKeepAliveRequest.create({ id: expiry.id }));
+    };
+    for (const expiry of due) if (!suspects.has(expiry)) send(expiry);
+    const [suspect] = due;
+    if (suspect !== undefined && sent.size === 0) send(suspect);
   }
 
   private isWanted(): boolean {
@@ -127,7 +139,9 @@ export class LeaseStream {
     this.caller.balancer.succeeded(endpoint);
     const expiry = this.sent.get(id);
     this.sent.delete(id);
+    if (expiry !== undefined) this.suspects.delete(expiry);
     expiry?.answered(ttl);
+    if (this.due.size > 0) this.flush();
   }
 
   private onEnd(endpoint: Endpoint, error: ClientError | null): void {
@@ -144,7 +158,10 @@ export class LeaseStream {
       void this.caller.refuseToken(this.token).then(() => this.flush());
       return;
     }
-    if (error !== null) this.caller.balancer.failed(endpoint, error);
+    if (error?.code === "permission-denied") {
+      for (const expiry of lost) this.suspects.add(expiry);
+      this.failures = Math.min(this.failures, deniedFailuresMax);
+    } else if (error !== null) this.caller.balancer.failed(endpoint, error);
     this.flush();
   }
 }

@@ -23,6 +23,7 @@ const lastingCodes: ReadonlySet<string> = new Set([
 ]);
 /** The watches fail after this many new tokens in a row were rejected. */
 const refusalsMax = 3;
+const limitedRetryMs = 1000;
 const permissionDenied = 7;
 const outOfRange = 11;
 const unknown = 2;
@@ -238,9 +239,22 @@ export class WatchHub {
       this.onEnd(null, statusError(unknown, reason, null));
       return;
     }
+    // Watches that resume together can exceed the user's rate limit.
+    if (subscription.isConfirmed && reason.endsWith("too many requests")) {
+      void this.createLater(subscription);
+      return;
+    }
     const endpoint = this.stream?.endpoint.url ?? null;
     subscription.forward(response);
     this.finish(subscription, cancelError(subscription, compactRevision, reason, endpoint));
+  }
+
+  private async createLater(subscription: Subscription): Promise<void> {
+    const { stream, caller } = this;
+    const { clock, random } = caller.settings;
+    await pause(clock, limitedRetryMs * (0.5 + random()));
+    // A new stream has created it already.
+    if (this.stream === stream && !subscription.isOver) stream?.create(subscription);
   }
 
   /** `endpoint` is the endpoint that caused the failure, if any. */
