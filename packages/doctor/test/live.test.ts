@@ -469,3 +469,22 @@ test("a client that the memory budget rejects, or that holds much of it, is name
     ],
   );
 });
+
+test("late heartbeats become a note two minutes after the last one", () => {
+  const severityAfter = (agoMs: number) => {
+    const line = {
+      level: "warn",
+      service: "quorate",
+      node: "a",
+      event: "heartbeat-late",
+      lateMs: 300,
+      msg: "",
+    };
+    const log = [JSON.stringify({ ...line, ts: new Date(nowMs - agoMs).toISOString() })];
+    const leader = reading("a", { log }, "etcd_server_heartbeat_send_failures_total 39\n");
+    return examine([leader, reading("b"), reading("c")], 3, nowMs).findings.find(
+      ({ rule }) => rule === "slow-leader",
+    )?.severity;
+  };
+  assert.deepEqual([10_000, 130_000].map(severityAfter), ["warning", "info"]);
+});

@@ -64,8 +64,19 @@ export function withRecentLogs(
     collect: [readLogsStep(writers)],
     isAlwaysShown: true,
   };
+  // The counter of late heartbeats covers a member's whole life, so its log tells whether that is over.
+  const isLateNow = logs.events.some(
+    ({ kind, atMs }) => kind === "late-heartbeat" && nowMs - atMs < thresholds.logCurrentMs,
+  );
+  const dated = current.map((finding): Finding => {
+    const [name] = finding.members;
+    const isOver = finding.rule === "slow-leader" && !isLateNow && writers.some((one) => one.name === name);
+    return isOver
+      ? { ...finding, severity: "info", title: `earlier: ${name} sent heartbeats late`, remedy: [] }
+      : finding;
+  });
   return {
-    findings: mergeFindings(current, diagnosis.findings, nowMs),
+    findings: mergeFindings(dated, diagnosis.findings, nowMs),
     doubts: errors.length > 0 ? [doubt] : [],
   };
 }
