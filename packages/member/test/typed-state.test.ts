@@ -14,6 +14,7 @@ import {
   type MachineVersion,
   type SnapshotReader,
 } from "../src/index.ts";
+import { runCommand } from "../src/machine/transaction.ts";
 
 function run(runner: MachineRunner, name: string, input?: unknown): MachineOutcome {
   const data = runner.encode({ kind: "command", name, input });
@@ -418,4 +419,40 @@ test("mistakes in a definition are reported, by the compiler where it can", () =
   // A command that keeps its name and takes another input makes the required type an error message.
   type Changed = Parameters<typeof holder.upgrade<{ put(state: unknown, value: string): undefined }>>[0];
   true satisfies Changed["commands"] extends `the command put ${string}` ? true : false;
+});
+
+test("shift, unshift and splice act as on a plain array, are undone, and record only the elements that they add", () => {
+  const random = randomStream(1, "splices");
+  type State = { list: { n: number }[] };
+  const plain: State = { list: Array.from({ length: 500 }, (_, n) => ({ n })) };
+  const state = structuredClone(plain);
+  for (let round = 0; round < 300; round++) {
+    const steps = Array.from({ length: 6 }, () => [random.below(5), random.below(12) - 6, random.below(3)]);
+    const given: object[] = [];
+    const item = () => given[given.push({ n: round }) - 1] as { n: number };
+    const edit = ({ list }: State) =>
+      steps.map(([kind, at = 0, count = 0]) => {
+        if (kind === 0) return list.push(item());
+        if (kind === 1) return list.unshift(item(), ...list.splice(at, count));
+        if (kind === 2) return list.splice(at, count, item());
+        const first = list.shift() ?? assert.fail();
+        return ++first.n;
+      });
+    assert.throws(() =>
+      runCommand(
+        state,
+        (view: State) => assert.fail(inspect(edit(view).length)),
+        () => undefined,
+      ),
+    );
+    assert.deepEqual(state, plain);
+    let changes = 0;
+    assert.deepEqual(
+      runCommand(state, edit, () => changes++),
+      edit(plain),
+    );
+    assert.ok(changes <= 30, `${changes} changes`);
+    assert.ok(!state.list.some((one) => given.includes(one)), "added objects are copied");
+  }
+  assert.deepEqual(state, plain);
 });

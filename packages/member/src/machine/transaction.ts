@@ -45,6 +45,9 @@ export function runQuery<Result>(state: object, query: (state: never) => Result)
   }
 }
 
+/** Larger changes of an array go through its proxy, because the number of a call's arguments is limited. */
+const splicedMax = 1000;
+
 type AnyMap = Map<unknown, unknown>;
 
 class Transaction implements ProxyHandler<object> {
@@ -54,7 +57,7 @@ class Transaction implements ProxyHandler<object> {
   private readonly targets = new Map<unknown, object>();
   /** The values that the function has put into the state, and where. */
   private readonly added = new Set<unknown>();
-  private readonly places: (readonly [container: object, key: unknown])[] = [];
+  private readonly places: [container: object, key: unknown][] = [];
   /** Index ranges `[lo, hi)` that may have become holes. */
   private readonly gaps: (readonly [array: unknown[], lo: number, hi: number])[] = [];
   private isOpen = true;
@@ -105,6 +108,8 @@ class Transaction implements ProxyHandler<object> {
     if (target instanceof Map) return this.memberOfMap(target, key, proxy);
     if (target instanceof Set) return this.memberOfSet(target, key, proxy);
     if (Object.hasOwn(target, key)) return this.wrap(Reflect.get(target, key));
+    if (Array.isArray(target) && (key === "shift" || key === "unshift" || key === "splice"))
+      return (...args: unknown[]) => this.moveElements(target, key, args, proxy);
     // A key from a command's input must not lead to Object.prototype.
     return key === "__proto__" ? undefined : Reflect.get(target, key);
   }
@@ -154,6 +159,34 @@ class Transaction implements ProxyHandler<object> {
 
   preventExtensions(): boolean {
     return rejectOperation("Object.freeze or Object.seal");
+  }
+
+  // --- arrays
+
+  /** Runs a method on the array itself. On the proxy, it would record a change for every element that moves. */
+  private moveElements(
+    array: unknown[],
+    name: "shift" | "unshift" | "splice",
+    args: unknown[],
+    proxy: object,
+  ): unknown {
+    this.checkOpen();
+    const [from, count, ...items] = { shift: [0, 1], unshift: [0, 0, ...args], splice: args }[name] as [
+      number,
+      number,
+      ...unknown[],
+    ];
+    const isPlain =
+      Number.isInteger(from) && Number.isInteger(count) && Math.max(count, items.length) <= splicedMax;
+    if (!isPlain || this.gaps.some(([other, lo, hi]) => other === array && lo < Math.min(hi, array.length)))
+      return Reflect.apply(array[name], proxy, args);
+    const start = from < 0 ? Math.max(0, array.length + from) : Math.min(from, array.length);
+    const removed = this.log.splice(array, start, count, items.length).map((value) => this.wrap(value));
+    for (const place of this.places)
+      if (place[0] === array && Number(place[1]) >= start + removed.length)
+        place[1] = String(Number(place[1]) + items.length - removed.length);
+    for (const [offset, item] of items.entries()) this.put(array, String(start + offset), item);
+    return { shift: removed[0], unshift: array.length, splice: removed }[name];
   }
 
   // --- maps and sets, whose own methods do not work on a proxy

@@ -64,6 +64,14 @@ export class UndoLog {
     });
   }
 
+  /** Replaces `count` elements of an array without holes by `room` undefined ones, and returns them. */
+  splice(array: unknown[], start: number, count: number, room: number): unknown[] {
+    this.beforeChange(array);
+    const removed = array.splice(start, count, ...Array.from({ length: room }));
+    this.steps.push(() => array.splice(start, room, ...removed));
+    return removed;
+  }
+
   /** Records the contents of a value whose changes cannot be intercepted. */
   keep(value: Date | Uint8Array): void {
     this.beforeChange(value);
