@@ -1,6 +1,7 @@
 /** Which cluster may write to an archive, and automatic recovery. */
 
 import assert from "node:assert/strict";
+import { ArchiveError } from "../src/archive-error.ts";
 import { keyOf } from "../src/format/records.ts";
 import { archiveKey, automatic, hanging, type Machine, type Site, scenario, unreachable } from "./site.ts";
 
@@ -289,6 +290,18 @@ scenario(
     assert.equal(await first.accepts("key"), false);
   },
 );
+
+scenario("a node without data does not start with credentials that can only read", async (site) => {
+  site.archive = recovering;
+  const [, follower] = await site.startThree();
+  follower.kill();
+  await follower.wipe();
+  follower.link = (request, apply) =>
+    request.method === "put"
+      ? Promise.reject(new ArchiveError("denied", "read only"))
+      : site.direct(request, apply);
+  await assert.rejects(follower.start(), /read only/);
+});
 
 scenario("a leader puts a lost head back, and keeps serving", async (site) => {
   site.archive = recovering;

@@ -286,6 +286,7 @@ scenario("damage: an earlier snapshot replaces one with a missing part", async (
     [...site.bucket.objects.keys()].find((key) => key.startsWith("parts/")) ?? assert.fail(),
   );
   await assert.rejects(site.replay(), { code: "damaged", message: /parts\/.* is missing/ });
+  assert.match((await site.open()).status().damage.join(), /parts of the latest snapshot are missing/);
   const warnings: string[] = [];
   assert.deepEqual(lengths(await site.replay(null, (text) => warnings.push(text))), lengths(machine));
   assert.match(warnings.join(), /an earlier snapshot is used/);

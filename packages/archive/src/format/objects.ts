@@ -98,9 +98,20 @@ export class Objects {
 
   /** See {@link probeBucket}. */
   probe(): Promise<void> {
-    const { clock, wallNow } = this.host;
-    const key = `notes/${Math.floor(wallNow())}-probe-${this.newId()}`;
-    return probeBucket(this.bucket, key, () => pause(clock, 1100));
+    return probeBucket(this.bucket, this.newProbeKey(), () => pause(this.host.clock, 1100));
+  }
+
+  /** Tries one write. @throws ArchiveError `denied`; other errors are left to the real writes */
+  async checkWriteAccess(): Promise<void> {
+    const key = this.newProbeKey();
+    await this.bucket.put(key, Uint8Array.of(0)).catch((error: unknown) => {
+      if (hasCode(error, "denied")) throw error;
+    });
+    await this.bucket.delete(key).catch(() => undefined);
+  }
+
+  private newProbeKey(): string {
+    return `notes/${Math.floor(this.host.wallNow())}-probe-${this.newId()}`;
   }
 
   /** Repeats a request a few times while the bucket is unreachable. */

@@ -14,7 +14,7 @@ import type { Moment } from "../format/records.ts";
 import { expiryMs } from "../ownership.ts";
 import { type ArchiveAccess, completeSettings, defaultLagMs, defaultOutageLimitMs } from "../settings.ts";
 import { type Catalog, findSpan, isComplete, readCatalog, type Target } from "./catalog.ts";
-import { lacksRegistry } from "./completeness.ts";
+import { hasParts, lacksRegistry } from "./completeness.ts";
 import { type Replayed, type ReplayOptions, replay } from "./replay.ts";
 import { type Restored, type RestoreOptions, restoreCluster, stillWritten } from "./restore.ts";
 
@@ -93,6 +93,7 @@ export class ArchiveReader {
         ...(isComplete(catalog)
           ? []
           : [`records are missing, so revision ${head.tip.revision} cannot be restored`]),
+        ...(hasParts(head, catalog.parts) ? [] : ["parts of the latest snapshot are missing"]),
         ...(lacksRegistry(head, catalog.records)
           ? ["the registry's copy is missing, so a restore lacks the AP namespaces"]
           : []),

@@ -16,6 +16,7 @@ import {
   type StreamHeader,
   splitBody,
 } from "../format/records.ts";
+import { partBytes } from "../format/stream-upload.ts";
 import { Ownership } from "../ownership.ts";
 import { defaultOutageLimitMs } from "../settings.ts";
 
@@ -43,6 +44,8 @@ export type Catalog = {
   readonly headDamage: string | null;
   readonly records: readonly RecordName[];
   readonly spans: readonly Span[];
+  /** The keys of all parts, if the latest snapshot has any. */
+  readonly parts: readonly string[];
 };
 
 /** @throws ArchiveError, `out-of-span` if there is no archive */
@@ -69,6 +72,10 @@ export async function readCatalog(objects: Objects, signal: AbortSignal): Promis
     headDamage: headDamage?.message ?? null,
     records,
     spans: spansOf(records),
+    parts:
+      head.snapshot.bytes < partBytes
+        ? []
+        : await objects.retrying(() => objects.bucket.list("parts"), signal),
   };
 }
 

@@ -109,6 +109,9 @@ export class ArchiveRecovery implements Recovery {
   ): Promise<Omit<ArchiveReport, "validMs">> {
     try {
       const head = await ownership.read();
+      // A deploy of members that cannot renew the lease would stop the cluster.
+      if (isFirst && this.isAutomatic && head !== null && otherDeployment(this.context, head) === null)
+        await this.context.objects.checkWriteAccess();
       if (head !== null) return { ...(await this.describe(head, succession)), owner: ownerOf(head) };
       if (isFirst) await this.context.objects.probe();
       return { finding: "archive-empty" };
