@@ -488,3 +488,13 @@ test("late heartbeats become a note two minutes after the last one", () => {
   };
   assert.deepEqual([10_000, 130_000].map(severityAfter), ["warning", "info"]);
 });
+
+test("a registry that rejects new instances is a warning", () => {
+  const line = { level: "warn", service: "quorate", node: "a", event: "registry-full", msg: "" };
+  const log = [JSON.stringify({ ...line, ts: new Date(nowMs - 50_000).toISOString() })];
+  const { findings } = examine([reading("a", { log }), reading("b"), reading("c")], 3, nowMs);
+  assert.deepEqual(
+    findings.map(({ severity, title }) => `${severity} ${title}`),
+    ["warning a rejects new instances"],
+  );
+});

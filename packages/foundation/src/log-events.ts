@@ -273,6 +273,7 @@ export const logEvents = {
   "registry-stalled": ["warn", "Expiry is postponed after a stall of the process", "pausedMs"],
   "registry-clock-ahead": ["warn", "A peer's records are dated in the future", "peerId", "offsetMs"],
   "registry-removals-dropped": ["warn", "Too many removals to remember for a day", "count"],
+  "registry-full": ["warn", "The memory budget has no room for a registration"],
   "registry-journal-damaged": ["warn", "The registry's journal was damaged and set aside", "error"],
   "registry-journal-failed": ["warn", "The registry's journal cannot be written", "error"],
   // --- logs and traces

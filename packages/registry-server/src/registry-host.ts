@@ -36,6 +36,8 @@ export type RegistryHostDeps = Pick<RegistrySeams, "clock" | "wallNow" | "random
   readonly budget?: MemoryBudget;
   /** The memory that instances may take even if the budget has less room. Default 0. */
   readonly bytesMin?: number;
+  /** Called for each registration that does not fit the budget. */
+  readonly onFull?: (reason: string) => void;
 };
 
 /** The registry of one server, running. */
@@ -95,6 +97,7 @@ export function assembleRegistry({
   metrics,
   budget,
   bytesMin = 0,
+  onFull = () => undefined,
   ...seams
 }: RegistryHostDeps): RegistryHost {
   const { member } = storeMember;
@@ -117,7 +120,7 @@ export function assembleRegistry({
   const prober = metrics?.measured(seams.prober) ?? seams.prober;
   const catchUp = (): Promise<void> => consistent.catchUp();
   const node = new RegistryNode({ ...seams, prober, links, catchUp }, settings);
-  const memory = budget && new RegistryMemory(node, budget.registry, bytesMin);
+  const memory = budget && new RegistryMemory(node, budget.registry, bytesMin, onFull);
   metrics?.attach(node);
   storeMember.serveNeighbours((peer, bytes) => node.answer(peer, bytes));
   const { clock, wallNow } = seams;

@@ -21,9 +21,16 @@ export class RegistryMemory {
   private readonly node: RegistryNode;
   private readonly share: ResidentShare;
   private readonly bytesMin: number;
+  private readonly onRejected: (reason: string) => void;
   private overdraftBytes = 0;
 
-  constructor(node: RegistryNode, share: ResidentShare, bytesMin: number) {
+  constructor(
+    node: RegistryNode,
+    share: ResidentShare,
+    bytesMin: number,
+    onRejected: (reason: string) => void,
+  ) {
+    this.onRejected = onRejected;
     this.bytesMin = bytesMin;
     this.node = node;
     this.share = share;
@@ -45,11 +52,11 @@ export class RegistryMemory {
     const growth = bytesOf(registration) - bytesOf(former);
     if (share.admits(growth) || share.usedBytes + growth <= this.bytesMin) return;
     const isKnown = former !== null || node.record(registration.namespace, registration.id) !== null;
-    if (!isKnown || this.overdraftBytes + growth > share.bytesMax * overdraftFraction)
-      throw new OverloadError(
-        "busy",
-        `the registry's instances take ${bytesText(share.usedBytes)}, and --memory-budget leaves no room for this registration; deregister unused instances, or raise the budget`,
-      );
+    if (!isKnown || this.overdraftBytes + growth > share.bytesMax * overdraftFraction) {
+      const reason = `the registry's instances take ${bytesText(share.usedBytes)}, and --memory-budget leaves no room for this registration; deregister unused instances, or raise the budget`;
+      this.onRejected(reason);
+      throw new OverloadError("busy", reason);
+    }
     this.overdraftBytes += growth;
   }
 }

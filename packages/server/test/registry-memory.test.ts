@@ -50,7 +50,10 @@ const sizeAt = ({ registry }: Server): number => registry.directory.size("defaul
 
 for (const mode of ["ap", "cp"] as const)
   test(`a full ${mode} namespace rejects new instances, and keeps serving the registered ones`, async () => {
-    const server = await startTestServer(await singleSettings(small));
+    const events: unknown[] = [];
+    const server = await startTestServer(await singleSettings(small), {
+      log: { write: (_level, _message, fields) => void events.push(fields?.["event"]) },
+    });
     const { caller, register, deregister, fill } = await clientOf(server);
     await server.registry.setMode("default", mode, caller);
     await assert.rejects(fill(), full);
@@ -67,6 +70,7 @@ for (const mode of ["ap", "cp"] as const)
     for (let at = 0; at < 50; at++)
       await register(`i${at}`, { tags: [...tags, "a".repeat(500), "b".repeat(500)] });
     await assert.rejects(register("new"), full);
+    assert.equal(events.filter((event) => event === "registry-full").length, 1);
     for (let at = 0; at < 4; at++) assert.equal(await deregister(`i${at}`), true);
     await register("new");
   });

@@ -82,7 +82,7 @@ export type InnerOptions = CallOptions & {
 
 /** An attempt with less time would probably time out, which hides the known error and makes the outcome of a write unknown. */
 const attemptMsMin = 50;
-const writePaths = new Set(
+const writePaths = new Set<string>(
   (["put", "deleteRange", "txn"] as const).map((name) => kvService.methods[name].path),
 );
 /** The longest wait for a connection before the next endpoint is dialed too. */

@@ -61,6 +61,13 @@ export const quorateProblems: Problems = {
     cause: "its disk changed or lost data. The damaged files are kept as damaged-N.* in its data directory",
     remedy: () => ["dmesg -T | tail -n 50; smartctl -a DEVICE   # on its machine"],
   },
+  "registry-full": {
+    rule: "out-of-memory",
+    severity: "warning",
+    title: "rejects new instances",
+    cause: "the registry has used up its part of the memory budget",
+    remedy: () => ["quorate registry list   # deregister unused instances, or raise --memory-budget"],
+  },
   "registry-journal-damaged": {
     rule: "damaged-data",
     severity: "warning",

@@ -186,6 +186,7 @@ const meanings: Meanings = {
   "registry-stalled": (field) => as("held-up", { ms: number(field("pausedMs")) }),
   "registry-clock-ahead": (field) => as("clock", { peer: field("peerId"), ms: number(field("offsetMs")) }),
   "registry-removals-dropped": () => as("symptom"),
+  "registry-full": () => problem("registry-full"),
   "registry-journal-damaged": (field) => problem("registry-journal-damaged", field("error")),
   "registry-journal-failed": (field) =>
     problem(problemIn(field("error"), false) || "registry-journal-unwritable", field("error")),

@@ -2,6 +2,7 @@
  * Starts a server's registry with a journal and network health checks.
  */
 
+import { TokenBucket } from "@quorate/foundation";
 import type { Sockets } from "@quorate/member/node";
 import {
   type JournaledHost,
@@ -48,8 +49,12 @@ export async function startRegistry(deps: StartRegistryDeps): Promise<JournaledH
     allowedNetworks: settings.checkNetworks,
     host: { member: member.id, addresses },
   });
+  const fullWarnings = new TokenBucket({ perSecond: 1 / 60, burst: 1 }, clock.now());
   return await openRegistryHost({
     ...{ ...others, disk, prober, directory: dataDir },
+    onFull(reason) {
+      if (fullWarnings.take(clock.now())) log("registry-full", reason);
+    },
     onWarning: (error, kind) =>
       kind === "omitted"
         ? log("configuration-warning", error)
