@@ -8,7 +8,9 @@ import type { Deployment } from "./deployment.ts";
 import type { Objects } from "./format/objects.ts";
 import type { CompleteSettings } from "./settings.ts";
 
-export type ArchiveLog = (...line: CodedLine<Extract<LogEventCode, `archive-${string}`>>) => void;
+export type ArchiveLog = (
+  ...line: CodedLine<Extract<LogEventCode, `archive-${string}` | "configuration-warning">>
+) => void;
 
 /** The member that an archive belongs to. */
 export type ArchiveMember = {

@@ -1,10 +1,12 @@
 /** Lost and damaged objects never pass for a complete archive. */
 
 import assert from "node:assert/strict";
+import { op } from "@quorate/client";
 import { RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
+import { ArchiveError } from "../src/archive-error.ts";
 import { keyOf, type RecordName } from "../src/format/records.ts";
 import { Ownership } from "../src/ownership.ts";
-import { archiveKey, automatic, type Site, scenario } from "./site.ts";
+import { archiveKey, automatic, type Site, scenario, unreachable } from "./site.ts";
 
 const recovering = { lagMs: 1000, ...automatic };
 
@@ -73,11 +75,61 @@ scenario(
     await archiveKey(machine, "a");
     await client.put("lost", "v");
     machine.kill();
-    const waiting = assert.rejects(client.maintenance.waitForArchive(), /may be lost/);
     await machine.wipe();
     await machine.start();
-    await waiting;
+    await client
+      .txn()
+      .do(op.range({ prefix: "a" }))
+      .commit();
+    await assert.rejects(client.maintenance.waitForArchive(), /may be lost/);
     assert.deepEqual(machine.keys, ["a=v"]);
     await client.maintenance.waitForArchive();
   },
 );
+
+scenario("an idle leader fills a prefix again that is emptied slowly, the head first", async (site) => {
+  site.archive = recovering;
+  const machine = await site.startAlone();
+  for (const key of "abc") await archiveKey(machine, key);
+  const records = site.records().map(keyOf);
+  site.bucket.objects.delete("head");
+  await site.sleep(4000);
+  for (const key of records) site.bucket.objects.delete(key);
+  await site.sleep(4000);
+  assert.deepEqual((await site.replay()).keys, machine.keys);
+});
+
+for (const trouble of ["listings fail once", "a listing is slow", "an object cannot be read"])
+  scenario(`the last temporary replica replaces an unusable snapshot although ${trouble}`, async (site) => {
+    site.archive = recovering;
+    const machine = site.addTemporary("a");
+    await machine.start();
+    await archiveKey(machine, "a");
+    const key = keyOf(site.records("snapshot")[0] ?? assert.fail());
+    if (trouble.includes("listing")) site.bucket.objects.delete(key);
+    let listings = 0;
+    machine.link = async (request, apply) => {
+      if (request.key === key) throw new ArchiveError("denied", "InvalidObjectState");
+      if (request.method === "list" && trouble.includes("slow")) await site.sleep(1500);
+      const fails = request.method === "list" && trouble.includes("fail") && ++listings <= 2;
+      return (fails ? unreachable : site.direct)(request, apply);
+    };
+    await machine.stop();
+    site.bucket.objects.delete(key);
+    assert.deepEqual((await site.replay()).keys, ["a=v"]);
+  });
+
+scenario("an earlier copy of the registry does not pass for a missing latest one", async (site) => {
+  const machine = await site.startAlone();
+  for (const count of [1, 2]) {
+    const registration = Registration.create({ service: "db", id: `${count}`, address: "10.9.9.9", port: 1 });
+    await machine.client.rpc(registryService.methods.register, RegisterRequest.create({ registration }));
+    await site.until(() => site.head.snapshot.copies === count);
+  }
+  const damage = async (): Promise<string> => (await site.open()).status().damage.join();
+  assert.equal(await damage(), "");
+  site.bucket.objects.delete(keyOf(site.records("registry").at(-1) ?? assert.fail()));
+  assert.match(await damage(), /registry's copy is missing/);
+  await archiveKey(machine, "a");
+  assert.equal(await damage(), "");
+});

@@ -1,6 +1,7 @@
 /** Which cluster may write to an archive, and automatic recovery. */
 
 import assert from "node:assert/strict";
+import { MemoryBucket } from "@quorate/testkit/memory-bucket";
 import { ArchiveError } from "../src/archive-error.ts";
 import { keyOf } from "../src/format/records.ts";
 import { archiveKey, automatic, hanging, type Machine, type Site, scenario, unreachable } from "./site.ts";
@@ -303,15 +304,27 @@ scenario("a node without data does not start with credentials that can only read
   await assert.rejects(follower.start(), /read only/);
 });
 
-scenario("a leader puts a lost head back, and keeps serving", async (site) => {
-  site.archive = recovering;
-  const machine = await site.startAlone();
-  for (const key of "abc") await archiveKey(machine, key);
-  site.bucket.objects.delete("head");
-  await site.sleep(2 * leaseMs);
-  await archiveKey(machine, "d");
-  assert.deepEqual([(await site.replay()).keys, site.head.generation], [machine.keys, 1]);
-});
+for (const role of ["leader", "follower"])
+  scenario(
+    `rolling restart: a partitioned ${role} does not continue alone from the archive that the others have left`,
+    async (site) => {
+      site.archive = recovering;
+      const [first, ...moved] = await site.startThree();
+      const otherBucket = new MemoryBucket();
+      for (const machine of moved) {
+        await machine.stop();
+        machine.otherBucket = otherBucket;
+        await machine.start();
+        if (role === "follower" && machine === moved[0])
+          await first.running.storeMember.member.transferLeadership(machine.running.storeMember.member.id);
+        await site.sleep(leaseMs);
+      }
+      assert.equal(first.running.storeMember.member.isLeader, role === "leader");
+      site.testbed.disconnect(first);
+      await site.sleep(4 * leaseMs);
+      assert.deepEqual([site.head.generation, await moved[0].accepts("key")], [1, true]);
+    },
+  );
 
 for (const [title, other] of Object.entries({ "an archive": { lagMs: 1000 }, "no archive": null })) {
   scenario(
@@ -327,6 +340,7 @@ for (const [title, other] of Object.entries({ "an archive": { lagMs: 1000 }, "no
         await site.sleep(leaseMs / 2);
       }
       assert.ok(leader.running.storeMember.member.isLeader);
+      assert.equal(site.logged(/automatic recovery is off while/), 2);
       site.testbed.disconnect(leader);
       await site.sleep(4 * leaseMs);
       assert.deepEqual([site.head.generation, await followers[0].accepts("key")], [1, true]);

@@ -327,11 +327,31 @@ for (const fault of ["damaged", "missing"]) {
       site.archive = { autoRecover: true };
       const first = await site.startAlone();
       await archiveKeys(first, "x", "y", "z");
+      first.link = unreachable;
       if (fault === "missing") site.bucket.objects.delete("head");
       else change(site, "head", flipBit);
       await first.client.put("b", "v");
       await site.add("b").restore();
       await assert.rejects(first.client.put("c", "v"));
+      const { writeId } = site.head;
+      first.link = site.direct;
+      await site.sleep(10_000);
+      assert.deepEqual([site.head.writeId, await first.accepts("c")], [writeId, false]);
+    },
+  );
+
+  scenario(
+    `damage: an owner with a lease replaces its ${fault} head, and a restore is refused`,
+    async (site) => {
+      site.archive = { autoRecover: true };
+      const first = await site.startAlone();
+      await archiveKeys(first, "x", "y", "z");
+      if (fault === "missing") site.bucket.objects.delete("head");
+      else change(site, "head", flipBit);
+      await first.client.put("b", "v");
+      await assert.rejects(site.add("b").restore(), /still writing/);
+      await archiveKeys(first, "c");
+      assert.deepEqual([(await site.replay()).keys, site.head.generation], [first.keys, 1]);
     },
   );
 }

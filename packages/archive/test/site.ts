@@ -230,6 +230,8 @@ export class Machine {
   tuning: Parameters<typeof startSimulatedServer>[3] = {};
   /** Carries this machine's requests to the bucket. */
   link: BucketLink;
+  /** The bucket of its next start, if that is not the site's. Both have the same name. */
+  otherBucket: MemoryBucket | null = null;
   /** Null unless it has started. */
   server: Server | null = null;
   readonly clock: MachineClock;
@@ -423,7 +425,7 @@ export class Machine {
 
   /** Responses wait while the process is paused, and never reach a dead one. */
   private bucketOf(gate: ProcessGate): Bucket {
-    return this.site.bucket.client(async (request, apply) => {
+    return (this.otherBucket ?? this.site.bucket).client(async (request, apply) => {
       const response = this.link(request, apply);
       await response.catch(() => undefined);
       await new Promise<void>((resolve) => gate.enter("arrivals", resolve));

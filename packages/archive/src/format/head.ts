@@ -128,3 +128,13 @@ export function emptyHead(cluster: string): Head {
     ...{ hasRegistry: false, fromMs: 0, valueKeys: [] },
   };
 }
+
+/** The head as nobody may claim it automatically, with room for the revisions of a cluster that needs no lease. */
+export function withoutLease(head: Head): Head {
+  return {
+    ...head,
+    leaseMs: 0,
+    isReleased: false,
+    revisionCeiling: head.revisionCeiling + unleasedRevisions,
+  };
+}

@@ -95,7 +95,7 @@ export class ArchiveReader {
           : [`records are missing, so revision ${head.tip.revision} cannot be restored`]),
         ...(hasParts(head, catalog.parts) ? [] : ["parts of the latest snapshot are missing"]),
         ...(lacksRegistry(head, catalog.records)
-          ? ["the registry's copy is missing, so a restore lacks the AP namespaces"]
+          ? ["the registry's copy is missing, so a restore lacks instances of AP namespaces"]
           : []),
       ],
     };

@@ -32,10 +32,13 @@ export function hasRecords(head: Head, listed: readonly RecordName[]): boolean {
   return isComplete({ head, spans: spansOf(chain) }) && !lacksRegistry(head, chain);
 }
 
-/** Whether the last generation should have a copy of the registry, and has none. */
+/** Whether the last generation should have a copy of the registry, and its latest one is missing. */
 export function lacksRegistry(head: Head, chain: readonly RecordName[]): boolean {
   const copy = chain.findLast(({ kind }) => kind === "registry");
-  return head.hasRegistry && copy?.generation !== chain.at(-1)?.generation;
+  if (copy === undefined || copy.generation !== chain.at(-1)?.generation) return head.hasRegistry;
+  const recent = chain.slice(chain.findLastIndex(({ kind }) => kind === "snapshot") + 1);
+  const hasLaterGap = head.last.sequence - copy.sequence >= chain.length - chain.indexOf(copy);
+  return hasLaterGap && recent.filter(({ kind }) => kind === "registry").length < head.snapshot.copies;
 }
 
 /** The records from which the latest moment is restored. */

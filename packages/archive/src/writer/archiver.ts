@@ -9,7 +9,7 @@ import type { LogAccess } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
-import { clusterName, unleasedRevisions } from "../format/head.ts";
+import { clusterName, withoutLease } from "../format/head.ts";
 import type { Mark } from "../format/records.ts";
 import { Ownership } from "../ownership.ts";
 import { SurvivorWatch } from "../recovery/survivor-watch.ts";
@@ -73,6 +73,8 @@ export class Archiver {
     this.leader = new LeaderStatus({
       ...{ context, storeMember, ownership: this.ownership, progress: this.progress },
       onLoss: () => this.noteLoss(),
+      cluster: () => this.cluster,
+      isSidelined: () => this.watch.isSidelined,
       describe: () => ({ leaseMs: this.leaseMs, problem: this.problem }),
       wake: () => this.wake(),
     });
@@ -324,13 +326,7 @@ export class Archiver {
     const head = await ownership.readAsOwner(cluster, leaseMs, isExempt);
     // Nobody may take over from a leader that would keep serving.
     if (isExempt && head?.cluster === cluster && head.leaseMs > 0) {
-      const { revisionCeiling } = head;
-      await ownership.write({
-        ...head,
-        leaseMs: 0,
-        isReleased: false,
-        revisionCeiling: revisionCeiling + unleasedRevisions,
-      });
+      await ownership.write(withoutLease(head));
     } else {
       await this.watch.decide(cluster);
       this.watchAtMs = this.now() + (isExempt && !this.isServing ? tickMs : leaseMs / 10);

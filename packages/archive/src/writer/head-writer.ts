@@ -17,6 +17,8 @@ import { isOwn, type LeaseAction, type Uploader } from "./uploader.ts";
 
 /** The share of the permitted lag after which an upload begins. The rest is for the timer and the requests. */
 const uploadShare = 0.7;
+/** Whatever has deleted the head may delete the records next, so for this long each idle renewal checks them. */
+const deletionMs = 3_600_000;
 
 type HeadWriterDeps = {
   readonly context: ArchiveContext;
@@ -42,7 +44,9 @@ export class HeadWriter {
   private checkedTerm = 0;
   /** The last head that this member has tried to continue. */
   private continued: Head | null = null;
-  private continuedTerm = 0;
+  /** The last head that this member has written, and its term then. */
+  private written: { readonly head: Head; readonly term: number } | null = null;
+  private suspectUntilMs = Number.NEGATIVE_INFINITY;
   private hadHead = false;
   private probe: Promise<void> | null = null;
   private probeError: Error | null = null;
@@ -117,12 +121,16 @@ export class HeadWriter {
   private async append(head: Head, action: LeaseAction): Promise<void> {
     const { context, ownership, uploader } = this.deps;
     const startMs = this.now();
-    if (head.writeId !== "") [this.continued, this.continuedTerm] = [head, this.checkedTerm];
+    if (head.writeId !== "") this.continued = head;
+    const term = this.checkedTerm;
     const isWritten = await uploader.append(head, context.settings.leaseMs > 0 ? action : "keep");
     if (!isWritten || !ownership.head || ownership.head === head) return;
     this.hadHead = true;
+    this.written = { head: ownership.head, term };
     this.wroteAtMs = this.now();
     if (action === "renew") this.renewedAtMs = startMs;
+    if (startMs < this.suspectUntilMs && ownership.head.last === head.last)
+      void uploader.checkObjects(ownership.head);
     this.report(ownership.head);
   }
 
@@ -141,11 +149,12 @@ export class HeadWriter {
     this.waiting = null;
     const read = () => ownership.readAsOwner(cluster, leaseMs, ownership.remainingMs > 0, this.continued);
     const head = await read().catch(async (error: unknown) => {
-      const { continued } = this;
-      const isWriter = member.isLeader && this.continuedTerm === term && ownership.remainingMs > 0;
-      if (!hasCode(error, "damaged") || !isWriter || !continued?.leaseMs) throw error;
+      const { written } = this;
+      const isWriter = member.isLeader && written?.term === term && ownership.remainingMs > 0;
+      if (!hasCode(error, "damaged") || !isWriter || written.head.leaseMs === 0) throw error;
       // Nobody can have claimed the archive during the lease, so the leader puts its last version of the head back.
-      await ownership.write(continued);
+      await ownership.write(written.head);
+      this.suspectUntilMs = this.now() + deletionMs;
       return read();
     });
     // An emptied bucket has also lost the registry, and the parts of uploads that are in progress.

@@ -7,6 +7,7 @@ import { definiteError, MemberError } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
 import type { ArchiveContext } from "../context.ts";
 import type { Ownership } from "../ownership.ts";
+import { HeadComparison } from "./head-comparison.ts";
 import type { Archived, Progress } from "./progress.ts";
 
 /** A member asks the leader to upload up to this revision and index at once, or everything if it is about to stop. */
@@ -35,6 +36,9 @@ type LeaderStatusDeps = {
   readonly storeMember: StoreMember;
   readonly ownership: Ownership;
   readonly progress: Progress;
+  /** The name of the member's cluster in the head. */
+  readonly cluster: () => string;
+  readonly isSidelined: () => boolean;
   /** Called when another member has missed objects. */
   readonly onLoss: () => void;
   /** This member's own state, for its responses as the leader. */
@@ -55,11 +59,12 @@ export class LeaderStatus {
   private followerLeaseAtMs = Number.NEGATIVE_INFINITY;
   /** Whether each other member would serve without a lease on this archive, and when that was last learned or queried. */
   private readonly followers = new Map<number, { readonly isExempt: boolean; readonly atMs: number }>();
-  private hasOtherBucket = false;
+  private readonly comparison: HeadComparison;
 
   /** From here on the member responds. */
   constructor(deps: LeaderStatusDeps) {
     this.deps = deps;
+    this.comparison = new HeadComparison(deps.context, deps.storeMember);
     deps.storeMember.serveNeighbours(async (peer, bytes) => this.respond(peer, bytes), "archive");
   }
 
@@ -92,7 +97,7 @@ export class LeaderStatus {
         .askNeighbour(id, encodeText(JSON.stringify(request)), quietMs, "archive")
         .catch((error: unknown) => {
           if (error instanceof MemberError && error.code === "refused" && followers.get(id) === queried)
-            followers.set(id, { isExempt: true, atMs });
+            this.noteFollower(id, true);
         });
     }
   }
@@ -106,7 +111,7 @@ export class LeaderStatus {
     this.polledAtMs = startMs;
     this.polledId = lead;
     const hasLease = ownership.remainingMs > 0;
-    const isExempt = context.settings.leaseMs === 0 || this.hasOtherBucket;
+    const isExempt = context.settings.leaseMs === 0 || this.comparison.hasOtherArchive;
     const request: StatusRequest = {
       ...progress.wanted,
       isStopping,
@@ -124,10 +129,8 @@ export class LeaderStatus {
       );
       const { archived, leaseMs, problem, name } = JSON.parse(decodeText(bytes) ?? "") as StatusResponse;
       this.isExempt = leaseMs === null;
-      const own = context.objects.bucket.name;
-      // A directory may have another path on each machine.
-      this.hasOtherBucket =
-        name !== undefined && name !== own && [name, own].some((one) => one.startsWith("s3:"));
+      if (!isStopping && !this.deps.isSidelined())
+        void this.comparison.compare(this.deps.cluster(), archived.index);
       const mismatch = this.findMismatch(archived, name);
       this.problem = mismatch ?? problem;
       // Counted from the request, so that a late response gives no more than the leader had.
@@ -141,11 +144,23 @@ export class LeaderStatus {
     }
   }
 
-  /** Why this member could not restore what the leader has archived. */
+  private noteFollower(id: number, isExempt: boolean): void {
+    const { context, storeMember } = this.deps;
+    if (isExempt && context.settings.leaseMs > 0 && this.followers.get(id)?.isExempt !== true) {
+      const name = storeMember.member.members().find((one) => one.id === id)?.name;
+      context.log(
+        "configuration-warning",
+        `automatic recovery is off while ${name} is a voter, because it lacks that option or has another archive; give every member the same settings`,
+      );
+    }
+    this.followers.set(id, { isExempt, atMs: context.host.clock.now() });
+  }
+
+  /** Why this member could not restore what the leader has archived. A directory may have another path on each machine. */
   private findMismatch({ secretIds }: Archived, name: string | undefined): string | null {
     const { objects } = this.deps.context;
     const own = objects.bucket.name;
-    if (this.hasOtherBucket)
+    if (name !== undefined && name !== own && [name, own].some((one) => one.startsWith("s3:")))
       return `the leader archives to ${name}, and not to ${own}; give every member the same settings`;
     return objects.hasSecrets(secretIds)
       ? null
@@ -164,7 +179,7 @@ export class LeaderStatus {
       hasLoss,
       isExempt = false,
     } = JSON.parse(decodeText(bytes) ?? "") as StatusRequest;
-    this.followers.set(peer, { isExempt, atMs: context.host.clock.now() });
+    this.noteFollower(peer, isExempt);
     if (hasLoss === true) this.deps.onLoss();
     if (hasLease) {
       if (!this.hasFollowerWithLease) wake();

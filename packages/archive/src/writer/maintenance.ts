@@ -90,13 +90,18 @@ export class Maintenance {
     }
   }
 
-  /** Downloads the objects of the latest moment to find a damaged one, until the signal is aborted. Never rejects. */
+  /** Downloads the objects of the latest moment to find one that a restore could not use, until the signal is aborted. Never rejects. */
   async readBack(head: Head, signal: AbortSignal): Promise<void> {
     const { objects } = this;
-    const damage = await listRecords(objects)
-      .then((listed) => findDamage(objects, latestRecords(head, listed), signal))
-      .catch(() => null);
-    if (damage === null) return;
+    const listed = await objects.retrying(() => listRecords(objects), signal).catch(() => null);
+    if (listed === null) return;
+    const isUsable =
+      hasRecords(head, listed) &&
+      (await findDamage(objects, latestRecords(head, listed), signal).then(
+        (damage) => damage === null,
+        (error: unknown) => signal.aborted || hasCode(error, "unreachable"),
+      ));
+    if (isUsable) return;
     this.brokenAfter = head.snapshot.id;
     this.onEnd(true);
   }

@@ -60,6 +60,7 @@ const logBytesMin = 1024 * 1024 * 1024;
 /** Added to the size of each entry for that purpose, because replaying a small one takes almost as long. */
 const replayBytes = 256;
 const lastCheckMsMax = 1000;
+const readBackMsMax = 2000;
 const dayMs = 24 * 3_600_000;
 /** The pause after a failed snapshot, if segments can continue without it. */
 const snapshotRetryMs = 300_000;
@@ -119,7 +120,7 @@ export class Uploader {
     const readBack =
       isLastCopy && isOwn(head) ? this.maintenance.readBack(head, ended.signal) : Promise.resolve();
     void Promise.all([this.checkObjects(head), readBack]).then(() => ended.abort());
-    await pause(this.deps.objects.host.clock, lastCheckMsMax, ended.signal);
+    await pause(this.deps.objects.host.clock, isLastCopy ? readBackMsMax : lastCheckMsMax, ended.signal);
     ended.abort();
     this.maintenance.takeError();
   }

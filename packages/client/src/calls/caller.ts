@@ -176,7 +176,7 @@ export class Caller {
         const response = await this.attempt(method, message, endpoint, plan, token);
         this.balancer.succeeded(endpoint);
         if (plan.requiresLeader) this.leaderResponses++;
-        if (writePaths.has(method.path))
+        if (writePaths.has(method.path) && !isRepeatable(method, request))
           this.writtenRevision = (response as PutResponse).header?.revision ?? 0;
         this.ownDeletions.report(method, request, response);
         return response;

@@ -4,15 +4,15 @@
 
 import { onAbort } from "../abort.ts";
 import { ClientError } from "../client-error.ts";
-import type { Caller, CallOptions } from "./caller.ts";
+import type { Settings } from "../settings.ts";
 import { canceledError } from "./endpoint.ts";
 
 /** Waits for the promise. Throws ClientError `canceled`, or `timeout` with `text`; the request continues. */
 export function within<T>(
-  { settings }: Caller,
+  { settings }: { readonly settings: Settings },
   promise: Promise<T>,
   text: string,
-  options: CallOptions,
+  options: { readonly signal?: AbortSignal | undefined; readonly timeoutMs?: number | undefined },
 ): Promise<T> {
   const { signal, timeoutMs = settings.requestTimeoutMs } = options;
   const { promise: limited, resolve, reject } = Promise.withResolvers<T>();
