@@ -72,6 +72,15 @@ describe("a login", () => {
     assert.equal(new Set(logins.map(({ metadata }) => metadata?.["token"])).size, 100);
   });
 
+  it("is not locked out by a client that repeats a former password, which works as soon as it is set", async () => {
+    const server = (await authKit()).server();
+    const stale = { name: "rita", password: "former" };
+    for (let tries = 0; tries < 40; tries++) assert.equal(await server.failure(authenticate, stale), failed);
+    await loginAs(server, "rita");
+    await server.call(userChangePassword, stale, await loginAs(server, "root"));
+    await server.call(authenticate, stale);
+  });
+
   it("is slowed down after failures, by user and by address", async () => {
     const kit = await authKit();
     const server = kit.server();

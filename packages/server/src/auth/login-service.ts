@@ -14,7 +14,7 @@ import { RpcCode, RpcError } from "@quorate/rpc";
 import { systemPrincipal } from "@quorate/store";
 import type { StoreMember } from "@quorate/store-member";
 import { etcdError, rejectionError } from "../protocol/error-table.ts";
-import { LoginThrottle } from "./login-throttle.ts";
+import { type LoginAttempt, LoginThrottle } from "./login-throttle.ts";
 import { isTooLong, passwordBytesMax } from "./password-job.ts";
 import type { PasswordThread } from "./password-thread.ts";
 import { passwordMarkOf, type SignedTokens } from "./signed-tokens.ts";
@@ -71,7 +71,9 @@ export class LoginService {
    * @throws RpcError
    */
   authenticate(name: string, password: string, peer: string, timeoutMs: number): Promise<string> {
-    return this.throttle.run(name, peer, timeoutMs, () => this.tokenFor(name, password, timeoutMs));
+    return this.throttle.run(name, peer, timeoutMs, (attempt) =>
+      this.tokenFor(name, password, timeoutMs, attempt),
+    );
   }
 
   /**
@@ -81,7 +83,9 @@ export class LoginService {
    */
   async recognize(name: string, password: string, peer: string): Promise<Identity> {
     const { view } = this.deps.storeMember.auth;
-    const passwordHash = await this.throttle.run(name, peer, turnWaitMs, () => this.verify(name, password));
+    const passwordHash = await this.throttle.run(name, peer, turnWaitMs, (attempt) =>
+      this.verify(name, password, attempt),
+    );
     const principal = { kind: "user", name, authRevision: view.revision } as const;
     return { user: name, by: "password", principal, passwordHash, version: -1 };
   }
@@ -106,7 +110,7 @@ export class LoginService {
   }
 
   /** Resolves to the user's hash if the password matches it. Equal logins share a comparison, as replicas that start together do. */
-  private async verify(name: string, password: string): Promise<Uint8Array> {
+  private async verify(name: string, password: string, attempt: LoginAttempt): Promise<Uint8Array> {
     const { storeMember, passwords, bcryptCost: cost } = this.deps;
     const { comparisons } = this;
     const stored = storeMember.auth.view.passwordHash(name);
@@ -116,18 +120,24 @@ export class LoginService {
       comparisons.get(key) ??
       passwords.run({ kind: "verify", password, hash, cost }).finally(() => comparisons.delete(key));
     comparisons.set(key, comparison);
-    if ((await comparison) !== true || stored === null) throw etcdError("authenticationFailed");
-    return stored;
+    if ((await comparison) === true && stored !== null) return stored;
+    attempt.guess = key;
+    throw etcdError("authenticationFailed");
   }
 
-  private async tokenFor(name: string, password: string, timeoutMs: number): Promise<string> {
+  private async tokenFor(
+    name: string,
+    password: string,
+    timeoutMs: number,
+    attempt: LoginAttempt,
+  ): Promise<string> {
     const { storeMember } = this.deps;
     const { view } = storeMember.auth;
     await storeMember.confirm({ timeoutMs });
     for (let tries = 0; tries < triesMax; tries++) {
       if (!view.enabled) throw etcdError("authNotEnabled");
       const { revision } = view;
-      const stored = await this.verify(name, password);
+      const stored = await this.verify(name, password, attempt);
       const token = await this.tokenAt(name, revision, stored, timeoutMs);
       if (token !== null) return token;
     }

@@ -7,6 +7,7 @@
  * has a larger bucket, because many users may share it.
  */
 
+import { createHmac, randomBytes } from "node:crypto";
 import { hostOf, type Now, type Rate, RateLimit } from "@quorate/rpc";
 import { etcdError } from "../protocol/error-table.ts";
 
@@ -19,16 +20,29 @@ const addressRate: Rate = { perSecond: 5, burst: 50 };
 const nameLengthMax = 256;
 /** Further logins are rejected. */
 const waitingMax = 512;
+const guessesMax = 4096;
+const guessesKeptMs = 600_000;
 
-type Attempt = { readonly name: string; readonly address: string; readonly ended: Promise<void> };
+/** The login sets `guess` to what it has compared, if the password was wrong. */
+export type LoginAttempt = {
+  readonly name: string;
+  readonly address: string;
+  readonly ended: Promise<void>;
+  guess: string | null;
+};
 
 /** The logins of one member. */
 export class LoginThrottle {
   private readonly now: Now;
   private readonly users: RateLimit;
   private readonly addresses: RateLimit;
-  private readonly attempts = new Set<Attempt>();
+  private readonly attempts = new Set<LoginAttempt>();
   private waiting = 0;
+  private recent: {
+    readonly key: Uint8Array;
+    readonly digests: Set<number>;
+    readonly untilMs: number;
+  } | null = null;
 
   constructor(now: Now) {
     this.now = now;
@@ -44,7 +58,7 @@ export class LoginThrottle {
     user: string,
     peer: string,
     waitMs: number,
-    login: () => Promise<Result>,
+    login: (attempt: LoginAttempt) => Promise<Result>,
   ): Promise<Result> {
     const { users, addresses, attempts } = this;
     const [name, address] = [user.length > nameLengthMax ? "\0" : user, hostOf(peer)];
@@ -61,23 +75,28 @@ export class LoginThrottle {
       if (this.now() > endMs) throw etcdError("tooManyRequests");
     }
     const { promise: ended, resolve } = Promise.withResolvers<void>();
-    const attempt = { name, address, ended };
+    const attempt: LoginAttempt = { name, address, ended, guess: null };
     attempts.add(attempt);
     users.take(name);
     addresses.take(address);
-    let isGuess = false;
     try {
-      return await login();
-    } catch (error) {
-      isGuess = error === etcdError("authenticationFailed");
-      throw error;
+      return await login(attempt);
     } finally {
-      if (!isGuess) {
-        users.giveBack(name);
-        addresses.giveBack(address);
-      }
+      if (attempt.guess === null) addresses.giveBack(address);
+      if (attempt.guess === null || this.isRepeated(address + attempt.guess)) users.giveBack(name);
       attempts.delete(attempt);
       resolve();
     }
+  }
+
+  /** A repetition is no further guess, so clients with a former password do not lock their user out. */
+  private isRepeated(guess: string): boolean {
+    if (this.recent === null || this.now() >= this.recent.untilMs || this.recent.digests.size >= guessesMax)
+      this.recent = { key: randomBytes(32), digests: new Set(), untilMs: this.now() + guessesKeptMs };
+    const { key, digests } = this.recent;
+    const digest = createHmac("sha256", key).update(guess).digest().readUInt32LE();
+    const isKnown = digests.has(digest);
+    digests.add(digest);
+    return isKnown;
   }
 }
