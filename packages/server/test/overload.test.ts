@@ -100,6 +100,17 @@ test("the list of a lease's keys counts against the budget", async () => {
   await assertAllReturned(kit, light);
 });
 
+test("a revision that the process has no memory for ends its watch while it is read, and not the stream", async () => {
+  const { kit, server, light } = await start(150);
+  const { header } = await server.call(deleteRange, docs);
+  limitProcess(server, 2 * 1024 * 1024);
+  const value = WatchCreateRequest.create({ ...docs, prevKv: true, startRevision: header?.revision ?? 0 });
+  const stream = light.begin(watchService.methods.watch, { requestUnion: { case: "createRequest", value } });
+  await kit.until(() => stream.received.length > 1 || stream.status !== null);
+  assert.match(stream.received[1]?.cancelReason ?? "", /exceed the member's free memory/);
+  assert.equal(stream.status, null);
+});
+
 describe("a list that is sent in pieces", () => {
   const valueOf = (at: number): Buffer => Buffer.alloc(2000 + ((at * 997) % 8000), `${at},`);
   async function startWithObjects() {

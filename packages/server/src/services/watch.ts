@@ -240,6 +240,7 @@ class WatchStream {
         noPut: request.filters.includes(FilterType.NOPUT),
         noDelete: request.filters.includes(FilterType.NODELETE),
         revisionBytesMax: context.account?.largestBytes ?? Number.POSITIVE_INFINITY,
+        hasMemory: (bytes) => context.account?.fits(bytes) ?? true,
       },
       () => {
         if (watch === null || this.isClosed) return;

@@ -42,6 +42,8 @@ export type WatchRejection = { readonly ok: false; readonly code: "range-empty" 
 const stepVersionsMax = 1024;
 /** Bytes that one step puts into buffers, with a shared event counted for each of its watchers. */
 const stepHandedBytesMax = 16 * 1024 * 1024;
+/** The memory is checked each time that the events of one revision have grown by this much. */
+const measuredEveryBytes = 1024 * 1024;
 
 /** etcd reads an empty key of a watch as the lowest key. */
 const lowestKey: Uint8Array = Uint8Array.of(0);
@@ -462,6 +464,7 @@ export class WatchHub {
     const { reader, compactRevision } = this.source();
     const previous =
       record.previousRevision !== 0 && record.modRevision > compactRevision ? record.previous : 0;
+    const before = pass.eventBytes;
     try {
       const bytes = this.select(pass, takers, reader.log.keyValue(record, key), previous);
       work.readBytes += bytes;
@@ -470,12 +473,18 @@ export class WatchHub {
       this.fail(takers, error);
       return;
     }
+    const isMeasured =
+      Math.floor(pass.eventBytes / measuredEveryBytes) > Math.floor(before / measuredEveryBytes);
     for (const watcher of takers) {
-      const { revisionBytesMax } = watcher.request;
-      if (revisionBytesMax === undefined || watcher.selectedBytes <= revisionBytesMax) continue;
+      const { revisionBytesMax = Number.POSITIVE_INFINITY, hasMemory } = watcher.request;
+      const isTooLarge = watcher.selectedBytes > revisionBytesMax;
+      if (!isTooLarge && !(isMeasured && hasMemory?.(watcher.selectedBytes) === false)) continue;
+      const limit = isTooLarge
+        ? `${bytesText(revisionBytesMax)} that --memory-budget allows for one response`
+        : "member's free memory";
       watcher.failure = new OverloadError(
         "too-large",
-        `the events of revision ${pass.revision} exceed the ${bytesText(revisionBytesMax)} that --memory-budget allows for one response; watch fewer keys or without prev_kv, read the keys and watch from then on, or raise the budget`,
+        `the events of revision ${pass.revision} exceed the ${limit}; watch fewer keys or without prev_kv, read the keys and watch from then on, or raise the budget`,
       );
       this.fallBehind(watcher, 0);
     }

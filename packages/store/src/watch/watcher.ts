@@ -19,6 +19,8 @@ export type WatchRequest = {
   readonly noDelete: boolean;
   /** About the bytes that one revision's events may have. A larger one ends the watch with an `OverloadError`. Default: any size. */
   readonly revisionBytesMax?: number;
+  /** Called as a large revision is read, with its bytes so far. False ends the watch in the same way. @internal */
+  readonly hasMemory?: (bytes: number) => boolean;
 };
 
 /** The result of polling a watch: whole revisions, in order. */
