@@ -78,6 +78,7 @@ export {
   autopilotVersion,
   cancelledLocksVersion,
   departuresVersion,
+  interimLeadersVersion,
   nativeSnapshotsVersion,
   parseHandshake,
   protocolVersions,

@@ -4,7 +4,7 @@
  */
 
 import { type ConfChangeSingle, ConfChangeType, type NodeId, Role } from "@quorate/raft";
-import { autopilotVersion, TransportError } from "@quorate/transport";
+import { autopilotVersion, interimLeadersVersion, TransportError } from "@quorate/transport";
 import type { MembershipChanger, Said } from "../cluster/membership-change.ts";
 import type { MembershipChecks } from "../cluster/membership-checks.ts";
 import type { AutopilotRequest } from "../cluster/peer-server.ts";
@@ -285,6 +285,8 @@ export class Autopilot {
       return {
         ...{ id, label: labelOf(member), isVoter, placement, failingMs },
         hasVoted: isVoter || roster.history().some((version) => hadVote(version, member)),
+        returnsLeadership:
+          (this.deps.engine.transport.stats(id)?.protocolVersion ?? 0) < interimLeadersVersion,
         healthyMs: isCaughtUp ? aliveMs : null,
         silentMs: durationOf(this.silentSinceMs, id, isSilent),
         departedMs: durationOf(this.departedSinceMs, id, isDeparted),

@@ -13,6 +13,8 @@ export type Observed = {
   readonly isVoter: boolean;
   /** Whether a configuration on record has given it a vote. */
   readonly hasVoted?: boolean;
+  /** Whether it runs an earlier release, which as an interim leader would pass the leadership straight back. */
+  readonly returnsLeadership?: boolean;
   /** Null for a member that an operator manages. It counts, but is never changed. */
   readonly placement: Placement | null;
   /** For how long it has been healthy without a restart; null if it is not, or has not caught up. */
@@ -441,7 +443,7 @@ class Rules {
     }
     // The leader cannot lose its vote, so it makes way first.
     const [heir] = leader === undefined ? [] : preferredTo(leader);
-    const interim = this.weakest().at(-1);
+    const interim = this.weakest().findLast((one) => one.returnsLeadership !== true);
     if (heir === undefined || interim === undefined || this.isVisitor(interim)) return null;
     return {
       transferTo: interim.id,

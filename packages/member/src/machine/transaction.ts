@@ -47,6 +47,8 @@ export function runQuery<Result>(state: object, query: (state: never) => Result)
 
 /** Larger changes of an array go through its proxy, because the number of a call's arguments is limited. */
 const splicedMax = 1000;
+/** A move through the proxy costs about as much as this many steps of the search for pending places and gaps. */
+const stepsPerMove = 16;
 
 type AnyMap = Map<unknown, unknown>;
 
@@ -124,7 +126,7 @@ class Transaction implements ProxyHandler<object> {
     this.checkOpen();
     if (typeof key === "symbol") throw new UnsupportedValueError("a key in the state", "a symbol");
     if (Array.isArray(target) && key === "length") {
-      this.gaps.push([target, target.length, Number(value)]);
+      if (Number(value) > target.length) this.gaps.push([target, target.length, Number(value)]);
       this.log.setLength(target, Number(value));
       return true;
     }
@@ -178,9 +180,12 @@ class Transaction implements ProxyHandler<object> {
     ];
     const isPlain =
       Number.isInteger(from) && Number.isInteger(count) && Math.max(count, items.length) <= splicedMax;
-    if (!isPlain || this.gaps.some(([other, lo, hi]) => other === array && lo < Math.min(hi, array.length)))
+    const start = !isPlain ? 0 : from < 0 ? Math.max(0, array.length + from) : Math.min(from, array.length);
+    const moves = isPlain && count !== items.length ? array.length - start : 0;
+    const mayHaveHoles = (): boolean =>
+      this.gaps.some(([other, lo, hi]) => other === array && lo < Math.min(hi, array.length));
+    if (stepsPerMove * moves <= this.places.length + this.gaps.length || mayHaveHoles())
       return Reflect.apply(array[name], proxy, args);
-    const start = from < 0 ? Math.max(0, array.length + from) : Math.min(from, array.length);
     const removed = this.log.splice(array, start, count, items.length).map((value) => this.wrap(value));
     for (const place of this.places)
       if (place[0] === array && Number(place[1]) >= start + removed.length)

@@ -37,6 +37,8 @@ export const departuresVersion = 5;
 export const cancelledLocksVersion = 6;
 /** The first version whose members apply the command that raises the store's revision. */
 export const raisedRevisionsVersion = 6;
+/** The first version whose leaders keep the leadership while a preferred standby needs the vote of the best voter. */
+export const interimLeadersVersion = 6;
 
 /** The dialer introduces itself. */
 export type Hello = {
