@@ -343,6 +343,29 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     assert.deepEqual(await statuses("closer"), ["succeeded"]);
   });
 
+  test("a job's close waits for another run of its own schedule", async (context) => {
+    const { open, observer } = await setUp(context);
+    const client = await open("job");
+    const [closing, closed] = [Promise.withResolvers<void>(), Promise.withResolvers<boolean>()];
+    let [runs, hasFirstEnded] = [0, false];
+    const job = async (): Promise<void> => {
+      if (++runs === 1) {
+        await closing.promise;
+        for (let count = 0; count < 20; count++) await observer.put("work", "");
+        hasFirstEnded = true;
+        return;
+      }
+      closing.resolve();
+      await client.close();
+      closed.resolve(hasFirstEnded);
+    };
+    const schedule = client.schedule("overlapping", daily, job, { overlap: "allow", stopTimeoutMs: hourMs });
+    await schedule.runNow();
+    await until(() => runs === 1);
+    await schedule.runNow().catch(() => undefined);
+    assert.equal(await closed.promise, true);
+  });
+
   test("a stop from outside waits for a job that has stopped its own schedule, and so does another job", async (context) => {
     const { observer, statuses } = await setUp(context);
     const [stoppedItself, finish] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];

@@ -254,7 +254,7 @@ export class Mirror {
     const { caller } = this.coordinator;
     this.nextProbe ??= this.lastProbe.then(() => {
       this.nextProbe = null;
-      return this.probe(Math.max(timeoutMs, caller.settings.requestTimeoutMs), this.signal);
+      return this.probe(Math.max(timeoutMs, caller.settings.requestTimeoutMs), undefined);
     });
     this.lastProbe = this.nextProbe.catch(() => null);
     return within(caller, this.nextProbe, `no current data after ${Math.round(timeoutMs)} ms`, {

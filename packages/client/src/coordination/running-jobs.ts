@@ -22,6 +22,8 @@ export class RunningJobs {
   private readonly owners = new Map<string, JobOwner>();
   /** The owners of jobs that have awaited the client's close, and how long the other jobs made them wait. */
   private readonly closers = new Map<JobOwner, Promise<number>>();
+  /** The jobs of those owners that a close does not wait for: they await it too, or have used up their time to stop. */
+  private readonly excused = new Set<string>();
 
   constructor(clock: Clock) {
     this.clock = clock;
@@ -44,6 +46,8 @@ export class RunningJobs {
 
   /** Resolves to the milliseconds that a job of `owner` has spent waiting for other jobs, which extend its time to stop. */
   async delayOf(owner: JobOwner): Promise<number> {
+    if (this.closers.has(owner))
+      for (const [name, its] of this.owners) if (its === owner) this.excused.add(name);
     return this.closers.get(owner) ?? 0;
   }
 
@@ -62,11 +66,13 @@ export class RunningJobs {
     for (let delayMs = 1; this.owners.size > 0; delayMs = Math.min(checkEveryMsMax, 2 * delayMs)) {
       await pause(this.clock, delayMs, settled.signal);
       if (settled.signal.aborted) break;
-      const caller = this.owners.get(callerNames().find(isOwn) ?? "");
+      const name = callerNames().find(isOwn) ?? "";
+      const caller = this.owners.get(name);
       if (caller === undefined) continue;
       if (owner !== undefined) return;
+      this.excused.add(name);
       active.delete(caller);
-      if (!this.closers.has(caller)) this.closers.set(caller, this.waitForOthers(active));
+      if (!this.closers.has(caller)) this.closers.set(caller, this.waitForOthers(caller, active));
       await this.closers.get(caller);
       return;
     }
@@ -74,10 +80,14 @@ export class RunningJobs {
   }
 
   /** Jobs that await the close too are not waited for. Resolves to the duration in milliseconds. */
-  private async waitForOthers(others: Set<JobOwner>): Promise<number> {
+  private async waitForOthers(caller: JobOwner, others: Set<JobOwner>): Promise<number> {
     const startMs = this.clock.now();
     for (const other of others) void other.stop().then(() => others.delete(other));
-    while ([...others].some((other) => !this.closers.has(other))) await pause(this.clock, othersPollMs);
+    const { closers, owners, excused } = this;
+    const isBusy = (): boolean =>
+      [...others].some((other) => !closers.has(other)) ||
+      [...owners].some(([name, owner]) => (owner === caller || closers.has(owner)) && !excused.has(name));
+    while (isBusy()) await pause(this.clock, othersPollMs);
     return this.clock.now() - startMs;
   }
 }

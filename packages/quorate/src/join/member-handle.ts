@@ -183,7 +183,7 @@ function startThread(file: string | URL, nodeOptions: string, options: WorkerOpt
   try {
     return new Worker(file, { ...options, env: { ...process.env, NODE_OPTIONS: nodeOptions } });
   } catch (error) {
-    const flag = /(--[\w-]+)=? is not allowed in NODE_OPTIONS/.exec(String(error))?.[1];
+    const flag = / (--[\w-]{1,99})=? is not allowed in NODE_OPTIONS/.exec(String(error))?.[1];
     const withValue = new RegExp(`(?<!\\S)${flag}(?:(?:=|\\s+(?![-\\s]))(?:"[^"]*"|\\S)+)?(?!\\S)`);
     if (flag === undefined || !withValue.test(nodeOptions)) throw error;
     return startThread(file, nodeOptions.replace(withValue, ""), options);

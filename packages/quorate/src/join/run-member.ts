@@ -178,7 +178,8 @@ async function visit(): Promise<boolean> {
   void departure.promise.then(
     (isLeaving) => isLeaving && !socket.destroyed && upstream.link.note({ isLeaving }),
   );
-  const leave = (): void => upstream.link.close();
+  // That note is sent in a microtask, and must precede the end of the link.
+  const leave = (): void => void setImmediate(() => upstream.link.close());
   stopping.signal.addEventListener("abort", leave);
   if (stopping.signal.aborted) leave();
   const cancelPings = watchOwner(upstream.link);

@@ -40,14 +40,16 @@ export class ServedLinks {
     return [...this.links.values()].includes(kind);
   }
 
-  /** Resolves to whether all guests have gone. They get a moment to announce that they leave too, and then the time to stop their jobs. */
+  /** Resolves to whether all guests have left for good. They get a moment to announce that they leave too, and then the time to stop their jobs. */
   async untilGuestsLeave(): Promise<boolean> {
     const { clock, links, leaving } = this;
+    const guests = new Set<CallLink>();
+    const areLeaving = (): boolean => [...guests].every((link) => leaving.has(link));
     for (const startMs = clock.now(); this.has("guest"); await pause(clock, 20)) {
-      const areLeaving = [...links].every(([link, kind]) => kind !== "guest" || leaving.has(link));
-      if (clock.now() - startMs >= (areLeaving ? guestsLeaveMs : guestsAnnounceMs)) return false;
+      for (const [link, kind] of links) if (kind === "guest") guests.add(link);
+      if (clock.now() - startMs >= (areLeaving() ? guestsLeaveMs : guestsAnnounceMs)) return false;
     }
-    return true;
+    return areLeaving();
   }
 
   /** Without a `kind`, only the command line is served. */
