@@ -23,7 +23,9 @@ import assert from "node:assert/strict";
 import { createInterface } from "node:readline";
 import { join } from "quorate";
 
-const cluster = await join({ ...JSON.parse(process.argv[2]), startTimeoutMs: 300_000 });
+// An emulator is too slow for the default timeouts.
+const server = { electionMinMs: 3000, electionMaxMs: 6000, heartbeatMs: 500 };
+const cluster = await join({ ...JSON.parse(process.argv[2]), server, startTimeoutMs: 300_000, requestTimeoutMs: 60_000 });
 const libc = process.report.getReport().header.glibcVersionRuntime === undefined ? "musl" : "glibc";
 console.log("joined on", process.arch, libc);
 const valueOf = (index) => String(index).repeat(1 + 100 * (index % ${keysPerStep}));
@@ -33,7 +35,7 @@ for await (const line of createInterface(process.stdin)) {
     for (let at = 0; at < count; at++) assert.equal((await cluster.get("key/" + at))?.text(), valueOf(at));
     for (let at = count; at < count + ${keysPerStep}; at++) await cluster.put("key/" + at, valueOf(at));
     return fencingToken;
-  });
+  }, { ttlSeconds: 120 });
   console.log("checked", count, token, (await cluster.status()).leader);
 }
 `;
@@ -50,7 +52,8 @@ const platforms = [
     name: "x64 musl",
     isAvailable: () => muslNode !== undefined,
     install: ["--libc=musl"],
-    node: [muslNode ?? ""],
+    // LMDB's loader would find the host's glibc.
+    node: ["env", "LIBC=musl", muslNode ?? ""],
   },
 ];
 
