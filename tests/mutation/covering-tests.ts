@@ -10,6 +10,7 @@ import { once } from "node:events";
 import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { fileURLToPath } from "node:url";
 import { placeholderPrefix } from "../../scripts/run-test-files.ts";
 import { batchesOf, testsAt } from "../../scripts/test-selection.ts";
 import { type Mutant, mutantFlag, root } from "./mutant.ts";
@@ -145,7 +146,7 @@ async function runTests(
   nodeFlags: readonly string[],
   env: NodeJS.ProcessEnv,
 ): Promise<Failure | null> {
-  const program = join(import.meta.dirname, "test-process.ts");
+  const program = fileURLToPath(new URL("./test-process.ts", import.meta.url));
   const child = spawn(
     process.execPath,
     ["--test-reporter=tap", "--min-semi-space-size=64", ...nodeFlags, program, ...paths],

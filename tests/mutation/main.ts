@@ -69,7 +69,7 @@ async function isKilledByTests(mutant: Mutant): Promise<boolean> {
   tests ??= CoveringTests.measured(jobs);
   const { killedBy, files } = await (await tests).judge(mutant, options.testSeconds);
   print(
-    `${String(mutant.id).padStart(3)} ${mutant.title}\n    ${killedBy ?? `SURVIVED ${files} test files`}`,
+    `${String(mutant.id).padStart(3)} ${mutant.title}\n    ${killedBy ?? `SURVIVED; ${files} test files cover it`}`,
   );
   return killedBy !== null;
 }
