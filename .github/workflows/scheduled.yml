@@ -29,6 +29,7 @@ jobs:
           cache-dependency-path: tests/**/go.sum
       # The checkout belongs to the runner's user, and the container runs as root.
       - run: git config --global --add safe.directory '*'
+      - run: apt-get update && apt-get install -y --no-install-recommends qemu-user libstdc++6-arm64-cross libatomic1-arm64-cross
       - run: .ci/run npm run test:drills
       - run: .ci/run npm run test:integration
         if: ${{ !cancelled() }}
