@@ -2,7 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { connect, op } from "@quorate/client";
+import { type Connection, connect, op } from "@quorate/client";
+import { dialGrpc } from "@quorate/client/grpc-dial";
+import { until } from "@quorate/testkit";
 import { startCluster } from "../support/command-cluster-fixture.ts";
 
 test("an update's function can set and delete its key, while others' writes keep their order", async (context) => {
@@ -57,4 +59,35 @@ test("concurrent syncs of a large map share their scans, and see every earlier w
   await early;
   assert.deepEqual(new Set(seen), new Set([2]));
   assert.ok((await transactions()) - before < 20);
+});
+
+test("a map ignores late events that a sync has overtaken", async () => {
+  const cluster = await startCluster(["a"]);
+  let held: (() => void)[] | null = null;
+  /** A connection whose streams can be delayed. */
+  const dial = (url: string): Connection => {
+    const connection = dialGrpc(url, {});
+    const open = connection.open.bind(connection);
+    connection.open = (method, metadata, listener) =>
+      open(method, metadata, {
+        ...listener,
+        onMessage: (message) =>
+          held === null ? listener.onMessage(message) : void held.push(() => listener.onMessage(message)),
+      });
+    return connection;
+  };
+  await using client = await connect({ endpoints: cluster.members[0].server.urls, dial });
+  const map = await client.map<number>("flags");
+  await map.set("first", 1);
+  const late: (() => void)[] = (held = []);
+  await client.put("/quorate/map/flags/brief", "1");
+  await until(() => late.length > 0);
+  await client.delete("/quorate/map/flags/brief");
+  await map.sync();
+  const seen: boolean[] = [];
+  map.onChange(() => seen.push(map.has("brief")));
+  held = null;
+  for (const deliver of late) deliver();
+  await map.set("last", 1);
+  assert.deepEqual(seen, [false]);
 });

@@ -35,8 +35,9 @@ scenario("two groups of empty nodes do not bootstrap two clusters", async (clust
   cluster.publish("abcdef");
   const heal = cluster.partition("abc");
   cluster.start("abcdef");
-  await cluster.sleep(10_000);
-  assert.deepEqual(cluster.running, []);
+  // Longer than the wait for silent addresses, which alone would keep them from starting.
+  await cluster.sleep(60_000);
+  assert.equal(cluster.running.length, 0);
   assert.ok(cluster.logged(/only 3 of the 6 addresses to join respond/));
   heal();
   await cluster.until(() => cluster.running.length === 6 && /^...\+...$/.test(cluster.roles));
