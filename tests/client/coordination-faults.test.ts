@@ -113,6 +113,21 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     );
   });
 
+  test("the audit of the schedules' lease deletes a stray key, and keeps the one in use", async (context) => {
+    await using cluster = await start();
+    const client = await clientFor(context, {
+      endpoints: cluster.endpoints,
+      coordination: { ttlSeconds: 8 },
+    });
+    client.schedule("job", "0 0 1 6 *", () => undefined);
+    const candidates = () => client.getAll("/quorate/schedule/job/candidate/");
+    await until(async () => (await candidates()).length === 1);
+    const [{ lease, createRevision } = assert.fail()] = await candidates();
+    await client.put("/quorate/schedule/stray", "", { lease });
+    await until(async () => (await client.get("/quorate/schedule/stray")) === null);
+    assert.equal((await candidates())[0]?.createRevision, createRevision);
+  });
+
   test("a map follows a cluster that has replaced the first one, without polling", async (context) => {
     await using first = await start();
     await using second = await start();
