@@ -111,6 +111,6 @@ export const runKinds: readonly RunKind[] = [
   // A run of these kinds has one of many scenarios, so they need larger shares for each to occur.
   { workloads: ["self-forming", "neighbours"], weight: 6, activeMs: 300, members: three },
   { workloads: ["orchestrator"], hasOwnArchive: true, weight: 12, activeMs: 200, members: [1] },
-  { workloads: ["archive-restore"], hasOwnArchive: true, weight: 3, activeMs: 1500, members: oneOrThree },
+  { workloads: ["archive-restore"], hasOwnArchive: true, weight: 5, activeMs: 1500, members: oneOrThree },
   { workloads: ["archive-recovery"], hasOwnArchive: true, weight: 10, activeMs: 4000, members: [1, 3, 3, 3] },
 ];
