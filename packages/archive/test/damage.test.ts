@@ -83,6 +83,7 @@ scenario(
       .commit();
     await assert.rejects(client.maintenance.waitForArchive(), /may be lost/);
     assert.deepEqual(machine.keys, ["a=v"]);
+    assert.equal(site.logged(/writes that were not archived are lost/), 1);
     await client.maintenance.waitForArchive();
   },
 );

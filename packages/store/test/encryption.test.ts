@@ -172,3 +172,26 @@ test("a key that no value needs any more may be missing", () => {
     );
   assert.deepEqual([missing(true), missing(false)], [{ id: "old", isOther: false }, null]);
 });
+
+test("re-encryption keeps values of every size, and searches many versions in several portions", () => {
+  const driver = new Driver({ valueKeys: keys });
+  const texts = [10, 3000, 100_000].map((length) => "ab".repeat(length));
+  driver.apply(agree(0, "k1"));
+  for (let count = 0; count < 5000; count++) driver.apply(putRequest({ key: b("public") }));
+  for (const [at, value] of texts.entries()) driver.apply(sealed(`s/${at}`, value));
+  driver.apply(agree(1, "k1", "k2"));
+  let portions = 0;
+  for (let from: Uint8Array | null = null; from !== null || portions === 0; portions++) {
+    const { versions, next } = driver.store.findUnswept(from, 1_000_000);
+    const values = versions.map(({ key, modRevision, value }) => ({
+      key,
+      modRevision,
+      value: encryptValue(keys, "k2", key, value),
+    }));
+    if (values.length > 0) driver.apply({ kind: "reseal", values });
+    from = next;
+  }
+  assert.ok(portions > 1);
+  const read = driver.store.range(rangeRequest({ key: b("s/"), rangeEnd: b("s0") }));
+  assert.deepEqual(read.ok && read.response.kvs.map(({ value }) => text(value)), texts);
+});

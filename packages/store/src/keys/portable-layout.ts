@@ -125,13 +125,6 @@ export type ChangeRecord = {
   readonly key: Uint8Array;
 };
 
-export function encodeChange(type: EventType, previousRevision: number, key: Uint8Array): Uint8Array {
-  const bytes = records.cut(1 + varintLength(previousRevision) + key.length);
-  bytes[0] = type;
-  bytes.set(key, writeVarint(bytes, 1, previousRevision));
-  return bytes;
-}
-
 /** Throws `corrupt`. */
 export function decodeChange(stored: Uint8Array, record: Uint8Array): ChangeRecord {
   const type = reader.open(record).u8();
