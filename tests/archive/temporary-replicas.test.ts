@@ -1,7 +1,7 @@
 /** What `join()` advises a replica with an archive to do, carried out on real sockets. */
 
 import assert from "node:assert/strict";
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { renameSync, rmSync, writeFileSync } from "node:fs";
 import { join as joinPath } from "node:path";
 import { suite, type TestContext, test } from "node:test";
 import { type JoinOptions, join } from "@quorate/quorate";
@@ -57,14 +57,16 @@ suite("temporary replicas with an archive", { concurrency: 2, timeout: 120_000 }
 
   test("close() keeps the directory if the last upload fails, and a replica archives it later", async (context) => {
     const { first, start, url } = await startFirst(context);
-    const headFile = joinPath(url, "head");
-    const head = readFileSync(headFile);
-    writeFileSync(headFile, "damaged");
+    // No record can be written while a file has the name of their folder.
+    const log = joinPath(url, "log");
+    renameSync(log, `${log}-away`);
+    writeFileSync(log, "");
     await first.put("b", "2");
     const message = await first.close().then(() => "closed", String);
     const dataDir = /kept in (\S+)\. /.exec(message)?.[1] ?? assert.fail(message);
     context.after(() => rmSync(dataDir, { recursive: true, force: true }));
-    writeFileSync(headFile, head);
+    rmSync(log);
+    renameSync(`${log}-away`, log);
     await (await start({ dataDir })).close();
     assert.equal((await (await start()).get("b"))?.text(), "2");
   });
