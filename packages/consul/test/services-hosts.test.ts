@@ -18,15 +18,6 @@ import { callerFrom } from "./services-kit.ts";
 const probe = { TCP: "localhost:80", Interval: "1s" };
 
 describe("a service that is registered from its member's host", () => {
-  it("stays when another member's host deregisters the same ID before registering it", async () => {
-    const hosts = await Hosts.started();
-    for (const member of [1, 2]) {
-      assert.equal(await hosts.put(member, local, "service/deregister/w"), 404);
-      await hosts.register(member, local);
-    }
-    assert.equal(await hosts.offered(3), "10.0.1.1:80 10.0.1.2:80");
-  });
-
   it("fails with the member within 5 s on every route, and returns with it", async () => {
     const hosts = await Hosts.started();
     await hosts.register(1, local);

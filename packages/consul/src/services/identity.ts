@@ -11,7 +11,6 @@ import {
   claimOf,
   fallbackIdAttribute,
   homeMemberOf,
-  hostMemberOf,
   type Instance,
   isLocalhost,
   keyOf,
@@ -159,14 +158,6 @@ export class Identities {
     return this.catalog
       .named(name)
       .filter((each) => !origins.some((origin) => this.hasGivenUp(origin, each)));
-  }
-
-  /** Whether a caller on this member's host has named, by the ID that hosts may share, an instance of another running member's host. */
-  isOfOtherAgent(instance: Instance, id: string, from: string): boolean {
-    const { nodes } = this.catalog;
-    const home = nodes.ofCluster.find((member) => member.id === hostMemberOf(instance));
-    if (home === undefined || home.health === "failed" || !nodes.isLocal(from)) return false;
-    return consulIdOf(instance) === id && home.node.Address !== nodes.self.Address;
   }
 
   /** Whether a host gave up its own instance with the same ID while this one was registered. */

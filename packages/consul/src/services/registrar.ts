@@ -129,14 +129,7 @@ export class Registrar {
 
   /** Removes a service, whichever member checks it. @throws ConsulError 404 */
   async deregister(id: string, caller: RegistryCaller): Promise<void> {
-    const instance = this.find(id, caller);
-    // Many programs deregister their ID before they register it.
-    if (this.identities.isOfOtherAgent(instance, id, caller.address)) {
-      const { Node } = this.catalog.nodes.of(instance);
-      const remedy = `To remove the one on ${Node}, call that member, or /v1/catalog/deregister.`;
-      throw new ConsulError(404, `Unknown service ID ${JSON.stringify(id)} on this host. ${remedy}`);
-    }
-    await this.remove(instance, caller);
+    await this.remove(this.find(id, caller), caller);
   }
 
   /** The instance that a caller means by an ID. @throws ConsulError 404; 400 if it may mean several */
