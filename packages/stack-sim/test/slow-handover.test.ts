@@ -20,3 +20,26 @@ test("five voters that close together pass all votes on, although every disk is 
     assert.deepEqual(failures, [null, null, null, null, null]);
     assert.ok(tookMs > 7000, `the disks are too fast for this test: ${tookMs} ms`);
   }));
+
+test("a voter hands over to a standby although a client keeps more writes in flight than a promotion allows", () =>
+  simulate(async (deployment) => {
+    const { pods, round } = deployment;
+    await deployment.start(3);
+    await deployment.start(1);
+    deployment.beginOutage();
+    for (const { application } of pods)
+      (Reflect.get(application, "disk") as MachineDisk).setLatency(200_000, 202_000);
+    const leader = pods.find(({ member }) => member?.isLeader);
+    const leaving = pods.find((pod) => pod !== leader);
+    assert.ok(leader?.member && leaving);
+    Object.assign(leader.member.limits, { promotionLagMax: 10 });
+    let isClosed = false;
+    const writing = (async () => {
+      for (; !isClosed; await round.sleep(5)) leader.client.put("greedy", "v").catch(() => undefined);
+    })();
+    await round.sleep(1000);
+    assert.equal(await leaving.close(), null);
+    isClosed = true;
+    await writing;
+    assert.equal(leader.member.status().config.voters.length, 3);
+  }));

@@ -270,6 +270,9 @@ export class Autopilot {
       this.stopping,
     ])
       for (const id of byId.keys()) if (roster.get(id) === undefined) byId.delete(id);
+    // Under load, every member lags by the writes in flight. A handover cannot wait for a lull, so any healthy member will do.
+    const isHandingOver = node.config.voters.some((id) => this.departureOf(id) !== undefined);
+    const lagMax = isHandingOver ? Number.MAX_SAFE_INTEGER : limits.promotionLagMax;
     const members = roster.list().map((member) => {
       const { id, placement = null } = member;
       const isAlive = id === self || conditions.health(id) === "alive";
@@ -278,7 +281,7 @@ export class Autopilot {
       const aliveMs = durationOf(this.aliveSinceMs, id, isAlive);
       const isDeparted = placement?.departure !== undefined;
       const isStopping = isDeparted || this.seemsToStop(id);
-      const isCaughtUp = isLeader && !isStopping && (id === self || checks.lag(id) <= limits.promotionLagMax);
+      const isCaughtUp = isLeader && !isStopping && (id === self || checks.lag(id) <= lagMax);
       const isVoter = node.config.voters.includes(id);
       // An isolated standby is silent on purpose. Without a leader, this member may be the one that is partitioned.
       const isSilent = !isAlive && (isVoter || !conditions.isPeerIsolated(id)) && !conditions.hasLostQuorum;
