@@ -733,3 +733,14 @@ test("large puts that wait for their turn count once, so a burst of three quarte
   await kit.until(() => calls.every(({ status }) => status !== null));
   assert.deepEqual(new Set(calls.map(({ status }) => status)), new Set(["0 "]));
 });
+
+for (const sortOrder of [SortOrder.NONE, SortOrder.DESCEND])
+  test(`lists that fit the process only one at a time are all served, in order ${sortOrder}`, async () => {
+    const { kit, server } = await start(100, ["a"], { memoryBudgetBytes: 32 * 1024 * 1024 });
+    const { pool } = server.environment.budget;
+    pool.measureFill = (moreBytes) => (3 * pool.responseBytes + moreBytes) / 7_000_000;
+    const lists = times(6, (at) =>
+      new MeteredConnection(server, `reader:${at}`).begin(range, { ...docs, sortOrder }).response(),
+    );
+    for (const { kvs } of await kit.time.run(Promise.all(lists))) assert.equal(kvs.length, 100);
+  });

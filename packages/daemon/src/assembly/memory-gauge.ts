@@ -15,6 +15,8 @@ const collectedFillMin = 0.75;
 const threadCollectedFillMin = 0.4;
 /** The growth that causes another collection. */
 const collectedGrowth = 0.1;
+/** So does the release of this much, which would otherwise still count. */
+const collectedRelease = 0.05;
 /** Without growth, collections take one part in this many of the time. */
 const pausesPerCollection = 20;
 /** Collecting at once stalls the member for 1 to 3 ms per MiB of heap, so a larger heap could cost an election. */
@@ -59,8 +61,9 @@ export function memoryGauge(
     if (now.bytes < live.bytes) noteLive(now);
     const isHigh = fillOf(now, moreBytes) > collectedFillMin;
     const hasGrown = fillOf(now, 0) > fillOf(live, 0) + collectedGrowth;
+    const hasReleased = liveChargedBytes - chargedBytes() > collectedRelease * bytesMax;
     const isDue = isHigh
-      ? hasGrown || performance.now() > staleAtMs
+      ? hasGrown || hasReleased || performance.now() > staleAtMs
       : hasGrown && now.bytes > collectedBytesMin;
     if (isDue && !isCollecting) collect();
     if (!isHigh || !isCollecting) return fillOf(isHigh ? live : now, moreBytes);

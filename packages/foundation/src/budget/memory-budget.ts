@@ -164,6 +164,7 @@ export class CallAccount implements ResponseHolder {
   private readonly responseCopies: number;
   private watchBytes = 0;
   private exceeded: "budget" | "process" | null = null;
+  private hadRivals = false;
   private appliedBytes = 0;
   private isInWindow = false;
   /** {@link take} never fails up to this many bytes. */
@@ -414,8 +415,19 @@ export class CallAccount implements ResponseHolder {
     this.exceeded = null;
     if (bytes <= smallResponseBytes) return true;
     if (bytes > this.largestBytes) this.exceeded = "budget";
-    else if (!this.shared.pool.affordsResponse(bytes * this.responseCopies)) this.exceeded = "process";
+    else if (!this.affordsResponse(bytes * this.responseCopies)) this.exceeded = "process";
     return this.exceeded === null;
+  }
+
+  /** A read may grow in a fuller process beside other responses and their garbage, because its next step waits for their memory. */
+  private affordsResponse(bytes: number): boolean {
+    const { pool } = this.shared;
+    const { builtBytes, stepBytes } = this;
+    this.hadRivals ||= pool.responseBytes - builtBytes > stepBytes;
+    return (
+      (this.hadRivals && bytes - builtBytes <= stepBytes && pool.affords("light")) ||
+      pool.affordsResponse(bytes)
+    );
   }
 
   /** Charges keys and values that the response keeps; negative if it drops some. If that fails, see {@link responseError}. */
