@@ -134,3 +134,18 @@ scenario("an earlier copy of the registry does not pass for a missing latest one
   await archiveKey(machine, "a");
   assert.equal(await damage(), "");
 });
+
+scenario("a write after a recovery does not hide a lost one from a wait without a revision", async (site) => {
+  site.archive = recovering;
+  const machine = await site.startAlone();
+  const client = machine.connect({ requestTimeoutMs: 60_000 });
+  await archiveKey(machine, "a");
+  await client.put("lost", "v");
+  machine.kill();
+  await machine.wipe();
+  await machine.start();
+  await client.get("a");
+  await client.put("later", "v");
+  await assert.rejects(client.maintenance.waitForArchive(), /revision 3 may be lost/);
+  await client.maintenance.waitForArchive();
+});

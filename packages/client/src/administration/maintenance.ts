@@ -82,23 +82,27 @@ export class Maintenance {
   /**
    * Resolves when a revision is in the cluster's archive, so that it survives the loss of every disk, and returns the last archived
    * revision. 0 stands for every write that was acknowledged before the call. It fails if a restore has skipped the revision; with 0,
-   * it fails once if a restore has skipped this client's last write.
+   * it fails once if a restore has skipped a write of this client.
    */
   async waitForArchive(revision = 0, options: CallOptions = {}): Promise<number> {
     const request = WaitForArchiveRequest.create({ revision });
     const { caller } = this;
     const { wait } = archiveService.methods;
-    const written = caller.writtenRevision;
+    const { writtenRevisions } = caller;
+    const written = revision === 0 ? [...writtenRevisions] : [];
     const response = await caller.checked(wait, request, options);
-    // A successor of the cluster that acknowledged the write may have responded.
-    if (revision === 0 && written > 0 && response.revision > written)
-      await caller
-        .checked(wait, WaitForArchiveRequest.create({ revision: written }), options)
-        .catch((error: unknown) => {
-          if (!toClientError(error).isTransient && caller.writtenRevision === written)
-            caller.writtenRevision = 0;
-          throw error;
-        });
+    // A successor of the cluster that acknowledged a write may have responded.
+    for (const [term, last] of written) {
+      const forget = (): boolean => writtenRevisions.get(term) === last && writtenRevisions.delete(term);
+      if (response.revision > last)
+        await caller
+          .checked(wait, WaitForArchiveRequest.create({ revision: last }), options)
+          .catch((error: unknown) => {
+            if (toClientError(error).code === "failed-precondition") forget();
+            throw error;
+          });
+      forget();
+    }
     return response.revision;
   }
 

@@ -82,6 +82,7 @@ export type InnerOptions = CallOptions & {
 
 /** An attempt with less time would probably time out, which hides the known error and makes the outcome of a write unknown. */
 const attemptMsMin = 50;
+const writtenTermsMax = 32;
 const writePaths = new Set<string>(
   (["put", "deleteRange", "txn"] as const).map((name) => kvService.methods[name].path),
 );
@@ -104,8 +105,8 @@ export class Caller {
   readonly lifetime: AbortSignal;
   /** The number of successful calls that needed a leader. An increase shows that an outage is over. */
   leaderResponses = 0;
-  /** The store's revision in the latest response to a write. */
-  writtenRevision = 0;
+  /** The revision of this client's last write in each recent Raft term. A restore begins a new term. @internal */
+  readonly writtenRevisions = new Map<number, number>();
   /** @internal */
   readonly leasedWrites = new LeasedWrites();
   /** @internal */
@@ -177,7 +178,7 @@ export class Caller {
         this.balancer.succeeded(endpoint);
         if (plan.requiresLeader) this.leaderResponses++;
         if (writePaths.has(method.path) && !isRepeatable(method, request))
-          this.writtenRevision = (response as PutResponse).header?.revision ?? 0;
+          this.noteWrite(response as PutResponse);
         this.ownDeletions.report(method, request, response);
         return response;
       } catch (cause) {
@@ -365,6 +366,17 @@ export class Caller {
     const { credentials } = this.settings;
     if (credentials === null || !registryPaths.has(path) || credentials.username.includes(":")) return null;
     return `Basic ${Buffer.from(`${credentials.username}:${credentials.password}`).toString("base64")}`;
+  }
+
+  private noteWrite({ header }: PutResponse): void {
+    if (header === null) return;
+    const { writtenRevisions } = this;
+    writtenRevisions.set(
+      header.raftTerm,
+      Math.max(header.revision, writtenRevisions.get(header.raftTerm) ?? 0),
+    );
+    if (writtenRevisions.size > writtenTermsMax)
+      writtenRevisions.delete(Math.min(...writtenRevisions.keys()));
   }
 
   private async attempt<Request extends object, Response extends object>(
