@@ -3,13 +3,14 @@
  */
 
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
 import { type TestContext, test } from "node:test";
 import { type Client, type ClientOptions, connect, type Hold } from "@quorate/client";
 import { systemClock } from "@quorate/foundation/system-clock";
-import { until } from "@quorate/testkit";
+import { freePorts, until } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
-import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
+import { noEtcd, type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { Caller } from "../../packages/client/src/calls/caller.ts";
 import { newGrpcConnection } from "../../packages/client/src/calls/grpc-connection.ts";
 import { HistoryLimit } from "../../packages/client/src/coordination/history-limit.ts";
@@ -240,4 +241,54 @@ test("a watch fails when a cluster with the same ID and fewer revisions has repl
   await proxy.stop();
   await proxyFor(context, second, proxy.port);
   await assert.rejects(events.next(), { code: "cluster-changed" });
+});
+
+/** Has a waiter get a lock after it has watched the holder's key. */
+async function passLock(holder: Client, waiter: Client, { endpoints }: ProcessTestbed): Promise<void> {
+  const held = await holder.lock("lock");
+  const release = async (): Promise<void> => {
+    await until(async () =>
+      /^etcd_debugging_mvcc_watcher_total [2-9]/m.test(await (await fetch(`${endpoints[0]}/metrics`)).text()),
+    );
+    await held.release();
+  };
+  const [next] = await Promise.all([waiter.lock("lock"), release()]);
+  assert.ok(next.fencingToken > held.fencingToken);
+  await next.release();
+}
+
+test("a client waits for locks in a cluster that has replaced its first one", async (context) => {
+  await using first = await startTestbed("quorate", { members: 1 });
+  await using second = await startTestbed("quorate", {
+    members: 1,
+    args: ["--initial-cluster-token=restored"],
+  });
+  const proxy = await proxyFor(context, first);
+  const client = await clientFor(context, { endpoints: [proxy.url] });
+  await passLock(await clientFor(context, { endpoints: first.endpoints }), client, first);
+  await proxy.stop();
+  await proxyFor(context, second, proxy.port);
+  await client.get("reconnect");
+  await passLock(await clientFor(context, { endpoints: second.endpoints }), client, second);
+});
+
+test("locks and schedules work through etcd's gRPC proxy", { skip: noEtcd }, async (context) => {
+  await using cluster = await startTestbed("etcd", { members: 1 });
+  const address = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const flags = [
+    `--endpoints=${cluster.endpoints[0]}`,
+    `--listen-addr=${address}`,
+    `--advertise-client-url=${address}`,
+  ];
+  const proxy = spawn("etcd", ["grpc-proxy", "start", ...flags], { stdio: "ignore" });
+  context.after(() => proxy.kill("SIGKILL"));
+  await until(() =>
+    fetch(`http://${address}/health`).then(
+      () => true,
+      () => false,
+    ),
+  );
+  const client = await clientFor(context, { endpoints: [`http://${address}`] });
+  await passLock(await clientFor(context, { endpoints: cluster.endpoints }), client, cluster);
+  await new Promise((resolve, onError) => client.schedule("job", "* * * * * *", resolve, { onError }));
 });

@@ -142,9 +142,9 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     time.wallMs = firstSlotMs;
     await until(() => ran.length >= names.length);
     assert.ok((await entries()) - before < 2 * names.length);
+    assert.equal((await observer.leaseIds()).length, 3);
     await Promise.all(schedules.map((schedule) => schedule.stop()));
     assert.deepEqual(ran.toSorted(), names.toSorted());
-    assert.equal((await observer.leaseIds()).length, 3);
     assert.equal(await observer.count({ prefix: "/quorate/schedule/" }), names.length);
   });
 

@@ -89,7 +89,7 @@ export class Client implements AsyncDisposable {
     this.coordinator = new Coordinator(caller);
     this.deps = {
       caller,
-      watches: this.watches,
+      watches: this.coordinator.watches,
       leasePool: new LeasePool(caller, this.leases),
       beforeClose: (stop) => this.coordinator.add("rest", { stop }),
     };

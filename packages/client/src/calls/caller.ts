@@ -24,6 +24,7 @@ import { Balancer } from "./balancer.ts";
 import type { CallMetadata, DuplexStream } from "./connection.ts";
 import { canceledError, type Endpoint, encodeToBuffer } from "./endpoint.ts";
 import { EntryWindow } from "./entry-window.ts";
+import { firstResponse } from "./first-response.ts";
 import { LeasedWrites } from "./leased-writes.ts";
 import { OwnDeletions } from "./own-deletions.ts";
 import { PeriodicChecks } from "./periodic-checks.ts";
@@ -174,7 +175,7 @@ export class Caller {
       tried.add(endpoint);
       const token = { used: "" };
       try {
-        const response = await this.attempt(method, message, endpoint, plan, token);
+        const response = await this.attempt(method, request, message, endpoint, plan, token);
         this.balancer.succeeded(endpoint);
         if (plan.requiresLeader) this.leaderResponses++;
         if (writePaths.has(method.path) && !isRepeatable(method, request))
@@ -381,6 +382,7 @@ export class Caller {
 
   private async attempt<Request extends object, Response extends object>(
     method: Method<Request, Response>,
+    request: Request,
     message: Buffer,
     endpoint: Endpoint,
     plan: Plan,
@@ -391,12 +393,10 @@ export class Caller {
     const limits = { timeoutMs: this.attemptMs(plan), signal: plan.signal };
     if (limits.timeoutMs <= 0) throw new ClientError("timeout", `no time was left for ${method.name}`);
     plan.onSend?.();
-    return endpoint.connection.unary(
-      method,
-      message,
-      this.metadataFor(method, token.used, plan.requiresLeader),
-      limits,
-    );
+    const metadata = this.metadataFor(method, token.used, plan.requiresLeader);
+    return method.path === leaseService.methods.leaseKeepAlive.path
+      ? firstResponse(this.settings, endpoint, { method, request, metadata }, limits)
+      : endpoint.connection.unary(method, message, metadata, limits);
   }
 
   /** Resolves when every watch created so far has started. If it throws ClientError, nothing was sent. */

@@ -13,7 +13,7 @@ import { type Bytes, keyId } from "../keys/selection.ts";
 import { beginTxn } from "../keys/txn.ts";
 import { Watch } from "../watches/watch.ts";
 import type { QueuePosition } from "./position.ts";
-import { acquireFirstPosition, type QueueDeps, type QueueOptions, queuePrefix } from "./queue.ts";
+import { acquireFirstPosition, nextChange, type QueueDeps, type QueueOptions, queuePrefix } from "./queue.ts";
 import type { QueueKey } from "./queue-key.ts";
 
 /** Options of `campaign`. */
@@ -102,7 +102,7 @@ export async function* observe(
       last = now;
       const from = { startRevision: revision + 1, onCompacted: "restart" } as const;
       watch = new Watch(deps.watches, { prefix, ...from, ...(signal === undefined ? {} : { signal }) });
-      for await (const { kind } of watch) if (kind !== "progress") break;
+      await nextChange(watch);
     }
   } catch (error) {
     if (signal?.aborted) return;

@@ -215,11 +215,19 @@ class FirstPosition implements Recipe {
       const [before] = keyValues;
       if (before === undefined) return;
       const from = { startRevision: seen.revision + 1, without: "puts", onCompacted: "restart" } as const;
-      for await (const { kind } of new Watch(this.deps.watches, { key: before.key, ...from, signal }))
-        if (kind !== "progress") break;
+      await nextChange(new Watch(this.deps.watches, { key: before.key, ...from, signal }));
       signal.throwIfAborted();
       // The renewal runs beside the read, and is awaited at the grant.
       keyLease.refresh().catch(() => undefined);
     }
+  }
+}
+
+/** Resolves when a queue must be read again, which includes a restore of the cluster. Throws ClientError. */
+export async function nextChange(watch: Watch): Promise<void> {
+  try {
+    for await (const { kind } of watch) if (kind !== "progress") return;
+  } catch (error) {
+    if (!(error instanceof ClientError && error.code === "cluster-changed")) throw error;
   }
 }
