@@ -30,7 +30,14 @@ export { confirmLocks, holdLock } from "./disk/lock-holder.ts";
 export { MemoryDisk } from "./disk/memory-disk.ts";
 export type { CrashOptions, DiskOperation, InjectedFault, MemoryDiskOptions } from "./disk/memory-faults.ts";
 export type { Kept, UnsyncedChange } from "./disk/memory-inode.ts";
-export { checkNodeVersion, isSystemName, NodeDisk, renameFile, syncDirectory } from "./disk/node-disk.ts";
+export {
+  checkNodeVersion,
+  isSystemName,
+  NodeDisk,
+  renameFile,
+  startWriteThread,
+  syncDirectory,
+} from "./disk/node-disk.ts";
 export { nodeSha256, type Sha256 } from "./disk/node-sha256.ts";
 export { type ReplaceFileOptions, replaceFile } from "./disk/replace-file.ts";
 export type { RecoveryWarning, StorageEvent, StorageEventSink } from "./event.ts";

@@ -18,7 +18,7 @@ import { systemClock } from "@quorate/foundation/system-clock";
 import { autopilotTimingDefault, clusterIdOf, memberLimitsDefault } from "@quorate/member";
 import { makeNodeHost, readMemberIdentityOn } from "@quorate/member/node";
 import { defaultMemoryBudgetBytes, loggerFor, type ServerLog } from "@quorate/server";
-import { DataPaths } from "@quorate/storage";
+import { DataPaths, startWriteThread } from "@quorate/storage";
 import type { CallRouter } from "./call-router.ts";
 import { removeAbandoned, removeSetAside } from "./clean-up.ts";
 import type { ReplicaStatus } from "./cluster-status.ts";
@@ -92,6 +92,7 @@ export function reasonOf(error: unknown): FailureReason {
 export async function runOwner(context: OwnerContext, directory: SharedDirectory): Promise<void> {
   const { settings, isTemporary, resumable, outbox } = context;
   const { dataDir } = directory;
+  startWriteThread();
   const warn = (message: string): void =>
     outbox.send({ kind: "log", level: "warn", message, fields: { event: "configuration-warning" } });
   const name = (await resumable?.adopt(settings.name, warn)) ?? settings.name;

@@ -19,6 +19,7 @@ import {
 } from "./disk.ts";
 import { lockFile } from "./kernel-lock.ts";
 import { confirmLocks, holdLock } from "./lock-holder.ts";
+import { WriteThread } from "./write-thread.ts";
 
 /**
  * Bytes of zeros per write while preallocating. Linux caches a write in pages of up to its size, and each later write to such a
@@ -38,6 +39,17 @@ const openFlags: Record<OpenMode, number> = {
 export function checkNodeVersion(): void {
   const problem = nodeVersionProblem();
   if (problem !== null) throw new Error(problem);
+}
+
+let writeThread: WriteThread | null = null;
+
+/** From now on, this thread's appends to logs bypass libuv's pool. Only Linux has such durable writes. @internal */
+export function startWriteThread(): void {
+  try {
+    if (process.platform === "linux") writeThread ??= new WriteThread();
+  } catch {
+    // A process at its limit of threads keeps using the pool.
+  }
 }
 
 /** What file systems and file managers put into any directory, beside the `._NAME` files of macOS. */
@@ -270,8 +282,16 @@ class NodeFile implements DiskFile {
 
   private writeThrough(bytes: Uint8Array, position: number): Promise<void> {
     const handle = this.syncingHandle;
-    if (handle !== null && this.handle !== null) return this.writeTo(handle, bytes, position);
-    return this.openSyncing().then((opened) => this.writeTo(opened, bytes, position));
+    if (handle !== null && this.handle !== null) return this.writeSyncing(handle, bytes, position);
+    return this.openSyncing().then((opened) => this.writeSyncing(opened, bytes, position));
+  }
+
+  private writeSyncing(handle: number, bytes: Uint8Array, position: number): Promise<void> {
+    if (writeThread === null) return this.writeTo(handle, bytes, position);
+    return writeThread.write(handle, bytes, position).then(
+      (isWritten) => (isWritten ? undefined : this.writeTo(handle, bytes, position)),
+      (error: unknown) => Promise.reject(diskError(this.path, error)),
+    );
   }
 
   private async openSyncing(): Promise<number> {
