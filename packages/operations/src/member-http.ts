@@ -50,7 +50,7 @@ export function requestMember(
     timeout,
     ...(body === null ? {} : { method: "POST", headers: { "content-type": "application/json" } }),
     ...(credentials === undefined ? {} : { auth: `${credentials.username}:${credentials.password}` }),
-    ...(tls.ca === undefined ? {} : { ca: Buffer.from(tls.ca) }),
+    ...(tls.ca === undefined ? {} : { ca: Buffer.from(tls.ca), allowPartialTrustChain: true }),
     ...(tls.certificate === undefined ? {} : { cert: Buffer.from(tls.certificate) }),
     ...(tls.key === undefined ? {} : { key: Buffer.from(tls.key) }),
     ...(tls.serverName === undefined ? {} : { servername: tls.serverName }),

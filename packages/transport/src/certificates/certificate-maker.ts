@@ -175,6 +175,7 @@ function addressBytes(address: string): Buffer {
 }
 
 function nameOf(commonName: string): Buffer {
+  if (commonName === "") return der(DerTag.sequence);
   const attribute = der(DerTag.sequence, commonNameOid, der(DerTag.utf8String, Buffer.from(commonName)));
   return der(DerTag.sequence, der(DerTag.set, attribute));
 }

@@ -5,6 +5,7 @@
 
 import { X509Certificate } from "node:crypto";
 import type { TLSSocket } from "node:tls";
+import { errorMessage } from "@quorate/foundation";
 import { type RevocationList, revokedSerial } from "./revocation-list.ts";
 
 /** The reason, and what to do. */
@@ -31,6 +32,24 @@ export function rejectedCertificate(
   role: CertificateRole,
   revocations: readonly RevocationList[],
   host = "",
+): CertificateRejection | null {
+  try {
+    return verify(socket, role, revocations, host);
+  } catch (error) {
+    // Anybody can present a certificate, so none may stop the member.
+    return {
+      subject: null,
+      what: `its certificate cannot be read (${errorMessage(error)})`,
+      remedy: "Issue a new certificate.",
+    };
+  }
+}
+
+function verify(
+  socket: TLSSocket,
+  role: CertificateRole,
+  revocations: readonly RevocationList[],
+  host: string,
 ): CertificateRejection | null {
   const certificate = peerCertificate(socket);
   if (certificate === null)
@@ -87,8 +106,13 @@ export function rejectionText({ subject, what, remedy }: CertificateRejection): 
 }
 
 /** The names of a certificate's owner, in one line. */
-export function subjectOf({ subject }: X509Certificate): string {
-  return subject.replaceAll("\n", ", ").slice(0, subjectLettersMax);
+export function subjectOf({ subject, subjectAltName }: X509Certificate): string {
+  return inOneLine(subject || subjectAltName);
+}
+
+/** Despite its types, Node gives undefined for an empty name, which RFC 5280 §4.1.2.6 allows. */
+function inOneLine(name = "no name"): string {
+  return name.replaceAll("\n", ", ").slice(0, subjectLettersMax);
 }
 
 /**
@@ -118,7 +142,7 @@ function explain(code: string, certificate: X509Certificate, role: CertificateRo
     case "SELF_SIGNED_CERT_IN_CHAIN":
     case "DEPTH_ZERO_SELF_SIGNED_CERT":
     case "CERT_UNTRUSTED": {
-      const issuer = certificate.issuer.replaceAll("\n", ", ").slice(0, subjectLettersMax);
+      const issuer = inOneLine(certificate.issuer);
       return {
         what: `its certificate is signed by an unknown CA (${issuer})`,
         remedy:

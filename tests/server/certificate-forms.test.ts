@@ -1,0 +1,70 @@
+/** Certificates as private CAs really issue them, on the client port and between members. */
+
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { connect, startServer } from "@quorate/quorate";
+import { freePorts } from "@quorate/testkit";
+import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
+
+const root = new TestAuthority("root");
+const forms = [
+  ["have an empty subject", root, "", new TestAuthority("")],
+  [
+    "come from an intermediate CA that is trusted without its root",
+    new TestAuthority("issuing", root),
+    "a",
+    new TestAuthority("sibling", root),
+  ],
+] as const;
+
+for (const [form, authority, commonName, untrusted] of forms)
+  test(`members and clients accept certificates that ${form}`, { timeout: 60_000 }, async (context) => {
+    const folder = mkdtempSync(join(tmpdir(), "certificate-forms-"));
+    context.after(() => rmSync(folder, { recursive: true }));
+    const save = (name: string, text: string): string => {
+      writeFileSync(join(folder, name), text);
+      return join(folder, name);
+    };
+    const { cert, key } = authority.issue({ commonName, addresses: ["127.0.0.1"] });
+    const files = {
+      ...({
+        clientCertAuth: true,
+        crlFile: null,
+        allowedCn: [],
+        allowedHostnames: [],
+        minVersion: "TLSv1.2",
+        maxVersion: "TLSv1.3",
+        cipherSuites: [],
+      } as const),
+      certFile: save("cert", cert),
+      keyFile: save("key", key),
+      caFile: save("ca", authority.cert),
+    };
+    const urls = (await freePorts(4)).map((port) => `https://127.0.0.1:${port}`);
+    const start = (at: number) =>
+      startServer({
+        name: `m${at}`,
+        dataDir: join(folder, `m${at}`),
+        listenPeerUrls: urls.slice(at, at + 1),
+        listenClientUrls: urls.slice(2 + at, 3 + at),
+        initialCluster: urls.slice(0, 2).map((url, index) => ({ name: `m${index}`, peerUrls: [url] })),
+        clientTls: files,
+        peerTls: files,
+      });
+    const servers = await Promise.all([start(0), start(1)]);
+    try {
+      const open = (certificate: string, privateKey: string) =>
+        connect({ endpoints: urls.slice(2, 3), tls: { ca: authority.cert, certificate, key: privateKey } });
+      const stranger = untrusted.issue({ commonName });
+      await assert.rejects(open(stranger.cert + untrusted.cert + root.cert, stranger.key), {
+        code: "unavailable",
+      });
+      await using client = await open(cert, key);
+      assert.equal((await client.put("key", "v")).revision, 2);
+    } finally {
+      await Promise.all(servers.map((server) => server.stop()));
+    }
+  });
