@@ -539,3 +539,25 @@ scenario(
     await untilRefused(cluster);
   },
 );
+
+scenario(
+  "a seed that is rolled back to when it was alone waits for the members that have joined it",
+  async (cluster) => {
+    const [first = assert.fail(), spare = assert.fail()] = cluster.machines("af");
+    setFlag(cluster, "abc", "join", addressesOf("a"));
+    setFlag(cluster, "a", "bootstrap-expect", "1");
+    cluster.start("a");
+    await cluster.until(() => cluster.roles === "a+");
+    await clone(cluster, "a", "f");
+    await cluster.leader?.setAutopilot({ voters: 3 });
+    await cluster.form("abc");
+    await cluster.stop("a");
+    await first.runTool(({ disk }) => copyData(spare, disk, "srv/data"));
+    await cluster.sleep(20_000);
+    setFlag(cluster, "a", "bootstrap-expect", "3");
+    cluster.start("a");
+    await cluster.sleep(8000);
+    assert.ok(!cluster.logged(/another cluster/));
+    await cluster.until(() => haveLeader(cluster, "abc"));
+  },
+);

@@ -55,7 +55,8 @@ export class SelfManagement implements Management {
     }));
     if (forming === null || guard === null) return;
     conditions.mayCampaign = (isSoleVoter) =>
-      guard.mayResume() && (!isSoleVoter || guard.mayLeadAlone(node.lastIndex));
+      guard.mayResume() &&
+      (!isSoleVoter || guard.mayLeadAlone(node.lastIndex, (forming.self.placement.expect ?? 0) > 1));
     const { self, discovery, timing, expect } = forming;
     const { recoverAfterMs: graceMs } = self.placement;
     if (graceMs !== undefined && life !== undefined)

@@ -102,6 +102,8 @@ export class IdentityGuard {
   private claim: Claim;
   /** The member with the highest commit index in the last search. */
   private ahead: FoundMember | undefined;
+  /** Whether an unknown member has dialed this one while it was alone. */
+  private isDialed = false;
   private hasMoved = false;
   private hasHadLeader = false;
   /** Whether most of the addresses to join have responded to the last search, or refused it. */
@@ -191,11 +193,15 @@ export class IdentityGuard {
   }
 
   /** Whether a member that is the only voter by its own data may elect itself. The cluster may have grown since they were written. */
-  mayLeadAlone(lastIndex: number): boolean {
+  mayLeadAlone(lastIndex: number, expectsOthers: boolean): boolean {
     const { isNew, clock } = this.deps;
     if (isNew) return true;
     if (this.claim === "copy" || this.isReplaced) return false;
-    if (!Number.isFinite(this.searchedAtMs)) return clock.now() - this.startedAtMs > firstSearchMsMax;
+    const waitedMs = clock.now() - this.startedAtMs;
+    if (!Number.isFinite(this.searchedAtMs)) return waitedMs > firstSearchMsMax;
+    // The names of a seed lead only to itself, so the members that have joined it must dial it, and be polled.
+    const waitMs = this.isDialed ? lastingMs : expectsOthers ? recurrenceMs : 0;
+    if (this.isAlone && waitedMs < waitMs) return false;
     const { ahead } = this;
     if (ahead === undefined || (ahead.commit ?? 0) <= lastIndex) return !this.isAccused;
     this.report(
@@ -222,7 +228,22 @@ export class IdentityGuard {
       ({ node }) => node.id === peer && node.addresses.join() === addresses.join(),
     );
     this.hasNews ||= !isFound;
+    if (!isFound && this.isAlone) {
+      this.deps.discovery.mention(addresses.filter(isAddress));
+      this.isDialed = true;
+    }
     return isFound;
+  }
+
+  /** Whether it has restarted from a disk that lists no other member, and has had no leader since. */
+  private get isAlone(): boolean {
+    const { isNew, life } = this.deps;
+    return (
+      !isNew &&
+      !life.settings.isTemporary &&
+      !this.hasHadLeader &&
+      this.readState?.().roster.list().length === 1
+    );
   }
 
   /** Completes this member's response to a poll. @throws MemberError */
