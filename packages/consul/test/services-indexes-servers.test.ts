@@ -98,6 +98,17 @@ test("a service is read only with a permission for its exact name, and only whil
     );
     assert.deepEqual(seen, ["200 id-Order id-order", "200 id-order", "200", "403"], route);
   }
+  for (const route of [
+    "services",
+    "checks",
+    "service/id-order",
+    "health/service/id/id-order",
+    "health/service/name/order",
+  ]) {
+    const { text } = await send(member, `GET agent/${route}`, undefined, "rita:secret");
+    assert.deepEqual([...new Set(text.match(/id-\w+/g))], ["id-order"], route);
+    assert.equal((await send(member, `GET agent/${route}`, undefined, "olga:secret")).status, 403, route);
+  }
   // A blocking query that loses its permission must not report that the service has no instances.
   const { index } = await send(member, "GET health/service/order", undefined, "rita:secret");
   const waiting = send(member, `GET health/service/order?index=${index}`, undefined, "rita:secret");

@@ -21,6 +21,7 @@ import {
 } from "../http/response.ts";
 import type { Route } from "../http/routes.ts";
 import type { ServiceCatalog } from "./catalog.ts";
+import { mayRead } from "./catalog-routes.ts";
 import { healthOfWord, readCheck, shortened, textOf } from "./check-definition.ts";
 import {
   aggregatedStatus,
@@ -41,6 +42,8 @@ export type AgentRoutesDeps = {
   /** Identifies the caller and its permissions. @throws ConsulError, RpcError */
   readonly callerOf: (request: ConsulRequest) => Promise<RegistryCaller>;
 };
+
+type Find = (id: string, caller: RegistryCaller) => Instance;
 
 /** The HTTP status for each health state, for load balancers. */
 const statusOf = { passing: 200, warning: 429, critical: 503, maintenance: 503 } as const;
@@ -70,12 +73,27 @@ export function agentRoutes({ catalog, registrar, api, callerOf }: AgentRoutesDe
   ): Route => ({
     method: "GET",
     path,
-    handle: async (request) => {
-      const caller = await callerOf(request);
-      api.demandService(serviceNamespace, null, caller);
-      return answer(request, caller);
-    },
+    handle: async (request) => answer(request, await callerOf(request)),
   });
+  /** The agent's services that the caller may read. One that may read none gets an error. */
+  const readable = (caller: RegistryCaller): readonly Instance[] => {
+    const own = ownServices(catalog);
+    if (mayRead(api, null, caller)) return own;
+    const kept = [...Map.groupBy(own, ({ service }) => service)].flatMap(([service, instances]) =>
+      mayRead(api, service, caller) ? instances : [],
+    );
+    if (kept.length === 0) api.demandService(serviceNamespace, null, caller);
+    return kept;
+  };
+  /** Only a caller that may read all services learns that an ID is unknown or ambiguous. */
+  const find: Find = (id, caller) => {
+    let instance: Instance | undefined;
+    try {
+      return (instance = registrar.find(id, caller));
+    } finally {
+      api.demandService(serviceNamespace, instance?.service ?? null, caller);
+    }
+  };
   return [
     put("/v1/agent/service/register", async (request, caller) => {
       const registration = readAgentService(new Fields(request.json(bodyFields.service)));
@@ -110,26 +128,27 @@ export function agentRoutes({ catalog, registrar, api, callerOf }: AgentRoutesDe
       await registrar.report(request.name, status, shortened(textOf(fields, "Output")), caller);
     }),
     get("/v1/agent/services", (request, caller) => {
-      const own = ownServices(catalog).map((instance) =>
+      const own = readable(caller).map((instance) =>
         describeService(instance, registrar.listedId(instance, caller), catalog.nodes.of(instance)),
       );
       const services = keep(request, shapes.service, own);
       return registryResponse(request, Object.fromEntries(services.map((service) => [service.ID, service])));
     }),
-    get("/v1/agent/service/:id", (request, caller) => oneService(catalog, registrar, request, caller)),
+    get("/v1/agent/service/:id", (request, caller) => oneService(catalog, registrar, find, request, caller)),
     get("/v1/agent/checks", (request, caller) => {
-      const own = ownChecks(catalog, (instance) => registrar.listedId(instance, caller));
+      const own = ownChecks(catalog, readable(caller), (instance) => registrar.listedId(instance, caller));
       const checks = keep(request, shapes.check, own);
       return registryResponse(request, Object.fromEntries(checks.map((check) => [check.CheckID, check])));
     }),
     get("/v1/agent/health/service/id/:id", (request, caller) => {
-      const instance = knownService(registrar, named(request, "service ID"), caller);
+      const instance = knownService(find, named(request, "service ID"), caller);
       const found =
         instance === null ? [] : [healthOf(catalog, instance, registrar.listedId(instance, caller))];
       return healthAnswer(request, found, ([only]) => only);
     }),
     get("/v1/agent/health/service/name/:name", (request, caller) => {
       const name = named(request, "service name");
+      api.demandService(serviceNamespace, name, caller);
       const own = ownServices(catalog).filter(({ service }) => service === name);
       return healthAnswer(
         request,
@@ -142,7 +161,8 @@ export function agentRoutes({ catalog, registrar, api, callerOf }: AgentRoutesDe
 
 /** The sizes of `agent/services` and `agent/checks`. */
 export function countOwn(catalog: ServiceCatalog): { readonly services: number; readonly checks: number } {
-  return { services: ownServices(catalog).length, checks: ownChecks(catalog, ({ id }) => id).length };
+  const own = ownServices(catalog);
+  return { services: own.length, checks: ownChecks(catalog, own, ({ id }) => id).length };
 }
 
 /** The services bound to this host and the floating ones that this member owns, without those of `catalog/register`. */
@@ -153,12 +173,16 @@ function ownServices(catalog: ServiceCatalog): readonly Instance[] {
 }
 
 /** The checks of this agent's services and host, excluding those that exist only in the catalog. */
-function ownChecks(catalog: ServiceCatalog, idOf: (instance: Instance) => string): readonly HealthCheck[] {
+function ownChecks(
+  catalog: ServiceCatalog,
+  services: readonly Instance[],
+  idOf: (instance: Instance) => string,
+): readonly HealthCheck[] {
   const { nodes } = catalog;
   const { Node } = nodes.self;
   const ofNode = nodes.checks(Node, true).filter(({ CheckID }) => CheckID !== "serfHealth");
   return [
-    ...ownServices(catalog).flatMap((instance) => describeServiceChecks(instance, idOf(instance), Node)),
+    ...services.flatMap((instance) => describeServiceChecks(instance, idOf(instance), Node)),
     ...ofNode,
   ];
 }
@@ -167,12 +191,13 @@ function ownChecks(catalog: ServiceCatalog, idOf: (instance: Instance) => string
 function oneService(
   catalog: ServiceCatalog,
   registrar: Registrar,
+  find: Find,
   request: ConsulRequest,
   caller: RegistryCaller,
 ): Resource {
   const id = named(request, "service ID");
   const describe = (): { readonly service: object; readonly hash: string } => {
-    const instance = registrar.find(id, caller);
+    const instance = find(id, caller);
     const service = describeService(
       instance,
       registrar.listedId(instance, caller),
@@ -184,7 +209,10 @@ function oneService(
   const known = request.text("hash");
   const after = describe().hash === known ? catalog.index : 0;
   return {
-    shape: `${request.path} ${String(request.isPretty)} ${caller.address} ${after}`,
+    // The ID may pass to another service, so a caller's permission is checked before it shares a response.
+    get shape() {
+      return `${request.path} ${String(request.isPretty)} ${caller.address} ${after} ${find(id, caller).service}`;
+    },
     after,
     version: () => catalog.index,
     look: () => ({
@@ -239,9 +267,9 @@ function healthAnswer(
     : registryResponse(request, value(found), statusOf[worst]);
 }
 
-function knownService(registrar: Registrar, id: string, caller: RegistryCaller): Instance | null {
+function knownService(find: Find, id: string, caller: RegistryCaller): Instance | null {
   try {
-    return registrar.find(id, caller);
+    return find(id, caller);
   } catch (error) {
     if (error instanceof ConsulError && error.status === 404) return null;
     throw error;

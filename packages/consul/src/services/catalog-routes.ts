@@ -349,15 +349,22 @@ export function readableSpellings(
 ): readonly string[] {
   const known = catalog.directory.spellings(serviceNamespace, service);
   const names = service.toLowerCase() === clusterService ? [...new Set([clusterService, ...known])] : known;
-  return names.filter((name) => {
-    try {
-      api.demandService(serviceNamespace, name, caller);
-      return true;
-    } catch (error) {
-      if (error instanceof RpcError) return false;
-      throw error;
-    }
-  });
+  return names.filter((name) => mayRead(api, name, caller));
+}
+
+/** Whether a caller may read a service or, with null, all of them. */
+export function mayRead(
+  api: Pick<RegistryAccess, "demandService">,
+  service: string | null,
+  caller: RegistryCaller,
+): boolean {
+  try {
+    api.demandService(serviceNamespace, service, caller);
+    return true;
+  } catch (error) {
+    if (error instanceof RpcError) return false;
+    throw error;
+  }
 }
 
 /** Registers an external node, its service, and checks that another program runs. */
