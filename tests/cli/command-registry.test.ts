@@ -189,6 +189,24 @@ describe("the registry of one member", () => {
     assert.equal((await call("show", "job-1")).code, 1);
   });
 
+  test("a signal also stops the server behind a wrapper that does not pass it on", async () => {
+    const server = "trap 'echo stopped; exit' TERM; echo started; sleep 20 & wait";
+    const flags = ["--address", "127.0.0.1", "--endpoints", endpoint];
+    const kept = startCommand([
+      "registry",
+      "register",
+      "wrapped",
+      ...flags,
+      "--",
+      "sh",
+      "-c",
+      `sh -c "${server}"; true`,
+    ]);
+    await kept.printed((text) => text.includes("started"));
+    kept.interrupt();
+    assert.equal((await kept.result).stdout, "started\nstopped\n");
+  });
+
   test("watch prints a line for each change, and no drain waits for it", async () => {
     const register = (...more: string[]) =>
       call("register", "cache", "--id", "cache-1", "--address", "10.0.0.4", ...more);

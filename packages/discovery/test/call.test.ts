@@ -3,11 +3,13 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, type RequestListener, type Server } from "node:http";
-import { connect } from "node:net";
+import { type AddressInfo, connect } from "node:net";
 import { before, describe, type TestContext, test } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { ClientError } from "@quorate/client";
 import { freePort, Subprocess, until } from "@quorate/testkit";
 import { offered, open, ownPort, startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
+import { sendHttp } from "../src/calling/http-call.ts";
 import type { Registry, Service } from "../src/index.ts";
 
 /** A server of this test; gives its port. */
@@ -73,6 +75,60 @@ describe("a service call", () => {
       (await fetch(`http://${host}/`, { method: "POST", signal })).text(),
     );
     assert.equal(await plain, "hello");
+  });
+
+  test("sends the body of a DELETE, and headers of either form", async (context) => {
+    const port = await listen(context, (request, response) =>
+      request.pipe(response.setHeader("x-a", request.headers["x-a"] ?? "")),
+    );
+    const { service } = await serve(context, [port]);
+    for (const headers of [{ "x-a": "1" }, new Headers({ "x-a": "1" })]) {
+      const response = await service.fetch("/", {
+        method: "DELETE",
+        body: "bödy",
+        headers: headers as never,
+      });
+      assert.deepEqual([await response.text(), response.headers.get("x-a")], ["bödy", "1"]);
+    }
+  });
+
+  test("does not blame an instance for a stall of the caller", async (context) => {
+    const port = await listen(context, (_, response) => response.end("hello"));
+    const { service } = await serve(context, [port]);
+    await until(() => service.instances().length > 0);
+    const [instance = assert.fail()] = service.instances();
+    await nextTurn();
+    const response = sendHttp(instance, "/", {}, 10, new AbortController().signal);
+    await new Promise((resolve) => process.nextTick(resolve));
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
+    assert.equal(await (await response).text(), "hello");
+  });
+
+  test("ends before its instance leaves, if finish returns the server", async (context) => {
+    const server = createServer().listen(0, "127.0.0.1");
+    await once(server, "listening");
+    context.after(() => server.closeAllConnections());
+    const { service, registry } = await serve(context, [(server.address() as AddressInfo).port]);
+    const response = service.fetch("/", { timeoutMs: 60_000 });
+    const [, pending] = await once(server, "request");
+    assert.equal(
+      (await registry.leave({ finish: () => server.close(), finishMs: 100, drainMs: 100 })).isFinished,
+      false,
+    );
+    pending.end("late");
+    assert.equal(await (await response).text(), "late");
+    const { registry: other } = open(context, endpoints);
+    assert.equal((await other.leave({ finish: () => server.close(), finishMs: 4000 })).isFinished, true);
+  });
+
+  test("reaches an instance whose health check redirects", async (context) => {
+    const port = await listen(context, ({ url }, response) =>
+      response.writeHead(url === "/" ? 200 : 301, { location: "/" }).end(),
+    );
+    const { registry } = open(context, endpoints);
+    const checks = [{ kind: "http", target: `http://127.0.0.1:${port}/health`, intervalMs: 1000 }];
+    await registry.register({ service: "moved", id: "moved", address: "127.0.0.1", port, checks });
+    await until(() => offered(registry, "moved") === "moved");
   });
 
   test("that reached its instance is retried only if it is idempotent", async (context) => {

@@ -249,3 +249,15 @@ describe("registration errors", () => {
     });
   });
 });
+
+test("rejected input does not keep an instance from registering again", async (context) => {
+  const { registry } = open(context, urlsOf(await startMembers(1)));
+  const registration = await registry.register({ ...web, ttlMs: 3000, weight: 2 });
+  const { fence } = registration;
+  await assert.rejects(registration.update({ weight: 0.5 }), { code: "invalid" });
+  registration.report("warning", new Error("no database") as never);
+  await remove(registry, registration.id, false);
+  await until(() => registration.fence > fence);
+  assert.equal(registration.record?.registration?.weight, 2);
+  assert.ok(registration.record.registration.checks.some(({ output }) => output === "Error: no database"));
+});

@@ -264,10 +264,21 @@ export class RegistryNode {
       return { ok: false, code: "full", message };
     }
     const nowMs = Math.round(this.seams.wallNow());
+    // After an outage of the registry, all processes register again at once. They must not all wait for their next probe.
+    const isSameProcess =
+      known?.kind === "instance" && options.isAutomatic === true && known.fence === options.formerFence;
+    const probed = isSameProcess
+      ? { ...known, checks: known.checks.filter(({ probe, isSilent }) => probe.kind !== "ttl" && !isSilent) }
+      : null;
     const draft: Omit<Instance, "fence" | "seq" | "owner" | "changedUs"> = {
       ...registration,
       kind: "instance",
-      checks: mergedChecks(registration, former, options.replacesChecks ?? true, nowMs),
+      checks: mergedChecks(
+        registration,
+        former ?? probed,
+        former === null || (options.replacesChecks ?? true),
+        nowMs,
+      ),
       registeredMs: former?.registeredMs ?? nowMs,
       maintenance: former?.maintenance ?? null,
       isDraining: isUpdate && former?.isDraining === true,

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { RegistryCluster, reporting } from "@quorate/testkit/fixtures/registry-cluster";
+import { lookedAt, RegistryCluster, reporting } from "@quorate/testkit/fixtures/registry-cluster";
 import { isOffered, type RegistryNode } from "../src/index.ts";
 
 const web = reporting("a", 5000);
@@ -119,4 +119,22 @@ test("a successor's own drain does not pass to the process that it replaced", {
   await cluster.clock.advance(20_000);
   register(1, fence);
   assert.equal(await state(), "offered");
+});
+
+test("an automatic registration keeps the results of probes, and that of a new process does not", () => {
+  const node = new RegistryCluster(1).node(1);
+  const probed = lookedAt("a");
+  let last = node.register({
+    ...probed,
+    checks: probed.checks.map((check) => ({ ...check, status: "passing" })),
+  });
+  for (const isAutomatic of [true, false]) {
+    assert.ok(last.ok);
+    last = node.register(probed, {
+      isNewLife: true,
+      isAutomatic,
+      formerFence: isAutomatic ? last.instance.fence : null,
+    });
+    assert.equal(last.ok && isOffered(last.instance), isAutomatic);
+  }
 });

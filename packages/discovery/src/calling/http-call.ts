@@ -47,19 +47,30 @@ export async function sendHttp(
   const isSecure = agent instanceof TlsAgent;
   // Not resolved against the host: a path that begins with two slashes would lead to another.
   const url = new URL(`${isSecure ? "https" : "http"}://${host}${path.startsWith("/") ? "" : "/"}${path}`);
-  const options: RequestOptions = { method, headers, agent, signal };
+  const fields = headers instanceof Headers ? Object.fromEntries(headers) : headers;
+  const options: RequestOptions = { method, headers: fields, agent, signal };
   const message = await new Promise<IncomingMessage>((resolve, reject) => {
     const sent = (isSecure ? tlsRequest : request)(url, options, resolve);
     sent.on("error", reject);
     sent.on("socket", (socket) => {
       if (!socket.connecting) return;
-      const timer = setTimeout(() => {
+      const giveUp = (): void => {
         const text = `no connection to ${id} (${host}) within ${dialTimeoutMs} ms`;
-        sent.destroy(new ClientError("unavailable", text, { isTransient: true }));
-      }, dialTimeoutMs);
+        if (socket.connecting) sent.destroy(new ClientError("unavailable", text, { isTransient: true }));
+      };
+      // After a stall of this process, timers run before the event that reports the connection.
+      const timer = setTimeout(() => setImmediate(giveUp), dialTimeoutMs);
       socket.once("connect", () => clearTimeout(timer));
       socket.once("close", () => clearTimeout(timer));
     });
+    // Node frames a body by itself only for some methods.
+    if (
+      body &&
+      !sent.headersSent &&
+      !sent.hasHeader("transfer-encoding") &&
+      !sent.hasHeader("content-length")
+    )
+      sent.setHeader("content-length", Buffer.byteLength(body));
     sent.end(body);
   });
   return toResponse(message);

@@ -2,6 +2,8 @@
  * Graceful shutdown: drain the instances, finish running calls, then deregister.
  */
 
+import { Server } from "node:net";
+import { promisify } from "node:util";
 import { waitClock } from "@quorate/client";
 import { type Clock, pause } from "@quorate/foundation";
 import type { Registration } from "./registration.ts";
@@ -10,7 +12,7 @@ import type { Registration } from "./registration.ts";
 export type DepartureOptions = {
   /** How long to wait for clients to stop sending calls; default 10,000. */
   readonly drainMs?: number;
-  /** Stops accepting calls and finishes the running ones, such as `() => server.close()`. Default: does nothing. */
+  /** Stops accepting calls and finishes the running ones, such as `() => server.close()`. A returned promise or server is awaited. Default: does nothing. */
   readonly finish?: () => unknown;
   /** Timeout of `finish`; default 10,000. */
   readonly finishMs?: number;
@@ -38,6 +40,9 @@ export async function depart(
   const isFinished = await Promise.race([
     Promise.resolve()
       .then(finish)
+      .then((result) =>
+        result instanceof Server ? untilClosed(result, waitClock(clock), over.signal) : undefined,
+      )
       .then(
         () => true,
         () => false,
@@ -47,4 +52,17 @@ export async function depart(
   over.abort();
   await Promise.all(registrations.map((registration) => registration[Symbol.asyncDispose]()));
   return { unconfirmed, isFinished };
+}
+
+/** Waits for the connections of a closing server. HTTP's would stay open after their last response, so this closes them. */
+async function untilClosed(
+  server: Server & { closeIdleConnections?(): void },
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<void> {
+  const countConnections = promisify(server.getConnections.bind(server));
+  while (!server.listening && !signal.aborted && (await countConnections()) > 0) {
+    server.closeIdleConnections?.();
+    await pause(clock, 20, signal);
+  }
 }

@@ -6,7 +6,7 @@
  */
 
 import { backOffMs, ClientError, compare, type Hold } from "@quorate/client";
-import { checkOptions, type Rules, rule, toNumber } from "@quorate/client/arguments";
+import { checkOptions, type Rules, rule, toNumber, warnOnce } from "@quorate/client/arguments";
 import {
   type RegisteredInstance,
   Registration as RegistrationMessage,
@@ -78,12 +78,17 @@ export type RegisterOptions = InstanceDescription & {
   readonly timeoutMs?: number;
 };
 
+function warnOfZero(name: string, weight: unknown): void {
+  if (weight === 0)
+    warnOnce(`${name} is 0, which members take for 1; to get no calls, report "critical" or drain`);
+}
+
 const descriptionRules: Rules<InstanceDescription> = {
   ...{
     tags: rule.orFalsy(rule.texts),
     meta: true,
-    weight: true,
-    warningWeight: true,
+    weight: warnOfZero,
+    warningWeight: warnOfZero,
     zone: rule.text,
     addresses: true,
   },
@@ -127,6 +132,8 @@ export class Registration implements AsyncDisposable {
   private readonly onEnd: (registration: Registration) => void;
   private readonly ending = new AbortController();
   private description: InstanceDescription;
+  /** The updates that a member may still reject. */
+  private readonly changes = new Set<InstanceDescription>();
   private incarnation: Incarnation | null = null;
   private lastFence = 0;
   private health: Health;
@@ -149,6 +156,8 @@ export class Registration implements AsyncDisposable {
     onEnd: (registration: Registration) => void,
   ) {
     const { service, address, port, id = `${service}-${address}-${port}` } = options;
+    if (!address && port > 0)
+      warnOnce(`the instance of ${service} has a port but no address, so nobody can call it`);
     this.service = service;
     this.id = id;
     this.context = context;
@@ -249,24 +258,32 @@ export class Registration implements AsyncDisposable {
 
   /** Reports a new health state. A critical instance receives no calls. */
   report(health: Health, output = ""): void {
+    // Heartbeats repeat both from a timer, where nobody could catch an error.
+    if (health !== undefined && health !== null) rule.text("the health of report", health);
     this.health = health;
-    this.output = output;
-    this.incarnation?.report(health, output);
+    this.output = String((output as unknown as Error | null) ?? "");
+    this.incarnation?.report(health, this.output);
   }
 
   /**
    * Changes the description, and keeps the fence, the health and a drain. It never recreates a removed instance or changes a
    * successor. Throws ClientError, `not-found` or `already-exists` if the incarnation has just ended. The next registration has the
-   * change in any case.
+   * change, unless it is `invalid`.
    */
   async update(description: InstanceDescription): Promise<void> {
     checkOptions("update", description, descriptionRules);
-    this.description = { ...this.description, ...description };
+    const change = { ...description };
+    this.changes.add(change);
     const updated = this.updating.then(async () => {
       await this.claiming;
-      if (this.isRegistered) await (await this.backend()).update(this.application(), this.lastFence);
+      if (this.isRegistered) await (await this.backend()).update(this.application([change]), this.lastFence);
     });
-    this.updating = updated.catch(() => undefined);
+    const settle = (error: unknown): void => {
+      this.changes.delete(change);
+      if (!(error instanceof ClientError && error.code === "invalid"))
+        this.description = { ...this.description, ...change };
+    };
+    this.updating = updated.then(settle, settle);
     await updated;
   }
 
@@ -379,9 +396,10 @@ export class Registration implements AsyncDisposable {
     return incarnation;
   }
 
-  private application(): Application {
+  private application(changes: Iterable<InstanceDescription> = this.changes): Application {
+    const description = [...changes].reduce((all, change) => ({ ...all, ...change }), this.description);
     const { address, port, checks = [], role = "", stopMs = 0, usesOwnTtlChecks = false } = this.options;
-    const { tags, meta = {}, weight = 1, warningWeight = weight, addresses = {} } = this.description;
+    const { tags, meta = {}, weight = 1, warningWeight = weight, addresses = {} } = description;
     const registration = RegistrationMessage.create({
       namespace: this.context.namespace,
       service: this.service,
@@ -393,8 +411,10 @@ export class Registration implements AsyncDisposable {
       taggedAddresses: Object.entries(addresses).map(([name, place]) => ({ name, ...place })),
       weight,
       warningWeight,
-      zone: this.description.zone ?? this.context.zone,
-      checks: checks.map((check) => RegistryCheck.create(check)),
+      zone: description.zone ?? this.context.zone,
+      checks: checks.map((check) =>
+        RegistryCheck.create({ ...check, followRedirects: check.followRedirects ?? check.kind === "http" }),
+      ),
     });
     const { ttlMs, health, output, lastFence: formerFence } = this;
     return { registration, usesOwnTtlChecks, ttlMs, stopMs, health, output, role, formerFence };

@@ -5,9 +5,11 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { constants } from "node:os";
 import type { CommandIo } from "../command-io.ts";
+import { ProcessTree } from "./process-tree.ts";
 
 /** Exit code for a command that cannot be started, as a shell has it. */
 export const notStarted = 127;
+const orphanGraceMs = 30_000;
 
 /** What ran and how it ended. */
 export type ChildResult =
@@ -16,8 +18,8 @@ export type ChildResult =
   | { readonly ok: false; readonly reason: string; readonly exitCode: number };
 
 /**
- * Runs a command to completion, with its output forwarded to ours. Aborting `signal` sends it SIGTERM. Never throws: a
- * command that cannot be started is reported as failed, with the reason.
+ * Runs a command to completion, with its output forwarded to ours. Aborting `signal` sends it SIGTERM, and then stops the
+ * processes that it leaves. Never throws: a command that cannot be started is reported as failed, with the reason.
  */
 export function runChild(
   io: CommandIo,
@@ -46,12 +48,19 @@ export function runChild(
   options.onStarted?.(child);
   child.stdout?.pipe(io.stdout, { end: false });
   child.stderr?.pipe(io.stderr, { end: false });
-  const stop = (): void => void child.kill("SIGTERM");
+  let orphansStopped = Promise.resolve();
+  const stop = (): void => {
+    // A wrapper such as `npm start` may exit without passing the signal on.
+    const tree =
+      child.pid === undefined || process.platform === "win32" ? null : new ProcessTree(child.pid, null);
+    if (tree?.refresh()) child.once("exit", () => void (orphansStopped = tree.stop(orphanGraceMs)));
+    child.kill("SIGTERM");
+  };
   options.signal?.addEventListener("abort", stop);
   return new Promise((resolve) => {
     const end = (result: ChildResult): void => {
       options.signal?.removeEventListener("abort", stop);
-      resolve(result);
+      resolve(orphansStopped.then(() => result));
     };
     child.once("error", (error) => end({ ok: false, reason: error.message, exitCode: notStarted }));
     child.once("close", (code, signal) => {

@@ -114,7 +114,11 @@ function readCheck(
     const path = target === "" ? "/health" : target;
     if (!isWhole && !path.startsWith("/"))
       throw badFeature(`${given}: give http=http://host:port/path, or http=/path`);
-    return RegistryCheck.create({ ...common, target: isWhole ? target : `http://${place}${path}` });
+    return RegistryCheck.create({
+      ...common,
+      followRedirects: true,
+      target: isWhole ? target : `http://${place}${path}`,
+    });
   }
   return RegistryCheck.create({ ...common, target: isWhole ? target : (place ?? "") });
 }
