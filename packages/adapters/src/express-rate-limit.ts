@@ -66,13 +66,20 @@ export class QuorateStore {
   }
 
   /** Called by the middleware with its options. Throws ClientError `invalid`, `closed`. */
-  init({ limit, windowMs }: { readonly limit: unknown; readonly windowMs: number }): void {
+  init(options: {
+    readonly limit: unknown;
+    readonly windowMs: number;
+    readonly skipSuccessfulRequests?: boolean;
+    readonly skipFailedRequests?: boolean;
+  }): void {
+    const { limit, windowMs, skipSuccessfulRequests, skipFailedRequests } = options;
     if (this.isInitialized)
       throw this.invalid("already belongs to a limiter", "create a store with its own name for each limiter");
     this.isInitialized = true;
     this.hasLimitFunction = typeof limit === "function";
     try {
       this.limiter = this.createLimiter(limit, windowMs);
+      if (this.limiter && (skipSuccessfulRequests || skipFailedRequests)) this.limiter.sharesRefunds = true;
     } catch (error) {
       this.limiter = error as ClientError;
       throw error;
@@ -103,7 +110,7 @@ export class QuorateStore {
     };
   }
 
-  /** Takes back a request, for `skipSuccessfulRequests` and `skipFailedRequests`. Its permit stays with this replica. */
+  /** Takes back a request, for `skipSuccessfulRequests` and `skipFailedRequests`. */
   decrement(key: string): void {
     const id = shorten(key);
     const rejections = this.rejected.get(id) ?? 0;

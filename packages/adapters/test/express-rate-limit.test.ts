@@ -203,3 +203,11 @@ test("a wrong configuration is reported with its remedy", async (context) => {
   store.init({ limit: 1, windowMs });
   assert.throws(() => store.init({ limit: 2, windowMs }), /for each limiter/);
 });
+
+test("skipped requests do not use up the permits of other replicas", async (context) => {
+  const replicas = await startReplicas(context, { limit: 1, skipSuccessfulRequests: true });
+  // A permit goes back after the response, so a request that follows at once may miss it.
+  for (const { get } of [...replicas, ...replicas]) await until(async () => (await get()).ok);
+  await until(async () => (await replicas[0].get("ann", 401)).status === 401);
+  assert.equal(await passing(replicas, 3), 0);
+});

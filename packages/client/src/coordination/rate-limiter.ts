@@ -75,6 +75,8 @@ const writesPerLeaseMax = 10_000;
 const idleMs = 1_000;
 /** The longest wait between two checks for that, after which a change of the wall clock is noticed. */
 const idleCheckMsMax = 60_000;
+/** With shared refunds, a key counts as used up for this long after it was read. */
+const usedUpMs = 100;
 const windowMsMax = 366 * 86_400_000;
 
 type Request = {
@@ -95,6 +97,11 @@ type Bucket = {
   /** Permits of this replica: unused and used. */
   available: number;
   used: number;
+  /** The part of `takenHere` that exceeded the limit, and the revision of this replica's key. */
+  excess: number;
+  ownRevision: number;
+  /** When the last transaction on the key began. */
+  readAtMs: number;
   waiting: Request[];
 };
 
@@ -103,6 +110,11 @@ export class RateLimiter {
   readonly name: string;
   readonly limit: number;
   readonly windowMs: number;
+  /**
+   * Whether refunded permits go back to the store once half of a key's permits are taken. That costs writes, and reads for used-up keys.
+   * @internal
+   */
+  sharesRefunds = false;
   private readonly coordinator: Coordinator;
   private readonly subject: string;
   private readonly prefix: string;
@@ -115,6 +127,8 @@ export class RateLimiter {
   private buckets = new Map<string, Bucket>();
   /** Buckets with waiting requests, in the order of their next transaction. */
   private readonly hungry = new Set<Bucket>();
+  /** Those of them that have permits to return. */
+  private readonly returning = new Set<Bucket>();
   private waitingCount = 0;
   private isRefilling = false;
   /** An outage that no response has ended yet. During one, requests do not queue behind the next attempt. */
@@ -154,7 +168,7 @@ export class RateLimiter {
     }
     const bucket = this.bucketOf(stored);
     const decision = bucket.waiting.length === 0 ? this.decide(bucket, cost) : null;
-    if (decision !== null) return decision;
+    if (decision !== null && (decision.isAllowed || !this.mayHaveRefunds(bucket))) return decision;
     const failure = this.isRefilling ? this.outageError() : null;
     if (failure !== null) throw failure;
     if (this.waitingCount >= waitingMax)
@@ -175,6 +189,7 @@ export class RateLimiter {
     const permits = Math.min(cost, bucket.used);
     bucket.used -= permits;
     bucket.available += permits;
+    if (2 * bucket.taken > this.limit) this.returnLater(bucket);
   }
 
   /** Starts the current window of a key afresh, here at once and on other replicas shortly. Throws ClientError `no-quorum`. */
@@ -193,6 +208,23 @@ export class RateLimiter {
       this.lease = null;
       throw explain(error, this.subject);
     }
+  }
+
+  private mayHaveRefunds({ taken, takenHere, readAtMs }: Bucket): boolean {
+    return (
+      this.sharesRefunds &&
+      taken > takenHere &&
+      this.coordinator.clock.now() - readAtMs >= usedUpMs &&
+      this.outageError() === null
+    );
+  }
+
+  /** A bucket without waiting requests returns its unused permits in its next transaction. */
+  private returnLater(bucket: Bucket): void {
+    if (!this.sharesRefunds || this.isStopped) return;
+    this.returning.add(bucket);
+    this.hungry.add(bucket);
+    if (!this.isRefilling) void this.refillAll();
   }
 
   /** The buckets of the current window. */
@@ -217,6 +249,7 @@ export class RateLimiter {
         revision: 0,
         available: 0,
         used: 0,
+        ...{ excess: 0, ownRevision: 0, readAtMs: 0 },
         waiting: [],
       };
       this.buckets.set(key, bucket);
@@ -283,15 +316,22 @@ export class RateLimiter {
     const plans = buckets.map((bucket) => ({
       bucket,
       before: bucket.takenHere,
-      permits: this.batchOf(bucket),
+      permits:
+        bucket.waiting.length === 0 && this.sharesRefunds ? -this.giveUp(bucket) : this.batchOf(bucket),
     }));
     const takes = plans.map(({ bucket, before, permits }) => {
       const prefix = this.prefixOf(bucket);
       const key = prefix + this.taker;
+      const after = before + permits;
       // The comparison keeps a late copy of an earlier request from lowering the number.
+      const isUnchanged = this.sharesRefunds
+        ? compare.modRevision(key).equals(bucket.ownRevision)
+        : compare.value(key).equals(String(before));
+      const change =
+        permits === 0 ? op.get(key) : after === 0 ? op.delete(key) : op.put(key, String(after), { lease });
       return beginTxn(caller)
-        .if(before === 0 ? compare.missing(key) : compare.value(key).equals(String(before)))
-        .do(op.put(key, String(before + permits), { lease }), op.range({ prefix }))
+        .if(before === 0 ? compare.missing(key) : isUnchanged)
+        .do(change, op.range({ prefix }))
         .else(op.range({ prefix }))
         .nested();
     });
@@ -305,17 +345,34 @@ export class RateLimiter {
       if (take === undefined || bucket.revision > result.revision) continue;
       bucket.revision = result.revision;
       const own = this.prefixOf(bucket) + this.taker;
+      bucket.readAtMs = this.writeStartMs;
       bucket.taken = 0;
       bucket.takenHere = 0;
       for (const keyValue of (take.succeeded ? take.results[1] : take.results[0]).keyValues) {
         const taken = this.readTaken(keyValue.text());
         bucket.taken += taken;
-        if (keyValue.keyText() === own) bucket.takenHere = taken;
+        if (keyValue.keyText() === own)
+          [bucket.takenHere, bucket.ownRevision] = [taken, keyValue.modRevision];
       }
-      if (take.succeeded) bucket.available += Math.max(0, permits - Math.max(0, bucket.taken - this.limit));
+      if (!take.succeeded || permits <= 0) continue;
+      const excess = Math.min(permits, Math.max(0, bucket.taken - this.limit));
+      bucket.available += permits - excess;
+      bucket.excess += excess;
+      if (excess > 0) this.returnLater(bucket);
     }
     history.noteWrite(`${this.prefix}reset`, result.revision);
     if (!this.isWatching) void this.watchResets(result.revision + 1);
+  }
+
+  /** Stops using a bucket's unused permits, and returns by how much its number may fall. */
+  private giveUp(bucket: Bucket): number {
+    const permits = Math.max(0, Math.min(bucket.takenHere - bucket.used, bucket.available + bucket.excess));
+    this.returning.delete(bucket);
+    bucket.available = 0;
+    bucket.excess = 0;
+    // Requests that arrive meanwhile must wait for the store.
+    bucket.taken -= permits;
+    return permits;
   }
 
   /** Returns the unused permits when the client closes, the largest batches first. What fails is stranded, as after a crash. */
@@ -362,6 +419,7 @@ export class RateLimiter {
     const requests = previous.waiting;
     previous.waiting = [];
     this.hungry.delete(previous);
+    if (this.returning.has(previous)) this.hungry.add(previous);
     const current = this.bucketOf(previous.key);
     const bucket = current.startMs === previous.startMs ? previous : current;
     const nowMs = this.coordinator.clock.now();
@@ -399,6 +457,7 @@ export class RateLimiter {
   private fail(buckets: readonly Bucket[], error: ClientError): void {
     const { caller } = this.coordinator;
     const { timeoutMs } = this;
+    for (const bucket of buckets) this.returning.delete(bucket);
     this.reject(buckets, this.writeStartMs + timeoutMs, error);
     this.outage = null;
     if (error.code !== "no-quorum") return;
@@ -418,11 +477,15 @@ export class RateLimiter {
   private reject(buckets: Iterable<Bucket>, untilMs: number, error: ClientError): void {
     for (const bucket of buckets) {
       const ended = bucket.waiting.filter(({ endMs }) => endMs <= untilMs);
-      if (ended.length === 0) continue;
       bucket.waiting = bucket.waiting.filter(({ endMs }) => endMs > untilMs);
       this.waitingCount -= ended.length;
-      for (const { result } of ended) result.reject(error);
-      if (bucket.waiting.length === 0) this.hungry.delete(bucket);
+      for (const { cost, result } of ended) {
+        // A key that was used up stays so while the store does not respond.
+        const decision = this.sharesRefunds ? this.decide(bucket, cost) : null;
+        if (decision === null) result.reject(error);
+        else result.resolve(decision);
+      }
+      if (bucket.waiting.length === 0 && !this.returning.has(bucket)) this.hungry.delete(bucket);
     }
   }
 
@@ -487,7 +550,7 @@ export class RateLimiter {
   private forget(key: string, revision: number): void {
     const bucket = this.buckets.get(key);
     if (bucket !== undefined && bucket.revision < revision)
-      Object.assign(bucket, { taken: 0, takenHere: 0, revision, available: 0, used: 0 });
+      Object.assign(bucket, { taken: 0, takenHere: 0, revision, available: 0, used: 0, excess: 0 });
   }
 }
 
