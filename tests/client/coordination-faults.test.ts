@@ -292,3 +292,29 @@ test("locks and schedules work through etcd's gRPC proxy", { skip: noEtcd }, asy
   await passLock(await clientFor(context, { endpoints: cluster.endpoints }), client, cluster);
   await new Promise((resolve, onError) => client.schedule("job", "* * * * * *", resolve, { onError }));
 });
+
+test("watches that resume at a full member wait until it has room", async (context) => {
+  await using cluster = await startTestbed("quorate", {
+    members: 1,
+    args: ["--memory-budget=1MiB", "--max-request-bytes=32768"],
+  });
+  const proxy = await proxyFor(context, cluster);
+  const problems: string[] = [];
+  const client = await clientFor(context, {
+    endpoints: [proxy.url],
+    onEvent: (event) => "error" in event && problems.push(event.error.message),
+  });
+  const key = "k".repeat(20_000);
+  const watches = Array.from({ length: 10 }, () => client.watch({ key }));
+  await Promise.all(watches.map(({ started }) => started));
+  await proxy.stop();
+  const rival = await clientFor(context, { endpoints: cluster.endpoints });
+  await Promise.allSettled(Array.from({ length: 30 }, () => rival.watch({ key }).started));
+  await rival.put(key, "value");
+  await proxy.start();
+  const [events] = await Promise.all([
+    Promise.all(watches.map((watch) => watch.events().next())),
+    until(() => problems.some((text) => text.includes("no memory"))).then(() => rival.close()),
+  ]);
+  assert.ok(events.every(({ value }) => value?.keyValue.text() === "value"));
+});

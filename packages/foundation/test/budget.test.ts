@@ -167,3 +167,35 @@ test("slow uploads that fill the window, on one connection or many, hold back no
     }
   }
 });
+
+test("normal work pauses while connections arrive, for a bounded time", () => {
+  const deferred: (() => void)[] = [];
+  let [nowMs, done] = [0, 0];
+  const clock = {
+    now: () => nowMs,
+    setTimer: () => () => undefined,
+    defer: (run: () => void) => void deferred.push(run),
+  };
+  const budget = testBudget({}, clock);
+  const account = budget.open("greedy:1");
+  for (let at = 0; at < 100; at++) void account.runLater(sliceUnits, () => done++);
+  const slicesIn = (iterations: number, isAccepting: boolean): number => {
+    for (done = 0; iterations-- > 0; nowMs++) {
+      if (isAccepting) budget.noteConnection();
+      for (const run of deferred.splice(0)) run();
+    }
+    return done;
+  };
+  assert.deepEqual([slicesIn(60, true), slicesIn(10, false)], [2, 10]);
+});
+
+test("TLS connections are admitted until they fill the process", () => {
+  const { pool } = testBudget({}, new TestClock());
+  const { totalBytes } = pool.shares;
+  pool.measureFill = () => pool.connectionBytes / totalBytes;
+  while (pool.admitsTlsConnection() && pool.connectionBytes < totalBytes) pool.tlsConnections++;
+  assert.equal((pool.connectionBytes / totalBytes).toFixed(2), "0.85");
+  pool.tlsConnections = 1;
+  pool.measureFill = () => 1;
+  assert.ok(pool.admitsTlsConnection(), "an operator reaches a member that is full of something else");
+});

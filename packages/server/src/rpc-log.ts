@@ -51,7 +51,7 @@ function lineOf(event: RpcEvent): ServerLine {
       const { url, connectionsMax } = event;
       return [
         "connection-limit",
-        `rejecting connections at ${url}: ${connectionsMax} are open`,
+        `rejecting connections at ${url}: ${connectionsMax} are open, which is all that the limit or the member's memory allows`,
         { url, connectionsMax },
       ];
     }

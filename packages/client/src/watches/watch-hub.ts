@@ -27,6 +27,8 @@ const limitedRetryMs = 1000;
 const permissionDenied = 7;
 const outOfRange = 11;
 const unknown = 2;
+/** A move from a full member interrupts the watches that did fit. */
+const moveEveryMs = 10_000;
 
 /** Manages the watches of one client across streams. */
 export class WatchHub {
@@ -43,6 +45,7 @@ export class WatchHub {
   /** The cluster that confirmed the first watch; 0n until then. */
   private clusterId = 0n;
   private isInterrupted = false;
+  private mayMoveAtMs = 0;
   /** The most recent failure, while no stream is open. */
   private trouble: ClientError | null = null;
 
@@ -239,9 +242,9 @@ export class WatchHub {
       this.onEnd(null, statusError(unknown, reason, null));
       return;
     }
-    // Watches that resume together can exceed the user's rate limit.
-    if (subscription.isConfirmed && reason.endsWith("too many requests")) {
-      void this.createLater(subscription);
+    // Watches that resume together can exceed the user's rate limit, or the member's budget.
+    if (subscription.isConfirmed && reason.includes("too many requests")) {
+      void this.createLater(subscription, reason.includes("--memory-budget"));
       return;
     }
     const endpoint = this.stream?.endpoint.url ?? null;
@@ -249,12 +252,17 @@ export class WatchHub {
     this.finish(subscription, cancelError(subscription, compactRevision, reason, endpoint));
   }
 
-  private async createLater(subscription: Subscription): Promise<void> {
+  private async createLater(subscription: Subscription, isMemberFull: boolean): Promise<void> {
     const { stream, caller } = this;
     const { clock, random } = caller.settings;
     await pause(clock, limitedRetryMs * (0.5 + random()));
     // A new stream has created it already.
-    if (this.stream === stream && !subscription.isOver) stream?.create(subscription);
+    if (this.stream !== stream || stream === null || subscription.isOver) return;
+    if (!isMemberFull || clock.now() < this.mayMoveAtMs) return stream.create(subscription);
+    this.mayMoveAtMs = clock.now() + moveEveryMs;
+    stream.close();
+    const text = `${stream.endpoint.url} has no memory for all watches of this client`;
+    this.onEnd(stream.endpoint, new ClientError("too-many-requests", text, { isTransient: true }));
   }
 
   /** `endpoint` is the endpoint that caused the failure, if any. */

@@ -120,6 +120,11 @@ export class MemoryBudget {
     return new CallAccount(this.shared, client, isEssential, responseCopies, nowMs);
   }
 
+  /** Call for each new connection. Node accepts one per event-loop iteration, so full slices would admit only 40 per second. */
+  noteConnection(): void {
+    this.shared.normal.takeBreak();
+  }
+
   statistics(): BudgetStatistics {
     const { pool, window, responses, essential, normal, rejections } = this.shared;
     return {

@@ -7,6 +7,8 @@ import type { MemoryShares } from "./memory-shares.ts";
 
 /** The memory of a lease, in the store and in the leader's timers. */
 const leaseBytes = 400;
+/** What OpenSSL and Node hold for a connection outside of V8's statistics. */
+const tlsConnectionBytes = 55 * 1024;
 /** Small requests live on the JavaScript heap, which does not grow with the budget. */
 const borrowedRequestBytesMax = 512 * 1024 * 1024;
 /** Requests borrow less while responses are backed up, because they would only wait, and lengthen garbage collections. */
@@ -29,6 +31,7 @@ export class MemoryPool {
   readonly requestBytesMax: number;
   requestBytes = 0;
   responseBytes = 0;
+  tlsConnections = 0;
   /** Returns the number of leases. They are counted instead of charged, because any member may grant and revoke them. */
   countLeases: () => number = () => 0;
   /** Returns the memory that the process really uses, plus `moreBytes`, as a fraction of what it can safely use. */
@@ -57,6 +60,16 @@ export class MemoryPool {
       (moreBytes <= this.shares.stepBytes && this.affords("heavy")) ||
       this.measureFill(moreBytes) <= fillMax.heavy
     );
+  }
+
+  /** {@link measureFill} must add this to what it measures. */
+  get connectionBytes(): number {
+    return this.tlsConnections * tlsConnectionBytes;
+  }
+
+  /** Connections have a share of their own, so that a member that is full of something else stays reachable. */
+  admitsTlsConnection(): boolean {
+    return this.connectionBytes < this.shares.totalBytes / 4 || this.affords("lasting", tlsConnectionBytes);
   }
 
   /** Measures the fill if that is due. */

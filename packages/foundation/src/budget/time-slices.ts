@@ -35,6 +35,9 @@ export class TimeSlices {
   /** The work at which tasks stop passing the queue; null until the first one has. */
   private passingEndUnits: number | null = null;
   private isScheduled = false;
+  private wantsBreak = false;
+  /** When the present break must end; null outside of one. */
+  private breakEndMs: number | null = null;
 
   constructor(clock: LoopClock) {
     this.clock = clock;
@@ -70,7 +73,13 @@ export class TimeSlices {
     this.schedule();
   }
 
+  /** Skips the next slice, unless the break has lasted as long as a slice. */
+  takeBreak(): void {
+    this.wantsBreak = true;
+  }
+
   private lasts(): boolean {
+    if (this.breakEndMs !== null) return false;
     if (this.endMs === null || this.spentUnits < this.timedUnits + largeUnits) return true;
     if (this.spentUnits >= sliceUnits || this.clock.now() >= this.endMs) return false;
     this.timedUnits = this.spentUnits;
@@ -90,6 +99,10 @@ export class TimeSlices {
     this.timedUnits = 0;
     this.passingEndUnits = null;
     this.endMs = null;
+    if (this.wantsBreak && this.clock.now() < (this.breakEndMs ??= this.clock.now() + smallTasksMs))
+      this.schedule();
+    else this.breakEndMs = null;
+    this.wantsBreak = false;
     while (this.queue.size > 0 && this.lasts()) this.queue.shift()?.();
   };
 }

@@ -9,7 +9,7 @@ export class ConnectionLimit {
   /** The oldest first. */
   private readonly byAddress = new Map<string, Socket[]>();
   private heaviest: Socket[] = [];
-  private count = 0;
+  count = 0;
 
   /**
    * Counts a new connection until it closes. At the limit it takes the place of the newest one of the address with the most, if

@@ -11,7 +11,7 @@ import type { Server as HttpServer, IncomingMessage, ServerResponse } from "node
 import type { Server as HttpsServer } from "node:https";
 import type { Server, Socket } from "node:net";
 import { TLSSocket, Server as TlsServer } from "node:tls";
-import type { Clock } from "@quorate/foundation";
+import { type Clock, type MemoryBudget } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { type CertificateRejection, rejectedByAlert, type Sockets } from "@quorate/transport";
 import type { CallConnection } from "../calls/call-wire.ts";
@@ -39,6 +39,7 @@ export type ListenerTarget = {
   /** Null selects Node's. */
   readonly seams: RpcSeams | null;
   readonly limits: RpcLimits;
+  readonly budget: MemoryBudget;
   readonly emit: RpcEventSink;
   /** Handles an HTTP/2 connection whose preface has not been read yet. */
   readonly onHttp2: (socket: Socket, caller: CallConnection) => void;
@@ -54,6 +55,8 @@ type Serve = (socket: Socket) => void;
 
 /** Idle time before a TCP keepalive probe, as in etcd. */
 const keepAliveMs = 30_000;
+/** The connections that a URL accepts while those of another one fill the memory. */
+const connectionsMin = 64;
 /** The first byte of a TLS connection: the type of its first record (RFC 8446 §5.1). */
 const tlsHandshake = 0x16;
 
@@ -222,6 +225,9 @@ export class Listener {
     const [begin] = this.server.listeners("connection");
     this.server.removeAllListeners("connection");
     this.server.on("connection", (socket: Socket) => {
+      const { pool } = this.target.budget;
+      pool.tlsConnections++;
+      socket.once("close", () => pool.tlsConnections--);
       // Ignore clients that disconnect meanwhile.
       socket.on("error", () => undefined);
       void credentials.poll().then(() => {
@@ -235,13 +241,17 @@ export class Listener {
     const { server, target } = this;
     const serve = server.listeners("connection");
     const open = new ConnectionLimit();
-    const { connectionsMax } = target.limits;
     let isFull = false;
     this.dispatch = (socket) => {
       for (const one of serve) one.call(server, socket);
     };
     server.removeAllListeners("connection");
     server.on("connection", (socket: Socket) => {
+      target.budget.noteConnection();
+      const hasMemory = target.isForProbes || target.budget.pool.admitsTlsConnection();
+      const connectionsMax = hasMemory
+        ? target.limits.connectionsMax
+        : Math.min(target.limits.connectionsMax, Math.max(open.count, connectionsMin));
       const wasFull = isFull;
       const fitsUrl = open.admit(socket, connectionsMax);
       isFull = !fitsUrl || (target.seams === null && !admitConnection(socket, target.isForProbes));

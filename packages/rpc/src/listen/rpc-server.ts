@@ -344,6 +344,7 @@ export class RpcServer {
     const target = { ...this.target, onPlainStream, router: withRpc ? this.target.router : null };
     return {
       seams: this.seams,
+      budget: this.budget,
       limits: this.limits,
       emit: this.emit,
       onHttp2: (socket, caller) => this.serveHttp2(target, socket, caller),
