@@ -6,6 +6,7 @@ import { join as joinPath } from "node:path";
 import { suite, type TestContext, test } from "node:test";
 import { type JoinOptions, join } from "@quorate/quorate";
 import { freePorts, scratch, until } from "@quorate/testkit";
+import { credentials, S3StandIn } from "../../packages/archive/test/s3-stand-in.ts";
 import { runCommand } from "../support/run-client-command.ts";
 
 /** Starts a replica with the archived key `a`. */
@@ -53,6 +54,42 @@ suite("temporary replicas with an archive", { concurrency: 2, timeout: 120_000 }
     const { code, stderr } = await runCommand(command()?.split(" ") ?? []);
     assert.equal(code, 0, stderr);
     assert.equal((await (await starting).get("a"))?.text(), "1");
+  });
+
+  for (const fault of ["stall", { status: 404 }] as const)
+    test(`close() archives the last write although one request fails: ${JSON.stringify(fault)}`, async (context) => {
+      const s3 = await S3StandIn.start(context);
+      const options = {
+        archive: { url: s3.url(), credentials, autoRecover: true },
+        log: { write: () => undefined },
+      };
+      const first = await join(options);
+      await first.put("last", "1");
+      let failures = 0;
+      s3.intercept = ({ method }, execute) => (method === "PUT" && failures++ === 0 ? fault : execute());
+      await first.close();
+      await using second = await join(options);
+      assert.equal((await second.get("last"))?.text(), "1");
+    });
+
+  test("an application that gains peers through its archive can restart", async (context) => {
+    const [port = 0] = await freePorts(1);
+    const alone = { archive: { url: scratch(context), autoRecover: true }, log: { write: () => undefined } };
+    const first = await join(alone);
+    await first.put("a", "1");
+    await first.close();
+    assert.equal((await runCommand(["archive", "restore", alone.archive.url, "--yes"])).code, 0);
+    const peers = {
+      peers: `127.0.0.1:${port}`,
+      host: "127.0.0.1",
+      port,
+      expect: 1,
+      secret: "a secret of some length",
+    };
+    const options = { ...alone, ...peers, dataDir: scratch(context) };
+    await (await join(options)).close();
+    await using restarted = await join(options);
+    assert.equal((await restarted.get("a"))?.text(), "1");
   });
 
   test("close() keeps the directory if the last upload fails, and a replica archives it later", async (context) => {

@@ -52,12 +52,13 @@ export class Ownership {
   /** The first and the latest of an unbroken series of reads that have returned the same head. */
   private sameSinceMs = 0;
   private readAtMs = Number.NEGATIVE_INFINITY;
+  private lastWriteId: string | undefined;
 
   constructor(objects: Objects) {
     this.objects = objects;
   }
 
-  /** For how long the head has been seen to stay the same. Time in which the bucket did not respond restarts the count. */
+  /** For how long the head has been seen to stay the same. An outage of the bucket restarts the count, and a brief error suspends it. */
   get unchangedMs(): number {
     return this.head ? this.readAtMs - this.sameSinceMs : 0;
   }
@@ -97,8 +98,12 @@ export class Ownership {
     const head = stored && (JSON.parse(decodeText(objects.decode(headKey, stored.bytes)) ?? "") as Head);
     const nowMs = objects.host.clock.now();
     // After a pause of this process, the owner may have been unable to write for most of the time.
-    if (head === null || head.writeId !== before?.writeId || nowMs - this.readAtMs > head.leaseMs)
+    const gapMs = nowMs - this.readAtMs;
+    const hadError = before === undefined;
+    if (head === null || head.writeId !== this.lastWriteId || gapMs > head.leaseMs / (hadError ? 3 : 1))
       this.sameSinceMs = nowMs;
+    else if (hadError) this.sameSinceMs += gapMs;
+    this.lastWriteId = head?.writeId;
     this.readAtMs = nowMs;
     this.head = head;
     return head;
@@ -137,6 +142,7 @@ export class Ownership {
     const etag = await objects.bucket.put(headKey, body, this.etag);
     if (etag === null) return false;
     this.etag = etag;
+    this.lastWriteId = head.writeId;
     this.head = head;
     this.readAtMs = objects.host.clock.now();
     this.sameSinceMs = this.readAtMs;

@@ -471,3 +471,18 @@ scenario("copy: members that all change from addresses to host names keep writin
   await archiveKey(await site.leaderOf(machines), "renamed");
   assert.deepEqual((await site.replay()).keys, ["renamed=v"]);
 });
+
+scenario("a node recovers the archive although every tenth request fails", async (site) => {
+  site.archive = recovering;
+  const first = await site.startAlone();
+  await archiveKey(first, "a");
+  first.kill();
+  const second = site.add("b");
+  let requests = 0;
+  second.link = (request, apply) =>
+    (++requests % 10 === 0 && site.logged(/restoring/) === 0 ? unreachable : site.direct)(request, apply);
+  const started = second.start();
+  await site.until(() => site.logged(/restoring/) > 0, 4 * leaseMs);
+  await started;
+  assert.deepEqual(second.keys, ["a=v"]);
+});

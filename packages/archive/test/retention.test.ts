@@ -119,10 +119,21 @@ scenario(
     const { head } = site;
     await writeFor(site, machine, 2000);
     const nowMs = site.host.wallNow();
-    await site.objects.write(`parts/${nowMs}-recent-0`, []);
+    await site.objects.write(`parts/${nowMs}-${site.objects.newId()}-0`, []);
+    for (const foreign of [
+      "notes/2024-01-05-meeting.md",
+      "parts/4711-gearbox.pdf",
+      "parts/1600000000000-gearbox-1",
+    ])
+      await site.objects.write(foreign, []);
     const kept = [...site.bucket.objects.keys()];
-    for (const folder of ["parts", "notes"])
-      await site.objects.write(`${folder}/${nowMs - 25 * 3_600_000}-abandoned-0`, []);
+    const [oldMs, id] = [nowMs - 25 * 3_600_000, site.objects.newId()];
+    for (const key of [
+      `parts/${oldMs}-${id}-0`,
+      `notes/${oldMs}-probe-${id}`,
+      `notes/${oldMs}-survivor-${id}-2-9`,
+    ])
+      await site.objects.write(key, []);
     const listing = { listed: site.records(), parts: await site.objects.bucket.list("parts") };
     await deleteExpired(site.objects, head, listing, nowMs, signal);
     assert.deepEqual([...site.bucket.objects.keys()], kept);

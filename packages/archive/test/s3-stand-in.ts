@@ -25,7 +25,7 @@ export class S3StandIn {
   accessKeyId = credentials.accessKeyId;
   rejectsQuotedTags = false;
   /** Decides the fate of a request; `execute` is the usual one. Null drops the connection. */
-  intercept = (_request: IncomingMessage, execute: () => Reply): Reply | null => execute();
+  intercept = (_request: IncomingMessage, execute: () => Reply): Reply | null | "stall" => execute();
   private port = 0;
 
   static async start(context: TestContext): Promise<S3StandIn> {
@@ -48,7 +48,7 @@ export class S3StandIn {
     this.requests.push(request.method ?? "");
     const reply = this.intercept(request, () => this.execute(request, body));
     if (reply === null) response.destroy();
-    else
+    else if (reply !== "stall")
       response
         .writeHead(reply.status, reply.etag === undefined ? {} : { etag: `"${reply.etag}"` })
         .end(reply.body);

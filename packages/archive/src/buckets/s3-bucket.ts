@@ -5,7 +5,7 @@
  */
 
 import { createHash } from "node:crypto";
-import { request as httpRequest, type IncomingHttpHeaders } from "node:http";
+import { type ClientRequest, request as httpRequest, type IncomingHttpHeaders } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { errorMessage } from "@quorate/foundation";
 import { AwsV4Signer } from "aws4fetch";
@@ -45,7 +45,8 @@ export class S3Bucket implements Bucket {
   private readonly credentials: CredentialSource;
   private readonly signal: AbortSignal | undefined;
   /** A request fails after this long without traffic, and after `requestMsMax` in any case. */
-  private readonly silenceMs: number;
+  private silenceMs: number;
+  private readonly pending = new Set<ClientRequest>();
   /** The signer's derived keys, one per day and secret. */
   private readonly signingKeys = new Map<string, ArrayBuffer>();
   /** Whether the server wants the tag in `If-Match` with its quotes; null until such a write has succeeded. */
@@ -144,6 +145,11 @@ export class S3Bucket implements Bucket {
     if (response.status >= 300 && codeOf(response) !== "NoSuchKey") throw this.errorOf(response);
   }
 
+  limitSilence(silenceMs: number): void {
+    this.silenceMs = Math.min(this.silenceMs, silenceMs);
+    for (const { socket } of this.pending) socket?.setTimeout(this.silenceMs);
+  }
+
   private urlOf(key: string): string {
     return `${this.bucketUrl}/${this.prefix}${key}`;
   }
@@ -181,13 +187,16 @@ export class S3Bucket implements Bucket {
     });
     const sent = { method, url: signed.url.href, headers: Object.fromEntries(signed.headers) };
     const signal = method === "GET" ? this.signal : undefined;
-    return exchange(body === undefined ? sent : { ...sent, body }, this.silenceMs, signal).catch(
-      (cause: unknown) => {
-        const reason = errorMessage(cause).trim() || String((cause as NodeJS.ErrnoException).code);
-        const text = `${this.name} cannot be reached at ${signed.url.host}: ${reason}; check the network and the endpoint`;
-        throw new ArchiveError("unreachable", text, { cause });
-      },
-    );
+    return exchange(
+      body === undefined ? sent : { ...sent, body },
+      this.silenceMs,
+      this.pending,
+      signal,
+    ).catch((cause: unknown) => {
+      const reason = errorMessage(cause).trim() || String((cause as NodeJS.ErrnoException).code);
+      const text = `${this.name} cannot be reached at ${signed.url.host}: ${reason}; check the network and the endpoint`;
+      throw new ArchiveError("unreachable", text, { cause });
+    });
   }
 
   private errorOf(response: Response): ArchiveError {
@@ -270,6 +279,7 @@ function encryptionHeaders(query: URLSearchParams): Readonly<Record<string, stri
 function exchange(
   { method, url, headers, body }: Request,
   silenceMs: number,
+  pending: Set<ClientRequest>,
   signal: AbortSignal | undefined,
 ): Promise<Response> {
   const request = url.startsWith("https:") ? httpsRequest : httpRequest;
@@ -289,12 +299,18 @@ function exchange(
         resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: Buffer.concat(chunks) }),
       );
     });
-    outgoing.on("timeout", () => outgoing.destroy(new Error(`no response for ${silenceMs / 1000} s`)));
+    outgoing.on("timeout", () =>
+      outgoing.destroy(new Error(`no response for ${(outgoing.socket?.timeout ?? silenceMs) / 1000} s`)),
+    );
     const timer = setTimeout(
       () => outgoing.destroy(new Error(`no complete response in ${requestMsMax / 1000} s`)),
       requestMsMax,
     );
-    outgoing.on("close", () => clearTimeout(timer));
+    pending.add(outgoing);
+    outgoing.on("close", () => {
+      clearTimeout(timer);
+      pending.delete(outgoing);
+    });
     outgoing.on("error", reject);
     outgoing.end(body);
   });

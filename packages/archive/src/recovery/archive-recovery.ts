@@ -145,7 +145,7 @@ export class ArchiveRecovery implements Recovery {
     }
     return {
       finding: "archive-leased",
-      text: `a cluster holds the lease on ${name}; this node recovers it when it has stopped, or has been silent for ${formatDuration(expiryMs(head) * 1e6)}`,
+      text: `a cluster holds the lease on ${name}; this node recovers it when it has stopped, or has been silent for ${formatDuration(expiryMs(head) * 1e6)} of this start, so any limit on the start must be longer`,
     };
   }
 }

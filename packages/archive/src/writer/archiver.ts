@@ -176,6 +176,8 @@ export class Archiver {
     const ended = new AbortController();
     this.isStopping = true;
     this.cancelTick();
+    // One request that stalls must leave time for another attempt.
+    objects.bucket.limitSilence?.(0.4 * stopMs);
     const timeout = pause(host.clock, stopMs, ended.signal);
     const { isSidelined } = this.watch;
     const isLate =
@@ -365,7 +367,11 @@ export class Archiver {
         if (this.hasArchived(index) && uploader.isRegistryArchived && isReleased) return;
       } catch (error) {
         this.noteFailure(error, startMs);
-        if (error instanceof ArchiveError && error.code !== "unreachable") return;
+        // A proxy that is being reconfigured may respond with any status for a moment.
+        const mayPass =
+          hasCode(error, "unreachable") ||
+          (failures < 3 && (hasCode(error, "invalid") || hasCode(error, "denied")));
+        if (error instanceof ArchiveError && !mayPass) return;
         // A member with nothing to save does not wait for the bucket.
         const isSaved = this.hasArchived(index) && (!member.isLeader || uploader.isRegistryArchived);
         if (++failures >= 3 && isSaved && !mayRelease) return;

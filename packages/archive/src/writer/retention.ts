@@ -9,6 +9,9 @@ import { keyOf, type RecordName, streamIdOf } from "../format/records.ts";
 import { uploadMsMax } from "../format/stream-upload.ts";
 import { chainOf } from "../reader/catalog.ts";
 
+/** The whole name of a part or a note. The archive may share its folder with other files. */
+const ownKey = /^\w+\/(\d+)-(?:[\da-f]{16}-\d+|probe-[\da-f]{16}|survivor-[\da-f]{16}-\d+-\d+)$/;
+
 /** Keeps the last snapshot that is not later than `keptFromMs`, and all that follows it. Returns the time of the oldest that remains. */
 export async function deleteExpired(
   objects: Objects,
@@ -39,7 +42,7 @@ export async function deleteExpired(
   const keptIds = new Set(listed.filter((record) => !gone.has(record)).map(streamIdOf));
   const expiredIds = new Set(expired.map(streamIdOf));
   const isAbandoned = (key: string): boolean =>
-    Number(/\/(\d+)-/.exec(key)?.[1]) < host.wallNow() - 2 * uploadMsMax;
+    Number(ownKey.exec(key)?.[1]) < host.wallNow() - 2 * uploadMsMax;
   const parts = partKeys.filter((key) => {
     const id = key.split("-")[1] ?? "";
     return !keptIds.has(id) && (expiredIds.has(id) || isAbandoned(key));

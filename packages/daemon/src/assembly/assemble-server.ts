@@ -443,7 +443,12 @@ async function untilLeased(
 ): Promise<void> {
   let logAtMs = clock.now() + leaseLogAfterMs;
   while (!archiver.isServing && member.lead !== 0 && member.isRunning) {
-    const reason = `waiting for the lease on the archive: ${archiver.problem ?? "its first snapshot is being uploaded"}`;
+    const { problem } = archiver;
+    const remedy =
+      problem === null || member.isLeader
+        ? ""
+        : ". If only the running members have wrong settings, stop them, and this one takes over";
+    const reason = `waiting for the lease on the archive: ${problem ?? "its first snapshot is being uploaded"}${remedy}`;
     throwIfAborted(signal, reason);
     if (clock.now() >= logAtMs) {
       log("join-waiting", reason, { error: reason });
