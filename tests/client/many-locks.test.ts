@@ -1,12 +1,14 @@
 /** Hundreds of locks of one client. A burst keeps this process busy, so it must not run beside tests with short TTLs. */
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { type Client, type ClientOptions, connect } from "@quorate/client";
 import { TestClock } from "@quorate/testkit/clock";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
+import { startTestbed } from "@quorate/testkit/fixtures/processes";
 import { onBothServers } from "./both-servers.ts";
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
@@ -68,4 +70,34 @@ onBothServers("bursts of locks", { timeout: 120_000 }, (start) => {
     await Promise.all(burst);
     assert.ok((await first) < (await second));
   });
+});
+
+test("a process keeps its locks although each event-loop iteration takes a tenth of their TTL", async (context) => {
+  await using cluster = await startTestbed("quorate", { members: 1 });
+  const clock = new TestClock();
+  const client = await open(context, { endpoints: cluster.endpoints, clock });
+  const locks = await Promise.all(range(40).map((id) => client.lock(`busy/${id}`, { ttlSeconds: 600 })));
+  for (const _ of range(25)) {
+    clock.freeze(60_000);
+    clock.advanceSync(0);
+    await nextTurn();
+    // The member has responded to what it has received once it responds to another process.
+    execFileSync(process.execPath, [
+      "-e",
+      `require("http").get("${cluster.endpoints[0]}/health", () => process.exit())`,
+    ]);
+  }
+  assert.equal(locks.filter(({ signal }) => signal.aborted).length, 0);
+});
+
+test("work that outlasts the close of its client learns that its permit was passed on", async (context) => {
+  await using cluster = await startTestbed("quorate", { members: 1 });
+  const client = await open(context, { endpoints: cluster.endpoints });
+  const started = Promise.withResolvers<void>();
+  const closed = started.promise.then(() => client.close());
+  const running = client.semaphore("slow", { limit: 1 }).run(() => {
+    started.resolve();
+    return closed;
+  });
+  await assert.rejects(running, { code: "lost" });
 });

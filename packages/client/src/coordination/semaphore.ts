@@ -89,7 +89,8 @@ export class Semaphore {
   ): Promise<Result> {
     checkFunction("the work of a semaphore", work);
     const finished = Promise.withResolvers<void>();
-    const { permit, queueKey } = await this.take(options, finished.promise);
+    const running = { finished: finished.promise, wasCutShort: false };
+    const { permit, queueKey } = await this.take(options, running);
     queueKey.isVerified = true;
     queueKey.isScoped = true;
     let result: Result;
@@ -106,6 +107,11 @@ export class Semaphore {
       await permit.release();
     }
     if (queueKey.wasGone) throw this.deletedError();
+    if (running.wasCutShort)
+      throw lostError(
+        `a permit of ${this.subject}`,
+        new Error(`its work ran for more than ${stopTimeoutMs} ms after the client began to close`),
+      );
     return result;
   }
 
@@ -129,7 +135,7 @@ export class Semaphore {
 
   private async take(
     options: AcquireOptions,
-    work: Promise<void> | null,
+    work: { readonly finished: Promise<void>; wasCutShort: boolean } | null,
   ): Promise<{ permit: Permit; queueKey: QueueKey }> {
     checkOptions("acquire", options, acquireOptionNames);
     const { coordinator, queue, limit } = this;
@@ -143,7 +149,8 @@ export class Semaphore {
       async stop() {
         canceled.abort(closedError());
         const permit = await acquired.promise;
-        if (permit !== null && work !== null) await coordinator.settlesWithin(work, stopTimeoutMs);
+        if (permit !== null && work !== null)
+          work.wasCutShort = !(await coordinator.settlesWithin(work.finished, stopTimeoutMs));
         await permit?.release();
       },
     });

@@ -13,8 +13,10 @@ import { ClientError } from "../client-error.ts";
 export type LeaseExpiryListener = {
   /** Renewals are then due at shared moments. */
   readonly hasManyLeases?: boolean;
-  /** Time to renew. */
-  onDue(expiry: LeaseExpiry): void;
+  /** Time to renew. `isBusy`: the event loop has delayed this call. */
+  onDue(expiry: LeaseExpiry, isBusy: boolean): void;
+  /** When the stream last had a response. While it has some, a renewal is only waiting for its turn. */
+  respondedAtMs?(): number;
   /** A renewal has no response, and there is still time to try another member. */
   onSilence(expiry: LeaseExpiry): void;
   /** The lease is lost. Not called when it was released. */
@@ -27,6 +29,8 @@ const patienceMsMin = 200;
 const patienceMsMax = 5_000;
 /** A member's rate limit allows a burst of one second's requests, and a group must stay well below that. */
 const groupMsMax = 250;
+/** A timer that is late by this part of the TTL shows a busy event loop. */
+const busyShare = 1 / 200;
 
 /**
  * Rounds a time down by less than a sixtieth of a TTL. The periodic requests of many leases then leave together, and share one
@@ -53,6 +57,9 @@ export class LeaseExpiry {
   private sentMs: number | null = null;
   /** Whether the owner was notified that a renewal is due. */
   private isDue = false;
+  /** When the outstanding renewal counts as unanswered, and whether a stall of this process has put that off. */
+  private silentAtMs = 0;
+  private wasPutOff = false;
   private cancelTimer: () => void = () => {};
 
   /** `sentMs`: when the grant was sent. The lease counts as held for `trustedShare` of its TTL. */
@@ -91,6 +98,8 @@ export class LeaseExpiry {
   /** A renewal is about to be sent. */
   sent(): void {
     this.sentMs = this.clock.now();
+    this.silentAtMs = this.sentMs + this.patienceMs();
+    this.wasPutOff = false;
     this.arm();
   }
 
@@ -140,7 +149,7 @@ export class LeaseExpiry {
     if (this.signal.aborted) return;
     const times = [this.heldSinceMs + this.ttlMs];
     if (!this.isDue) times.push(this.dueAtMs());
-    if (this.sentMs !== null) times.push(this.sentMs + this.patienceMs());
+    if (this.sentMs !== null) times.push(this.silentAtMs);
     const delayMs = Math.max(0, Math.min(...times) - this.clock.now());
     this.cancelTimer = this.clock.setTimer(() => this.tick(), delayMs);
   }
@@ -148,13 +157,23 @@ export class LeaseExpiry {
   private tick(): void {
     if (this.remainingMs() <= 0) return;
     const nowMs = this.clock.now();
-    const isSilent = this.sentMs !== null && nowMs >= this.sentMs + this.patienceMs();
+    const isSilent = this.sentMs !== null && this.isSilent(nowMs);
     if (isSilent) this.sentMs = null;
     const isDue = !this.isDue && nowMs >= this.dueAtMs();
     this.isDue ||= isDue;
     this.arm();
     if (isSilent) this.owner.onSilence(this);
-    if (isDue) this.owner.onDue(this);
+    if (isDue) this.owner.onDue(this, nowMs - this.dueAtMs() > this.ttlMs * busyShare);
+  }
+
+  private isSilent(nowMs: number): boolean {
+    const heardUntilMs = (this.owner.respondedAtMs?.() ?? Number.NEGATIVE_INFINITY) + this.patienceMs();
+    if (heardUntilMs > this.silentAtMs) [this.silentAtMs, this.wasPutOff] = [heardUntilMs, false];
+    const lateMs = nowMs - this.silentAtMs;
+    // After a stall, timers run before the responses are read.
+    if (lateMs > this.ttlMs * busyShare && !this.wasPutOff)
+      [this.silentAtMs, this.wasPutOff] = [nowMs + this.ttlMs / 6, true];
+    return nowMs >= this.silentAtMs;
   }
 
   private dueAtMs(): number {

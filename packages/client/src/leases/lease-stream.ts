@@ -22,6 +22,7 @@ const deniedFailuresMax = 4;
 export class LeaseStream {
   /** The number of its leases. */
   leases = 0;
+  respondedAtMs: number = Number.NEGATIVE_INFINITY;
   private readonly caller: Caller;
   private open: Open | null = null;
   private isConnecting = false;
@@ -136,6 +137,7 @@ export class LeaseStream {
 
   private receive(endpoint: Endpoint, { id, ttl }: LeaseKeepAliveResponse): void {
     this.failures = 0;
+    this.respondedAtMs = this.caller.settings.clock.now();
     this.caller.balancer.succeeded(endpoint);
     const expiry = this.sent.get(id);
     this.sent.delete(id);

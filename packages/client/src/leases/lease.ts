@@ -102,7 +102,7 @@ export class Lease implements AsyncDisposable {
 type Entry = {
   readonly lease: Lease;
   readonly expiry: LeaseExpiry;
-  readonly stream: LeaseStream;
+  stream: LeaseStream;
   readonly requestedSeconds: number;
   /** The pending renewal of `refresh`. */
   renewal?: { readonly startMs: number; readonly done: Promise<void> } | undefined;
@@ -110,6 +110,7 @@ type Entry = {
 
 /** The gRPC library sends one message per stream and event-loop iteration, so a busy process needs several streams. */
 const leasesPerStream = 16;
+const leasesPerBusyStream = 2;
 const streamsMax = 32;
 
 /** All leases of a client. */
@@ -223,11 +224,21 @@ export class LeaseHub {
     }
   }
 
-  private pickStream(): LeaseStream {
+  private pickStream(leasesMax = leasesPerStream): LeaseStream {
     const { streams } = this;
-    const free = streams.find(({ leases }) => leases < leasesPerStream);
+    const free = streams.find(({ leases }) => leases < leasesMax);
     if (free === undefined && streams.length < streamsMax) streams.push(new LeaseStream(this.caller));
     return free ?? streams.reduce((least, each) => (each.leases < least.leases ? each : least));
+  }
+
+  /** Moves a lease without an outstanding renewal to a stream with fewer, if there is one. */
+  private spread(entry: Entry): void {
+    if (entry.stream.leases <= leasesPerBusyStream) return;
+    const stream = this.pickStream(leasesPerBusyStream);
+    if (stream.leases + 1 >= entry.stream.leases) return;
+    entry.stream.forget(entry.expiry);
+    entry.stream = stream;
+    stream.leases++;
   }
 
   private keepAlive(id: bigint, ttl: number, sentMs: number, options: LeaseOptions): Lease {
@@ -236,13 +247,18 @@ export class LeaseHub {
     stream.leases++;
     const owner: LeaseExpiryListener = {
       hasManyLeases: this.held.size >= leasesPerStream,
-      onDue: (expiry) => stream.renew(expiry),
-      onSilence: (expiry) => stream.giveUp(expiry),
+      onDue: (expiry, isBusy) => {
+        if (isBusy) this.spread(entry);
+        entry.stream.renew(expiry);
+      },
+      respondedAtMs: () => entry.stream.respondedAtMs,
+      onSilence: (expiry) => entry.stream.giveUp(expiry),
       onLost: (_, cause) => this.onLost(lease, options, cause),
     };
     const expiry = new LeaseExpiry(id, ttl, sentMs, clock, owner, this.trustedShare);
     const lease = new Lease(this, expiry, ttl);
-    this.held.set(lease, { lease, expiry, stream, requestedSeconds: options.ttlSeconds });
+    const entry: Entry = { lease, expiry, stream, requestedSeconds: options.ttlSeconds };
+    this.held.set(lease, entry);
     return lease;
   }
 
