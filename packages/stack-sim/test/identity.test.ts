@@ -1,7 +1,9 @@
 /** The identity rules of the member's README, on whole servers in virtual time. */
 
 import assert from "node:assert/strict";
-import { accessOn } from "@quorate/operations/on-host";
+import { createClient } from "@quorate/client";
+import { restoreSnapshot, saveSnapshot } from "@quorate/operations";
+import { accessOn, operationHostOn } from "@quorate/operations/on-host";
 import { copyData } from "../src/operators/recovery/offline-tools.ts";
 import { type SelfFormingCluster, scenario } from "./self-forming-cluster.ts";
 
@@ -559,5 +561,65 @@ scenario(
     await cluster.sleep(8000);
     assert.ok(!cluster.logged(/another cluster/));
     await cluster.until(() => haveLeader(cluster, "abc"));
+  },
+);
+
+for (const returns of [true, false])
+  scenario(
+    `a clone of the only member waits for the original, which ${returns ? "returns" : "is gone"}`,
+    async (cluster) => {
+      setFlag(cluster, "ab", "join", addressesOf("a"));
+      setFlag(cluster, "ab", "bootstrap-expect", "1");
+      cluster.start("a");
+      await cluster.until(() => cluster.roles === "a+");
+      await cluster.stop("a", "gracefully");
+      await clone(cluster, "a", "b");
+      setFlag(cluster, "ab", "join", addressesOf("ab"));
+      cluster.start("b");
+      await cluster.sleep(5000);
+      assert.equal(haveLeader(cluster, "b"), false);
+      if (!returns) return cluster.until(() => haveLeader(cluster, "b"));
+      cluster.start("a");
+      await cluster.until(() => haveLeader(cluster, "a") && cluster.logged(/b: .*log\/copy/));
+      await cluster.stop("b");
+    },
+  );
+
+scenario(
+  "a snapshot that was restored as a single member on each machine gives one cluster",
+  async (cluster) => {
+    setFlag(cluster, "f", "join", addressesOf("f"));
+    setFlag(cluster, "f", "bootstrap-expect", "1");
+    cluster.start("f");
+    await cluster.until(() => cluster.roles === "f+");
+    const seams = cluster.testbed.startApplication("operator").clientSeams({});
+    const client = createClient({
+      endpoints: cluster.machines("f").map(({ clientUrl }) => clientUrl),
+      ...seams,
+    });
+    for (const machine of cluster.machines("abc"))
+      await machine.runTool(async (own) => {
+        const host = operationHostOn(own);
+        await own.disk.createDirectory("srv");
+        await saveSnapshot(client, "srv/backup.db", { host });
+        const members = [{ name: machine.name, addresses: [addressesOf(machine.name)] }];
+        await restoreSnapshot("srv/backup.db", {
+          host,
+          dataDir: "srv/data",
+          name: machine.name,
+          members,
+          token: machine.flags.get("initial-cluster-token") ?? "etcd-cluster",
+        });
+      });
+    await cluster.stop("f");
+    cluster.publish("abc");
+    cluster.start("abc");
+    await cluster.sleep(15_000);
+    const waiting = [..."abc"].filter((name) => !haveLeader(cluster, name)).join("");
+    assert.equal(waiting.length, 2);
+    assert.ok(cluster.logged(/empty this data directory/));
+    await cluster.wipe(waiting);
+    cluster.start(waiting);
+    await cluster.until(() => cluster.roles === "abc+");
   },
 );

@@ -149,6 +149,11 @@ export class Discovery {
     this.scope = { names: hashOfNames(deps.names), addresses: [] };
   }
 
+  /** The names to join, as they were given. */
+  get names(): readonly string[] {
+    return this.deps.names;
+  }
+
   close(): void {
     this.deps.close();
   }

@@ -104,6 +104,10 @@ export class IdentityGuard {
   private ahead: FoundMember | undefined;
   /** Whether an unknown member has dialed this one while it was alone. */
   private isDialed = false;
+  /** How long after its start a member that is alone leaves its ID to a process at its recorded address. */
+  private originalAwaitedMs = 0;
+  /** A listed member that leads, or will, while this one {@link isRestoredAlone}. */
+  private restoredRival: FoundMember | undefined;
   private hasMoved = false;
   private hasHadLeader = false;
   /** Whether most of the addresses to join have responded to the last search, or refused it. */
@@ -195,18 +199,40 @@ export class IdentityGuard {
   /** Whether a member that is the only voter by its own data may elect itself. The cluster may have grown since they were written. */
   mayLeadAlone(lastIndex: number, expectsOthers: boolean): boolean {
     const { isNew, clock } = this.deps;
+    if (expectsOthers && this.isRestoredAlone && !this.mayLeadRestored()) return false;
     if (isNew) return true;
     if (this.claim === "copy" || this.isReplaced) return false;
     const waitedMs = clock.now() - this.startedAtMs;
     if (!Number.isFinite(this.searchedAtMs)) return waitedMs > firstSearchMsMax;
     // The names of a seed lead only to itself, so the members that have joined it must dial it, and be polled.
     const waitMs = this.isDialed ? lastingMs : expectsOthers ? recurrenceMs : 0;
-    if (this.isAlone && waitedMs < waitMs) return false;
+    if (this.isAlone && waitedMs < Math.max(waitMs, this.originalAwaitedMs)) return false;
     const { ahead } = this;
     if (ahead === undefined || (ahead.commit ?? 0) <= lastIndex) return !this.isAccused;
     this.report(
       `the member at ${ahead.address} has committed entries that this one lacks, so this data directory is an older copy. Start the other voters; if there are none, ${adviseForce("that one")}`,
       lastingMs,
+    );
+    return false;
+  }
+
+  private get isRestoredAlone(): boolean {
+    const roster = this.readState?.().roster;
+    return (
+      !this.hasHadLeader && roster?.autopilot === null && roster.origin !== "" && roster.list().length === 1
+    );
+  }
+
+  /** The snapshot may have been restored on every machine. One of them leads, and the others wait for an operator. */
+  private mayLeadRestored(): boolean {
+    const { restoredRival, startedAtMs } = this;
+    if (restoredRival === undefined)
+      return (
+        this.searchedAtMs - startedAtMs > 2 * searchAfterMs ||
+        this.deps.clock.now() - startedAtMs > firstSearchMsMax
+      );
+    this.report(
+      `this member was restored from a snapshot as a cluster of its own, and the member at ${restoredRival.address} has another one. To join that, empty this data directory; to use this one, stop the others and empty theirs`,
     );
     return false;
   }
@@ -275,6 +301,7 @@ export class IdentityGuard {
       ...this.majority?.answer(question),
       ...(this.leftover?.isStarting === true && { isStarting: true }),
       ...(this.isLeftover && { isLeftover: true }),
+      ...(this.isRestoredAlone && { isRestoredAlone: true }),
       ...(status.shortage && { shortage: { ...status.shortage, outlook: this.majority?.describeOutlook() } }),
       ...{ claim, hasLeader: hasLeader && !this.isSuspended, process: discovery.process },
       ...(incarnation !== null && { incarnation }),
@@ -409,6 +436,11 @@ export class IdentityGuard {
     if (this.readState === null) return;
     this.searchedAtMs = clock.now();
     this.ahead = members.toSorted((one, other) => (other.commit ?? 0) - (one.commit ?? 0))[0];
+    this.restoredRival = membersAmong(poll.responses).find(
+      ({ address, process = 0, hasLeader, isRestoredAlone }) =>
+        poll.scope.addresses.includes(address) &&
+        (hasLeader === true || (isRestoredAlone === true && process < discovery.process)),
+    );
     this.members = members.filter(({ node }) => node.id !== id && node.addresses.length > 0);
     for (const { node } of this.members) transport.locate(node.id, node.addresses);
     for (const one of members)
@@ -516,6 +548,7 @@ export class IdentityGuard {
         `the process at ${twins[0]?.address} has this member's ID too. Stop the one that runs on a copy of the data directory`,
       );
     }
+    if (this.isAlone) this.awaitOriginal(state, poll, twins.length > 0);
     if (this.claim !== "pending" || twins.length > 0) return;
     const delayMs = moveDelayMs({
       former,
@@ -537,6 +570,23 @@ export class IdentityGuard {
       const message = `this member was at ${[...former.keys()].join(", ")}, and waits ${reason}`;
       if (this.isDue(message, searchAfterMs)) emit({ kind: "join-waiting", reason: message, cause: "moved" });
     }
+  }
+
+  /** The only member has no peer that could confirm a move, so it waits just if the names still list its former address. */
+  private awaitOriginal({ roster }: OwnState, poll: Poll, hasTwin: boolean): void {
+    const { id, discovery, emit } = this.deps;
+    const isNamed = poll.named.includes(id);
+    // A name that does not list this process yet may only be stale.
+    const named = isNamed ? poll.scope.addresses : discovery.names;
+    const recorded = this.elsewhere(roster.get(id)?.addresses).filter((address) => named.includes(address));
+    const former = new Map([...poll.responses].filter(([address]) => recorded.includes(address)));
+    this.originalAwaitedMs =
+      hasTwin && recorded.length > 0
+        ? Number.POSITIVE_INFINITY
+        : moveDelayMs({ former, named, isNamed, isOutdated: false });
+    const reason = `this member was at ${recorded.join(", ")}, and waits in case this is a copy and the member is restarting there`;
+    if (this.originalAwaitedMs > 0 && this.isDue(reason, searchAfterMs))
+      emit({ kind: "join-waiting", reason, cause: "moved" });
   }
 
   private async judgeRemoval(

@@ -129,6 +129,8 @@ export type MemberStatusResponse = {
   readonly isSuccessor?: boolean;
   /** Whether it has had no leader since it resumed its directory, and may give that up; see `Leftover`. */
   readonly isLeftover?: boolean;
+  /** Whether it was restored from a snapshot as the only member, and has never led. */
+  readonly isRestoredAlone?: boolean;
   /** Whether it is a temporary replica that has not served its application yet. */
   readonly isStarting?: boolean;
   /** The member with the requester's ID, or else with its address. Only a leader knows the last index that it has `acknowledged`. */
@@ -203,6 +205,7 @@ export function decodeStatus(bytes: Uint8Array): Status {
       ...(fields.tenureMs !== undefined && { tenureMs: wholeOf(fields.tenureMs) }),
       ...(fields.ended !== undefined && { ended: listOf(fields.ended, wholeOf) }),
       ...(fields.rank !== undefined && { rank: listOf(fields.rank, wholeOf) }),
+      ...(fields.isRestoredAlone === true && { isRestoredAlone: true }),
       ...(fields.isLeftover === true && { isLeftover: true }),
       ...(fields.isStarting === true && { isStarting: true }),
       ...(fields.isSuccessor === true && { isSuccessor: true }),

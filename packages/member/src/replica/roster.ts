@@ -175,7 +175,8 @@ export class Roster {
   private versions: ConfigVersion[] = [];
   private incarnationNumber = 0;
   /** Identifies the backup that the cluster started from; empty if there was none. */
-  private origin = "";
+  /** Identifies the snapshot that the cluster began with; empty if there was none. @internal */
+  origin = "";
   private former: readonly bigint[] = [];
 
   /**
