@@ -1,13 +1,14 @@
 /**
  * Runs the test files that cover a mutant's code, from any package, until one fails.
  *
- * V8 measures each file's coverage once. The result is cached until that file, or any package's sources, change.
+ * V8 measures each file's coverage once. The result is cached until that file changes. For a source that has changed since, every file
+ * that ran any part of it counts.
  */
 
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
@@ -24,7 +25,8 @@ export type Coverage = {
   readonly touched: Readonly<Record<string, readonly Stretch[]>>;
 };
 
-type TestFile = Coverage & { readonly path: string };
+/** `hashes` identifies the sources as they were measured. */
+type TestFile = Coverage & { readonly path: string; readonly hashes: Readonly<Record<string, string>> };
 
 /** The result of the tests on a mutant. */
 export type TestVerdict = {
@@ -46,6 +48,8 @@ const widestFiles = 3;
 const silenceMsMax = 180_000;
 
 const read = (path: string): string => readFileSync(join(root, path), "utf8");
+const hashOf = (path: string): string =>
+  createHash("sha256").update(path).update(read(path)).digest("hex").slice(0, 16);
 
 /** Test files and their coverage. */
 export class CoveringTests {
@@ -57,11 +61,7 @@ export class CoveringTests {
 
   /** Runs the test files whose coverage is not cached. One that fails on the unchanged code is reported and left out. */
   static async measured(jobs: number, folders: readonly string[] = foldersDefault): Promise<CoveringTests> {
-    const sources = createHash("sha256");
-    for (const path of globSync("packages/*/src/**/*.ts", { cwd: root }).toSorted())
-      sources.update(read(path));
-    const cacheOf = (path: string): string =>
-      join(cacheFolder, sources.copy().update(path).update(read(path)).digest("hex"));
+    const cacheOf = (path: string): string => join(cacheFolder, hashOf(path));
     const paths = folders.flatMap(testsAt);
     const batches = batchesOf(paths.filter((path) => !existsSync(cacheOf(path)))).values();
     mkdirSync(cacheFolder, { recursive: true });
@@ -77,8 +77,13 @@ export class CoveringTests {
           });
           const lines = readFileSync(output, "utf8").split("\n");
           rmSync(output);
-          for (const [index, path] of batch.splice(0, failure?.index ?? batch.length).entries())
-            writeFileSync(cacheOf(path), lines[index] ?? "");
+          for (const [index, path] of batch.splice(0, failure?.index ?? batch.length).entries()) {
+            const coverage = JSON.parse(lines[index] ?? "") as Coverage;
+            const hashes = Object.fromEntries(
+              Object.keys(coverage.touched).map((source) => [source, hashOf(source)]),
+            );
+            writeFileSync(cacheOf(path), JSON.stringify({ ...coverage, path, hashes }));
+          }
           if (failure !== null)
             process.stderr.write(`THE UNCHANGED CODE FAILS ${batch.shift()}: ${failure.name}\n`);
         }
@@ -87,7 +92,7 @@ export class CoveringTests {
     return new CoveringTests(
       paths
         .filter((path) => existsSync(cacheOf(path)))
-        .map((path) => ({ path, ...(JSON.parse(readFileSync(cacheOf(path), "utf8")) as Coverage) })),
+        .map((path) => JSON.parse(readFileSync(cacheOf(path), "utf8")) as TestFile),
     );
   }
 
@@ -123,14 +128,16 @@ export class CoveringTests {
   private covering({ file, search, replace }: Mutant): TestFile[] {
     let common = 0;
     while (common < search.length - 1 && search[common] === replace[common]) common++;
-    const source = read(file);
+    const [source, hash] = [read(file), hashOf(file)];
     const place = source.indexOf(search) + common;
     const isConstant = /^(?:export )?const /.test(source.slice(source.lastIndexOf("\n", place) + 1));
     const width = ({ touched }: TestFile): number =>
       (touched[file] ?? []).reduce((sum, [start, end]) => sum + end - start, 0);
     const all = this.files
-      .filter(({ touched }) =>
-        touched[file]?.some(([start, end]) => isConstant || (start <= place && place < end)),
+      .filter(({ touched, hashes }) =>
+        touched[file]?.some(
+          ([start, end]) => isConstant || hashes[file] !== hash || (start <= place && place < end),
+        ),
       )
       .toSorted((one, other) => one.cpuMs - other.cpuMs);
     const own = all.filter(({ path }) => path.split("/")[1] === file.split("/")[1]);

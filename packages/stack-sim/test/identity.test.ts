@@ -623,3 +623,24 @@ scenario(
     await cluster.until(() => cluster.roles === "abc+");
   },
 );
+
+scenario(
+  "a forced member that restarts with the flag still set keeps the members that have joined it",
+  async (cluster) => {
+    await cluster.form("abc");
+    const name = cluster.machines("abc").find(({ machine }) => machine.member?.isLeader)?.name ?? "";
+    await cluster.stop("abc");
+    await cluster.wipe("abc".replace(name, ""));
+    setFlag(cluster, name, "force-new-cluster", "true");
+    cluster.start(name);
+    await cluster.until(() => cluster.roles === `${name}+`);
+    cluster.start("abc");
+    await cluster.until(() => cluster.roles === "abc+");
+    await cluster.stop("abc");
+    cluster.start(name);
+    await cluster.sleep(8000);
+    assert.equal(haveLeader(cluster, name), false);
+    cluster.start("abc");
+    await cluster.until(() => haveLeader(cluster, "abc"));
+  },
+);
