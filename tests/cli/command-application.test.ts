@@ -120,6 +120,7 @@ suite("map", { timeout: 60_000 }, () => {
         await run("map", "set", "flags", "beta", '"true"'),
         /is a boolean, and the new value is a string; add --force/,
       ],
+      [await run("map", "set", "flags", "ids", "[1234567890123456789]"), /too large for an exact number/],
       [await run("put", key, "on"), /values must be JSON/],
       [await runCommand(["txn", endpoints], { stdin: `\nput ${key} on\n\n\n` }), /values must be JSON/],
     ] as const) {

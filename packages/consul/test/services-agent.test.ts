@@ -253,7 +253,7 @@ describe("a registration", () => {
     assert.equal((await checksOf(member))["service:web"]?.Output, "fine");
     await member.value(`${register}?replace-existing-checks=true`, body);
     assert.equal(await statesOf(member), "service:web passing");
-    await member.value(`${register}?replace-existing-checks=true`, { Name: "web", Port: 81 });
+    await member.value(`${register}?replace-existing-checks`, { Name: "web", Port: 81 });
     assert.equal(await statesOf(member), "");
     assert.match(
       await member.refusal(`${register}?replace-existing-checks=maybe`, body),

@@ -97,7 +97,12 @@ export function agentRoutes({ catalog, registrar, api, callerOf }: AgentRoutesDe
   return [
     put("/v1/agent/service/register", async (request, caller) => {
       const registration = readAgentService(new Fields(request.json(bodyFields.service)));
-      await registrar.register(registration, flagOf(request, "replace-existing-checks") ?? false, caller);
+      const flag = "replace-existing-checks";
+      await registrar.register(
+        registration,
+        request.text(flag) === "" || flagOf(request, flag) === true,
+        caller,
+      );
     }),
     put("/v1/agent/service/deregister/:id", (request, caller) =>
       registrar.deregister(named(request, "service ID"), caller),

@@ -5,7 +5,7 @@
  * changes. This is the package's only use of the wall clock, because no other clock outlives a process.
  */
 
-import { createHash } from "node:crypto";
+import { createHash, randomUUID } from "node:crypto";
 import { mkdir, open, readFile, rename, rm, stat, utimes } from "node:fs/promises";
 import { join } from "node:path";
 import type { ServiceInstance } from "../instance.ts";
@@ -74,9 +74,8 @@ export class ListFile {
   /** Readers see either the old file or the new one, and only this user can read them. */
   private async replace(text: string): Promise<void> {
     await mkdir(this.directory, { recursive: true, mode: 0o700 });
-    const draft = `${this.path}.${process.pid}.new`;
+    const draft = `${this.path}.${randomUUID()}.new`;
     try {
-      await rm(draft, { force: true });
       await using file = await open(draft, "wx", 0o600);
       await file.writeFile(text);
       await rename(draft, this.path);

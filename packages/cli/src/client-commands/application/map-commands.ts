@@ -98,11 +98,13 @@ treats a value that fails it as missing. A value of another type than the presen
       rejectOtherFormats(output);
       if (given === undefined && io.stdin.isTTY === true)
         io.stderr.write("reading the value from the terminal; end it with Ctrl-D\n");
-      const value = parse(given ?? decodeInput(await readAll(io.stdin)));
+      const json = given ?? decodeInput(await readAll(io.stdin));
+      const value = parse(json);
       if (value === undefined)
         throw badArguments(
           `the value of "${key}" is not JSON; a text needs quotes inside the shell's, as in '"blue"'`,
         );
+      rejectRoundedIntegers(json);
       const { createClient } = await import("@quorate/client");
       const client = createClient({
         ...(await connect()).clientOptions(),
@@ -137,6 +139,17 @@ function parse(json: string): unknown {
   } catch {
     return undefined;
   }
+}
+
+/** An ID of 64 bits would be stored as another number. */
+function rejectRoundedIntegers(json: string): void {
+  JSON.parse(json, (_, value: unknown, { source = "" }: { source?: string } = {}) => {
+    if (/^-?\d{16,}$/.test(source) && !Number.isSafeInteger(value))
+      throw badArguments(
+        `${source} is too large for an exact number in JavaScript; store it as a text, in quotes`,
+      );
+    return value;
+  });
 }
 
 /** Drops the byte order mark that some editors write. */
