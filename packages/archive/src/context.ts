@@ -22,6 +22,8 @@ export type ArchiveMember = {
   /** Empty if it finds its cluster by name; otherwise its machine and directory. */
   readonly place: string;
   readonly deployment: Deployment;
+  /** The cluster ID that its peers without data expect. Absent for a static member. */
+  readonly expectedClusterId?: bigint | undefined;
   /** The release of Quorate. */
   readonly release: string;
   readonly interfaceAddresses: () => readonly string[];

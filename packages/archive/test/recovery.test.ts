@@ -486,3 +486,15 @@ scenario("a node recovers the archive although every tenth request fails", async
   await started;
   assert.deepEqual(second.keys, ["a=v"]);
 });
+
+scenario("a restore into a directory that never started can be repeated without one", async (site) => {
+  site.archive = recovering;
+  const first = await site.startAlone();
+  await archiveKey(first, "a");
+  await first.stop();
+  const [operator, second] = [site.add("o"), site.add("b")];
+  await operator.restore();
+  await operator.handOver();
+  await second.start();
+  assert.deepEqual(second.keys, ["a=v"]);
+});

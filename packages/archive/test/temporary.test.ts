@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
+import { MemoryBucket } from "@quorate/testkit/memory-bucket";
 import { archiveKey, automatic, type Site, scenario, unreachable } from "./site.ts";
 
 const recovering = { lagMs: 1000, ...automatic };
@@ -186,3 +187,41 @@ scenario(
     assert.deepEqual(survivor.keys, ["a=v"]);
   },
 );
+
+for (const change of ["turns the archive off", "moves the archive"])
+  scenario(`a deploy that ${change} leaves no lease in the old one`, async (site) => {
+    site.archive = recovering;
+    const [old, next] = [site.addTemporary("a"), site.addTemporary("b")];
+    site.testbed.publish("a", [`${old.ip}:2380`]);
+    await old.start();
+    await archiveKey(old, "a");
+    site.testbed.publish(
+      "a",
+      [old, next].map(({ ip }) => `${ip}:2380`),
+    );
+    next.flags.set("join", "a");
+    if (change === "moves the archive") next.otherBucket = new MemoryBucket();
+    else next.archive = null;
+    await next.start();
+    await old.running.storeMember.member.handover?.complete();
+    await old.stop();
+    assert.equal(site.head.leaseMs, 0);
+    assert.ok(await next.accepts("b"));
+  });
+
+scenario("all nodes with a new token join the cluster that one of them has restored", async (site) => {
+  site.archive = recovering;
+  const first = site.addTemporary("a");
+  await first.start();
+  await archiveKey(first, "a");
+  await first.stop();
+  await site.add("o").handOver();
+  const machines = site.addGroup("bcd");
+  for (const machine of machines) {
+    machine.flags.set("initial-cluster-token", "new");
+    void machine.start();
+  }
+  await site.until(() =>
+    machines.every((machine) => machine.server !== null && machine.keys.join() === "a=v"),
+  );
+});

@@ -129,8 +129,9 @@ export class ArchiveReader {
 
   /** Whether the owner has neither automatic recovery nor temporary founders, so that a restore is useful only in a data directory. */
   get needsDirectory(): boolean {
-    const { leaseMs, tip } = this.catalog.head;
-    return leaseMs === 0 && !followsClock(tip.revision);
+    const { leaseMs, tip, cluster } = this.catalog.head;
+    // A restore into a directory removes the lease, so its head does not show that until its member has run.
+    return leaseMs === 0 && tip.cluster === cluster && !followsClock(tip.revision);
   }
 
   /**

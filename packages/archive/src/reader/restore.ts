@@ -22,13 +22,15 @@ export type RestoreOptions = ReplayOptions &
     readonly name: string;
     /** The new member's peer addresses, as `host:port`. */
     readonly addresses: readonly string[];
+    /** Default: that of the former cluster. */
+    readonly clusterId?: bigint | undefined;
     /** Whether to upload the new cluster's state and release the head, so that any node with automatic recovery can continue. */
     readonly handsOver?: boolean;
     /** Called after the download. Resolves when the former owner is known to have stopped. */
     readonly untilStopped?: () => Promise<void>;
   };
 
-/** The restored moment, and the new cluster, which has the ID of the former one and starts at `newRevision`. */
+/** The restored moment, and the new cluster, which starts at `newRevision`. */
 export type Restored = Moment & {
   readonly newRevision: number;
   readonly clusterId: bigint;
@@ -62,7 +64,7 @@ export async function restoreCluster(
   const { stateDir, stateFile } = new DataPaths({ dataDir });
   let { head } = catalog;
   const identity = {
-    clusterId: clusterIdIn(head.cluster),
+    clusterId: options.clusterId ?? clusterIdIn(head.cluster),
     memberId: newMemberId(head.cluster, addresses, random.below(Number.MAX_SAFE_INTEGER)),
   };
   const incarnation = randomIncarnation(random);

@@ -25,6 +25,8 @@ import { type RegistrySource, Uploader } from "./uploader.ts";
 const stopMs = 10_000;
 /** The longest pause between its attempts. */
 const stopRetryMsMax = 1000;
+/** How long a follower with nothing to upload waits for the bucket. */
+const leaveMs = 2000;
 const forceRemedy =
   "It has no quorum alone, so if the other replicas are gone, its next start needs server: { forceNewCluster: true, forceNewClusterBumpRevision: Date.now() * 1000 } and a new archive prefix, which all replicas then use";
 
@@ -356,10 +358,10 @@ export class Archiver {
       try {
         this.isLeftToLeader = !member.isLeader && (await leader.poll(true));
         if (this.isLeftToLeader) {
-          if (marks.archivedIndex >= index || leader.problem !== null) return;
+          if (marks.archivedIndex >= index || leader.problem !== null) return await this.leave(signal);
           continue;
         }
-        if (leader.isExempt && !member.isLeader && member.lead !== 0) return;
+        if (leader.isExempt && !member.isLeader && member.lead !== 0) return await this.leave(signal);
         const flushed = writer.flush(mayRelease ? "release" : "keep", mustReadBack);
         mustReadBack = false;
         if (!(await flushed)) return;
@@ -377,6 +379,10 @@ export class Archiver {
         if (++failures >= 3 && isSaved && !mayRelease) return;
       }
     }
+  }
+
+  private leave(signal: AbortSignal): Promise<void> {
+    return Promise.race([this.leader.leave(), pause(this.context.host.clock, leaveMs, signal)]);
   }
 
   /** Whether no other member can ever serve under the lease that it has now. */

@@ -26,17 +26,29 @@ export class HeadComparison {
    * this removes its lease (rule 8). Never rejects.
    */
   async compare(cluster: string, archivedIndex: number): Promise<void> {
-    const { objects, settings, host } = this.context;
+    const { settings, host } = this.context;
     const { term, logAccess } = this.member;
     const isDue = settings.leaseMs > 0 && term !== this.matchedTerm && host.clock.now() >= this.retryAtMs;
     if (!isDue || logAccess.termAt(archivedIndex) !== term) return;
     this.retryAtMs = host.clock.now() + settings.leaseMs / 4;
-    const ownership = new Ownership(objects);
+    await this.read(cluster, archivedIndex);
+  }
+
+  /** The last comparison of a member that stops. `isLeft`: the leader is known to hold no lease on this archive. Never rejects. */
+  async compareAtStop(cluster: string, archivedIndex: number, isLeft: boolean): Promise<void> {
+    if (this.context.settings.leaseMs > 0 && (isLeft || this.member.term !== this.matchedTerm))
+      await this.read(cluster, isLeft ? Number.POSITIVE_INFINITY : archivedIndex);
+  }
+
+  private async read(cluster: string, archivedIndex: number): Promise<void> {
+    const { term } = this.member;
+    const ownership = new Ownership(this.context.objects);
     try {
       const head = await ownership.read();
       this.hasOtherArchive = head?.tip.cluster !== cluster || head.tip.index < archivedIndex;
       if (!this.hasOtherArchive) this.matchedTerm = term;
-      else if (head?.cluster === cluster && head.leaseMs > 0) await ownership.write(withoutLease(head));
+      else if (head?.cluster === cluster && head.leaseMs > 0 && !head.isReleased)
+        await ownership.write(withoutLease(head));
     } catch {
       // A member that cannot read its archive gets no lease from it either.
     }

@@ -56,6 +56,7 @@ export class LeaderStatus {
   /** The leader to which the last request went. */
   polledId = 0;
   private readonly deps: LeaderStatusDeps;
+  private hasOtherBucket = false;
   private followerLeaseAtMs = Number.NEGATIVE_INFINITY;
   /** Whether each other member would serve without a lease on this archive, and when that was last learned or queried. */
   private readonly followers = new Map<number, { readonly isExempt: boolean; readonly atMs: number }>();
@@ -144,6 +145,14 @@ export class LeaderStatus {
     }
   }
 
+  /** For a follower that stops: it may be the last member with these settings, and so the last that can remove the lease. Never rejects. */
+  async leave(): Promise<void> {
+    const { cluster, progress } = this.deps;
+    const { index } = progress.archived;
+    if (index > 0 || this.isExempt || this.hasOtherBucket)
+      await this.comparison.compareAtStop(cluster(), index, this.isExempt || this.hasOtherBucket);
+  }
+
   private noteFollower(id: number, isExempt: boolean): void {
     const { context, storeMember } = this.deps;
     if (isExempt && context.settings.leaseMs > 0 && this.followers.get(id)?.isExempt !== true) {
@@ -160,7 +169,9 @@ export class LeaderStatus {
   private findMismatch({ secretIds }: Archived, name: string | undefined): string | null {
     const { objects } = this.deps.context;
     const own = objects.bucket.name;
-    if (name !== undefined && name !== own && [name, own].some((one) => one.startsWith("s3:")))
+    this.hasOtherBucket =
+      name !== undefined && name !== own && [name, own].some((one) => one.startsWith("s3:"));
+    if (this.hasOtherBucket)
       return `the leader archives to ${name}, and not to ${own}; give every member the same settings`;
     return objects.hasSecrets(secretIds)
       ? null

@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import type { Bucket, MemberArchive } from "@quorate/archive";
 import { packagedBuild } from "@quorate/foundation/packaged-build";
+import { clusterIdOf } from "@quorate/member";
 import type { Logger, ServerSettings } from "@quorate/server";
 import { DataPaths } from "@quorate/storage";
 import type { StoreHost } from "@quorate/store-member/node";
@@ -41,6 +42,7 @@ export function openArchiveOn(
       peers: settings.join ?? addresses,
     },
     addresses,
+    expectedClusterId: isStatic ? undefined : (settings.joinClusterId ?? clusterIdOf(clusterToken)),
     place: isStatic ? `${hostName}:${resolve(dataDir)}` : "",
     hasFixedPeers: isStatic && (initialCluster.length > 1 || clusterState === "existing"),
     release: packagedBuild?.version ?? "checkout",
