@@ -199,3 +199,14 @@ test("TLS connections are admitted until they fill the process", () => {
   pool.measureFill = () => 1;
   assert.ok(pool.admitsTlsConnection(), "an operator reaches a member that is full of something else");
 });
+
+test("a nearly full process still opens a stream for lease renewals", () => {
+  const budget = testBudget({}, new TestClock());
+  assert.ok(budget.open("greedy:1").take(2 * budget.shares.essentialBytes));
+  budget.pool.measureFill = () => 1;
+  budget.pool.noteGrowth(budget.shares.totalBytes);
+  assert.deepEqual(
+    [false, true].map((isEssential) => budget.open("light:1", isEssential).affords("lasting")),
+    [false, true],
+  );
+});

@@ -259,7 +259,7 @@ export class CallAccount implements ResponseHolder {
     const { pool, shares } = this.shared;
     if (pool.affords(use, bytes) || pool.requestBytes + bytes <= shares.essentialBytes) return true;
     const isLight = (isEssential ? client.essentialBytes : client.requestBytes) + bytes <= lightRequestBytes;
-    if (use === "lasting") return isLight && pool.affords("heavy");
+    if (use === "lasting") return isLight && pool.affords(isEssential ? "light" : "heavy");
     return (isLight && isEssential) || ((isLight || isEssential) && pool.affords("light"));
   }
 
