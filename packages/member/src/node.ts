@@ -253,6 +253,12 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
   guard = new IdentityGuard({
     ...{ id: memberId, isStatic: forming === null, life, transport, discovery, clock, wallNow },
     isNew: isNew || settings.origin !== undefined,
+    configuredPeers:
+      wanted.others.length === 0
+        ? []
+        : peerSpecs(settings.peers)
+            .flatMap(({ addresses }) => addresses)
+            .filter((address) => !advertised.includes(address)),
     emit: (event) => settings.onEvent?.({ source: "member", event }),
     onRemoved: reportEvent,
   });

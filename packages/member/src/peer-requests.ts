@@ -126,3 +126,6 @@ export function decodeReply(bytes: Uint8Array): Uint8Array | MemberError {
   const reader = new ByteReader(bytes);
   return reader.varint() === 0 ? reader.rest() : decodeError(reader);
 }
+
+/** The refusal of a probe by a member whose application still needs the cluster for its last work. Peers compare this text. */
+export const drainingText = "this member is stopping when its work has ended";

@@ -644,3 +644,29 @@ scenario(
     await cluster.until(() => haveLeader(cluster, "abc"));
   },
 );
+
+scenario(
+  "a static member that is rolled back to when it was alone polls the members in its flags",
+  async (cluster) => {
+    const [first = assert.fail(), spare = assert.fail()] = cluster.machines("af");
+    cluster.makeStatic("a");
+    cluster.start("a");
+    await cluster.until(() => cluster.roles === "a+");
+    await clone(cluster, "a", "f");
+    const added = cluster.leader?.addMember({ id: 2, addresses: [addressesOf("b")] });
+    cluster.makeStatic("ab");
+    setFlag(cluster, "ab", "initial-cluster-state", "existing");
+    await cluster.sleep(1000);
+    cluster.start("b");
+    await added;
+    await cluster.stop("a");
+    await first.runTool(({ disk }) => copyData(spare, disk, "srv/data"));
+    await cluster.sleep(20_000);
+    cluster.start("a");
+    for (let step = 0; step < 160; step++) {
+      await cluster.sleep(50);
+      assert.notEqual(cluster.roles, "a+");
+    }
+    assert.equal(cluster.roles, "ab+");
+  },
+);

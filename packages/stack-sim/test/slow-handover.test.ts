@@ -43,3 +43,20 @@ test("a voter hands over to a standby although a client keeps more writes in fli
     await writing;
     assert.equal(leader.member.status().config.voters.length, 3);
   }));
+
+test("replicas with disks that close together keep their quorum for one whose work is still ending", () =>
+  simulate(async (deployment) => {
+    const { pods, round } = deployment;
+    deployment.isTemporary = false;
+    await deployment.start(3);
+    deployment.beginOutage();
+    const { client } = pods[0] ?? assert.fail();
+    const work = client.semaphore("work", { limit: 1 }).run(async () => {
+      await round.sleep(4000);
+      await client.put("done", "");
+    });
+    await round.sleep(1000);
+    const beganMs = round.nowMs;
+    await Promise.all([work, ...pods.map((pod) => pod.close())]);
+    assert.ok(round.nowMs - beganMs < 4500, "they stop when the work has ended");
+  }));

@@ -3,11 +3,12 @@
  * "Departures" in the README.
  */
 
-import { pause } from "@quorate/foundation";
+import { errorMessage, pause } from "@quorate/foundation";
 import { majoritySize, type NodeId, none, Role } from "@quorate/raft";
 import type { ManagementDeps } from "../cluster/peer-server.ts";
 import { waitFor } from "../cluster/waiting.ts";
 import { definiteError, MemberError } from "../member-error.ts";
+import { drainingText, requestKind } from "../peer-requests.ts";
 import type { Candidate, Departure, MemberInfo } from "../replica/roster.ts";
 import { listingLagMs, listingOf, withholdsVote } from "./decide.ts";
 
@@ -21,6 +22,8 @@ const stepMs = 2500;
 const newcomerMs = 3500;
 /** The last member does not wait for a standby that has been silent for this long. */
 const goneMs = 10_000;
+/** How long a voter stays for the last work of others. Jobs get 5 s by default. */
+const drainMs = 6000;
 /** At an exit: the limit of the handover, the wait for a new member, and the time within which replicas count as exiting together. */
 const exitTiming = { limitMs: 4000, newcomerMs: 1500, togetherMs: 200 };
 
@@ -52,6 +55,11 @@ export class Handover {
 
   get hasBegun(): boolean {
     return this.departure !== null;
+  }
+
+  /** Whether the application has begun to close, and is still ending its work. */
+  get isDraining(): boolean {
+    return this.hasBegun && this.outcome === null && this.exitAtMs === null;
   }
 
   /** Announces that this member stops, which cannot be undone. It keeps serving. A temporary member always leaves for good. */
@@ -176,6 +184,7 @@ export class Handover {
       );
     };
     await waitFor(engine, isOver, Math.max(this.beganAtMs + busyTimeoutMs - clock.now(), stepMs));
+    if (this.departure === "restart") await this.untilOthersHaveDrained();
     if (!engine.isRunning || conditions.isRemoved || !this.isVoter || this.exitAtMs !== null) return null;
     this.isLast = this.departure === "permanent" && !this.others.some((other) => this.needsCluster(other));
     if (this.departure === "permanent" ? this.isLast : !(this.hasMajority() && this.mayPassVote()))
@@ -183,6 +192,33 @@ export class Handover {
     const message = `${this.self.name} stops with its vote, because ${this.describeObstacle()}`;
     engine.emit({ kind: "membership", step: "handover-failed", message });
     return message;
+  }
+
+  /** When all replicas close together, the idle ones keep the quorum for those whose jobs are still ending. */
+  private async untilOthersHaveDrained(): Promise<void> {
+    const { engine } = this.deps;
+    const { clock, node, transport } = engine;
+    const isDraining = ({ id }: MemberInfo): Promise<boolean> =>
+      transport.request(id, requestKind.probe, new Uint8Array(0), { timeoutMs: 1000 }).then(
+        () => false,
+        (error: unknown) => errorMessage(error) === drainingText,
+      );
+    while (
+      engine.isRunning &&
+      this.isVoter &&
+      this.exitAtMs === null &&
+      clock.now() < this.beganAtMs + drainMs &&
+      this.hasMajority()
+    ) {
+      const { voters } = node.config;
+      const running = this.others.filter(({ id }) => this.isRunning(id));
+      const staying = running.filter(
+        ({ id, placement }) => voters.includes(id) && placement?.departure === undefined,
+      );
+      if (staying.length >= majoritySize(voters.length)) return;
+      if (!(await Promise.all(running.map(isDraining))).includes(true)) return;
+      await pause(clock, 100);
+    }
   }
 
   /**

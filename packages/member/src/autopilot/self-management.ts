@@ -53,10 +53,11 @@ export class SelfManagement implements Management {
       hasLeader: node.lead !== none && !this.isLeaderSilent,
       hasLostQuorum: conditions.hasLostQuorum,
     }));
-    if (forming === null || guard === null) return;
+    if (guard === null) return;
     conditions.mayCampaign = (isSoleVoter) =>
       guard.mayResume() &&
-      (!isSoleVoter || guard.mayLeadAlone(node.lastIndex, (forming.self.placement.expect ?? 0) > 1));
+      (!isSoleVoter || guard.mayLeadAlone(node.lastIndex, (forming?.self.placement.expect ?? 0) > 1));
+    if (forming === null) return;
     const { self, discovery, timing, expect } = forming;
     const { recoverAfterMs: graceMs } = self.placement;
     if (graceMs !== undefined && life !== undefined)

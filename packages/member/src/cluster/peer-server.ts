@@ -9,7 +9,7 @@ import { TransportError, type TransportHandlers } from "@quorate/transport";
 import { decodeText } from "../format.ts";
 import type { Engine } from "../loop/engine.ts";
 import { definiteError, indeterminateError, MemberError, type MemberErrorCode } from "../member-error.ts";
-import { decodeProposals, encodePlacement, requestKind } from "../peer-requests.ts";
+import { decodeProposals, drainingText, encodePlacement, requestKind } from "../peer-requests.ts";
 import type { AutopilotState, Candidate, ClientWhen, Departure } from "../replica/roster.ts";
 import { encodeTail } from "../tail-survey.ts";
 import { tickMs } from "../timing.ts";
@@ -68,6 +68,7 @@ export type Management = {
   answerInquiry(bytes: Uint8Array): Promise<Uint8Array | null>;
   /** This member's departure; see `Handover`. Null for a static member. */
   readonly handover: {
+    readonly isDraining: boolean;
     begin(isPermanent?: boolean): void;
     exit(): void;
     complete(): Promise<string | null>;
@@ -181,6 +182,8 @@ export class PeerServer {
         this.engine.progress.noteReport(peer, bytes);
         if (this.isolation.isLeaving)
           throw new TransportError("refused", "this member is being isolated", false);
+        if (this.management.handover?.isDraining === true)
+          throw new TransportError("refused", drainingText, false);
         if (!this.engine.isRunning || this.management.isStopping)
           throw new TransportError("refused", "this member is stopping", false);
         return new Uint8Array(0);

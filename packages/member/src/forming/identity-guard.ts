@@ -50,10 +50,12 @@ export type OwnState = {
 
 export type IdentityGuardDeps = {
   readonly id: NodeId;
-  /** A static member polls only when a peer rejects it as removed. */
+  /** A static member polls only when a peer rejects it as removed, or before it leads alone. */
   readonly isStatic: boolean;
   /** Whether the node had no data at its start. */
   readonly isNew: boolean;
+  /** The addresses of the other members in the settings of a static member. */
+  readonly configuredPeers: readonly string[];
   readonly life: LifeCycle;
   readonly wallNow: () => number;
   readonly transport: TcpTransport;
@@ -180,12 +182,31 @@ export class IdentityGuard {
       (hasLeader || isUrgent);
     const waitMs = this.hasNews ? 0 : isWatching ? Math.min(pauseMs, watchEveryMs) : pauseMs;
     const isDue = this.isSearchUrgent || nowMs - this.searchedAtMs >= Math.max(searchAfterMs, waitMs);
-    if (this.isSearching || !isDue || (this.deps.isStatic && this.rejection === null && !this.isReplaced))
-      return null;
+    const isQuiet = this.deps.isStatic && this.rejection === null && !this.isReplaced;
+    if (this.isSearching || !isDue || (isQuiet && !this.hasUnknownPeers)) return null;
     this.isSearching = true;
     this.hasNews = false;
     this.isSearchUrgent = false;
-    return this.search(this.readState).finally(() => (this.isSearching = false));
+    return (isQuiet ? this.probeUnknownPeers(state) : this.search(this.readState)).finally(
+      () => (this.isSearching = false),
+    );
+  }
+
+  /** A leader may have contacted such a member, and not yet have sent it the configuration. */
+  private wasBehind(lastIndex: number): boolean {
+    return this.readState?.().roster.list().length === 1 && (this.ahead?.commit ?? 0) > lastIndex;
+  }
+
+  /** Whether a static member's settings list members that its data do not. */
+  private get hasUnknownPeers(): boolean {
+    return this.deps.configuredPeers.length > 0 && this.isAlone;
+  }
+
+  private async probeUnknownPeers({ incarnation, lastIndex }: OwnState): Promise<void> {
+    const { discovery, configuredPeers, clock } = this.deps;
+    const members = membersAmong(await discovery.probe(configuredPeers, incarnation));
+    this.ahead = members.find((one) => one.incarnation === incarnation && (one.commit ?? 0) > lastIndex);
+    this.searchedAtMs = clock.now();
   }
 
   /** Whether a resumed temporary directory may lead. After a full stop, the others may have founded a cluster without it. @internal */
@@ -200,7 +221,7 @@ export class IdentityGuard {
   mayLeadAlone(lastIndex: number, expectsOthers: boolean): boolean {
     const { isNew, clock } = this.deps;
     if (expectsOthers && this.isRestoredAlone && !this.mayLeadRestored()) return false;
-    if (isNew) return true;
+    if (isNew || (this.deps.isStatic && !this.hasUnknownPeers && !this.wasBehind(lastIndex))) return true;
     if (this.claim === "copy" || this.isReplaced) return false;
     const waitedMs = clock.now() - this.startedAtMs;
     if (!Number.isFinite(this.searchedAtMs)) return waitedMs > firstSearchMsMax;
