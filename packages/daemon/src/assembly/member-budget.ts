@@ -51,9 +51,7 @@ export function makeBudget(
   const chargedBytes = (): number =>
     pool.requestBytes + pool.responseBytes + pool.shares.poolBytes - pool.unreservedBytes;
   // Other runtimes only imitate V8's statistics and flags.
-  if (measuresProcess && !("bun" in process.versions || "deno" in process.versions)) {
-    const measure = memoryGauge(defaultMemoryBudgetBytes(1, 0), chargedBytes);
-    pool.measureFill = (moreBytes) => measure(moreBytes + pool.connectionBytes);
-  }
+  if (measuresProcess && !("bun" in process.versions || "deno" in process.versions))
+    pool.measureFill = memoryGauge(defaultMemoryBudgetBytes(1, 0), chargedBytes);
   return budget;
 }

@@ -282,12 +282,13 @@ export class IdentityGuard {
     return isFound;
   }
 
-  /** Whether it has restarted from a disk that lists no other member, and has had no leader since. */
+  /** Whether it has restarted from a disk that lists no other member, and has had no leader since. An archive's lease protects it better. */
   private get isAlone(): boolean {
     const { isNew, life } = this.deps;
     return (
       !isNew &&
       !life.settings.isTemporary &&
+      !life.settings.autoRecover &&
       !this.hasHadLeader &&
       this.readState?.().roster.list().length === 1
     );
