@@ -192,12 +192,12 @@ test("normal work pauses while connections arrive, for a bounded time", () => {
 test("TLS connections are admitted until they fill the process", () => {
   const { pool } = testBudget({}, new TestClock());
   const { totalBytes } = pool.shares;
-  pool.measureFill = () => pool.connectionBytes / totalBytes;
-  while (pool.admitsTlsConnection() && pool.connectionBytes < totalBytes) pool.tlsConnections++;
-  assert.equal((pool.connectionBytes / totalBytes).toFixed(2), "0.85");
-  pool.tlsConnections = 1;
-  pool.measureFill = () => 1;
-  assert.ok(pool.admitsTlsConnection(), "an operator reaches a member that is full of something else");
+  pool.measureFill = (moreBytes) => moreBytes / totalBytes;
+  while (pool.admitsConnection() && pool.connections < totalBytes) pool.tlsConnections = ++pool.connections;
+  assert.equal(pool.connections, Math.ceil((1.05 * totalBytes) / (46 * 1024)));
+  pool.tlsConnections = pool.connections = 1;
+  pool.measureFill = () => 2;
+  assert.ok(pool.admitsConnection(), "an operator reaches a member that is full of something else");
 });
 
 test("a nearly full process still opens a stream for lease renewals", () => {

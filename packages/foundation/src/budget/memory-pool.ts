@@ -8,7 +8,7 @@ import type { MemoryShares } from "./memory-shares.ts";
 /** The memory of a lease, in the store and in the leader's timers. */
 const leaseBytes = 400;
 /** What OpenSSL and Node hold for a connection outside of V8's statistics. */
-const tlsConnectionBytes = 55 * 1024;
+const nativeBytes = { socket: 4 * 1024, tls: 42 * 1024 };
 /** Small requests live on the JavaScript heap, which does not grow with the budget. */
 const borrowedRequestBytesMax = 512 * 1024 * 1024;
 /** Requests borrow less while responses are backed up, because they would only wait, and lengthen garbage collections. */
@@ -31,6 +31,8 @@ export class MemoryPool {
   readonly requestBytesMax: number;
   requestBytes = 0;
   responseBytes = 0;
+  /** All open connections, and those of them with TLS. */
+  connections = 0;
   tlsConnections = 0;
   /** Returns the number of leases. They are counted instead of charged, because any member may grant and revoke them. */
   countLeases: () => number = () => 0;
@@ -62,14 +64,10 @@ export class MemoryPool {
     );
   }
 
-  /** {@link measureFill} must add this to what it measures. */
-  get connectionBytes(): number {
-    return this.tlsConnections * tlsConnectionBytes;
-  }
-
   /** Connections have a share of their own, so that a member that is full of something else stays reachable. */
-  admitsTlsConnection(): boolean {
-    return this.connectionBytes < this.shares.totalBytes / 4 || this.affords("lasting", tlsConnectionBytes);
+  admitsConnection(): boolean {
+    const bytes = this.connections * nativeBytes.socket + this.tlsConnections * nativeBytes.tls;
+    return bytes < this.shares.totalBytes / 8 || this.measureFill(bytes) <= fillMax.light;
   }
 
   /** Measures the fill if that is due. */

@@ -248,7 +248,7 @@ export class Listener {
     server.removeAllListeners("connection");
     server.on("connection", (socket: Socket) => {
       target.budget.noteConnection();
-      const hasMemory = target.isForProbes || target.budget.pool.admitsTlsConnection();
+      const hasMemory = target.isForProbes || target.budget.pool.admitsConnection();
       const connectionsMax = hasMemory
         ? target.limits.connectionsMax
         : Math.min(target.limits.connectionsMax, Math.max(open.count, connectionsMin));
@@ -256,6 +256,8 @@ export class Listener {
       const fitsUrl = open.admit(socket, connectionsMax);
       isFull = !fitsUrl || (target.seams === null && !admitConnection(socket, target.isForProbes));
       if (!isFull) {
+        target.budget.pool.connections++;
+        socket.once("close", () => target.budget.pool.connections--);
         this.dispatch(socket);
         return;
       }
