@@ -6,7 +6,7 @@ import { join as joinPath } from "node:path";
 import { suite, type TestContext, test } from "node:test";
 import { type JoinOptions, join } from "@quorate/quorate";
 import { freePorts, scratch, until } from "@quorate/testkit";
-import { credentials, S3StandIn } from "../../packages/archive/test/s3-stand-in.ts";
+import { credentials, S3StandIn } from "@quorate/testkit/fixtures/s3-stand-in";
 import { runCommand } from "../support/run-client-command.ts";
 
 /** Starts a replica with the archived key `a`. */

@@ -10,6 +10,7 @@ import { inspect, promisify } from "node:util";
 import { makeNodeStoreHost } from "@quorate/store-member/node";
 import { scratch } from "@quorate/testkit";
 import { bucketContract } from "@quorate/testkit/fixtures/bucket-contract";
+import { credentials, failure, S3StandIn } from "@quorate/testkit/fixtures/s3-stand-in";
 import { lostRequest, MemoryBucket } from "@quorate/testkit/memory-bucket";
 import { bytesOf, textOf } from "@quorate/testkit/text";
 import { DirectoryBucket } from "../src/buckets/directory-bucket.ts";
@@ -21,7 +22,6 @@ import { type CredentialSource, findCredentials } from "../src/buckets/s3-creden
 import { Objects } from "../src/format/objects.ts";
 import type { Bucket } from "../src/index.ts";
 import { completeSettings } from "../src/settings.ts";
-import { credentials, failure, S3StandIn } from "./s3-stand-in.ts";
 import { scenario } from "./site.ts";
 
 const host = makeNodeStoreHost();

@@ -5,7 +5,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Subprocess, scratch } from "@quorate/testkit";
-import { S3StandIn } from "./s3-stand-in.ts";
+import { S3StandIn } from "@quorate/testkit/fixtures/s3-stand-in";
 
 /** Like the package, a provider keeps its first result, and the process keeps the file's text unless `ignoreCache` is set. */
 const providerStandIn = `let text;

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { makeNodeStoreHost } from "@quorate/store-member/node";
+import { credentials } from "@quorate/testkit/fixtures/s3-stand-in";
 import { type ArchiveSettings, MemberArchive } from "../src/index.ts";
-import { credentials } from "./s3-stand-in.ts";
 
 const host = makeNodeStoreHost();
 const member = {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { createServer, type RequestListener, type Server } from "node:http";
+import { createServer, type RequestListener, type Server, type ServerResponse } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { before, describe, type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -110,7 +110,7 @@ describe("a service call", () => {
     context.after(() => server.closeAllConnections());
     const { service, registry } = await serve(context, [(server.address() as AddressInfo).port]);
     const response = service.fetch("/", { timeoutMs: 60_000 });
-    const [, pending] = await once(server, "request");
+    const [, pending] = (await once(server, "request")) as [unknown, ServerResponse];
     assert.equal(
       (await registry.leave({ finish: () => server.close(), finishMs: 100, drainMs: 100 })).isFinished,
       false,

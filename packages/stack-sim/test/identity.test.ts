@@ -615,7 +615,7 @@ scenario(
     cluster.publish("abc");
     cluster.start("abc");
     await cluster.sleep(15_000);
-    const waiting = [..."abc"].filter((name) => !haveLeader(cluster, name)).join("");
+    const waiting = ["a", "b", "c"].filter((name) => !haveLeader(cluster, name)).join("");
     assert.equal(waiting.length, 2);
     assert.ok(cluster.logged(/empty this data directory/));
     await cluster.wipe(waiting);

@@ -16,7 +16,9 @@ test("the write thread keeps the order of writes, and reports a failure to its o
   const thread = new WriteThread();
   const results = await Promise.all([
     thread.write(writable, Buffer.from("first"), 0),
-    thread.write(readOnly, Buffer.from("lost"), 0).catch(({ code }) => code),
+    thread
+      .write(readOnly, Buffer.from("lost"), 0)
+      .catch((error: unknown) => (error as NodeJS.ErrnoException).code),
     thread.write(writable, Buffer.from("XY"), 1),
     thread.write(writable, Buffer.alloc(6 * 1024 * 1024), 0),
   ]);

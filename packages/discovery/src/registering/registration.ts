@@ -261,7 +261,7 @@ export class Registration implements AsyncDisposable {
     // Heartbeats repeat both from a timer, where nobody could catch an error.
     if (health !== undefined && health !== null) rule.text("the health of report", health);
     this.health = health;
-    this.output = String((output as unknown as Error | null) ?? "");
+    this.output = typeof output === "string" ? output : String(output ?? "");
     this.incarnation?.report(health, this.output);
   }
 
@@ -397,7 +397,8 @@ export class Registration implements AsyncDisposable {
   }
 
   private application(changes: Iterable<InstanceDescription> = this.changes): Application {
-    const description = [...changes].reduce((all, change) => ({ ...all, ...change }), this.description);
+    const description = { ...this.description };
+    for (const change of changes) Object.assign(description, change);
     const { address, port, checks = [], role = "", stopMs = 0, usesOwnTtlChecks = false } = this.options;
     const { tags, meta = {}, weight = 1, warningWeight = weight, addresses = {} } = description;
     const registration = RegistrationMessage.create({
