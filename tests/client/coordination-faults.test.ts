@@ -318,3 +318,18 @@ test("watches that resume at a full member wait until it has room", async (conte
   ]);
   assert.ok(events.every(({ value }) => value?.keyValue.text() === "value"));
 });
+
+test("a rate limit keeps deciding on its keys after the store has gone back", async (context) => {
+  await using first = await startTestbed("quorate", { members: 1 });
+  await using second = await startTestbed("quorate", { members: 1 });
+  const proxy = await proxyFor(context, first);
+  const client = await clientFor(context, { endpoints: [proxy.url] });
+  const limiter = client.rateLimit("api", { limit: 3, ...longWindow, timeoutMs: 10_000 });
+  await Promise.all(Array.from({ length: 20 }, () => client.put("key", "")));
+  for (const key of ["ann", "bob", "bob", "bob"]) await limiter.consume(key);
+  await proxy.stop();
+  await proxyFor(context, second, proxy.port);
+  assert.equal((await limiter.consume("ann")).isAllowed, true);
+  await limiter.reset("bob");
+  assert.equal((await limiter.consume("bob")).isAllowed, true);
+});

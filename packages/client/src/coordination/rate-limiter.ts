@@ -195,6 +195,7 @@ export class RateLimiter {
   /** Starts the current window of a key afresh, here at once and on other replicas shortly. Throws ClientError `no-quorum`. */
   async reset(key = ""): Promise<void> {
     const bucket = this.bucketOf(storedKey(key));
+    const seenRevision = bucket.revision;
     try {
       const lease = await this.leaseFor(bucket.startMs, 1, this.timeoutMs);
       const { revision } = await beginTxn(this.coordinator.caller)
@@ -203,6 +204,7 @@ export class RateLimiter {
           op.put(`${this.prefix}reset`, bucket.key, { lease }),
         )
         .commit({ timeoutMs: this.timeoutMs });
+      noteRestore(bucket, seenRevision, revision);
       this.forget(bucket.key, revision);
     } catch (error) {
       this.lease = null;
@@ -316,6 +318,7 @@ export class RateLimiter {
     const plans = buckets.map((bucket) => ({
       bucket,
       before: bucket.takenHere,
+      seenRevision: bucket.revision,
       permits:
         bucket.waiting.length === 0 && this.sharesRefunds ? -this.giveUp(bucket) : this.batchOf(bucket),
     }));
@@ -340,7 +343,8 @@ export class RateLimiter {
       .do(...takes)
       .commit({ timeoutMs: Math.max(1, endMs - clock.now()), repeatable: true });
     if (!result.succeeded) throw new ClientError("internal", "an unconditional transaction did not succeed");
-    for (const [index, { bucket, permits }] of plans.entries()) {
+    for (const [index, { bucket, permits, seenRevision }] of plans.entries()) {
+      noteRestore(bucket, seenRevision, result.revision);
       const take = result.results[index];
       if (take === undefined || bucket.revision > result.revision) continue;
       bucket.revision = result.revision;
@@ -552,6 +556,11 @@ export class RateLimiter {
     if (bucket !== undefined && bucket.revision < revision)
       Object.assign(bucket, { taken: 0, takenHere: 0, revision, available: 0, used: 0, excess: 0 });
   }
+}
+
+/** A response below the revision that was seen before its request comes from a restored store, whose numbers count from now on. */
+function noteRestore(bucket: Bucket, seenRevision: number, revision: number): void {
+  if (revision < seenRevision) Object.assign(bucket, { revision: 0, available: 0, used: 0, excess: 0 });
 }
 
 function storedKey(key: string): string {
