@@ -34,6 +34,8 @@ export class MemoryPool {
   /** All open connections, and those of them with TLS. */
   connections = 0;
   tlsConnections = 0;
+  /** The TLS connections that have made a large write, and keep its buffer. */
+  tlsBuffers = 0;
   /** Returns the number of leases. They are counted instead of charged, because any member may grant and revoke them. */
   countLeases: () => number = () => 0;
   /** Returns the memory that the process really uses, plus `moreBytes`, as a fraction of what it can safely use. */

@@ -27,6 +27,7 @@ import type { EarlyPort } from "./early-ports.ts";
 import { closeWithConnection, isResponding } from "./pipelined-responses.ts";
 import type { RpcEventSink } from "./rpc-event.ts";
 import type { TlsCredentials } from "./tls-credentials.ts";
+import { limitTlsWrites } from "./tls-writes.ts";
 
 // An import statement would load everything in these modules, including Node's fetch: 80 ms of CPU time per start.
 const { createServer } = process.getBuiltinModule("node:http");
@@ -313,6 +314,7 @@ export class Listener {
       }
       certificateName = this.credentials.userOf(socket);
       alpn = socket.alpnProtocol;
+      if (!bunVersion) limitTlsWrites(socket, this.target.budget);
     }
     const caller = { peer, certificateName };
     if (alpn === "h2") this.target.onHttp2(socket, caller);
