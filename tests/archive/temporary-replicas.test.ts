@@ -72,7 +72,7 @@ suite("temporary replicas with an archive", { concurrency: 2, timeout: 120_000 }
       assert.equal((await second.get("last"))?.text(), "1");
     });
 
-  test("an application that gains peers through its archive can restart", async (context) => {
+  test("an application that gains or drops peers through its archive can restart", async (context) => {
     const [port = 0] = await freePorts(1);
     const alone = { archive: { url: scratch(context), autoRecover: true }, log: { write: () => undefined } };
     const first = await join(alone);
@@ -88,7 +88,10 @@ suite("temporary replicas with an archive", { concurrency: 2, timeout: 120_000 }
     };
     const options = { ...alone, ...peers, dataDir: scratch(context) };
     await (await join(options)).close();
-    await using restarted = await join(options);
+    await (await join(options)).close();
+    const single = { ...alone, expect: 1, secret: peers.secret, dataDir: scratch(context) };
+    await (await join(single)).close();
+    await using restarted = await join(single);
     assert.equal((await restarted.get("a"))?.text(), "1");
   });
 

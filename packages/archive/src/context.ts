@@ -22,7 +22,7 @@ export type ArchiveMember = {
   /** Empty if it finds its cluster by name; otherwise its machine and directory. */
   readonly place: string;
   readonly deployment: Deployment;
-  /** The cluster ID that its peers without data expect. Absent for a static member. */
+  /** The cluster ID that its next start and its peers without data expect. Absent if any will do. */
   readonly expectedClusterId?: bigint | undefined;
   /** The release of Quorate. */
   readonly release: string;

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { existsSync, writeFileSync } from "node:fs";
+import { chownSync, existsSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -287,4 +287,18 @@ test("S3: an object in cold storage is not blamed on the credentials", options, 
   const [server, bucket] = await startS3(context);
   server.intercept = () => failure(403, "InvalidObjectState");
   await assert.rejects(bucket.get("head"), { code: "unsupported", message: /in cold storage; restore/ });
+});
+
+test("directory: what root writes belongs to the owner of the records", {
+  skip: process.geteuid?.() !== 0 && "needs root",
+}, async (context) => {
+  const directory = scratch(context);
+  const bucket = new DirectoryBucket(host, directory);
+  await bucket.put("log/first", new Uint8Array(1));
+  chownSync(`${directory}/log`, 1234, 1234);
+  for (const key of ["head", "parts/one"]) await bucket.put(key, new Uint8Array(1));
+  assert.deepEqual(
+    [".", "head", "parts", "parts/one"].map((name) => statSync(`${directory}/${name}`).uid),
+    [0, 1234, 1234, 1234],
+  );
 });

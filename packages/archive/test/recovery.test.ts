@@ -494,6 +494,9 @@ scenario("a restore into a directory that never started can be repeated without 
   await first.stop();
   const [operator, second] = [site.add("o"), site.add("b")];
   await operator.restore();
+  const warnings: string[] = [];
+  await site.add("p").restore({ onWarning: (text) => warnings.push(text) });
+  assert.match(warnings.join(), /restore on one machine/);
   await operator.handOver();
   await second.start();
   assert.deepEqual(second.keys, ["a=v"]);

@@ -32,24 +32,3 @@ export function normalizePem(bytes: Uint8Array): Uint8Array {
   const lines = text.replaceAll("----------BEGIN ", "-----\n-----BEGIN ").split(/[\n\ufeff]/);
   return encodeText(`${lines.map((line) => line.trim()).join("\n")}\n`);
 }
-
-/** OpenSSL's `X509_CERT_AUX` with the purposes serverAuth and clientAuth. */
-const trustedPurposes = atob("MBYwFAYIKwYBBQUHAwEGCCsGAQUFBwMC");
-
-/**
- * Marks the certificates of a PEM text as ends of a chain. Otherwise OpenSSL, unlike Go, trusts an intermediate CA only with its root, and
- * Node's TLS server has no option for that.
- */
-export function asTrustAnchors(pem: string): string {
-  return pem.replaceAll(
-    /-----BEGIN CERTIFICATE-----([^-]+)-----END CERTIFICATE-----/g,
-    (block, base64: string) => {
-      try {
-        const lines = btoa(atob(base64) + trustedPurposes).replaceAll(/.{1,64}/g, "$&\n");
-        return `-----BEGIN TRUSTED CERTIFICATE-----\n${lines}-----END TRUSTED CERTIFICATE-----`;
-      } catch {
-        return block;
-      }
-    },
-  );
-}

@@ -20,6 +20,6 @@ export type Bucket = {
   list(folder: string, after?: string): Promise<readonly string[]>;
   /** Does nothing if there is no such object. */
   delete(key: string): Promise<void>;
-  /** From now on, requests fail after this many milliseconds without traffic, including those in progress. @internal */
+  /** Until one has failed, small requests fail after this many milliseconds without traffic, including those in progress. @internal */
   limitSilence?(silenceMs: number): void;
 };

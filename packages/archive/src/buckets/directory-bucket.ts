@@ -2,6 +2,7 @@
  * A bucket in a directory. A conditional write holds the directory's lock between its check and its rename.
  */
 
+import { lchown, lstat } from "node:fs/promises";
 import { type Clock, errorMessage, pause } from "@quorate/foundation";
 import type { Random } from "@quorate/raft";
 import { type Disk, DiskError, type DiskLock, joinPath, NodeDisk, nodeSha256 } from "@quorate/storage";
@@ -100,12 +101,22 @@ export class DirectoryBucket implements Bucket {
       } finally {
         await file.close();
       }
+      if (disk instanceof NodeDisk) await this.keepOwner([draft, parentOf(path)]);
       await disk.rename(draft, path);
     } catch (error) {
       await disk.remove(draft).catch(() => undefined);
       throw error;
     }
     await disk.syncDirectory(parentOf(path));
+  }
+
+  /** What a restore under sudo writes must stay readable for the members. */
+  private async keepOwner(paths: readonly string[]): Promise<void> {
+    if (process.geteuid?.() !== 0) return;
+    const owner = await lstat(joinPath(this.name, "log")).catch(() => null);
+    if (owner === null || owner.uid === 0) return;
+    for (const path of paths)
+      if (path !== this.name) await lchown(path, owner.uid, owner.gid).catch(() => undefined);
   }
 
   private async lock(): Promise<DiskLock> {

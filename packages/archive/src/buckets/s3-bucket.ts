@@ -16,6 +16,7 @@ import type { CredentialSource, Environment } from "./s3-credentials.ts";
 const parameters = new Set(["endpoint", "region", "addressing", "sse", "sse-key"]);
 const silenceMsMin = 2000;
 const silenceMsMax = 10_000;
+const smallBodyBytes = 64 * 1024;
 const requestMsMax = 120_000;
 const responseBytesMax = 1024 * 1024 * 1024;
 
@@ -45,8 +46,10 @@ export class S3Bucket implements Bucket {
   private readonly credentials: CredentialSource;
   private readonly signal: AbortSignal | undefined;
   /** A request fails after this long without traffic, and after `requestMsMax` in any case. */
-  private silenceMs: number;
+  private readonly silenceMs: number;
   private readonly pending = new Set<ClientRequest>();
+  /** See {@link limitSilence}; null if it is not in force. */
+  private briefSilenceMs: number | null = null;
   /** The signer's derived keys, one per day and secret. */
   private readonly signingKeys = new Map<string, ArrayBuffer>();
   /** Whether the server wants the tag in `If-Match` with its quotes; null until such a write has succeeded. */
@@ -146,8 +149,8 @@ export class S3Bucket implements Bucket {
   }
 
   limitSilence(silenceMs: number): void {
-    this.silenceMs = Math.min(this.silenceMs, silenceMs);
-    for (const { socket } of this.pending) socket?.setTimeout(this.silenceMs);
+    this.briefSilenceMs = Math.min(this.silenceMs, silenceMs);
+    for (const { socket } of this.pending) socket?.setTimeout(this.briefSilenceMs);
   }
 
   private urlOf(key: string): string {
@@ -187,12 +190,16 @@ export class S3Bucket implements Bucket {
     });
     const sent = { method, url: signed.url.href, headers: Object.fromEntries(signed.headers) };
     const signal = method === "GET" ? this.signal : undefined;
+    // A large body may be on its way behind a proxy's buffers.
+    const isSmall = (body?.length ?? 0) <= smallBodyBytes;
+    const silenceMs = (isSmall ? this.briefSilenceMs : null) ?? this.silenceMs;
     return exchange(
       body === undefined ? sent : { ...sent, body },
-      this.silenceMs,
-      this.pending,
+      silenceMs,
+      isSmall ? this.pending : null,
       signal,
     ).catch((cause: unknown) => {
+      this.briefSilenceMs = null;
       const reason = errorMessage(cause).trim() || String((cause as NodeJS.ErrnoException).code);
       const text = `${this.name} cannot be reached at ${signed.url.host}: ${reason}; check the network and the endpoint`;
       throw new ArchiveError("unreachable", text, { cause });
@@ -279,7 +286,7 @@ function encryptionHeaders(query: URLSearchParams): Readonly<Record<string, stri
 function exchange(
   { method, url, headers, body }: Request,
   silenceMs: number,
-  pending: Set<ClientRequest>,
+  pending: Set<ClientRequest> | null,
   signal: AbortSignal | undefined,
 ): Promise<Response> {
   const request = url.startsWith("https:") ? httpsRequest : httpRequest;
@@ -306,10 +313,10 @@ function exchange(
       () => outgoing.destroy(new Error(`no complete response in ${requestMsMax / 1000} s`)),
       requestMsMax,
     );
-    pending.add(outgoing);
+    pending?.add(outgoing);
     outgoing.on("close", () => {
       clearTimeout(timer);
-      pending.delete(outgoing);
+      pending?.delete(outgoing);
     });
     outgoing.on("error", reject);
     outgoing.end(body);

@@ -129,9 +129,15 @@ export class ArchiveReader {
 
   /** Whether the owner has neither automatic recovery nor temporary founders, so that a restore is useful only in a data directory. */
   get needsDirectory(): boolean {
-    const { leaseMs, tip, cluster } = this.catalog.head;
+    const { leaseMs, tip } = this.catalog.head;
     // A restore into a directory removes the lease, so its head does not show that until its member has run.
-    return leaseMs === 0 && tip.cluster === cluster && !followsClock(tip.revision);
+    return leaseMs === 0 && !this.hasUnusedRestore && !followsClock(tip.revision);
+  }
+
+  /** Whether the archive was restored, and that cluster has not written to it. @internal */
+  get hasUnusedRestore(): boolean {
+    const { tip, cluster } = this.catalog.head;
+    return tip.cluster !== cluster;
   }
 
   /**

@@ -44,8 +44,8 @@ export async function restoreFromArchive(
           deployment: labelOf(deployment),
           signal,
           target: null,
-          // An operator has opened the archive to a deployment that may have another token.
-          clusterId: catalog.head.deployment === "" ? context.expectedClusterId : undefined,
+          // The former owner may have had another token, or no peers.
+          clusterId: context.expectedClusterId,
           leaseMs: settings.leaseMs,
         },
         onDamage: (error) => log("archive-failed", error, { archive, error }),

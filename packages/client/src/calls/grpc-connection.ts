@@ -13,7 +13,7 @@ import {
   Metadata,
   type ServiceError,
 } from "@grpc/grpc-js";
-import { asTrustAnchors, normalizePem } from "@quorate/bytes";
+import { normalizePem } from "@quorate/bytes";
 import { decode, type Method } from "@quorate/etcd-api";
 import { timerMsMax } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
@@ -411,13 +411,7 @@ function channelCredentials(
         checkServerIdentity(expectedIp, certificate),
     }),
   };
-  const ca = pem(tls?.ca);
-  return credentials.createSsl(
-    ca && Buffer.from(asTrustAnchors(ca.toString())),
-    pem(tls?.key),
-    pem(tls?.certificate),
-    verify,
-  );
+  return credentials.createSsl(pem(tls?.ca), pem(tls?.key), pem(tls?.certificate), verify);
 }
 
 /** The library's only hook between a new socket and HTTP/2 is the one in which it sets up TLS. */

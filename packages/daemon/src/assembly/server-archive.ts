@@ -42,7 +42,10 @@ export function openArchiveOn(
       peers: settings.join ?? addresses,
     },
     addresses,
-    expectedClusterId: isStatic ? undefined : (settings.joinClusterId ?? clusterIdOf(clusterToken)),
+    expectedClusterId:
+      isStatic && clusterToken !== "quorate-standalone"
+        ? undefined
+        : (settings.joinClusterId ?? clusterIdOf(clusterToken)),
     place: isStatic ? `${hostName}:${resolve(dataDir)}` : "",
     hasFixedPeers: isStatic && (initialCluster.length > 1 || clusterState === "existing"),
     release: packagedBuild?.version ?? "checkout",

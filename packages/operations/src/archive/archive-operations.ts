@@ -141,6 +141,10 @@ export function restoreArchive(
         );
       onWarning?.(`${text}; if that is a former member, two clusters will be running.`);
     }
+    if (reader.hasUnusedRestore)
+      onWarning?.(
+        "an earlier restore of this archive has not been started. Delete its directory, or it will be a second cluster: restore on one machine, and start the others with empty directories.",
+      );
     await options.confirm?.(reader.status());
     const onWait = (doneMs: number, totalMs: number): void =>
       onProgress?.({
