@@ -54,15 +54,11 @@ export async function depart(
   return { unconfirmed, isFinished };
 }
 
-/** Waits for the connections of a closing server. HTTP's would stay open after their last response, so this closes them. */
-async function untilClosed(
-  server: Server & { closeIdleConnections?(): void },
-  clock: Clock,
-  signal: AbortSignal,
-): Promise<void> {
+/** Waits for the connections of a closing server. */
+async function untilClosed(server: Server, clock: Clock, signal: AbortSignal): Promise<void> {
   const countConnections = promisify(server.getConnections.bind(server));
-  while (!server.listening && !signal.aborted && (await countConnections()) > 0) {
-    server.closeIdleConnections?.();
-    await pause(clock, 20, signal);
-  }
+  if (server.listening) return;
+  // HTTP's would stay open after their last response. `closeIdleConnections` would also cut a response that is still being sent.
+  if ("keepAliveTimeout" in server) server.keepAliveTimeout = 1;
+  while (!signal.aborted && (await countConnections()) > 0) await pause(clock, 20, signal);
 }

@@ -18,8 +18,8 @@ export type ChildResult =
   | { readonly ok: false; readonly reason: string; readonly exitCode: number };
 
 /**
- * Runs a command to completion, with its output forwarded to ours. Aborting `signal` sends it SIGTERM, and then stops the
- * processes that it leaves. Never throws: a command that cannot be started is reported as failed, with the reason.
+ * Runs a command to completion, with its output forwarded to ours. Aborting `signal` sends it SIGTERM, and if it dies of
+ * that, stops the processes that it leaves. Never throws: a command that cannot be started is reported as failed, with the reason.
  */
 export function runChild(
   io: CommandIo,
@@ -50,10 +50,13 @@ export function runChild(
   child.stderr?.pipe(io.stderr, { end: false });
   let orphansStopped = Promise.resolve();
   const stop = (): void => {
-    // A wrapper such as `npm start` may exit without passing the signal on.
+    // A wrapper such as `npm start` dies of the signal without passing it on. One that handles it has told its processes.
     const tree =
       child.pid === undefined || process.platform === "win32" ? null : new ProcessTree(child.pid, null);
-    if (tree?.refresh()) child.once("exit", () => void (orphansStopped = tree.stop(orphanGraceMs)));
+    if (tree?.refresh())
+      child.once("exit", (_, signal) => {
+        if (signal !== null) orphansStopped = tree.stop(orphanGraceMs);
+      });
     child.kill("SIGTERM");
   };
   options.signal?.addEventListener("abort", stop);
