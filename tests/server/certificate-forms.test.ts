@@ -10,6 +10,10 @@ import { freePorts } from "@quorate/testkit";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 
 const root = new TestAuthority("root");
+const forServers = new TestAuthority("for servers", new TestAuthority("absent"), { usages: ["server"] });
+const expired = new TestAuthority("expired", new TestAuthority("absent"), {
+  validTo: new Date("2021-01-01"),
+});
 const forms = [
   ["have an empty subject", root, "", new TestAuthority("")],
   [
@@ -41,7 +45,7 @@ for (const [form, authority, commonName, untrusted] of forms)
       } as const),
       certFile: save("cert", cert),
       keyFile: save("key", key),
-      caFile: save("ca", authority.cert),
+      caFile: save("ca", authority.cert + forServers.cert + expired.cert),
     };
     const urls = (await freePorts(4)).map((port) => `https://127.0.0.1:${port}`);
     const start = (at: number) =>
@@ -58,10 +62,13 @@ for (const [form, authority, commonName, untrusted] of forms)
     try {
       const open = (certificate: string, privateKey: string) =>
         connect({ endpoints: urls.slice(2, 3), tls: { ca: authority.cert, certificate, key: privateKey } });
-      const stranger = untrusted.issue({ commonName });
-      await assert.rejects(open(stranger.cert + untrusted.cert + root.cert, stranger.key), {
-        code: "unavailable",
+      const rejections = [untrusted, forServers, expired].map((issuer) => {
+        const stranger = issuer.issue({ commonName });
+        return assert.rejects(open(stranger.cert + issuer.cert + root.cert, stranger.key), {
+          code: "unavailable",
+        });
       });
+      await Promise.all(rejections);
       await using client = await open(cert, key);
       assert.equal((await client.put("key", "v")).revision, 2);
     } finally {

@@ -24,6 +24,7 @@ export {
   subjectOf,
 } from "./certificates/certificate-rejection.ts";
 export { type CertificateEnd, CredentialFiles, type Credentials } from "./certificates/credential-files.ts";
+export { allowPartialChains } from "./certificates/partial-chains.ts";
 export type { TlsOptions } from "./certificates/tls-identity.ts";
 export { RefusalCause, type RefusalCauseName, remedyOf } from "./connections/admission.ts";
 /* oxlint-disable typescript/no-deprecated -- released names stay importable */

@@ -3,7 +3,7 @@
  */
 
 import { isIP } from "node:net";
-import { checkServerIdentity, type PeerCertificate } from "node:tls";
+import { checkServerIdentity, createSecureContext, type PeerCertificate } from "node:tls";
 import {
   type ChannelCredentials,
   Client,
@@ -411,7 +411,14 @@ function channelCredentials(
         checkServerIdentity(expectedIp, certificate),
     }),
   };
-  return credentials.createSsl(pem(tls?.ca), pem(tls?.key), pem(tls?.certificate), verify);
+  const [ca, key, cert] = [pem(tls?.ca), pem(tls?.key), pem(tls?.certificate)];
+  if (ca === null || (key === null) !== (cert === null)) return credentials.createSsl(ca, key, cert, verify);
+  // As in Go, an intermediate CA is trusted without its root. The library has no option for that.
+  const context = createSecureContext({
+    ...{ ca, key: key ?? undefined, cert: cert ?? undefined, allowPartialTrustChain: true },
+    ciphers: process.env["GRPC_SSL_CIPHER_SUITES"],
+  });
+  return credentials.createFromSecureContext(context, verify);
 }
 
 /** The library's only hook between a new socket and HTTP/2 is the one in which it sets up TLS. */

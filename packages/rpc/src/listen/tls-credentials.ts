@@ -12,6 +12,7 @@ import {
   type TlsOptions,
 } from "node:tls";
 import {
+  allowPartialChains,
   type CertificateRejection,
   CredentialFiles,
   type Credentials,
@@ -93,6 +94,7 @@ export class TlsCredentials {
   /** Replaces the files of this server, too, when they change. */
   serve(server: Server): void {
     this.servers.add(server);
+    allowPartialChains(server);
   }
 
   /** Resolves when any change of the files has taken effect. Await it before a handshake. Never rejects. */
@@ -158,7 +160,10 @@ export class TlsCredentials {
       ...(cipherSuites.length === 0 ? {} : { ciphers: opensslCiphers(cipherSuites) }),
     };
     createSecureContext(material);
-    for (const server of this.servers) server.setSecureContext(material);
+    for (const server of this.servers) {
+      server.setSecureContext(material);
+      allowPartialChains(server);
+    }
     this.material = material;
     this.revocations = revocations;
     this.ends = ends;

@@ -8,7 +8,7 @@
 
 import { createHash, createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
-import { asTrustAnchors, normalizePem } from "@quorate/bytes";
+import { normalizePem } from "@quorate/bytes";
 import { errorMessage } from "@quorate/foundation";
 import { keepSelfSigned, type SelfSigned } from "./certificate-maker.ts";
 import { subjectOf } from "./certificate-rejection.ts";
@@ -231,11 +231,7 @@ async function read(paths: CredentialPaths): Promise<Credentials> {
     ? await readPair(clientCertFile, clientKeyFile)
     : { ...own, certificate };
   const authorities = caFile === null ? [] : await readAuthorities(caFile);
-  const textOf = (one: X509Certificate): string =>
-    one.ca && !authorities.some((issuer) => one.checkIssued(issuer))
-      ? asTrustAnchors(one.toString())
-      : one.toString();
-  const ca = caFile === null ? null : Buffer.from(authorities.map(textOf).join(""));
+  const ca = caFile === null ? null : Buffer.from(authorities.map(String).join(""));
   const ends = [{ file: certFile, notAfterMs: endOf([certificate]) }];
   if (hasOther) ends.push({ file: clientCertFile, notAfterMs: endOf([other]) });
   if (caFile !== null) ends.push({ file: caFile, notAfterMs: endOf(authorities) });

@@ -200,6 +200,7 @@ export class TlsIdentity implements LinkSecurity {
       throw new Error(`${this.options.certFile} expired on ${certificate.validTo}; renew it`);
     const dialling = createSecureContext({
       ...client,
+      allowPartialTrustChain: true,
       ...(ca === null ? {} : { ca }),
       minVersion: "TLSv1.3",
     });

@@ -7,6 +7,7 @@ import type { Server, Socket } from "node:net";
 import { createServer as createTlsServer, TLSSocket, type Server as TlsServer } from "node:tls";
 import { formatAddress } from "../address.ts";
 import { rejectionText } from "../certificates/certificate-rejection.ts";
+import { allowPartialChains } from "../certificates/partial-chains.ts";
 import {
   type Admission,
   type AdmissionPolicy,
@@ -158,7 +159,11 @@ function tlsServer(tls: NonNullable<Environment["tls"]>): TlsServer {
     // Certificates are verified afterwards (`verify`), because a connection that Node rejects closes without a reason.
     rejectUnauthorized: false,
   });
-  tls.onSwap((options) => server.setSecureContext(options));
+  allowPartialChains(server);
+  tls.onSwap((options) => {
+    server.setSecureContext(options);
+    allowPartialChains(server);
+  });
   return server;
 }
 
