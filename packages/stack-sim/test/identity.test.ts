@@ -618,6 +618,10 @@ scenario(
     const waiting = ["a", "b", "c"].filter((name) => !haveLeader(cluster, name)).join("");
     assert.equal(waiting.length, 2);
     assert.ok(cluster.logged(/empty this data directory/));
+    await cluster.stop(cluster.voters);
+    await cluster.sleep(10_000);
+    assert.equal(cluster.roles, "+");
+    cluster.start("abc");
     await cluster.wipe(waiting);
     cluster.start(waiting);
     await cluster.until(() => cluster.roles === "abc+");
@@ -668,5 +672,22 @@ scenario(
       assert.notEqual(cluster.roles, "a+");
     }
     assert.equal(cluster.roles, "ab+");
+  },
+);
+
+scenario(
+  "an empty node that replaces the only seed at another address joins its cluster",
+  async (cluster) => {
+    setFlag(cluster, "abcd", "bootstrap-expect", "1");
+    cluster.publish("a");
+    cluster.start("abc");
+    await cluster.until(() => cluster.running.length === 3);
+    await cluster.leader?.setAutopilot({ voters: 3 });
+    await cluster.until(() => cluster.roles === "abc+");
+    await cluster.stop("a");
+    await cluster.sleep(8000);
+    cluster.publish("d");
+    cluster.start("d");
+    await cluster.until(() => cluster.voters === "bcd");
   },
 );

@@ -48,9 +48,9 @@ export async function resolveName(name: string, defaultPort: number): Promise<re
   }
 }
 
-/** With a `doubt`, which says what is missing, `host` is at best a guess. @internal */
+/** With a `doubt`, which says what is missing, `host` is at best a guess. `isUnrouted`: some nodes have no route, so it may be wrong too. @internal */
 export type OwnHost =
-  | { readonly host: string; readonly doubt: null }
+  | { readonly host: string; readonly doubt: null; readonly isUnrouted?: boolean }
   | { readonly host: string | null; readonly doubt: string };
 
 /**
@@ -66,8 +66,11 @@ export async function findOwnHost(
 ): Promise<OwnHost> {
   const sources: string[] = [];
   const hosts: string[] = [];
+  let hasUnresolved = false;
   for (const name of names) {
-    for (const address of await resolveName(name, port).catch(() => [])) {
+    const addresses = await resolveName(name, port).catch(() => []);
+    hasUnresolved ||= addresses.length === 0;
+    for (const address of addresses) {
       const to = parseAddress(address);
       hosts.push(to.host);
       const source = isIPv6(to.host) && wildcard !== "::" ? null : await sourceOfRoute(to.host, to.port);
@@ -88,7 +91,8 @@ export async function findOwnHost(
     .map(({ address }) => address);
   const v4 = usable.filter((address) => !isIPv6(address));
   const host = (v4.length === 1 ? v4[0] : sources[0]) ?? null;
-  if (host !== null && (usable.length === 1 || sources.length > 0)) return { host, doubt: null };
+  const isUnrouted = hosts.some((one) => !isLoopback(one)) || (hasUnresolved && sources.length > 0);
+  if (host !== null && (usable.length === 1 || sources.length > 0)) return { host, doubt: null, isUnrouted };
   const problem =
     hosts.length === 0
       ? `${names.join(", ")} cannot be resolved`

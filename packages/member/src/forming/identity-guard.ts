@@ -75,6 +75,8 @@ const searchEveryMsMax = 5000;
 const watchEveryMs = 750;
 /** With a leader, a search only serves to notice a second cluster. */
 const routineSearchMs = 30_000;
+/** Shorter than the time that a founder waits for an existing cluster. */
+const seedSearchMs = 1500;
 /** How long a sole voter waits for its first search, which a name server may delay. */
 const firstSearchMsMax = 10_000;
 /** Restarts and moves cause brief rejections. One that lasts this long is a conflict. */
@@ -110,6 +112,8 @@ export class IdentityGuard {
   private originalAwaitedMs = 0;
   /** A listed member that leads, or will, while this one {@link isRestoredAlone}. */
   private restoredRival: FoundMember | undefined;
+  /** The nodes that the names led to in the last search. */
+  private named: Poll["named"] = [];
   private hasMoved = false;
   private hasHadLeader = false;
   /** Whether most of the addresses to join have responded to the last search, or refused it. */
@@ -172,9 +176,11 @@ export class IdentityGuard {
     const isUrgent = !hasLeader && (leaderlessMs >= searchAfterMs || !this.hasHadLeader);
     const pauseMs = isUrgent
       ? Math.min(searchEveryMsMax, leaderlessMs / 10)
-      : this.rivals.isAlert
-        ? searchEveryMsMax
-        : Math.min(routineSearchMs, this.majority?.pollEveryMs ?? routineSearchMs);
+      : this.hasLostSeeds
+        ? seedSearchMs
+        : this.rivals.isAlert
+          ? searchEveryMsMax
+          : Math.min(routineSearchMs, this.majority?.pollEveryMs ?? routineSearchMs);
     if (this.majority?.check(hasLeader) === true) this.isSearchUrgent = true;
     this.hasNews ||= hasLeader && this.leftover?.hadFullStop === null;
     const isWatching =
@@ -195,6 +201,14 @@ export class IdentityGuard {
   /** A leader may have contacted such a member, and not yet have sent it the configuration. */
   private wasBehind(lastIndex: number): boolean {
     return this.readState?.().roster.list().length === 1 && (this.ahead?.commit ?? 0) > lastIndex;
+  }
+
+  /** Whether the names lead to no running member. An empty node that takes a seed's place then learns of the cluster only from a poll. */
+  private get hasLostSeeds(): boolean {
+    const { id, transport } = this.deps;
+    const isRunning = (node: NodeId | null): boolean =>
+      node !== null && (node === id || transport.stats(node)?.connected === true);
+    return this.named.length > 0 && !this.named.some(isRunning);
   }
 
   /** Whether a static member's settings list members that its data do not. */
@@ -253,7 +267,7 @@ export class IdentityGuard {
         this.deps.clock.now() - startedAtMs > firstSearchMsMax
       );
     this.report(
-      `this member was restored from a snapshot as a cluster of its own, and the member at ${restoredRival.address} has another one. To join that, empty this data directory; to use this one, stop the others and empty theirs`,
+      `this member was restored from a snapshot as a cluster of its own, and the member at ${restoredRival.address} has another one. To join that, empty this data directory; to use this one, stop the others, empty theirs, and restart this member`,
     );
     return false;
   }
@@ -458,11 +472,14 @@ export class IdentityGuard {
     if (this.readState === null) return;
     this.searchedAtMs = clock.now();
     this.ahead = members.toSorted((one, other) => (other.commit ?? 0) - (one.commit ?? 0))[0];
-    this.restoredRival = membersAmong(poll.responses).find(
-      ({ address, process = 0, hasLeader, isRestoredAlone }) =>
-        poll.scope.addresses.includes(address) &&
-        (hasLeader === true || (isRestoredAlone === true && process < discovery.process)),
-    );
+    this.named = poll.named;
+    // A rival that has led may only be restarting.
+    if (this.restoredRival?.hasLeader !== true)
+      this.restoredRival = membersAmong(poll.responses).find(
+        ({ address, process = 0, hasLeader, isRestoredAlone }) =>
+          poll.scope.addresses.includes(address) &&
+          (hasLeader === true || (isRestoredAlone === true && process < discovery.process)),
+      );
     this.members = members.filter(({ node }) => node.id !== id && node.addresses.length > 0);
     for (const { node } of this.members) transport.locate(node.id, node.addresses);
     for (const one of members)

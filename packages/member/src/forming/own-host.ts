@@ -3,7 +3,7 @@
  */
 
 import { pause } from "@quorate/foundation";
-import { findOwnHost, makeNodeClock } from "@quorate/transport";
+import { findOwnHost, isLoopback, makeNodeClock, parseAddress } from "@quorate/transport";
 import type { Host } from "../host.ts";
 import { throwIfAborted } from "../start-signal.ts";
 import { readMemberIdentityOn } from "../stored-identity.ts";
@@ -11,6 +11,9 @@ import type { Forming } from "./settings.ts";
 import { storedRoster } from "./stored-roster.ts";
 
 const nameRetryMs = 500;
+const lookUpWaitMs = 2000;
+const networkWaitMs = 60_000;
+const noRoute = `waiting up to ${networkWaitMs / 1000} s for a route to the other members`;
 /** After this, a node that has a guess at its address uses it: others may find it although its own names lead nowhere. */
 const guessAfterMs = 300_000;
 
@@ -36,12 +39,44 @@ export async function waitForOwnHost(host: Host, search: OwnHostSearch): Promise
   const clock = makeNodeClock({ keepsAlive: true });
   const guessAtMs = host.clock.now() + guessAfterMs;
   let reason = `waiting for the addresses of ${names.join(", ")}`;
-  let recorded: readonly string[] | null | undefined;
+  const networkAtMs = host.clock.now() + networkWaitMs;
+  let reading: ReturnType<typeof recordedAddresses> | undefined;
+  const readRecorded = () => (reading ??= recordedAddresses(host, logDir));
+  /** A silent name server takes many seconds for each name. */
+  const findSoon = async () => {
+    const [lookUp, over] = [find(names), new AbortController()];
+    const fallBack = async () => {
+      await pause(clock, lookUpWaitMs, AbortSignal.any([signal, over.signal]));
+      const known =
+        over.signal.aborted || signal.aborted
+          ? null
+          : await find((await readRecorded()) ?? []).catch(() => null);
+      return known?.doubt === null && known.isUnrouted === undefined ? known : lookUp;
+    };
+    return Promise.race([lookUp, fallBack()]).finally(async () => {
+      over.abort();
+      // The start needs the log that this has open.
+      await reading;
+    });
+  };
   for (; ; await pause(clock, nameRetryMs, signal)) {
-    const found = await unlessAborted(() => find(names), signal, reason);
-    if (found.doubt === null) return found.host;
-    if (recorded === undefined) recorded = await recordedAddresses(host, logDir);
+    const found = await unlessAborted(findSoon, signal, reason);
+    if (found.doubt === null && found.isUnrouted !== true) return found.host;
+    const recorded = await readRecorded();
+    const hasRemotePeers =
+      recorded !== null &&
+      recorded.length > 1 &&
+      !recorded.some((address) => isLoopback(parseAddress(address).host));
+    if (found.doubt === null && !hasRemotePeers) return found.host;
     const known = await unlessAborted(() => find(recorded ?? []), signal, reason);
+    if (known.doubt === null && known.isUnrouted !== true) return known.host;
+    // Early in a boot, a machine may have only its loopback address, or that of a container bridge.
+    if (hasRemotePeers && host.clock.now() < networkAtMs) {
+      if (reason !== noRoute) search.onWaiting(noRoute);
+      reason = noRoute;
+      continue;
+    }
+    if (found.doubt === null) return found.host;
     if (known.doubt === null) return known.host;
     // A member and a sole founder can both run without the names.
     const mayGuess = recorded !== null || search.expect === 1 || host.clock.now() >= guessAtMs;

@@ -325,8 +325,6 @@ function openLog({ settings, outbox }: OwnerContext): ServerLog {
 async function checkDataDirectory({ settings }: OwnerContext): Promise<void> {
   const { dataDir } = settings;
   const isStandalone = settings.join === undefined;
-  // A cluster that an operator has restored keeps the ID of the one that began its archive, and the lease admits only one cluster anyway.
-  if (!isStandalone && typeof settings.archive === "object" && settings.archive?.autoRecover === true) return;
   // Damage is for the start to report or repair.
   const known = await readMemberIdentityOn(makeNodeHost().disk, new DataPaths(settings).logDir).catch(
     () => null,
