@@ -146,7 +146,7 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
 
   /**
    * Sends an HTTP request to an instance and returns a `fetch` response. Idempotent HTTP methods count as idempotent
-   * calls. The timeout covers the response headers.
+   * calls. The timeout covers the response headers, and `signal` also the body.
    */
   async fetch(path: string, options: FetchOptions = {}): Promise<Response> {
     rule.text("the path of a fetch", path);
@@ -154,8 +154,9 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
     let former: Response | null = null;
     return this.run(async (instance, signal) => {
       // Its connection is free again.
-      await former?.body?.cancel();
-      former = await sendHttp(instance, path, options, this.dialTimeoutMs, signal);
+      await former?.body?.cancel().catch(() => undefined);
+      const ending = options.signal ? AbortSignal.any([signal, options.signal]) : signal;
+      former = await sendHttp(instance, path, options, this.dialTimeoutMs, ending);
       return former;
     }, callOptionsOf(options));
   }

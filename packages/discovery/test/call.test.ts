@@ -131,6 +131,22 @@ describe("a service call", () => {
     await until(() => offered(registry, "moved") === "moved");
   });
 
+  test("is retried after a 503 that breaks off, and its signal ends the body", {
+    timeout: 30_000,
+  }, async (context) => {
+    let requests = 0;
+    const port = await listen(context, ({ socket }, response) => {
+      if (requests++ === 0) socket.end("HTTP/1.1 503 No\r\ntransfer-encoding: chunked\r\n\r\nbroken\r\n");
+      else response.write("begun");
+    });
+    const { service } = await serve(context, [port, port]);
+    const ended = new AbortController();
+    const response = await service.fetch("/", { signal: ended.signal, timeoutMs: 20_000 });
+    assert.equal(response.status, 200);
+    ended.abort();
+    await assert.rejects(response.text());
+  });
+
   test("that reached its instance is retried only if it is idempotent", async (context) => {
     const asked: string[] = [];
     const breaks = await listen(context, ({ method, socket }) => {

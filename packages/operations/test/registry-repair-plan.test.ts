@@ -103,3 +103,25 @@ test("instances are probed only at their own addresses", () => {
   assert.equal(asked("10.9.9.9:81", "grpc"), "10.0.0.1:80");
   assert.equal(probeOf(instance("x", {}, []), "/ping")?.kind, "http");
 });
+
+test("repair keeps an instance whose health page only names its service differently", () => {
+  assert.equal(planned(alive, visit("alive", instance("x"), '{"service":"web-api"}'))[0], "");
+});
+
+test("an HTTP check is repeated as members run it, or replaced with a connection", () => {
+  const probeFor = (fields: Partial<RegistryCheck>) => {
+    const visited = instance("x");
+    const checks = [RegistryCheck.create({ kind: "http", target: "http://10.0.0.1/health", ...fields })];
+    return probeOf({ ...visited, registration: { ...visited.registration, checks } }, "");
+  };
+  assert.partialDeepStrictEqual(probeFor({ method: "HEAD", followRedirects: true }), {
+    method: "HEAD",
+    followsRedirects: true,
+  });
+  for (const fields of [
+    { method: "POST" },
+    { headers: [{ key: "Host", value: "" }] },
+    { target: "http://localhost:81/health" },
+  ])
+    assert.equal(probeFor(fields)?.kind, "tcp");
+});

@@ -211,17 +211,21 @@ export function lowResources(cluster: Cluster): readonly Draft[] {
   });
 }
 
-/** Scheduled backups have failed, and none has succeeded since the member started. */
+/** The last scheduled backup has failed. Earlier releases show that only if all have. */
 export function failedBackups({ responding }: Cluster): readonly Draft[] {
   const count = ({ metrics }: Member, result: string): number =>
     sampleOf(metrics, "quorate_backups_total", { result }) ?? 0;
   return responding
-    .filter((member) => count(member, "failed") > 0 && count(member, "made") === 0)
+    .filter(
+      (member) =>
+        sampleOf(member.metrics, "quorate_backup_last_failed", {}) === 1 ||
+        (count(member, "failed") > 0 && count(member, "made") === 0),
+    )
     .map((member) => ({
       rule: "failed-backup",
       severity: "warning",
       confidence: "high",
-      title: `every backup of ${member.name} has failed since it started`,
+      title: `the last backup of ${member.name} has failed`,
       members: [member],
       cause: "its --backup-dir is full, missing or not writable",
       remedy: [readLogsStep([member])],

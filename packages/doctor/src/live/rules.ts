@@ -98,6 +98,7 @@ export const examinedMetrics: readonly string[] = [
   "quorate_archive_lag_seconds",
   "quorate_archive_lease_seconds",
   "quorate_backups_total",
+  "quorate_backup_last_failed",
   "quorate_cert_expiry_timestamp_seconds",
   "quorate_client_memory_bytes",
   "quorate_client_rejections_per_second",

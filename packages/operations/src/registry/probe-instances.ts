@@ -97,22 +97,22 @@ export function identityOf(body: string): Identity {
 export function probeOf({ registration }: ShownInstance, httpPath: string): Probe | null {
   const place = addressOf(registration);
   if (registration.port === 0 || place === "") return null;
-  const byHttp = (url: string, tls: RegistryCheck | null): Probe => {
+  const byHttp = (url: string, check: RegistryCheck | null): Probe => {
     return {
       kind: "http",
       url,
-      method: "GET",
+      method: check?.method || "GET",
       headers: {},
       body: "",
-      followsRedirects: false,
-      tls: tlsOf(tls),
+      followsRedirects: check?.followRedirects ?? false,
+      tls: tlsOf(check),
     };
   };
   if (httpPath !== "") return byHttp(`http://${place}${httpPath}`, null);
   const check = registration.checks.find(({ kind }) => ["http", "grpc", "tcp", "h2ping"].includes(kind));
   if (check?.kind === "http") {
     const url = URL.parse(check.target);
-    if (url !== null) {
+    if (url !== null && isRepeatable(check, url, registration)) {
       // A check may use another port of the same host. Another host would be a different process.
       const isHere = url.hostname.replace(/^\[(.*)\]$/, "$1") === registration.address;
       return byHttp(isHere ? url.href : `${url.protocol}//${place}${url.pathname}${url.search}`, check);
@@ -122,6 +122,23 @@ export function probeOf({ registration }: ShownInstance, httpPath: string): Prob
     return { kind: "grpc", target: place, service: check.grpcService, tls: tlsOf(check) };
   // A service that does not speak HTTP may treat an HTTP request as an attack.
   return { kind: "tcp", target: place, tls: null };
+}
+
+/** Members do not reveal a check's body or the values of its headers, and a port of `localhost` may be closed to other machines. */
+function isRepeatable(
+  { method, headers }: RegistryCheck,
+  url: URL,
+  { address, port }: ShownInstance["registration"],
+): boolean {
+  const isLocalPort =
+    /^(?:localhost|127\.[\d.]+|0\.0\.0\.0)$/.test(url.hostname) &&
+    url.hostname !== address &&
+    Number(url.port || port) !== port;
+  return (
+    /^(?:GET|HEAD|)$/i.test(method) &&
+    !headers.some(({ key }) => key.toLowerCase() === "host") &&
+    !isLocalPort
+  );
 }
 
 function tlsOf(

@@ -10,7 +10,7 @@ import { findingText, type RegistryFinding } from "./findings.ts";
 import { ageText, plain, type ShownInstance, stateSinceMs } from "./instances.ts";
 import type { ProbedInstance } from "./probe-instances.ts";
 
-/** One repair. `why` explains it to the person evidence approves the plan. */
+/** One repair. `why` explains it to the person who approves the plan. */
 export type RegistryRepairStep = { readonly why: string } & (
   | { readonly action: "deregister"; readonly instance: ShownInstance }
   | { readonly action: "release"; readonly service: string }
@@ -74,7 +74,7 @@ function releasable(probed: readonly ProbedInstance[]): ReadonlySet<string> {
 /** Why an instance can be removed safely; null if it cannot. */
 function reasonToRemove(
   { kind }: RegistryFinding,
-  { instance, result }: ProbedInstance,
+  { instance, result, identity }: ProbedInstance,
   nowMs: number,
 ): string | null {
   const { offered, health, maintenance, protection, draining, owner, registration } = instance;
@@ -84,7 +84,8 @@ function reasonToRemove(
     (check) => check.kind === "ttl" && check.status !== "critical",
   );
   const since = ageText(nowMs - stateSinceMs(instance));
-  if (kind === "wrong-address" && !isReporting)
+  // Many health pages name their service in another way than its registration does.
+  if (kind === "wrong-address" && !isReporting && !["", registration.id].includes(identity.id))
     return "another process has its address, and it sends no heartbeats";
   if (kind !== "dead") return null;
   if (draining) return "it was drained, and its process has exited";
@@ -108,7 +109,7 @@ function adviceOf({ kind }: RegistryFinding, outcome: ProbedInstance | undefined
     case "hidden":
       return "see the output of the failing check with 'quorate registry show'";
     case "wrong-address":
-      return "it still sends heartbeats: correct the address that it registers";
+      return "it may be alive: correct the address that it registers, or the name that it responds with";
     case "missing":
       return "register it, or stop it";
     case "two-primaries":

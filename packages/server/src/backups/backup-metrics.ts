@@ -10,6 +10,8 @@ export class BackupMetrics {
   private readonly counts = countsBy(["result"], [["made"], ["failed"]]);
   private last: { readonly atMs: number; readonly bytes: number } = { atMs: 0, bytes: 0 };
 
+  private hasFailed = false;
+
   constructor(metricSet: MetricSet) {
     metricSet.counter(
       "quorate_backups_total",
@@ -26,11 +28,15 @@ export class BackupMetrics {
       "Size of the last successful backup.",
       () => this.last.bytes,
     );
+    metricSet.gauge("quorate_backup_last_failed", "1 if the last attempt at a backup has failed.", () =>
+      Number(this.hasFailed),
+    );
   }
 
   /** Records the outcome of a backup. */
   note(event: BackupEvent): void {
     this.counts.of(event.kind === "backup-made" ? "made" : "failed").count++;
+    this.hasFailed = event.kind !== "backup-made";
     if (event.kind === "backup-made") this.last = event;
   }
 }
