@@ -333,3 +333,19 @@ test("a rate limit keeps deciding on its keys after the store has gone back", as
   await limiter.reset("bob");
   assert.equal((await limiter.consume("bob")).isAllowed, true);
 });
+
+test("a shared refund that cannot be written serves the next request", async (context) => {
+  await using cluster = await startTestbed("quorate", { members: 1 });
+  const proxy = await proxyFor(context, cluster);
+  const client = await clientFor(context, { endpoints: [proxy.url] });
+  const limiter = Object.assign(client.rateLimit("api", { limit: 1, ...longWindow, timeoutMs: 3000 }), {
+    sharesRefunds: true,
+  });
+  await limiter.consume();
+  await proxy.stop();
+  limiter.refund();
+  await assert.rejects(limiter.consume("other"), { code: "no-quorum" });
+  await proxy.start();
+  await client.put("healthy", "");
+  assert.deepEqual([(await limiter.consume()).isAllowed, (await limiter.consume()).isAllowed], [true, false]);
+});

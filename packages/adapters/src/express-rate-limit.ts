@@ -79,7 +79,11 @@ export class QuorateStore {
     this.hasLimitFunction = typeof limit === "function";
     try {
       this.limiter = this.createLimiter(limit, windowMs);
-      if (this.limiter && (skipSuccessfulRequests || skipFailedRequests)) this.limiter.sharesRefunds = true;
+      if (this.limiter && (skipSuccessfulRequests || skipFailedRequests)) {
+        this.limiter.sharesRefunds = true;
+        // A key's own limit may be far below the highest.
+        if (this.hasLimitFunction) this.limiter.keptShare = 0;
+      }
     } catch (error) {
       this.limiter = error as ClientError;
       throw error;

@@ -204,10 +204,24 @@ test("a wrong configuration is reported with its remedy", async (context) => {
   assert.throws(() => store.init({ limit: 2, windowMs }), /for each limiter/);
 });
 
-test("skipped requests do not use up the permits of other replicas", async (context) => {
-  const replicas = await startReplicas(context, { limit: 1, skipSuccessfulRequests: true });
-  // A permit goes back after the response, so a request that follows at once may miss it.
-  for (const { get } of [...replicas, ...replicas]) await until(async () => (await get()).ok);
-  await until(async () => (await replicas[0].get("ann", 401)).status === 401);
-  assert.equal(await passing(replicas, 3), 0);
-});
+for (const limit of [1, () => 1])
+  test(`skipped requests do not use up the permits of other replicas, with a ${typeof limit} as the limit`, async (context) => {
+    const server = await startTestServer(context);
+    const replicas = await Promise.all(
+      [1, 2, 3].map(async () =>
+        startReplica(
+          context,
+          await server.connect(),
+          { limit, skipSuccessfulRequests: true },
+          { limitMax: 100 },
+        ),
+      ),
+    );
+    const observer = await server.connect();
+    for (const { get } of [...replicas, ...replicas]) {
+      assert.equal((await get()).status, 200);
+      await until(async () => (await observer.count({ prefix: "/quorate/rate-limit/" })) === 0);
+    }
+    assert.equal((await replicas[0]?.get("ann", 401))?.status, 401);
+    assert.equal(await passing(replicas, 3), 0);
+  });

@@ -97,7 +97,7 @@ type Bucket = {
   /** Permits of this replica: unused and used. */
   available: number;
   used: number;
-  /** The part of `takenHere` that exceeded the limit, and the revision of this replica's key. */
+  /** The part of `takenHere` that exceeded the limit or is being returned, and the revision of this replica's key. */
   excess: number;
   ownRevision: number;
   /** When the last transaction on the key began. */
@@ -111,10 +111,12 @@ export class RateLimiter {
   readonly limit: number;
   readonly windowMs: number;
   /**
-   * Whether refunded permits go back to the store once half of a key's permits are taken. That costs writes, and reads for used-up keys.
+   * Whether refunded permits go back to the store once `keptShare` of a key's permits are taken. That costs writes, and reads for used-up keys.
    * @internal
    */
   sharesRefunds = false;
+  /** @internal */
+  keptShare = 0.5;
   private readonly coordinator: Coordinator;
   private readonly subject: string;
   private readonly prefix: string;
@@ -189,7 +191,7 @@ export class RateLimiter {
     const permits = Math.min(cost, bucket.used);
     bucket.used -= permits;
     bucket.available += permits;
-    if (2 * bucket.taken > this.limit) this.returnLater(bucket);
+    if (bucket.taken > this.keptShare * this.limit) this.returnLater(bucket);
   }
 
   /** Starts the current window of a key afresh, here at once and on other replicas shortly. Throws ClientError `no-quorum`. */
@@ -320,7 +322,9 @@ export class RateLimiter {
       before: bucket.takenHere,
       seenRevision: bucket.revision,
       permits:
-        bucket.waiting.length === 0 && this.sharesRefunds ? -this.giveUp(bucket) : this.batchOf(bucket),
+        this.sharesRefunds && (bucket.waiting.length === 0 || bucket.excess > 0)
+          ? -this.giveUp(bucket)
+          : this.batchOf(bucket),
     }));
     const takes = plans.map(({ bucket, before, permits }) => {
       const prefix = this.prefixOf(bucket);
@@ -343,7 +347,7 @@ export class RateLimiter {
       .do(...takes)
       .commit({ timeoutMs: Math.max(1, endMs - clock.now()), repeatable: true });
     if (!result.succeeded) throw new ClientError("internal", "an unconditional transaction did not succeed");
-    for (const [index, { bucket, permits, seenRevision }] of plans.entries()) {
+    for (const [index, { bucket, before, permits, seenRevision }] of plans.entries()) {
       noteRestore(bucket, seenRevision, result.revision);
       const take = result.results[index];
       if (take === undefined || bucket.revision > result.revision) continue;
@@ -358,6 +362,7 @@ export class RateLimiter {
         if (keyValue.keyText() === own)
           [bucket.takenHere, bucket.ownRevision] = [taken, keyValue.modRevision];
       }
+      bucket.excess = Math.max(0, bucket.excess - Math.max(0, before - bucket.takenHere));
       if (!take.succeeded || permits <= 0) continue;
       const excess = Math.min(permits, Math.max(0, bucket.taken - this.limit));
       bucket.available += permits - excess;
@@ -373,9 +378,9 @@ export class RateLimiter {
     const permits = Math.max(0, Math.min(bucket.takenHere - bucket.used, bucket.available + bucket.excess));
     this.returning.delete(bucket);
     bucket.available = 0;
-    bucket.excess = 0;
+    bucket.excess = permits;
     // Requests that arrive meanwhile must wait for the store.
-    bucket.taken -= permits;
+    bucket.taken = Math.max(0, bucket.taken - permits);
     return permits;
   }
 
