@@ -3,6 +3,8 @@
  *
  * A renewal, the most frequent operation, only records the new deadline. The heap keeps one entry per lease at its
  * earliest known deadline. When that is due, the lease is reinserted at its current deadline or returned as expired.
+ *
+ * Leases of a similar TTL share a heap, and the heaps take turns. A lock then does not wait behind the mass expiry of longer leases.
  */
 
 type Place = { readonly id: bigint; readonly atMs: number };
@@ -10,7 +12,12 @@ type Place = { readonly id: bigint; readonly atMs: number };
 /** Deadlines by lease. */
 export class DeadlineQueue {
   private readonly deadlines = new Map<bigint, number>();
-  private readonly heap: Place[] = [];
+  private readonly heaps = new Map<number, Place[]>();
+  private readonly ttlOf: (id: bigint) => number;
+
+  constructor(ttlOf: (id: bigint) => number) {
+    this.ttlOf = ttlOf;
+  }
 
   get size(): number {
     return this.deadlines.size;
@@ -18,7 +25,7 @@ export class DeadlineQueue {
 
   /** No lease that is in the queue ends before this time. */
   get nextMs(): number {
-    return this.heap[0]?.atMs ?? Number.POSITIVE_INFINITY;
+    return Math.min(...Array.from(this.heaps.values(), (heap) => heap[0]?.atMs ?? Number.POSITIVE_INFINITY));
   }
 
   /** When a lease ends; undefined if it is not known. */
@@ -44,22 +51,24 @@ export class DeadlineQueue {
 
   clear(): void {
     this.deadlines.clear();
-    this.heap.length = 0;
+    this.heaps.clear();
   }
 
   /** Dequeues up to `countMax` expired leases. Their deadlines are kept; {@link putBack} those that are not revoked. */
   takeDue(nowMs: number, countMax: number): bigint[] {
     const due: bigint[] = [];
-    while (due.length < countMax) {
-      const first = this.heap[0];
-      if (first === undefined || first.atMs > nowMs) break;
-      this.pop();
+    const turns = [...this.heaps.values()];
+    for (let heap = turns.shift(); heap !== undefined && due.length < countMax; heap = turns.shift()) {
+      const first = heap[0];
+      if (first === undefined || first.atMs > nowMs) continue;
+      turns.push(heap);
+      this.pop(heap);
       const deadlineMs = this.deadlines.get(first.id);
       if (deadlineMs === undefined) continue;
       if (deadlineMs > nowMs) this.push({ id: first.id, atMs: deadlineMs });
       else if (!due.includes(first.id)) due.push(first.id);
     }
-    return due;
+    return due.sort((one, other) => (this.get(one) ?? 0) - (this.get(other) ?? 0));
   }
 
   /** Gives a lease that was taken its place again, at its deadline or at `notBeforeMs`, whichever is later. */
@@ -69,7 +78,9 @@ export class DeadlineQueue {
   }
 
   private push(place: Place): void {
-    const { heap } = this;
+    const tier = Math.floor(Math.log2(this.ttlOf(place.id)));
+    const heap = this.heaps.get(tier) ?? [];
+    this.heaps.set(tier, heap);
     let at = heap.length;
     heap.push(place);
     while (at > 0) {
@@ -82,8 +93,7 @@ export class DeadlineQueue {
     heap[at] = place;
   }
 
-  private pop(): void {
-    const { heap } = this;
+  private pop(heap: Place[]): void {
     const last = heap.pop() as Place;
     if (heap.length === 0) return;
     let at = 0;

@@ -72,7 +72,7 @@ export class Lessor {
   private readonly deps: LessorDeps;
   /** The term in which deadlines are tracked; 0 while this member is not the confirmed leader. */
   private term = 0;
-  private readonly deadlines = new DeadlineQueue();
+  private readonly deadlines = new DeadlineQueue((id) => this.deps.store.leases.lease(id)?.ttlSeconds ?? 1);
   private readonly revoking = new Set<bigint>();
   /** Keep-alives that wait for a round, by lease. */
   private readonly waiting = new Map<bigint, number>();

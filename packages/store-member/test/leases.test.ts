@@ -307,6 +307,17 @@ test("not more than 1000 leases a second are revoked", async () => {
   assert.equal(leader.store.leases.size, 0);
 });
 
+test("a short lease does not wait behind the expiry of many longer ones", async () => {
+  const all = await StoreCluster.started();
+  const leader = await all.leader();
+  await all.run(Promise.all(Array.from({ length: 3000 }, (_, at) => leader.grantLease(BigInt(at + 1), 8))));
+  await all.cluster.advance(6100);
+  await all.run(leader.grantLease(9999n, 2));
+  await all.cluster.advance(2700);
+  assert.equal(leader.store.leases.lease(9999n), null);
+  assert.ok(leader.store.leases.size >= 1500);
+});
+
 test("with checkpoints, a keep-alive restores the full TTL but an election does not", async () => {
   const all = await StoreCluster.started({ store: { leaseCheckpointMs: 2000 } });
   const idle = await all.grant(all.follower(), 20);
