@@ -223,4 +223,5 @@ export {
 export { untilAborted } from "./request-stream.ts";
 export { RpcCode, RpcError } from "./rpc-error.ts";
 export type { Method, Service } from "./service.ts";
+export { watchPosition } from "./watch-position.ts";
 export { type DecodeLimits, defaultDecodeLimits, noBytes, WireReader } from "./wire-reader.ts";

@@ -221,6 +221,13 @@ export class Subscription {
     this.push({ kind: "progress", events: noEvents, revision, fromRevision: 0 }, []);
   }
 
+  /** Like {@link progress}, without telling the reader. */
+  advance(revision: number): void {
+    if (revision < this.nextRevision || this.tail.length > 0) return;
+    this.seenRevision = Math.max(this.seenRevision, revision);
+    this.nextRevision = revision + 1;
+  }
+
   /** Records that the changes up to this revision are no longer available. */
   skip(compactRevision: number): void {
     const fromRevision = this.nextRevision;

@@ -16,6 +16,7 @@ import {
   WatchProgressRequest,
   WatchRequest,
   type WatchResponse,
+  watchPosition,
   watchService,
 } from "@quorate/etcd-api";
 import type { Clock } from "@quorate/foundation";
@@ -87,13 +88,17 @@ export class WatchStream {
     this.owner = owner;
     this.clock = clock;
     this.confirmTimeoutMs = confirmTimeoutMs;
-    this.stream = endpoint.connection.open(watchService.methods.watch, metadata, {
-      onMessage: (response) => this.receive(response),
-      onEnd: (error) => {
-        this.stopTimer();
-        owner.onEnd(error);
+    this.stream = endpoint.connection.open(
+      watchService.methods.watch,
+      { ...metadata, [watchPosition.metadata]: "true" },
+      {
+        onMessage: (response) => this.receive(response),
+        onEnd: (error) => {
+          this.stopTimer();
+          owner.onEnd(error);
+        },
       },
-    });
+    );
   }
 
   /** Creates a watch at its current position. */
@@ -188,6 +193,11 @@ export class WatchStream {
 
   private deliver(response: WatchResponse): void {
     const { watchId, header, events, fragment } = response;
+    if (watchId === watchPosition.watchId) {
+      for (const { id, subscription } of this.bySubscription.values())
+        if (id !== null) subscription.advance(revisionOf(header));
+      return;
+    }
     if (watchId === allWatchesId) {
       const confirmed = [...this.bySubscription.values()].filter(({ id }) => id !== null);
       for (const { subscription } of confirmed) subscription.forward(response);

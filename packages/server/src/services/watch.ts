@@ -20,6 +20,7 @@ import {
   WatchCreateRequest,
   type WatchRequest,
   type WatchResponse,
+  watchPosition,
   watchService,
 } from "@quorate/etcd-api";
 import { OverloadError, sliceUnits, smallResponseBytes } from "@quorate/foundation";
@@ -64,6 +65,8 @@ const resumedPerSlice = 64;
 /** Batches of a watch that may become one. */
 const pollsMax = 4;
 const progressIntervalMsMin = 100;
+const positionEveryMs = 5000;
+const positionEveryRevisions = 100;
 /** The random fraction of the interval, so that streams do not all report at once. */
 const progressJitter = 0.1;
 
@@ -116,6 +119,8 @@ class WatchStream {
    */
   private reservedFor: StreamWatch | null = null;
   private isProgressRequested = false;
+  private isPositionDue = false;
+  private cancelPosition: (() => void) | null = null;
   private isFull = false;
   private isClosed = false;
   private cancelTimer: (() => void) | null = null;
@@ -140,6 +145,7 @@ class WatchStream {
   async run(requests: AsyncIterable<WatchRequest>): Promise<void> {
     const { signal } = this.context;
     const unsubscribe = this.core.access.onChange(() => this.wakeUp());
+    if (this.context.metadata(watchPosition.metadata) === "true") this.armPosition(this.core.revision);
     const iterator = requests[Symbol.asyncIterator]();
     try {
       // Not `untilAborted`, which takes memory for as long as the stream is open.
@@ -163,6 +169,7 @@ class WatchStream {
   private close(): void {
     this.isClosed = true;
     this.cancelTimer?.();
+    this.cancelPosition?.();
     for (const { open } of this.watches.values()) this.closer.close(open);
     this.watches.clear();
     this.ready.clear();
@@ -383,7 +390,7 @@ class WatchStream {
     }
     const watch = this.ready.values().next().value;
     if (watch !== undefined) return this.take(watch);
-    return this.isProgressRequested && this.reportAll();
+    return (this.isProgressRequested || this.isPositionDue) && this.reportAll();
   }
 
   private send(response: WatchResponse): true {
@@ -452,15 +459,28 @@ class WatchStream {
 
   /** Sends the requested progress notification once all watches have delivered their events. */
   private reportAll(): boolean {
+    this.isPositionDue = false;
     let revision = this.core.revision;
     for (const watch of this.watches.values()) {
       const told = this.progressOf(watch);
       if (told === null) return false;
       revision = Math.min(revision, told);
     }
+    const watchId = this.isProgressRequested ? noWatchId : watchPosition.watchId;
     this.isProgressRequested = false;
     if (this.watches.size === 0) return false;
-    return this.send(controlResponse(this.core.header(revision), noWatchId, {}));
+    return this.send(controlResponse(this.core.header(revision), watchId, {}));
+  }
+
+  /** Sends the position well before an automatic compaction reaches the last one, and soon after any other has. */
+  private armPosition(sentRevision: number): void {
+    this.cancelPosition = this.core.clock.setTimer(() => {
+      const { revision, storeMember } = this.core;
+      this.isPositionDue =
+        revision - sentRevision >= positionEveryRevisions || storeMember.store.compactRevision > sentRevision;
+      this.armPosition(this.isPositionDue ? revision : sentRevision);
+      if (this.isPositionDue) this.wakeUp();
+    }, positionEveryMs);
   }
 
   private armProgress(): void {

@@ -1,0 +1,24 @@
+import assert from "node:assert/strict";
+import { createClient } from "@quorate/client";
+import { scenario } from "./self-forming-cluster.ts";
+
+scenario("a watch of a quiet key resumes after a compaction of the writes to other keys", async (cluster) => {
+  cluster.makeStatic("a");
+  cluster.start("a");
+  await cluster.until(() => cluster.roles === "a+");
+  const endpoints = cluster.machines("a").map(({ clientUrl }) => clientUrl);
+  const client = createClient({ endpoints, ...cluster.testbed.startApplication("watcher").clientSeams({}) });
+  const watch = client.watch({ key: "quiet", withProgress: true });
+  await watch.started;
+  for (let count = 0; count < 10; count++) await client.put("busy", "");
+  await client.compact(10);
+  await cluster.sleep(6000);
+  await cluster.stop("a");
+  cluster.start("a");
+  await cluster.until(() => cluster.roles === "a+");
+  const { revision } = await client.put("quiet", "");
+  assert.partialDeepStrictEqual((await watch[Symbol.asyncIterator]().next()).value, {
+    kind: "events",
+    revision,
+  });
+});
