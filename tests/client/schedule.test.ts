@@ -145,7 +145,25 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     assert.equal((await observer.leaseIds()).length, 3);
     await Promise.all(schedules.map((schedule) => schedule.stop()));
     assert.deepEqual(ran.toSorted(), names.toSorted());
+    assert.ok((await observer.leaseIds()).length <= 3);
     assert.equal(await observer.count({ prefix: "/quorate/schedule/" }), names.length);
+  });
+
+  test("a new expression returns to the record when the last replica with the old one stops", {
+    timeout: 30_000,
+  }, async (context) => {
+    const { time, open, observer, untilListed, statuses } = await setUp(context);
+    const hasCron = async (cron: string) =>
+      (await observer.get("/quorate/schedule/changed/state"))?.text().includes(cron);
+    const old = (await open("old")).schedule("changed", daily, () => undefined);
+    await untilListed("changed", 1);
+    (await open("new")).schedule("changed", "0 5 * * *", () => undefined);
+    await untilListed("changed", 2);
+    time.wallMs = firstSlotMs;
+    await until(async () => (await statuses("changed")).length === 1);
+    assert.ok(await hasCron(daily));
+    await old.stop();
+    await until(() => hasCron("0 5 * * *"));
   });
 
   test("a client that has a schedule twice runs each slot once", async (context) => {

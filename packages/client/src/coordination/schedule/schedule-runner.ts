@@ -85,6 +85,8 @@ export class ScheduleRunner {
   /** The ID of this runner's latest attempt, if that has failed. */
   private ownFailure: string | null = null;
   private isRegistered = false;
+  /** The number of other candidates at the last step. */
+  private rivals = 0;
   private doneMs = 0;
   /** Since when a write has been due, on the monotonic clock. */
   private dueSinceMs: number | null = null;
@@ -234,15 +236,17 @@ export class ScheduleRunner {
   private plan(state: ScheduleState | null, nowMs: number): Step {
     const { runs, candidacy } = this;
     const { rules } = this.deps.settings;
+    const rivals = candidacy?.rivals.length ?? 0;
+    // A replica that has left may have put an earlier expression back with its last run.
+    if (rivals < this.rivals && this.stopping === null) this.isRegistered = false;
+    this.rivals = rivals;
     this.isRegistered ||= state?.cron === rules.cron && state.timezone === rules.timezone;
     // Never in the future, so that deleting the record still undoes a clock's jump ahead.
     this.doneMs = Math.min(nowMs, Math.max(this.doneMs, state === null ? 0 : doneUntil(state, rules)));
     // A job that ignores its aborted signal still overlaps with the next one.
     const isFree = rules.overlap === "allow" || [...runs.values()].every(({ outcome }) => outcome !== null);
     // The write that records a failure leaves the next slot to the others.
-    const yields =
-      [...runs.values()].some(({ outcome }) => outcome?.status === "failed") &&
-      (candidacy?.rivals.length ?? 0) > 0;
+    const yields = [...runs.values()].some(({ outcome }) => outcome?.status === "failed") && rivals > 0;
     return nextStep(state, rules, {
       replica: this.deps.coordinator.replica,
       nowMs,
