@@ -10,6 +10,7 @@ import { join as joinPath } from "node:path";
 import { after, before, suite, test } from "node:test";
 import type { Worker } from "node:worker_threads";
 import type { Client, ClientError, Hold } from "@quorate/client";
+import { restoreSnapshot, saveSnapshot } from "@quorate/operations";
 import { connect, type JoinError, type JoinedCluster, type JoinOptions, join } from "@quorate/quorate";
 import { freePorts, until } from "@quorate/testkit";
 import { abortCode, coordinationSuite } from "../client/coordination-suite.ts";
@@ -257,4 +258,21 @@ suite("one replica", () => {
       /dataDir .* cannot be used: a file is in the way/,
     );
   });
+});
+
+test("an application without peers starts again and again from a restored snapshot", async () => {
+  const [file, dataDir] = [joinPath(root, "single.db"), joinPath(root, "single-restored")];
+  await using original = await join({ log });
+  await original.put("key", "saved");
+  await saveSnapshot(original, file);
+  await restoreSnapshot(file, {
+    dataDir,
+    name: "default",
+    members: [{ name: "default", addresses: ["localhost:2380"] }],
+    token: "etcd-cluster",
+  });
+  for (let starts = 0; starts < 2; starts++) {
+    await using restored = await join({ dataDir, log });
+    assert.equal((await restored.get("key"))?.text(), "saved");
+  }
 });

@@ -65,8 +65,9 @@ export {
   subjectOf,
 } from "@quorate/transport";
 export { findRunningMember, openDiscovery } from "./forming/node-forming.ts";
-/* oxlint-enable typescript/no-deprecated */
 export { waitForOwnHost } from "./forming/own-host.ts";
+/* oxlint-enable typescript/no-deprecated */
+export { storedRoster } from "./forming/stored-roster.ts";
 export type { StartHooks } from "./start.ts";
 export type { NodeSettings, StartSettings, TlsFiles };
 export {

@@ -7,7 +7,7 @@ import type { Host } from "../host.ts";
 import { Roster } from "../replica/roster.ts";
 import { latestSnapshot, readHead } from "../replica/state-loading.ts";
 
-/** Null if the member has received nothing from its cluster. */
+/** Null if the member has received nothing from its cluster. @internal */
 export async function storedRoster(host: Host, logDir: string, identity: Identity): Promise<Roster | null> {
   const log = await LogStore.open(host.disk, logDir, { ...host.logOptions, identity });
   try {

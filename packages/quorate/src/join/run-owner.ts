@@ -16,7 +16,7 @@ import { useJoinTerms } from "@quorate/foundation";
 import type { FailureReason } from "@quorate/foundation/log-events";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { autopilotTimingDefault, clusterIdOf, memberLimitsDefault } from "@quorate/member";
-import { makeNodeHost, readMemberIdentityOn } from "@quorate/member/node";
+import { makeNodeHost, readMemberIdentityOn, storedRoster } from "@quorate/member/node";
 import { defaultMemoryBudgetBytes, loggerFor, type ServerLog } from "@quorate/server";
 import { DataPaths, startWriteThread } from "@quorate/storage";
 import type { CallRouter } from "./call-router.ts";
@@ -325,11 +325,13 @@ function openLog({ settings, outbox }: OwnerContext): ServerLog {
 async function checkDataDirectory({ settings }: OwnerContext): Promise<void> {
   const { dataDir } = settings;
   const isStandalone = settings.join === undefined;
+  const [host, { logDir }] = [makeNodeHost(), new DataPaths(settings)];
   // Damage is for the start to report or repair.
-  const known = await readMemberIdentityOn(makeNodeHost().disk, new DataPaths(settings).logDir).catch(
-    () => null,
-  );
+  const known = await readMemberIdentityOn(host.disk, logDir).catch(() => null);
   if (known === null || (known.clusterId === clusterIdOf(standaloneToken)) === isStandalone) return;
+  // A snapshot that was restored as a single member has the cluster ID that the operator chose.
+  const roster = isStandalone ? await storedRoster(host, logDir, known).catch(() => null) : null;
+  if (roster?.origin && roster.autopilot === null && roster.list().length === 1) return;
   throw new Error(
     isStandalone
       ? `${dataDir} belongs to a member of a cluster; set peers, or choose another dataDir`
