@@ -86,3 +86,18 @@ test("live: an expired lease is blamed instead of the quorum, unless there is no
   const leaderless = { lease: 0, leader: "" };
   assert.match(examined(leaderless, leaderless, leaderless).join("\n"), /^critical no-quorum.*$/);
 });
+
+test("live: a scheduled backup is reported for as long as its last attempt has failed", () => {
+  for (const hasFailed of [0, 1]) {
+    const counts = 'quorate_backups_total{result="made"} 1\nquorate_backups_total{result="failed"} 1';
+    const reading: Reading = {
+      ...{ ...blankReading, name: "a", endpoint: "a", readMs: 1 },
+      status: { id: "a", leader: "a", term: 2, index: 9, dbBytes: 1, version: "3.7.4", errors: [] },
+      metrics: readMetrics(`${counts}\nquorate_backup_last_failed ${hasFailed}`),
+    };
+    assert.equal(
+      examine([reading], 1, 0).findings.filter(({ rule }) => rule === "failed-backup").length,
+      hasFailed,
+    );
+  }
+});

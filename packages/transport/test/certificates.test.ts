@@ -127,6 +127,19 @@ describe("credential files", () => {
     }
   });
 
+  it("expire with the first CA that has not been renewed", async () => {
+    const until = (name: string, year: string) =>
+      new TestAuthority(name, null, { validTo: new Date(year) }).cert;
+    const ca = until("Root", "2021") + authority.cert + until("Other", "2030");
+    const [directory, { adopted }] = await load({
+      ...authority.issue({ commonName: "x" }),
+      ca,
+      crl: authority.revoke([]),
+    });
+    await rm(directory, { recursive: true });
+    assert.equal(adopted[0]?.ends.at(-1)?.notAfterMs, Date.parse("2030"));
+  });
+
   it("are reloaded by the next poll, once per change", async () => {
     const first = authority.issue({ commonName: "first" });
     const crl = authority.revoke([]);

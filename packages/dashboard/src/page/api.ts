@@ -87,7 +87,14 @@ export class Api {
     let response: Response;
     try {
       const signal = limitMs === null ? null : AbortSignal.timeout(limitMs);
-      response = await fetch(path, { ...request, headers, signal, credentials: "omit", cache: "no-store" });
+      // A client certificate, and the cookie of a login proxy, count as credentials.
+      response = await fetch(path, {
+        ...request,
+        headers,
+        signal,
+        credentials: "same-origin",
+        cache: "no-store",
+      });
     } catch (error) {
       throw new ApiError(0, `no response from ${location.host}: ${errorMessage(error)}`);
     }

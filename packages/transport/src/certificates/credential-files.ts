@@ -239,8 +239,10 @@ async function read(paths: CredentialPaths): Promise<Credentials> {
   return { ...own, certificate, client, ca, revocations, ends };
 }
 
+/** A renewed CA replaces its predecessor of the same name. */
 function endOf(certificates: readonly X509Certificate[]): number {
-  return Math.min(...certificates.map(({ validTo }) => Date.parse(validTo)));
+  const namesakes = [...Map.groupBy(certificates, ({ subject }) => subject).values()];
+  return Math.min(...namesakes.map((all) => Math.max(...all.map(({ validTo }) => Date.parse(validTo)))));
 }
 
 async function readPair(
