@@ -53,11 +53,13 @@ export async function waitForOwnHost(host: Host, search: OwnHostSearch): Promise
           : await find((await readRecorded()) ?? []).catch(() => null);
       return known?.doubt === null && known.isUnrouted === undefined ? known : lookUp;
     };
-    return Promise.race([lookUp, fallBack()]).finally(async () => {
+    try {
+      return await Promise.race([lookUp, fallBack()]);
+    } finally {
       over.abort();
       // The start needs the log that this has open.
       await reading;
-    });
+    }
   };
   for (; ; await pause(clock, nameRetryMs, signal)) {
     const found = await unlessAborted(findSoon, signal, reason);

@@ -3,6 +3,8 @@
  * a thousand watchers would so fill a small container. Some connections get such a buffer, and the others write a record at a time.
  */
 
+/* oxlint-disable eslint/no-underscore-dangle -- the methods that implement a stream of Node */
+
 import type { Socket } from "node:net";
 import type { MemoryBudget } from "@quorate/foundation";
 

@@ -12,5 +12,6 @@ type Internals = { readonly _sharedCreds?: { readonly context?: { setAllowPartia
  * @internal
  */
 export function allowPartialChains(server: Server): void {
+  // oxlint-disable-next-line eslint/no-underscore-dangle -- Node's name
   (server as Internals)._sharedCreds?.context?.setAllowPartialTrustChain?.();
 }
