@@ -13,7 +13,7 @@ const [httpPort = 3000, port, clientPort] = ["PORT", "PEER_PORT", "DASHBOARD_POR
 const app = Fastify();
 
 // Coordination begins.
-const cluster = await join({ peers, expect: peers ? 3 : 1, secret, dataDir, host, port, clientPort });
+const cluster = await join({ peers, expect: peers ? 3 : undefined, secret, dataDir, host, port, clientPort });
 cluster.schedule("heartbeat", "* * * * * *", sendHeartbeat);
 cluster.schedule("billing", "* * * * * *", bill, { delivery: "at-least-once" });
 cluster.singleton("queue-consumer", consumeQueue);
@@ -28,5 +28,5 @@ app.put("/beta", () => flags.set("beta", true).then(() => "on\n"));
 app.delete("/beta", () => flags.delete("beta").then(() => "off\n"));
 // Coordination ends.
 
-for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => void app.close());
+for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => void app.close());
 console.log(`listening on ${await app.listen({ host, port: httpPort })}`);
