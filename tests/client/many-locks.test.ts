@@ -93,11 +93,17 @@ test("a process keeps its locks although each event-loop iteration takes a tenth
 test("work that outlasts the close of its client learns that its permit was passed on", async (context) => {
   await using cluster = await startTestbed("quorate", { members: 1 });
   const client = await open(context, { endpoints: cluster.endpoints });
-  const started = Promise.withResolvers<void>();
-  const closed = started.promise.then(() => client.close());
+  const [started, alsoStarted] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const closed = Promise.all([started.promise, alsoStarted.promise]).then(() => client.close());
+  const released = client.semaphore("released", { limit: 1 }).run(async (permit) => {
+    alsoStarted.resolve();
+    await once(permit.signal, "abort");
+    await permit.release();
+    await closed;
+  });
   const running = client.semaphore("slow", { limit: 1 }).run(() => {
     started.resolve();
     return closed;
   });
-  await assert.rejects(running, { code: "lost" });
+  await Promise.all([released, assert.rejects(running, { code: "lost" })]);
 });

@@ -48,6 +48,7 @@ export class QuorateStore {
   private limiter: RateLimiter | ClientError | null;
   private isInitialized = false;
   private hasLimitFunction = false;
+  private skipsFailed = false;
   private hasWarned = false;
   /** Hits without a permit in the window that ends at `resetAtMs`, by key; the most recent key is last. */
   private rejected = new Map<string, number>();
@@ -76,6 +77,7 @@ export class QuorateStore {
     if (this.isInitialized)
       throw this.invalid("already belongs to a limiter", "create a store with its own name for each limiter");
     this.isInitialized = true;
+    this.skipsFailed = Boolean(skipFailedRequests);
     this.hasLimitFunction = typeof limit === "function";
     try {
       this.limiter = this.createLimiter(limit, windowMs);
@@ -101,7 +103,8 @@ export class QuorateStore {
     if (resetAtMs !== this.resetAtMs) this.rejected = new Map();
     this.resetAtMs = resetAtMs;
     const rejections = (this.rejected.get(id) ?? 0) + 1;
-    this.rejected.delete(id);
+    // With `skipFailedRequests`, earlier rejections may still be taken back.
+    if (!shared?.isAllowed || !this.skipsFailed) this.rejected.delete(id);
     if (shared?.isAllowed) return { totalHits: Math.max(1, shared.limit - shared.remaining), resetTime };
     if (this.rejected.size >= rejectedKeysMax)
       this.rejected = new Map([...this.rejected].slice(rejectedKeysMax / 10));

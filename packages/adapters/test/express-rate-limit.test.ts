@@ -225,3 +225,19 @@ for (const limit of [1, () => 1])
     assert.equal((await replicas[0]?.get("ann", 401))?.status, 401);
     assert.equal(await passing(replicas, 3), 0);
   });
+
+test("a rejection that is taken back late refunds no permit", async (context) => {
+  const server = await startTestServer(context);
+  const [store, other] = [
+    new QuorateStore(await server.connect(), { name: "api" }),
+    new QuorateStore(await server.connect(), { name: "api" }),
+  ];
+  for (const each of [store, other]) each.init({ limit: 1, windowMs, skipFailedRequests: true });
+  const isAllowed = async () => (await store.increment("ann")).totalHits <= 1;
+  await other.increment("ann");
+  assert.equal(await isAllowed(), false);
+  other.decrement("ann");
+  await until(isAllowed);
+  store.decrement("ann");
+  assert.equal(await isAllowed(), false);
+});

@@ -145,12 +145,13 @@ export class Semaphore {
     if (waitMs !== Number.POSITIVE_INFINITY) checkInteger("waitMs", waitMs, 0);
     const canceled = new Cancellation();
     const acquired = Promise.withResolvers<Permit | null>();
+    let isReleased = false;
     const remove = coordinator.add("rest", {
       async stop() {
         canceled.abort(closedError());
         const permit = await acquired.promise;
         if (permit !== null && work !== null)
-          work.wasCutShort = !(await coordinator.settlesWithin(work.finished, stopTimeoutMs));
+          work.wasCutShort = !(await coordinator.settlesWithin(work.finished, stopTimeoutMs)) && !isReleased;
         await permit?.release();
       },
     });
@@ -166,7 +167,10 @@ export class Semaphore {
         cancellation: canceled,
         hasSignal: Boolean(signal),
       });
-      const permit = this.permitOf(queueKey, weight, canceled, remove);
+      const permit = this.permitOf(queueKey, weight, canceled, () => {
+        isReleased = true;
+        remove();
+      });
       acquired.resolve(permit);
       return { permit, queueKey };
     } catch (cause) {
