@@ -225,3 +225,25 @@ scenario("all nodes with a new token join the cluster that one of them has resto
     machines.every((machine) => machine.server !== null && machine.keys.join() === "a=v"),
   );
 });
+
+scenario(
+  "a leader that hands over to a new member first archives the entries that the member lacks",
+  async (site) => {
+    site.archive = { lagMs: 20_000 };
+    const [old, next] = [site.addTemporary("a"), site.addTemporary("b")];
+    await old.start();
+    await archiveKey(old, "a");
+    const { revision } = await old.client.put("b", "v");
+    await old.client.put("c", "v");
+    site.testbed.publish(
+      "a",
+      [old, next].map(({ ip }) => `${ip}:2380`),
+    );
+    next.flags.set("join", "a");
+    await next.start();
+    await old.running.storeMember.member.handover?.complete();
+    await old.stop();
+    await archiveKey(next, "d");
+    assert.deepEqual((await site.replay({ revision })).keys, ["a=v", "b=v"]);
+  },
+);

@@ -107,6 +107,14 @@ export class Archiver {
     const deps = { context, storeMember, ownership, uploader, marks, progress, watch };
     const hasLease = (): boolean => (this.leaseMs ?? 0) > 0 || this.leader.hasFollowerWithLease;
     this.parts = { uploader, writer: new HeadWriter({ ...deps, hasLease, cluster: () => this.cluster }) };
+    const { member } = storeMember;
+    // A successor that has just joined lacks the entries before its snapshot, so a leader uploads them when it begins to hand over.
+    member.subscribe(({ event }) => {
+      if (event.kind !== "autopilot" || !member.isLeader || !member.isLeaving(member.id) || this.isLastMember)
+        return;
+      progress.request({ revision: 0, index: member.appliedIndex });
+      this.wake();
+    });
     this.tick();
   }
 

@@ -47,6 +47,8 @@ export class HeadWriter {
   /** The last head that this member has written, and its term then. */
   private written: { readonly head: Head; readonly term: number } | null = null;
   private suspectUntilMs = Number.NEGATIVE_INFINITY;
+  /** The term in which this member has uploaded early, because it was about to hand over. */
+  private handoverTerm = 0;
   private hadHead = false;
   private probe: Promise<void> | null = null;
   private probeError: Error | null = null;
@@ -80,7 +82,11 @@ export class HeadWriter {
     const isDisarming = leaseMs === 0 && head.leaseMs > 0;
     const mustRenew = isDisarming || (isRenewalDue && (isOwn(head) || head.leaseMs > 0));
     // Some servers allow one write per key and second, and callers that wait must not raise the bill without limit.
-    const mayWrite = this.now() - this.wroteAtMs >= 2 * tickMs;
+    const { member } = storeMember;
+    const isHandingOver =
+      member.isLeaving(member.id) && this.handoverTerm !== member.term && member.members().length > 1;
+    const mayWrite = this.now() - this.wroteAtMs >= 2 * tickMs || (isHandingOver && hasEntries);
+    if (isHandingOver && hasEntries) this.handoverTerm = member.term;
     if ((hasEntries || mustRenew || uploader.hasNews(head)) && mayWrite)
       await this.append(head, mustRenew || hasEntries || !isOwn(head) ? "renew" : "keep");
     uploader.checkUploads();
