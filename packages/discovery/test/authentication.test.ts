@@ -62,6 +62,13 @@ test("without a quorum, a member authenticates registry calls by its own copy of
   await assert.rejects(register({}), /user name is empty/);
   assert.equal(last.lists(), "w1");
 
+  const warnings: string[] = [];
+  const onWarning = ({ message }: Error) => warnings.push(message);
+  process.on("warning", onWarning);
+  context.after(() => process.off("warning", onWarning));
+  offered(open(context, endpoints, as("app")).registry);
+  await until(() => warnings.some((text) => /list of web is not updated.*authentication failed/.test(text)));
+
   // Keys still need a login.
   await using root = createClient({ endpoints, ...as("root"), requestTimeoutMs: 200 });
   const stale = kvService.methods.range.request.create({ key: Buffer.from("a"), serializable: true });

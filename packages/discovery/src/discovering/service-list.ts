@@ -6,6 +6,7 @@
  */
 
 import { ClientError, waitClock } from "@quorate/client";
+import { warnOnce } from "@quorate/client/arguments";
 import { pause, toError } from "@quorate/foundation";
 import type { Backend, Staleness } from "../backends/backend.ts";
 import type { ServiceInstance } from "../instance.ts";
@@ -32,6 +33,8 @@ export type ListConsumer = (instances: readonly ServiceInstance[]) => void | Pro
 /** The list on disk is used if no member has responded after this time. */
 const diskAfterMs = 500;
 const touchEveryMs = 10_000;
+/** An expired token is not among these, because the client replaces it. */
+const lastingDenial = /authentication failed|user name is empty|permission denied/;
 
 /** Follows one service, and keeps its latest list. */
 export class ServiceList {
@@ -211,6 +214,9 @@ export class ServiceList {
     this.isFollowed = false;
     // The next member sends its own list.
     this.doubted = null;
+    // Calls go on with the last list, so nothing else shows a denial, which only an operator can end.
+    if (error instanceof ClientError && lastingDenial.test(error.serverText))
+      warnOnce(`the list of ${this.service} is not updated: ${error.message}`);
   }
 
   private noteFile(error: Error): void {
