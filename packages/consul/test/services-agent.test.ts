@@ -177,6 +177,20 @@ describe("a registration", () => {
     });
   });
 
+  it("keeps the secrets of a check from its readers", async () => {
+    const member = one();
+    const url = "http://me:hush@hush@10.0.0.7/health?a=@";
+    const Check = { HTTP: url, Header: { Authorization: ["Bearer hush"] }, Body: "hush", Interval: "10s" };
+    await member.value(register, { Name: "web", Address: "10.0.0.7", Port: 80, Check });
+    for (const route of ["agent/checks", "health/service/web", "health/checks/web", "health/state/any"]) {
+      const shown = JSON.stringify(await member.value(`GET /v1/${route}`));
+      assert.ok(shown.includes('"HTTP":"http://xxxxx@10.0.0.7/health?a=@"'), shown);
+      assert.doesNotMatch(shown, /hush/);
+    }
+    const [instance] = member.node.directory.instances("default", "web");
+    assert.partialDeepStrictEqual(instance?.checks[0]?.probe, { url, body: "hush" });
+  });
+
   const meta = (count: number): object =>
     Object.fromEntries(Array.from({ length: count }, (_, at) => [`k${at}`, ""]));
   const refused: readonly (readonly [object, RegExp])[] = [

@@ -28,6 +28,7 @@ import {
   registrationLimits,
   reportedHealthOf,
   reportedStatusOf,
+  withoutSecrets,
 } from "@quorate/registry";
 import { defaultNamespace, type QueryMetadata } from "./registry-api.ts";
 
@@ -155,7 +156,8 @@ export function fromInstance(instance: Instance, nameOf: (member: number) => str
 }
 
 function fromCheck(check: Check): RegistryCheck {
-  const { id, name, notes, intervalMs, timeoutMs, output, probe, removeAfterMs } = check;
+  const { id, name, notes, intervalMs, timeoutMs, output, removeAfterMs } = check;
+  const probe = withoutSecrets(check.probe);
   const tls = "tls" in probe ? probe.tls : null;
   const common = RegistryCheck.create({
     id,
@@ -180,7 +182,6 @@ function fromCheck(check: Check): RegistryCheck {
     case "ttl":
       return { ...common, ttlMs: probe.ttlMs };
     case "http": {
-      // Headers may hold secrets, so only their names are returned.
       const headers = Object.keys(probe.headers).map((key) => ({ key, value: "" }));
       return {
         ...common,

@@ -61,6 +61,7 @@ export {
   reportedStatusOf,
   type Stamps,
   type Version,
+  withoutSecrets,
   worstOf,
 } from "./records/instance.ts";
 export { packRecord } from "./records/packed-tags.ts";

@@ -14,6 +14,7 @@ import {
   indexesOf,
   type Probe,
   reportedStatusOf,
+  withoutSecrets,
 } from "@quorate/registry";
 import type { Shape } from "../filter/filter.ts";
 import { attributeNames } from "./service-definition.ts";
@@ -301,7 +302,7 @@ function describeCheck(check: Check, instance: Instance, failsOpen = false): Hea
 
 function define({ probe, intervalMs, timeoutMs, removeAfterMs }: Check): object {
   return {
-    ...defineProbe(probe),
+    ...defineProbe(withoutSecrets(probe)),
     Interval: duration(intervalMs),
     Timeout: duration(timeoutMs),
     DeregisterCriticalServiceAfter: duration(removeAfterMs ?? 0),

@@ -124,7 +124,7 @@ export function probeOf({ registration }: ShownInstance, httpPath: string): Prob
   return { kind: "tcp", target: place, tls: null };
 }
 
-/** Members do not reveal a check's body or the values of its headers, and a port of `localhost` may be closed to other machines. */
+/** Members do not reveal a check's body, its login or the values of its headers, and a port of `localhost` may be closed to other machines. */
 function isRepeatable(
   { method, headers }: RegistryCheck,
   url: URL,
@@ -137,6 +137,7 @@ function isRepeatable(
   return (
     /^(?:GET|HEAD|)$/i.test(method) &&
     !headers.some(({ key }) => key.toLowerCase() === "host") &&
+    url.username === "" &&
     !isLocalPort
   );
 }

@@ -46,6 +46,17 @@ export type Probe =
   /** Never checked; it keeps the status from its registration. */
   | { readonly kind: "none" };
 
+/** A probe as the readers of its service see it: without its body, the values of its headers, or the login in its URL. */
+export function withoutSecrets(probe: Probe): Probe {
+  if (probe.kind !== "http") return probe;
+  return {
+    ...probe,
+    url: probe.url.replace(/^([^/]*\/\/)[^/?#]*@/, "$1xxxxx@"),
+    headers: Object.fromEntries(Object.keys(probe.headers).map((name) => [name, [""]])),
+    body: "",
+  };
+}
+
 /** A check as it is registered. Times in milliseconds. */
 export type CheckDefinition = {
   /** Unique within its instance. */
