@@ -87,6 +87,20 @@ test("the log is compacted up to the durable state without writing that state to
   assert.equal((await cluster.converged()).length, 500);
 });
 
+test("a log of few large entries is compacted when it exceeds its limit in bytes", async () => {
+  const cluster = await VirtualCluster.started({
+    names: ["a"],
+    hasStateDisks: true,
+    settings: { limits: { laggardBytesMax: 8_000_000 } },
+  });
+  const host = await cluster.leader();
+  const large = text("x".repeat(250_000));
+  for (let count = 0; count < 300; count++) await cluster.run(host.running.propose(large));
+  await cluster.advance(2500);
+  const cut = cluster.events.of("log-compacted", host.name).at(-1)?.event.upTo ?? 0;
+  assert.ok(cut > 0 && cut <= machineOf(host).store.durableIndex(), `cut to ${cut}`);
+});
+
 test("the log is never compacted beyond the durable state", async () => {
   const cluster = await start({ flushEntries: 20 });
   const lead = await cluster.leader();

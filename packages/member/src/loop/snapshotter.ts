@@ -21,6 +21,8 @@ import { LogRetention } from "./log-retention.ts";
 const retryAfterMs = 10_000;
 /** The minimum interval between light snapshots, each of which costs a few syncs. */
 const lightEveryMs = 1000;
+/** How far the log may exceed `laggardBytesMax`: one segment, because a smaller cut may free no file. */
+const excessBytesMax = 64 * 1024 * 1024;
 /** How long a full snapshot and the log after it are kept once it is no longer requested or awaited. */
 const fullKeptMs = 30_000;
 
@@ -170,11 +172,12 @@ export class Snapshotter {
     const ageMs = nowMs - this.lastAtMs;
     const place = replica.durablePlace;
     if (place === null || place.index <= this.lastIndex || ageMs < lightEveryMs) return;
+    const isLarge = log.bytesFrom(log.storage.firstIndex()) > limits.laggardBytesMax + excessBytesMax;
+    const isDue = isLarge || ageMs >= limits.snapshotAgeMs;
     // The usual case on a lightly loaded member, which is cheaper to recognize than the exact gain.
-    if (ageMs < limits.snapshotAgeMs && place.index + 1 - log.storage.firstIndex() < limits.snapshotEntries)
-      return;
+    if (!isDue && place.index + 1 - log.storage.firstIndex() < limits.snapshotEntries) return;
     const gain = this.retention.cutIndex(null) + 1 - log.storage.firstIndex();
-    if (gain < (ageMs >= limits.snapshotAgeMs ? 1 : limits.snapshotEntries)) return;
+    if (gain < (isDue ? 1 : limits.snapshotEntries)) return;
     const { index, term, roster } = place;
     const head = encodeHead({ kind: "light", index, term, sessions: new Uint8Array(0), roster });
     const reader = concatenate(head, readerOf(new Uint8Array(0)));
