@@ -155,8 +155,7 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
     return this.run(async (instance, signal) => {
       // Its connection is free again.
       await former?.body?.cancel().catch(() => undefined);
-      const ending = options.signal ? AbortSignal.any([signal, options.signal]) : signal;
-      former = await sendHttp(instance, path, options, this.dialTimeoutMs, ending);
+      former = await sendHttp(instance, path, options, this.dialTimeoutMs, signal);
       return former;
     }, callOptionsOf(options));
   }

@@ -147,6 +147,29 @@ describe("a service call", () => {
     await assert.rejects(response.text());
   });
 
+  test("keeps a body that had arrived before its signal aborted", async (context) => {
+    const { service } = await serve(context, [await listen(context, (_, response) => response.end("whole"))]);
+    const ended = new AbortController();
+    const response = await service.fetch("/", { signal: ended.signal, timeoutMs: 20_000 });
+    ended.abort();
+    assert.equal(await response.text(), "whole");
+  });
+
+  test("on a busy connection does not keep its instance from leaving", async (context) => {
+    const server = createServer().listen(0, "127.0.0.1");
+    await once(server, "listening");
+    context.after(() => server.closeAllConnections());
+    const socket = connect((server.address() as AddressInfo).port, "127.0.0.1").on("error", () => undefined);
+    const send = () => socket.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+    socket.on("connect", send).on("data", send);
+    const [, pending] = (await once(server, "request")) as [unknown, ServerResponse];
+    server.on("request", (_, response) => response.end());
+    const left = open(context, endpoints).registry.leave({ finish: () => server.close(), finishMs: 4000 });
+    await until(() => !server.listening);
+    pending.end();
+    assert.equal((await left).isFinished, true);
+  });
+
   test("that reached its instance is retried only if it is idempotent", async (context) => {
     const asked: string[] = [];
     const breaks = await listen(context, ({ method, socket }) => {

@@ -2,10 +2,12 @@
  * HTTP requests to an instance, with a connection timeout and `fetch`-style responses.
  */
 
+import { addAbortListener } from "node:events";
 import { Agent, type IncomingMessage, type RequestOptions, request } from "node:http";
 import { Agent as TlsAgent, request as tlsRequest } from "node:https";
 import { Readable } from "node:stream";
 import { ClientError } from "@quorate/client";
+import { toError } from "@quorate/foundation";
 import type { ServiceInstance } from "../instance.ts";
 import type { CallOptions } from "./caller.ts";
 
@@ -40,7 +42,7 @@ export function callOptionsOf(options: FetchOptions): CallOptions<Response> {
 export async function sendHttp(
   { id, host }: ServiceInstance,
   path: string,
-  { method = "GET", headers = {}, body, agent = keptConnections }: FetchOptions,
+  { method = "GET", headers = {}, body, agent = keptConnections, signal: callerSignal }: FetchOptions,
   dialTimeoutMs: number,
   signal: AbortSignal,
 ): Promise<Response> {
@@ -73,6 +75,13 @@ export async function sendHttp(
       sent.setHeader("content-length", Buffer.byteLength(body));
     sent.end(body);
   });
+  if (callerSignal && !message.complete) {
+    // Aborting the request instead would end an unread body early, without an error.
+    const listening = addAbortListener(callerSignal, () => {
+      if (!message.complete) message.destroy(toError(callerSignal.reason));
+    });
+    message.once("close", () => listening[Symbol.dispose]());
+  }
   return toResponse(message);
 }
 

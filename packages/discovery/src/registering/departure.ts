@@ -2,6 +2,7 @@
  * Graceful shutdown: drain the instances, finish running calls, then deregister.
  */
 
+import type { ServerResponse } from "node:http";
 import { Server } from "node:net";
 import { promisify } from "node:util";
 import { waitClock } from "@quorate/client";
@@ -60,5 +61,8 @@ async function untilClosed(server: Server, clock: Clock, signal: AbortSignal): P
   if (server.listening) return;
   // HTTP's would stay open after their last response. `closeIdleConnections` would also cut a response that is still being sent.
   if ("keepAliveTimeout" in server) server.keepAliveTimeout = 1;
+  server.prependListener("request", (_: unknown, response: ServerResponse) => {
+    response.shouldKeepAlive = false;
+  });
   while (!signal.aborted && (await countConnections()) > 0) await pause(clock, 20, signal);
 }
