@@ -128,16 +128,19 @@ describe("credential files", () => {
   });
 
   it("expire with the first CA that has not been renewed", async () => {
+    const thisYear = new Date().getFullYear();
+    const inYears = (count: number) => String(thisYear + count);
     const until = (name: string, year: string) =>
       new TestAuthority(name, null, { validTo: new Date(year) }).cert;
-    const ca = until("Root", "2021") + authority.cert + until("Other", "2030");
+    const ca =
+      until("Root", "2021") + authority.cert + until("Other", inYears(2)) + until("Other", inYears(3));
     const [directory, { adopted }] = await load({
       ...authority.issue({ commonName: "x" }),
       ca,
       crl: authority.revoke([]),
     });
     await rm(directory, { recursive: true });
-    assert.equal(adopted[0]?.ends.at(-1)?.notAfterMs, Date.parse("2030"));
+    assert.equal(adopted[0]?.ends.at(-1)?.notAfterMs, Date.parse(inYears(2)));
   });
 
   it("are reloaded by the next poll, once per change", async () => {

@@ -239,10 +239,17 @@ async function read(paths: CredentialPaths): Promise<Credentials> {
   return { ...own, certificate, client, ca, revocations, ends };
 }
 
-/** A renewed CA replaces its predecessor of the same name. */
+/** A renewed CA replaces its predecessor of the same name. With another key, the predecessor may be needed until it expires. */
 function endOf(certificates: readonly X509Certificate[]): number {
-  const namesakes = [...Map.groupBy(certificates, ({ subject }) => subject).values()];
-  return Math.min(...namesakes.map((all) => Math.max(...all.map(({ validTo }) => Date.parse(validTo)))));
+  const end = ({ validTo }: X509Certificate): number => Date.parse(validTo);
+  const isReplaced = (old: X509Certificate): boolean =>
+    certificates.some(
+      (other) =>
+        other.subject === old.subject &&
+        end(other) > end(old) &&
+        (end(old) < Date.now() || other.publicKey.equals(old.publicKey)),
+    );
+  return Math.min(...certificates.filter((one) => !isReplaced(one)).map(end));
 }
 
 async function readPair(
