@@ -4,10 +4,11 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
 import { createServer as createHttpsServer } from "node:https";
-import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
+import { createServer, type Server, type Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { describe, type TestContext, test } from "node:test";
 import type { Probe } from "@quorate/registry";
+import { freePort } from "@quorate/testkit";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import { makeCheckRunner } from "../src/registry/probes/prober.ts";
 
@@ -22,9 +23,11 @@ async function listen(context: TestContext, server: Server, host = loopback): Pr
     socket.on("error", () => undefined);
     context.after(() => void socket.destroy());
   });
-  await once(server.listen(0, host), "listening");
+  // With port 0, two hosts can get the same port, and a check that should find nothing would pass.
+  const port = await freePort();
+  await once(server.listen(port, host), "listening");
   context.after(() => void server.close());
-  return (server.address() as AddressInfo).port;
+  return port;
 }
 
 /** A server that redirects to the URL in its query. */
