@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -24,4 +25,19 @@ test("the write thread keeps the order of writes, and reports a failure to its o
   ]);
   assert.deepEqual(results, [true, "EBADF", true, false]);
   assert.equal(readFileSync(path, "utf8"), "fXYst");
+});
+
+test("a limited address space is left to the database", {
+  skip: process.platform !== "linux" && "only Linux has the thread",
+}, () => {
+  const program = `
+    const { startWriteThread } = await import(${JSON.stringify(import.meta.resolve("../src/disk/node-disk.ts"))});
+    process.on("worker", () => console.log("started"));
+    startWriteThread();`;
+  const run = (limit: string): string =>
+    execFileSync("sh", ["-c", `ulimit -v ${limit} && exec "$0" -e "$1"`, process.execPath, program], {
+      encoding: "utf8",
+      timeout: 60_000,
+    });
+  assert.deepEqual([run("unlimited"), run("64000000")], ["started\n", ""]);
 });

@@ -7,6 +7,7 @@ import { dirname } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { callbackify, promisify } from "node:util";
 import { errorMessage, nodeVersionProblem } from "@quorate/foundation";
+import { addressSpaceFor } from "./address-space.ts";
 import {
   DiskError,
   type DiskFault,
@@ -46,7 +47,8 @@ let writeThread: WriteThread | null = null;
 /** From now on, this thread's appends to logs bypass libuv's pool. Only Linux has such durable writes. @internal */
 export function startWriteThread(): void {
   try {
-    if (process.platform === "linux") writeThread ??= new WriteThread();
+    // A thread reserves over 150 MiB of address space. Under a limit, the database needs that for its map.
+    if (process.platform === "linux" && addressSpaceFor(".") === null) writeThread ??= new WriteThread();
   } catch {
     // A process at its limit of threads keeps using the pool.
   }
