@@ -9,6 +9,7 @@ import { promisify } from "node:util";
 import { TestClock } from "@quorate/testkit/clock";
 import { lookUpHost } from "../src/connections/host-lookup.ts";
 import { nodeSockets } from "../src/sockets.ts";
+import { TcpNetwork } from "./tcp-network.ts";
 
 function nameServer() {
   const clock = new TestClock(1000);
@@ -48,6 +49,19 @@ test("host look-up: keeps the last addresses while the name server is slow or do
   const deleted = lookUp();
   queries[2]?.reject({ code: "ENOTFOUND" });
   await assert.rejects(deleted, { code: "ENOTFOUND" });
+});
+
+test("host look-up: a peer whose name does not resolve is dialed where it has connected from", async (context) => {
+  const network = new TcpNetwork();
+  context.after(() => network.close());
+  const lookUp = () => Promise.reject(Object.assign(new Error("no such name"), { code: "ENOTFOUND" }));
+  const one = await network.add(1, { sockets: { ...nodeSockets, lookUp } });
+  const two = await network.add(2);
+  one.transport.setPeers(new Map([[2, [`peer.test:${two.tcp.port}`]]]));
+  await network.settle(() => one.of("dial-failed").length === 2);
+  assert.equal(one.of("dial-failed")[0]?.text, "no such name");
+  two.transport.setPeers(new Map([[1, [one.address]]]));
+  await network.settle(() => one.transport.stats(2)?.connected === true);
 });
 
 test("host look-up: succeeds with a name server that is too slow for the system's resolver", {

@@ -24,6 +24,7 @@ export type TcpMemberOptions = ContractMemberOptions & {
   readonly followsMoves?: boolean;
   readonly versions?: TcpTransportOptions["versions"];
   readonly port?: number;
+  readonly sockets?: TcpTransportOptions["sockets"];
 };
 
 /** A member with its transport, what that told the member, and what it told its sink. */
@@ -96,6 +97,7 @@ export class TcpNetwork implements ContractNetwork {
       random: largest,
       limits,
       tombstones,
+      ...(options.sockets && { sockets: options.sockets }),
       tls: options.tls ?? null,
       secret: options.secret ?? null,
       followsMoves: options.followsMoves ?? false,

@@ -99,6 +99,10 @@ export class Connection {
     return !this.closed && !this.socket.writableNeedDrain;
   }
 
+  get remoteIp(): string | undefined {
+    return this.socket.remoteAddress;
+  }
+
   /** Writes one frame around `payload[from, to)`, which is copied. */
   write(type: FrameType, flags: number, payload: Uint8Array, from = 0, to: number = payload.length): void {
     if (this.closed) return;

@@ -5,7 +5,7 @@
 import type { Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import type { NodeId } from "@quorate/raft";
-import { formatAddress, parseAddress } from "../address.ts";
+import { formatAddress, isLoopback, parseAddress } from "../address.ts";
 import type { LinkSecurity } from "../certificates/link-security.ts";
 import type { DisconnectCause } from "../event.ts";
 import { connectOptions, type Destination, type Sockets } from "../sockets.ts";
@@ -60,6 +60,8 @@ class Dial {
   private cancelTimer: () => void = () => {};
   private received: Uint8Array = new Uint8Array(0);
   private settled = false;
+  /** Why the name did not resolve. That explains a failure better than a guessed address does. */
+  private lookUpFailure: string | null = null;
 
   constructor(environment: Environment, target: DialTarget, onOutcome: (outcome: DialOutcome) => void) {
     this.environment = environment;
@@ -77,7 +79,7 @@ class Dial {
   private async connect(): Promise<void> {
     const { tls, clock, limits, sockets } = this.environment;
     const named = parseAddress(this.target.address);
-    const to = needsLookUp(sockets, named.host) ? await lookUpHost(sockets, clock, named) : named;
+    const to = needsLookUp(sockets, named.host) ? await this.lookUp(named) : named;
     if (this.settled) return;
     this.beganAtMs = clock.now();
     this.cancelTimer = this.armTimer(limits.dialTimeoutMs, `no connection to ${this.target.address}`);
@@ -92,6 +94,21 @@ class Dial {
     socket.on("data", (bytes: Buffer) => this.onData(bytes));
     socket.on("error", (error: Error) => this.fail("error", tls?.explain(error) ?? error.message));
     socket.on("close", () => this.fail("closed", "the peer closed the connection during the handshake"));
+  }
+
+  /** A name server may list only ready members, and a member becomes ready only when its peers reach it. The handshake verifies the peer. */
+  private async lookUp(named: Destination): Promise<Destination> {
+    const { sockets, clock, sourceIps, advertised } = this.environment;
+    try {
+      return await lookUpHost(sockets, clock, named);
+    } catch (error) {
+      const ip = sourceIps.get(this.target.peer);
+      // Behind a local proxy, this member would dial itself.
+      if (ip === undefined || (isLoopback(ip) && advertised.some((own) => own.endsWith(`:${named.port}`))))
+        throw error;
+      this.lookUpFailure = (error as Error).message;
+      return { ...named, ips: [ip] };
+    }
   }
 
   private onConnected(): void {
@@ -151,6 +168,7 @@ class Dial {
   }
 
   private onRefusal(refusal: Refused): void {
+    if (this.lookUpFailure !== null) return this.fail("error", refusal.detail);
     const name = refusalCauseName(refusal.cause);
     this.environment.emit({
       kind: "refused-by-peer",
@@ -165,7 +183,7 @@ class Dial {
   }
 
   private fail(cause: DisconnectCause, text: string): void {
-    this.finish({ ok: false, cause, text, refused: false });
+    this.finish({ ok: false, cause, text: this.lookUpFailure ?? text, refused: false });
   }
 
   private finish(outcome: DialOutcome): void {

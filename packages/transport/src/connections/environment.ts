@@ -29,4 +29,6 @@ export type Environment = {
   readonly formerClusters: Set<bigint>;
   /** For each peer to which a dial timed out: the factor for the timeouts of the next dial, on any lane. */
   readonly timeoutFactors: Map<NodeId, number>;
+  /** For each peer that has an admitted connection to this member: the IP address from which it has dialed. */
+  readonly sourceIps: Map<NodeId, string>;
 };

@@ -200,6 +200,8 @@ export class Peer {
     const incoming: Incoming = { connection, writer };
     const before = this.incoming.get(lane);
     this.incoming.set(lane, incoming);
+    const { remoteIp } = connection;
+    if (remoteIp !== undefined) this.environment.sourceIps.set(this.id, remoteIp);
     before?.connection.close(
       "superseded",
       `a new connection of incarnation ${incarnation} replaced this one`,
@@ -220,6 +222,7 @@ export class Peer {
           this.addPast(connection);
           writer.detach();
           if (this.incoming.get(lane) === incoming) this.incoming.delete(lane);
+          if (!this.hasIncoming) this.environment.sourceIps.delete(this.id);
           receiver?.onClosed();
           this.owner.onIncomingClosed(this);
         },

@@ -154,6 +154,7 @@ export class TcpTransport implements Transport {
       advertised: [],
       formerClusters: new Set(),
       timeoutFactors: new Map(),
+      sourceIps: new Map(),
     };
     const { host, port } = options.listen;
     const acceptor = await Acceptor.listen(environment, host, port).catch((error: unknown) => {
