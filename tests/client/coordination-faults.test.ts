@@ -349,3 +349,25 @@ test("a shared refund that cannot be written serves the next request", async (co
   await client.put("healthy", "");
   assert.deepEqual([(await limiter.consume()).isAllowed, (await limiter.consume()).isAllowed], [true, false]);
 });
+
+test("a replica keeps at most one batch of shared refunds", async (context) => {
+  await using cluster = await startTestbed("quorate", { members: 1 });
+  const { url } = await proxyFor(context, cluster);
+  const open = async () =>
+    Object.assign(
+      (await clientFor(context, { endpoints: [url] })).rateLimit("api", {
+        limit: 10,
+        ...longWindow,
+        timeoutMs: 30_000,
+      }),
+      {
+        sharesRefunds: true,
+      },
+    );
+  const [one, other] = [await open(), await open()];
+  await one.consume("ann", 5);
+  one.refund("ann", 5);
+  // This write is not earlier than that of the refund.
+  await one.consume("bob");
+  assert.equal((await other.consume("ann", 9)).isAllowed, true);
+});

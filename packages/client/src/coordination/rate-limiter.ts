@@ -111,7 +111,8 @@ export class RateLimiter {
   readonly limit: number;
   readonly windowMs: number;
   /**
-   * Whether refunded permits go back to the store once `keptShare` of a key's permits are taken. That costs writes, and reads for used-up keys.
+   * Whether refunded permits go back to the store once they exceed a batch, or `keptShare` of a key's permits are taken.
+   * That costs writes, and reads for used-up keys.
    * @internal
    */
   sharesRefunds = false;
@@ -191,7 +192,8 @@ export class RateLimiter {
     const permits = Math.min(cost, bucket.used);
     bucket.used -= permits;
     bucket.available += permits;
-    if (bucket.taken > this.keptShare * this.limit) this.returnLater(bucket);
+    if (bucket.available > this.batchSize || bucket.taken > this.keptShare * this.limit)
+      this.returnLater(bucket);
   }
 
   /** Starts the current window of a key afresh, here at once and on other replicas shortly. Throws ClientError `no-quorum`. */
