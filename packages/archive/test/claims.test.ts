@@ -157,3 +157,37 @@ scenario(
     assert.deepEqual([other.hasData, site.head.generation], [false, 2]);
   },
 );
+
+scenario(
+  "claim: of the directories that are restored on each machine, only the last serves",
+  async (site) => {
+    const machines = await site.startThree();
+    await archiveKey(machines[0], "a");
+    for (const machine of machines) machine.kill();
+    for (const machine of machines) {
+      await machine.wipe();
+      await machine.restore();
+    }
+    const [first, second, last] = machines;
+    for (const machine of [first, second, first])
+      await assert.rejects(machine.start(), /restored again.*empty this data directory/);
+    await last.start();
+    await first.wipe();
+    await first.start();
+    await archiveKey(first, "b");
+    assert.deepEqual(last.keys, ["a=v", "b=v"]);
+  },
+);
+
+scenario("claim: without the head, an empty node joins a running cluster, and founds none", async (site) => {
+  const [leader, follower, replaced] = await site.startThree();
+  await archiveKey(leader, "a");
+  site.bucket.objects.delete("head");
+  replaced.kill();
+  await replaced.wipe();
+  await replaced.start();
+  assert.deepEqual(replaced.keys, ["a=v"]);
+  for (const machine of [leader, follower, replaced]) machine.kill();
+  await replaced.wipe();
+  await assert.rejects(replaced.start(), /head.* is missing/);
+});

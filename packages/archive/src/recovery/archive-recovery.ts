@@ -38,14 +38,19 @@ export class ArchiveRecovery implements Recovery {
     const ownership = new Ownership(objects);
     const succession = new Succession(objects, ownership);
     const tickMs = Math.min(readEveryMsMax, settings.leaseMs / 10 || readEveryMsMax);
+    // Without automatic recovery a cluster keeps running over a damaged archive, so that fails the start only if no cluster is found.
+    let mayFail = true;
     const read = async (isFirst: boolean): Promise<void> => {
-      const report = await this.examine(ownership, succession, isFirst);
+      let report = await this.examine(ownership, succession, mayFail);
+      mayFail = isFirst && !this.isAutomatic && hasCode(report.error, "damaged");
+      if (mayFail) report = unreadable(toError(report.error));
       if (!signal.aborted) life.noteArchive({ ...report, validMs: reportValidMs });
     };
     const keepReading = async (): Promise<void> => {
       for (let readAtMs = clock.now(); life.archive?.finding !== "archive-unusable"; ) {
         await pause(clock, tickMs, signal);
         if (signal.aborted) return;
+        mayFail &&= life.peers !== "cluster-found";
         // A replica that acts as a client stays here for good, and each request costs money.
         const isServed = life.peers === "cluster-found" || life.peers === "peers-unknown";
         if (isServed && (!this.isAutomatic || clock.now() - readAtMs < settings.leaseMs / 5)) continue;
@@ -118,10 +123,7 @@ export class ArchiveRecovery implements Recovery {
     } catch (cause) {
       const error = toError(cause);
       if (isFirst && !hasCode(error, "unreachable")) return { finding: "archive-unusable", error };
-      return {
-        finding: "archive-unknown",
-        text: `no new cluster begins while the archive cannot be read: ${error.message}`,
-      };
+      return unreadable(error);
     }
   }
 
@@ -148,4 +150,11 @@ export class ArchiveRecovery implements Recovery {
       text: `a cluster holds the lease on ${name}; this node recovers it when it has stopped, or has been silent for ${formatDuration(expiryMs(head) * 1e6)} of this start, so any limit on the start must be longer`,
     };
   }
+}
+
+function unreadable({ message }: Error): Omit<ArchiveReport, "validMs"> {
+  return {
+    finding: "archive-unknown",
+    text: `no new cluster begins while the archive cannot be read: ${message}`,
+  };
 }

@@ -25,8 +25,9 @@ import { type RegistrySource, Uploader } from "./uploader.ts";
 const stopMs = 10_000;
 /** The longest pause between its attempts. */
 const stopRetryMsMax = 1000;
-/** How long a follower with nothing to upload waits for the bucket. */
-const leaveMs = 2000;
+/** How long a member with nothing to upload waits for the bucket at its start or stop. */
+const briefReadMs = 2000;
+const restoredRevisionMin = 1e9;
 const forceRemedy =
   "It has no quorum alone, so if the other replicas are gone, its next start needs server: { forceNewCluster: true, forceNewClusterBumpRevision: Date.now() * 1000 } and a new archive prefix, which all replicas then use";
 
@@ -82,6 +83,28 @@ export class Archiver {
     });
     this.log.keepAfter(0);
     if (settings.leaseMs > 0) this.log.setFence(() => (this.isServing ? null : this.describeFence()));
+  }
+
+  /**
+   * Keeps a restored directory that has taken no write from serving if a later restore has the archive, as after a restore on each
+   * machine. With automatic recovery the lease does that. A bucket that does not respond prevents no start.
+   * @throws ArchiveError `conflict`
+   */
+  async rejectSupersededRestore(): Promise<void> {
+    const { objects, host } = this.context;
+    const { member, store } = this.storeMember;
+    // A restore raises the revision and compacts the history.
+    const isUnused = store.revision >= restoredRevisionMin && store.revision === store.compactRevision;
+    if (this.leaseMs !== null || !isUnused || member.members().length > 1) return;
+    const over = new AbortController();
+    const reading = objects.retrying(() => new Ownership(objects).read(), over.signal).catch(() => null);
+    const head = await Promise.race([reading, pause(host.clock, briefReadMs, over.signal).then(() => null)]);
+    over.abort();
+    if (head?.former.includes(this.cluster) === true)
+      throw new ArchiveError(
+        "conflict",
+        `${this.name} was restored again after this data directory, and only the last restore counts. To join its cluster, empty this data directory; to run a separate cluster, choose another archive`,
+      );
   }
 
   /** Begins to work. */
@@ -390,7 +413,7 @@ export class Archiver {
   }
 
   private leave(signal: AbortSignal): Promise<void> {
-    return Promise.race([this.leader.leave(), pause(this.context.host.clock, leaveMs, signal)]);
+    return Promise.race([this.leader.leave(), pause(this.context.host.clock, briefReadMs, signal)]);
   }
 
   /** Whether no other member can ever serve under the lease that it has now. */

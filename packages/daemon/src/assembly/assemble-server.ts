@@ -211,6 +211,7 @@ async function assemble(
     http.archive = archiver;
     options.onMember?.(storeMember.member);
     keyring?.attach(storeMember);
+    if (archiver !== null) await archiver.rejectSupersededRestore();
     const core = new ServerCore({
       storeMember,
       settings,
