@@ -26,6 +26,7 @@ const reasonsByCode = new Map<unknown, FailureReason>([
   ["version", "newer-format"],
   ["format", "newer-format"],
   ["encryption-key", "encryption-key"],
+  ["address-unavailable", "address-unavailable"],
   ["lost-majority", "lost-majority"],
   ["other-incarnation", "other-incarnation"],
   ["removed", "removed"],

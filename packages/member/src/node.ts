@@ -65,7 +65,7 @@ export {
   subjectOf,
 } from "@quorate/transport";
 export { findRunningMember, openDiscovery } from "./forming/node-forming.ts";
-export { waitForOwnHost } from "./forming/own-host.ts";
+export { followOwnHost, waitForOwnHost } from "./forming/own-host.ts";
 /* oxlint-enable typescript/no-deprecated */
 export { storedRoster } from "./forming/stored-roster.ts";
 export type { StartHooks } from "./start.ts";
@@ -254,6 +254,7 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
   guard = new IdentityGuard({
     ...{ id: memberId, isStatic: forming === null, life, transport, discovery, clock, wallNow },
     isNew: isNew || settings.origin !== undefined,
+    expectsOthers: (forming?.placement.expect ?? 0) > 1,
     configuredPeers:
       wanted.others.length === 0
         ? []

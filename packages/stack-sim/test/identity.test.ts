@@ -621,7 +621,14 @@ scenario(
     await cluster.stop(cluster.voters);
     await cluster.sleep(10_000);
     assert.equal(cluster.roles, "+");
-    cluster.start("abc");
+    await cluster.stop(waiting);
+    cluster.start(waiting);
+    await cluster.sleep(15_000);
+    assert.equal(cluster.roles, "+");
+    await followRemedy(cluster, waiting.charAt(0));
+    await cluster.until(() => cluster.voters === waiting.charAt(0));
+    await cluster.stop(waiting);
+    cluster.start("abc".replace(new RegExp(`[${waiting}]`, "g"), ""));
     await cluster.wipe(waiting);
     cluster.start(waiting);
     await cluster.until(() => cluster.roles === "abc+");
@@ -691,3 +698,42 @@ scenario(
     await cluster.until(() => cluster.voters === "bcd");
   },
 );
+
+for (const name of ["b", "new"])
+  scenario(`a member that loses its log keeps its ID under the host name "${name}"`, async (cluster) => {
+    await cluster.form("abc");
+    const id = memberOn(cluster, "a")?.id ?? assert.fail();
+    await cluster.stop("a", "gracefully");
+    const [machine = assert.fail()] = cluster.machines("a");
+    machine.damageCount++;
+    await machine.runTool(async ({ disk }) => {
+      assert.ok((await disk.list("srv/data/state")).includes(`member-${id.toString(16)}`));
+      await disk.removeTree("srv/data/log");
+    });
+    setFlag(cluster, "a", "name", name);
+    cluster.start("a");
+    await cluster.until(() => haveLeader(cluster, "a"));
+    assert.equal(memberOn(cluster, "a")?.id, id);
+  });
+
+scenario("a replaced machine takes its name back only when its replacement stays away", async (cluster) => {
+  await cluster.form("abc");
+  const former = memberOn(cluster, "c")?.id;
+  await cluster.stop("c");
+  setFlag(cluster, "d", "name", "c");
+  cluster.publish("abd");
+  cluster.start("d");
+  await cluster.until(() => cluster.leader?.members().every(({ id }) => id !== former) === true);
+  await cluster.until(() => haveLeader(cluster, "d"));
+  const replacement = memberOn(cluster, "d")?.id;
+  setFlag(cluster, "c", "autopilot-dead-voter-time", "12s");
+  cluster.start("c");
+  await cluster.sleep(20_000);
+  await cluster.stop("d");
+  await cluster.sleep(8000);
+  cluster.start("d");
+  await cluster.until(() => haveLeader(cluster, "d"));
+  assert.equal(memberOn(cluster, "d")?.id, replacement);
+  await cluster.stop("d");
+  await cluster.until(() => haveLeader(cluster, "c") && cluster.roles === "abc+");
+});

@@ -148,6 +148,11 @@ export async function startStoreMemberOn(
       // The log now holds this information, so a file that cannot be removed is harmless.
       if (identified.origin !== undefined)
         await host.disk.removeTree(directory.paths.restoredFile).catch(() => undefined);
+      // The name of a self-forming member is its host's, and may change.
+      if (seams.forming !== undefined && seams.forming.placement.isTemporary !== true)
+        await directory.writeStateOwner(started.member.id).catch((error: unknown) => {
+          started.member.fail("this member could not record its ID", asStorageError(error));
+        });
       return started;
     },
   });

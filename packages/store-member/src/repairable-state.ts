@@ -3,7 +3,7 @@
  */
 
 import { nextIteration, placeOfState, type RepairableState } from "@quorate/member";
-import { DataPaths, joinPath, keepDamaged } from "@quorate/storage";
+import { DataDirectory, DataPaths, joinPath, keepDamaged } from "@quorate/storage";
 import { Store, StoreError } from "@quorate/store";
 import type { StoreMemberSettings } from "./assemble.ts";
 import { noKeys } from "./encryption/value-encryption.ts";
@@ -29,6 +29,7 @@ export function repairableState(
   };
   return {
     isDamage,
+    owner: () => new DataDirectory(disk, { dataDir }).readStateOwner(),
     async place() {
       if (!(await exists())) return null;
       const backend = await host.openBackend({ path, isDamaged: true });

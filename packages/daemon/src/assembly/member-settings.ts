@@ -4,6 +4,7 @@
 
 import { clusterIdOf, type FormingSettings } from "@quorate/member";
 import {
+  followOwnHost,
   type Host,
   isWildcard,
   lookUpMemberOn,
@@ -14,6 +15,7 @@ import {
 import {
   effectiveQuotaBytes,
   loggerFor,
+  nodeInterfaceAddresses,
   requestTimeoutMs,
   type ServerOptions,
   type ServerSettings,
@@ -159,25 +161,28 @@ function formingOf(settings: ServerSettings): FormingSettings & Pick<StartStoreS
 }
 
 /**
- * Replaces wildcard addresses in the advertised URLs of a self-forming server with the address at which its peers reach it.
+ * Replaces wildcard addresses in the advertised URLs of a self-forming server with the address at which its peers reach it. With the
+ * returned options, the member restarts if that address changes.
  * @throws MemberError `aborted`, `timeout` while it waits for the names to join; TransportError `config`
  */
 export async function withOwnHost(
   machine: Host,
   settings: ServerSettings,
-  { log, signal }: ServerOptions,
-): Promise<ServerSettings> {
+  options: ServerOptions,
+): Promise<[ServerSettings, ServerOptions]> {
+  const { log, signal, onMember } = options;
   const { join: names, advertisePeerUrls, advertiseClientUrls } = settings;
   const wildcard = /(?<=:\/\/)(?:0\.0\.0\.0|\[::\])(?=:)/;
   if (
     names === undefined ||
     ![...advertisePeerUrls, ...advertiseClientUrls].some((url) => wildcard.test(url))
   )
-    return settings;
+    return [settings, options];
   const [, peerHost = "", port] = /^\[?(.*?)\]?:(\d+)$/.exec(peerAddress(advertisePeerUrls[0] ?? "")) ?? [];
+  const search = { names, signal, wildcard: peerHost, port: Number(port) || 2380 };
   const host = isWildcard(peerHost)
     ? await waitForOwnHost(machine, {
-        ...{ names, signal, wildcard: peerHost, port: Number(port) || 2380 },
+        ...search,
         expect: settings.bootstrapExpect ?? 0,
         logDir: new DataPaths(settings).logDir,
         onWaiting: (error) => loggerFor(log)("join-waiting", error, { error, reason: "peers-unknown" }),
@@ -190,11 +195,18 @@ export async function withOwnHost(
     );
   const replaced = (urls: readonly string[]): readonly string[] =>
     urls.map((url) => url.replace(wildcard, host.includes(":") ? `[${host}]` : host));
-  return {
+  const resolved = {
     ...settings,
     advertisePeerUrls: replaced(advertisePeerUrls),
     advertiseClientUrls: replaced(advertiseClientUrls),
   };
+  // Only a supervisor passes `onMember`, and nothing else would start the member again.
+  if (onMember === undefined || !isWildcard(peerHost)) return [resolved, options];
+  const follow: typeof onMember = (member) => {
+    onMember(member);
+    void followOwnHost(machine, member, search, host, nodeInterfaceAddresses);
+  };
+  return [resolved, { ...options, onMember: follow }];
 }
 
 function listenAddress(urls: readonly string[]): string {

@@ -92,11 +92,8 @@ export async function startNodeServer(
   return withStartSignal(host.clock, options, async (signal) => {
     const limited = { ...options, signal, startTimeoutMs: undefined };
     const autopilot = { startTimeoutMs: options.startTimeoutMs, ...settings.autopilot };
-    return assembleServer(
-      { ...(await withOwnHost(host, settings, limited)), autopilot, consul },
-      limited,
-      nodeSeams,
-    );
+    const [resolved, following] = await withOwnHost(host, settings, limited);
+    return assembleServer({ ...resolved, autopilot, consul }, following, nodeSeams);
   });
 }
 

@@ -10,7 +10,7 @@ import type { MembershipChecks } from "../cluster/membership-checks.ts";
 import type { AutopilotRequest } from "../cluster/peer-server.ts";
 import { stepDown } from "../cluster/step-down.ts";
 import { waitFor } from "../cluster/waiting.ts";
-import { type Admitted, membersMax, votersMax } from "../forming/messages.ts";
+import { type Admitted, membersMax, namesakeText, votersMax } from "../forming/messages.ts";
 import type { AutopilotTiming } from "../forming/settings.ts";
 import { addressKey } from "../loop/address-book.ts";
 import type { Engine } from "../loop/engine.ts";
@@ -454,11 +454,7 @@ export class Autopilot {
     const isTaken = (address: string): boolean => keys.has(addressKey(address));
     const isRunning = other.id === self || conditions.health(other.id) === "alive";
     const actual = (other.id === self ? advertised : transport.addressesOf?.(other.id)) ?? other.addresses;
-    if (isRunning && other.name === name)
-      throw definiteError(
-        "name-exists",
-        `the member at ${actual.join(", ")} is running under the name ${name}; give each its own`,
-      );
+    if (isRunning && other.name === name) throw definiteError("name-exists", namesakeText(actual, name));
     if (isRunning && actual.some(isTaken))
       throw definiteError(
         "address-exists",

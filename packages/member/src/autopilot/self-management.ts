@@ -55,8 +55,7 @@ export class SelfManagement implements Management {
     }));
     if (guard === null) return;
     conditions.mayCampaign = (isSoleVoter) =>
-      guard.mayResume() &&
-      (!isSoleVoter || guard.mayLeadAlone(node.lastIndex, (forming?.self.placement.expect ?? 0) > 1));
+      guard.mayResume() && (!isSoleVoter || guard.mayLeadAlone(node.lastIndex));
     if (forming === null) return;
     const { self, discovery, timing, expect } = forming;
     const { recoverAfterMs: graceMs } = self.placement;

@@ -54,6 +54,8 @@ export type IdentityGuardDeps = {
   readonly isStatic: boolean;
   /** Whether the node had no data at its start. */
   readonly isNew: boolean;
+  /** Whether the settings ask for more than one voter. */
+  readonly expectsOthers: boolean;
   /** The addresses of the other members in the settings of a static member. */
   readonly configuredPeers: readonly string[];
   readonly life: LifeCycle;
@@ -232,8 +234,8 @@ export class IdentityGuard {
   }
 
   /** Whether a member that is the only voter by its own data may elect itself. The cluster may have grown since they were written. */
-  mayLeadAlone(lastIndex: number, expectsOthers: boolean): boolean {
-    const { isNew, clock } = this.deps;
+  mayLeadAlone(lastIndex: number): boolean {
+    const { isNew, clock, expectsOthers } = this.deps;
     if (expectsOthers && this.isRestoredAlone && !this.mayLeadRestored()) return false;
     if (isNew || (this.deps.isStatic && !this.hasUnknownPeers && !this.wasBehind(lastIndex))) return true;
     if (this.claim === "copy" || this.isReplaced) return false;
@@ -260,16 +262,12 @@ export class IdentityGuard {
 
   /** The snapshot may have been restored on every machine. One of them leads, and the others wait for an operator. */
   private mayLeadRestored(): boolean {
-    const { restoredRival, startedAtMs } = this;
-    if (restoredRival === undefined)
-      return (
-        this.searchedAtMs - startedAtMs > 2 * searchAfterMs ||
-        this.deps.clock.now() - startedAtMs > firstSearchMsMax
-      );
-    this.report(
-      `this member was restored from a snapshot as a cluster of its own, and the member at ${restoredRival.address} has another one. To join that, empty this data directory; to use this one, stop the others, empty theirs, and restart this member`,
+    const { restoredRival, startedAtMs, claim } = this;
+    if (restoredRival !== undefined || claim === "copy") return false;
+    return (
+      this.searchedAtMs - startedAtMs > 2 * searchAfterMs ||
+      this.deps.clock.now() - startedAtMs > firstSearchMsMax
     );
-    return false;
   }
 
   /** Whether one of the transport's peers runs as a member of this cluster incarnation. */
@@ -473,13 +471,15 @@ export class IdentityGuard {
     this.searchedAtMs = clock.now();
     this.ahead = members.toSorted((one, other) => (other.commit ?? 0) - (one.commit ?? 0))[0];
     this.named = poll.named;
-    // A rival that has led may only be restarting.
-    if (this.restoredRival?.hasLeader !== true)
-      this.restoredRival = membersAmong(poll.responses).find(
-        ({ address, process = 0, hasLeader, isRestoredAlone }) =>
-          poll.scope.addresses.includes(address) &&
-          (hasLeader === true || (isRestoredAlone === true && process < discovery.process)),
-      );
+    this.restoredRival = membersAmong(poll.responses).find(
+      ({ address, process = 0, hasLeader, isRestoredAlone, claim: its }) =>
+        poll.scope.addresses.includes(address) &&
+        its !== "copy" &&
+        (hasLeader === true || (isRestoredAlone === true && process < discovery.process)),
+    );
+    // The verdict must outlast a restart of either side.
+    if (this.deps.expectsOthers && this.isRestoredAlone && this.restoredRival?.hasLeader === true)
+      this.claim = "copy";
     this.members = members.filter(({ node }) => node.id !== id && node.addresses.length > 0);
     for (const { node } of this.members) transport.locate(node.id, node.addresses);
     for (const one of members)
@@ -581,7 +581,11 @@ export class IdentityGuard {
     );
     if (this.claim === "pending" && twins.some(({ claim }) => claim !== "pending")) this.claim = "copy";
     if (this.claim === "copy") {
-      this.report(this.deps.life.explain("copy"), 0, "copy");
+      const { life } = this.deps;
+      const text = this.isRestoredAlone
+        ? `this member was restored as a cluster of its own, and the names to join have led to another one. To join that, empty this data directory; to use this one, stop the others, empty theirs, delete ${life.directory.verdictFile("copy")} and restart this member`
+        : life.explain("copy");
+      this.report(text, 0, "copy");
     } else if (twins.length > 0) {
       this.report(
         `the process at ${twins[0]?.address} has this member's ID too. Stop the one that runs on a copy of the data directory`,

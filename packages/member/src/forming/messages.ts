@@ -392,3 +392,8 @@ function fieldsOf(value: unknown): Fields {
 function check(isValid: boolean, what: string): asserts isValid {
   if (!isValid) throw new FormatError(`the message has an invalid ${what}`);
 }
+
+/** Why a leader does not admit a node whose name a running member has. */
+export function namesakeText(addresses: readonly string[], name: string): string {
+  return `the member at ${addresses.join(", ")} is running under the name ${name}; give each its own`;
+}

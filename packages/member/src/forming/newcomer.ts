@@ -25,6 +25,7 @@ import {
   decodePromises,
   encodeMessage,
   type NewcomerStatus,
+  namesakeText,
   type Question,
   votersMax,
 } from "./messages.ts";
@@ -87,6 +88,8 @@ export class Newcomer {
   /** The cluster incarnation of an agreement whose founders are gone. */
   private voided: number | null = null;
   private isClient = false;
+  /** The member that has replaced this machine under its name, and when it last responded. */
+  private replacement: { readonly id: NodeId; heardAtMs: number } | null = null;
   /** For how long the responders have been a quorum; null while they are none. */
   private quorumForMs: number | null = null;
   /** Since when every poll has found the whole deployment. */
@@ -341,7 +344,7 @@ export class Newcomer {
 
   /** Returns the entrance, or the reason for waiting. */
   private async join(members: readonly FoundMember[]): Promise<Entrance | string> {
-    const { record, random } = this.deps;
+    const { record, random, clock, timing, life, self } = this.deps;
     if (members.some(({ isRemoved }) => isRemoved)) {
       await record.remove();
       throw definiteError(
@@ -351,10 +354,23 @@ export class Newcomer {
     }
     const founding = members.find((member) => member.founding !== null)?.founding;
     if (founding) return founding;
+    const { replacement } = this;
+    if (replacement !== null) {
+      if (members.some(({ node }) => node.id === replacement.id)) replacement.heardAtMs = clock.now();
+      // The leader would take a restart of that member for the loss of its data.
+      if (clock.now() - replacement.heardAtMs < timing.deadVoterMs)
+        return `another machine has replaced this one under the name ${self.name}; stop this node, or give it its own name. It takes the name back if that machine is down for ${timing.deadVoterMs / 1000} s`;
+    }
     const leading = members.filter(({ hasLeader }) => hasLeader);
     // The first one might be partitioned from the leader.
     const asked = leading.length === 0 ? members : leading;
-    return this.askToJoin((asked[random.below(asked.length)] as (typeof members)[number]).address);
+    const outcome = await this.askToJoin((asked[random.below(asked.length)] as FoundMember).address);
+    if (typeof outcome !== "string") return outcome;
+    // On the wire, the cause is only in the refusal's text.
+    const namesake = members.find(({ node }) => outcome.includes(namesakeText(node.addresses, self.name)));
+    if (namesake !== undefined && (await life.directory.hasSetAside()))
+      this.replacement = { id: namesake.node.id, heardAtMs: clock.now() };
+    return outcome;
   }
 
   /** A replica that is not needed as a member stays here, until a member reports room or none serves it. */

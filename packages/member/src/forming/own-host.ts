@@ -3,14 +3,18 @@
  */
 
 import { pause } from "@quorate/foundation";
+import { none } from "@quorate/raft";
 import { findOwnHost, isLoopback, makeNodeClock, parseAddress } from "@quorate/transport";
 import type { Host } from "../host.ts";
+import { RestartRequest } from "../life-cycle/outcome.ts";
+import type { Member } from "../member.ts";
 import { throwIfAborted } from "../start-signal.ts";
 import { readMemberIdentityOn } from "../stored-identity.ts";
 import type { Forming } from "./settings.ts";
 import { storedRoster } from "./stored-roster.ts";
 
 const nameRetryMs = 500;
+const followEveryMs = 1000;
 const lookUpWaitMs = 2000;
 const networkWaitMs = 60_000;
 const noRoute = `waiting up to ${networkWaitMs / 1000} s for a route to the other members`;
@@ -85,6 +89,29 @@ export async function waitForOwnHost(host: Host, search: OwnHostSearch): Promise
     if (mayGuess && found.host !== null) return found.host;
     if (found.doubt !== reason) search.onWaiting(found.doubt);
     reason = found.doubt;
+  }
+}
+
+/**
+ * Has a member restart when it is without a leader, and the machine has exchanged the address that {@link waitForOwnHost} has chosen for
+ * another. Resolves when the member has ended.
+ * @internal
+ */
+export async function followOwnHost(
+  { clock }: Host,
+  member: Member<unknown>,
+  { names, wildcard, port }: Pick<OwnHostSearch, "names" | "wildcard" | "port">,
+  chosen: string,
+  ownIps: () => readonly string[],
+): Promise<void> {
+  for (; member.isRunning && !isLoopback(chosen); await pause(clock, followEveryMs)) {
+    if (member.lead !== none || ownIps().includes(chosen)) continue;
+    const found = await findOwnHost(names, wildcard, port).catch(() => null);
+    if (found?.doubt !== null || found.isUnrouted === true || isLoopback(found.host) || found.host === chosen)
+      continue;
+    const text = `this machine's address has changed from ${chosen} to ${found.host}`;
+    if (member.isRunning)
+      member.fail("this member must restart", new RestartRequest("address-unavailable", text));
   }
 }
 

@@ -69,13 +69,15 @@ function isLogOlder({ last, fragments }: DamagedLog, { index, term }: StatePlace
   return last === null || index > last.index || (logged !== 0 && logged !== term);
 }
 
-/** The ID that a machine's own disk records for a name, if it is whole and lists other members too. */
+/** The ID that a machine's own disk records for its owner, or else for a name, if it is whole and lists other members too. */
 export async function idInState(machine: RepairableState | null, name: string): Promise<NodeId | undefined> {
   const state = await machine?.place();
   const roster = new Roster();
   if (state) roster.decode(state.roster);
   const members = roster.list();
-  return members.length > 1 ? members.find((member) => member.name === name)?.id : undefined;
+  if (members.length <= 1) return undefined;
+  const owner = await machine?.owner?.();
+  return (members.find(({ id }) => id === owner) ?? members.find((member) => member.name === name))?.id;
 }
 
 /** The configuration that an encoded roster ends with. @throws FormatError */

@@ -46,6 +46,8 @@ export type RepairableState = {
   isDamage(error: Error): boolean;
   /** Verifies the state. @throws an error for which `isDamage` holds */
   place(): Promise<StatePlace | null>;
+  /** The member that has last used the state, if that was recorded. */
+  owner?(): Promise<NodeId | undefined>;
   /** Null if nothing is left of the state. */
   openReconstructor?(): Promise<StateReconstructor | null>;
   /**

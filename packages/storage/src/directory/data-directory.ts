@@ -55,6 +55,7 @@ const logNames = /^(?:log-spare$|(?:log|snapshot)-\d{16}|(?:removed|damaged)-[0-
 /** The names beside the log that a member writes, without its verdicts and what it has set aside. */
 const ownNames =
   /^(?:(?:identity|state-[ab]|joining|isolated|repairs|waits)(?:-draft)?$|(?:log|snapshot|draft|incoming)-)/;
+const ownerName = /^member-([0-9a-f]{1,14})$/;
 const noteFormat = 1;
 const noteBytesMax = 4096;
 const waitsFormat = 1;
@@ -171,6 +172,28 @@ export class DataDirectory {
     if (waits === null) return mark(this.disk, this.paths.logDir, names.waits).clear();
     const text = JSON.stringify({ format: waitsFormat, ...waits });
     return replaceSmallFile(this.disk, this.paths.logDir, names.waits, new TextEncoder().encode(text));
+  }
+
+  /** The member whose database this is, if that was recorded. */
+  async readStateOwner(): Promise<NodeId | undefined> {
+    const ids = (await this.list(this.paths.stateDir)).flatMap((name) => ownerName.exec(name)?.[1] ?? []);
+    return ids.length === 1 ? Number(`0x${ids[0]}`) : undefined;
+  }
+
+  /** Records a member's ID beside its database, where it survives the loss of the log. */
+  async writeStateOwner(id: NodeId): Promise<void> {
+    const { stateDir } = this.paths;
+    const [own, present] = [`member-${id.toString(16)}`, await this.list(stateDir)];
+    for (const name of present)
+      if (name !== own && ownerName.test(name)) await mark(this.disk, stateDir, name).clear();
+    // A member must be able to start on a full disk.
+    if (!present.includes(own))
+      await unless("full", mark(this.disk, stateDir, own).set("This member owns the database."));
+  }
+
+  /** Whether the data of any former member are kept here. */
+  async hasSetAside(): Promise<boolean> {
+    return (await this.list(this.paths.logDir)).some((name) => /^removed-[0-9a-f]+\./.test(name));
   }
 
   /** Whether {@link setAside} has begun for this member. It must then be repeated, because the rest of the data is useless. */
