@@ -2,16 +2,19 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { renameSync, symlinkSync } from "node:fs";
+import { createServer as createHttpServer, request } from "node:http";
 import { connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { after, before, describe, type TestContext, test } from "node:test";
-import { freePorts, scratch } from "@quorate/testkit";
+import { freePorts, scratch, until } from "@quorate/testkit";
 import {
   cheapPasswords,
   type ProcessTestbed,
   quorate,
   startTestbed,
 } from "@quorate/testkit/fixtures/processes";
+import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { Browser, noChromium } from "../support/browser.ts";
 import { serveHere } from "../support/serve-here.ts";
 
@@ -237,6 +240,44 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
       await browser.evaluate(`document.querySelector(\`.links td[aria-label^="${label}"]\`)?.textContent`),
       "✕",
     );
+  });
+
+  test("works behind a proxy that requires its login cookie", async (context) => {
+    const server = await startTestServer(await singleSettings());
+    context.after(() => server.stop());
+    const [port] = await freePorts(1);
+    const proxy = createHttpServer((incoming, response) => {
+      const { url, method, headers } = incoming;
+      if (url === "/login")
+        response.writeHead(302, { "set-cookie": "login=1", location: "/dashboard" }).end();
+      else if (headers.cookie !== "login=1") response.writeHead(403).end();
+      else
+        incoming
+          .pipe(request(`${server.urls[0]}${url}`, { method, headers, agent: false }))
+          .on("response", (reply) => reply.pipe(response.writeHead(reply.statusCode ?? 502, reply.headers)))
+          .on("error", () => response.destroy());
+    }).listen(port, "127.0.0.1");
+    context.after(() => proxy.close().closeAllConnections());
+    await once(proxy, "listening");
+    await browser.open(`http://127.0.0.1:${port}/login`);
+    await browser.sees(/is the leader/, ".verdict");
+  });
+
+  test("reports a backup that fails after a successful one", async (context) => {
+    const dir = join(scratch(context), "backups");
+    // One link replaces the other atomically, so the member cannot create the directory in between.
+    symlinkSync(scratch(context), dir);
+    symlinkSync(import.meta.filename, `${dir}-broken`);
+    const backups = { dir, intervalMs: 200, keptCount: 1, keptMs: 0 };
+    const server = await startTestServer(await singleSettings({ backups }));
+    context.after(() => server.stop());
+    const metric = (pattern: RegExp) =>
+      until(async () => pattern.test(await (await fetch(`${server.urls[0]}/metrics`)).text()));
+    await metric(/^quorate_backups_total\{result="made"\} [1-9]/m);
+    renameSync(`${dir}-broken`, dir);
+    await metric(/^quorate_backup_last_failed 1/m);
+    await browser.open(`${server.urls[0]}/dashboard`);
+    await browser.sees(/The last backup of \S+ has failed/, ".verdict");
   });
 
   test("shows nothing before login, and then only what the user may see", async (context) => {
