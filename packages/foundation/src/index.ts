@@ -17,6 +17,7 @@ export { OverloadError } from "./budget/overload-error.ts";
 export { restartResponse, smallResponseBytes } from "./budget/response-memory.ts";
 export { RowMemory } from "./budget/row-memory.ts";
 export { sliceUnits, workUnitBytes } from "./budget/time-slices.ts";
+export { channelBindingHeader, channelBindingOf } from "./channel-binding.ts";
 export { aborted, type CancelTimer, type Clock, pause, timerMsMax, type WallClock } from "./clock.ts";
 export { type ConnectionError, connectionErrorOf } from "./connection-error.ts";
 export { formatDuration, parseDaysMs, parseDurationMs } from "./duration.ts";

@@ -6,6 +6,7 @@ import { request as requestPlain } from "node:http";
 import { request as requestSecure } from "node:https";
 import { TLSSocket } from "node:tls";
 import type { ClientOptions } from "@quorate/client";
+import { channelBindingHeader, channelBindingOf } from "@quorate/foundation";
 import type { StoreHost } from "@quorate/store-member/node";
 import { OperationError } from "./operation-error.ts";
 
@@ -78,6 +79,20 @@ export function requestMember(
     request.on("timeout", () => request.destroy(new Error(`no response within ${timeoutMs} ms`)));
     // For a name with several addresses the error has a code and no message.
     request.on("error", ({ message, code }: NodeJS.ErrnoException) => fail(message || String(code)));
-    request.end(body === null ? undefined : JSON.stringify(body));
+    const text = body === null ? undefined : JSON.stringify(body);
+    // Under Bun and Deno a request may have no TLS socket.
+    if (
+      url.protocol !== "https:" ||
+      tls.certificate === undefined ||
+      "bun" in process.versions ||
+      "deno" in process.versions
+    )
+      request.end(text);
+    else
+      request.once("socket", (socket) =>
+        socket.once("secureConnect", () =>
+          request.setHeader(channelBindingHeader, channelBindingOf(socket as TLSSocket)).end(text),
+        ),
+      );
   });
 }

@@ -2,7 +2,9 @@
  * Assembles a server's HTTP handlers and metrics from its settings.
  */
 
+import { TLSSocket } from "node:tls";
 import type { Archiver } from "@quorate/archive";
+import { channelBindingHeader, channelBindingOf } from "@quorate/foundation";
 import type { Member } from "@quorate/member";
 import type { HttpContext, HttpHandlers, RpcEventSink, RpcServer } from "@quorate/rpc";
 import { Gateway, type HttpHandler, type HttpRequest, RpcCode, RpcError, respondText } from "@quorate/rpc";
@@ -210,17 +212,19 @@ export class ServerHttp {
   }
 
   private async asRoot<Result>(
-    { headers, socket }: HttpRequest,
+    request: HttpRequest,
     what: string,
     authorize: (callers: Callers, outside: OutsideRequest) => Promise<Result>,
   ): Promise<Result> {
     if (this.callers === null) {
       throw new RpcError(RpcCode.unavailable, "the server is starting and cannot authorize requests yet");
     }
+    const { headers, socket } = request;
+    const certificateName = this.settings.clientTls?.clientCertAuth ? certificateNameOf(request) : null;
     const credentials = credentialsOf(headers.authorization);
     const peer = `${socket.remoteAddress}:${socket.remotePort}`;
     try {
-      return await authorize(this.callers, { what, credentials, peer });
+      return await authorize(this.callers, { what, credentials, certificateName, peer });
     } catch (error) {
       if (credentials !== null || !isDenial(error)) throw error;
       throw new RpcError(
@@ -251,6 +255,15 @@ export class ServerHttp {
       "raft.status": shownStatus(this.health.status(), isOpen),
     };
   }
+}
+
+/** The last common name of the client's certificate. Null if a browser or a proxy may have sent the request for someone else. */
+function certificateNameOf({ headers, socket }: HttpRequest): string | null {
+  const binding = headers[channelBindingHeader];
+  if (binding === undefined || !(socket instanceof TLSSocket) || !socket.authorized || socket.destroyed)
+    return null;
+  if (binding !== channelBindingOf(socket)) return null;
+  return [socket.getPeerCertificate().subject?.CN].flat().at(-1) ?? null;
 }
 
 /** Whether an error rejects an anonymous caller. */

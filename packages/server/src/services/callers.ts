@@ -25,6 +25,8 @@ export type OutsideRequest = {
   readonly what: string;
   /** A token or `name:password`. Null for an anonymous request. */
   readonly credentials: string | null;
+  /** The user by client certificate, which counts without `credentials`. @internal */
+  readonly certificateName?: string | null;
   /** `address:port` of the client. */
   readonly peer: string;
   /** The request concerns only the registry: its password is checked against this member's copy of the users. Default false. */
@@ -193,7 +195,13 @@ export class Callers {
   }
 }
 
-function contextOf({ peer, credentials, account, isForRegistry = false }: OutsideRequest): CallContext {
+function contextOf({
+  peer,
+  credentials,
+  certificateName = null,
+  account,
+  isForRegistry = false,
+}: OutsideRequest): CallContext {
   const isPassword = credentials?.includes(":") === true;
   const metadata = (name: string): string | null => {
     if (name === "token") return isPassword ? null : credentials;
@@ -205,7 +213,7 @@ function contextOf({ peer, credentials, account, isForRegistry = false }: Outsid
     path: outsidePath,
     metadata,
     peer,
-    certificateName: null,
+    certificateName,
     via: "http",
     timeoutMs: null,
     signal,
