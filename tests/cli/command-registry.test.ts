@@ -3,9 +3,11 @@
  */
 
 import assert from "node:assert/strict";
+import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
+import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { createClient } from "@quorate/client";
 import {
@@ -14,7 +16,7 @@ import {
   type ListInstancesResponse,
   registryService,
 } from "@quorate/etcd-api";
-import { freePort } from "@quorate/testkit";
+import { freePort, scratch } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { etcdIsAbsent, startEtcd } from "@quorate/testkit/fixtures/etcd";
 import {
@@ -205,6 +207,37 @@ describe("the registry of one member", () => {
     await kept.printed((text) => text.includes("started"));
     kept.interrupt();
     assert.equal((await kept.result).stdout, "started\nstopped\n");
+  });
+
+  test("after a wrapper that handles the signal, only a server that did not get it is signalled", async (context) => {
+    const env = {
+      PATH: process.env["PATH"] ?? "",
+      DONE: join(scratch(context), "done"),
+      MISSED: `trap 'echo stopped' TERM; sleep 40 & echo started; wait; : > "$DONE"`,
+      // It drains until the other has exited, and a second signal would kill it.
+      DRAINING: `trap 'trap - TERM' TERM; echo started; until [ -e "$DONE" ]; do sleep 0.1; done; echo drained`,
+    };
+    // Like yarn 1, it signals its children and exits at once.
+    const wrapper = `trap 'kill $shell $!; exit 1' TERM; sh -c 'sh -c "$MISSED"; true' & shell=$!; sh -c "$DRAINING" & wait`;
+    const flags = ["--address", "127.0.0.1", "--endpoints", endpoint];
+    const kept = startCommand(["registry", "register", "yarn", ...flags, "--", "sh", "-c", wrapper], { env });
+    await kept.printed((text) => text === "started\nstarted\n");
+    kept.interrupt();
+    assert.equal((await kept.result).stdout, "started\nstarted\nstopped\ndrained\n");
+  });
+
+  test("repair keeps a UDP service without a check until its port is closed", async () => {
+    const port = await freePort();
+    const repair = () => call("repair", "-n", "udp", "--yes");
+    await printed(call("register", "statsd", "-n", "udp", "--address", "127.0.0.1", "--port", String(port)));
+    {
+      await using socket = createSocket("udp4").bind(port, "127.0.0.1");
+      await once(socket, "listening");
+      const { stdout, stderr } = await repair();
+      assert.doesNotMatch(stdout, /deregister/);
+      assert.match(stderr, /it may serve UDP/);
+    }
+    assert.match((await repair()).stdout, /is deregistered/);
   });
 
   test("watch prints a line for each change, and no drain waits for it", async () => {

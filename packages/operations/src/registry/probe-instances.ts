@@ -34,14 +34,19 @@ export type ProbedInstance = {
   readonly instance: ShownInstance;
   readonly result: CheckResult | null;
   readonly identity: Identity;
+  /** Set by {@link probeUdp}. */
+  readonly mayServeUdp?: boolean;
 };
+
+const timeoutMsDefault = 2000;
+const parallelDefault = 32;
 
 /** Probes the instances and returns the outcomes in the same order. @throws OperationError `invalid-argument` */
 export async function probeInstances(
   instances: readonly ShownInstance[],
   {
-    timeoutMs = 2000,
-    parallel = 32,
+    timeoutMs = timeoutMsDefault,
+    parallel = parallelDefault,
     httpPath = "",
     signal,
     onProgress,
@@ -75,6 +80,31 @@ export async function probeInstances(
   await Promise.race([Promise.all(workers), aborted]).finally(() => finished.abort());
   signal.throwIfAborted();
   return probed;
+}
+
+/** Marks the offered instances without a check whose hosts refuse TCP but not UDP. A registration does not name its protocol. */
+export async function probeUdp(
+  probed: readonly ProbedInstance[],
+  options: InstanceProbeOptions & { readonly signal: AbortSignal },
+): Promise<readonly ProbedInstance[]> {
+  const { timeoutMs = timeoutMsDefault, parallel = parallelDefault, signal } = options;
+  const { refusesUdp } = probeHostOf(options);
+  if (refusesUdp === undefined) return probed;
+  const marked = [...probed];
+  const queue = probed.entries();
+  const work = async (): Promise<void> => {
+    for (const [at, outcome] of queue) {
+      const { offered, registration } = outcome.instance;
+      if (!outcome.result?.isSilent || !offered || registration.checks.some(({ kind }) => kind !== "none"))
+        continue;
+      // The prober has resolved and allowed these addresses. A silent result holds no text from the instance.
+      for (const [, address = ""] of outcome.result.output.matchAll(/ECONNREFUSED ([\da-f.:]+):\d/g))
+        if (!(await refusesUdp(address, registration.port, timeoutMs, AbortSignal.any([signal]))))
+          marked[at] = { ...outcome, mayServeUdp: true };
+    }
+  };
+  await Promise.all(Array.from({ length: Math.min(parallel, probed.length) }, work));
+  return marked;
 }
 
 const anonymous: Identity = { service: "", id: "", role: "" };

@@ -74,11 +74,11 @@ function releasable(probed: readonly ProbedInstance[]): ReadonlySet<string> {
 /** Why an instance can be removed safely; null if it cannot. */
 function reasonToRemove(
   { kind }: RegistryFinding,
-  { instance, result, identity }: ProbedInstance,
+  { instance, result, identity, mayServeUdp }: ProbedInstance,
   nowMs: number,
 ): string | null {
   const { offered, health, maintenance, protection, draining, owner, registration } = instance;
-  if (result === null || maintenance !== "") return null;
+  if (result === null || maintenance !== "" || mayServeUdp) return null;
   const isRefused = result.output.includes("ECONNREFUSED");
   const isReporting = registration.checks.some(
     (check) => check.kind === "ttl" && check.status !== "critical",
@@ -102,6 +102,8 @@ function adviceOf({ kind }: RegistryFinding, outcome: ProbedInstance | undefined
   const owner = outcome?.instance.owner ?? "";
   switch (kind) {
     case "dead":
+      if (outcome?.mayServeUdp)
+        return "it may serve UDP: give it a TTL check, or deregister it if it is dead";
       if ((outcome?.instance.maintenance ?? "") !== "") return "it is in maintenance, so it stays registered";
       return `${owner === "" ? "the registry" : plain(owner)} considers it alive: check the network between this machine and its host`;
     case "unfit":

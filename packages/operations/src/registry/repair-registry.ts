@@ -8,7 +8,7 @@ import { diffRegistry, type RegistryDiffOptions } from "./diff-registry.ts";
 import { isOtherProcess } from "./findings.ts";
 import { plain } from "./instances.ts";
 import { probeHostOf } from "./probe-host.ts";
-import { type InstanceProbeOptions, probeInstances } from "./probe-instances.ts";
+import { type InstanceProbeOptions, probeInstances, probeUdp } from "./probe-instances.ts";
 import { RegistryCalls } from "./registry-calls.ts";
 import { planRepair, type RegistryRepairPlan, type RegistryRepairStep } from "./repair-plan.ts";
 import { type RegistryVerifyOptions, verifyInstances } from "./verify-registry.ts";
@@ -46,7 +46,7 @@ export function planRegistryRepair(
     );
     const { differences, gaps } = await diffRegistry(access, options);
     const { steps, left } = planRepair(
-      probed,
+      await probeUdp(probed, { ...options, signal }),
       verification.findings,
       differences,
       probeHostOf(options).wallNow(),
@@ -100,7 +100,8 @@ async function applyStep(
     case "deregister": {
       const { instance } = step;
       const id = plain(instance.registration.id);
-      const [again] = await probeInstances([instance], options);
+      const [again] = await probeUdp(await probeInstances([instance], options), options);
+      if (again?.mayServeUdp) return { isDone: false, text: `${id} may serve UDP and stays registered` };
       if (again?.result?.isHeard === true && !isOtherProcess(again))
         return { isDone: true, text: `${id} responds again and stays registered` };
       if (again?.result?.isHeard === false && !again.result.isSilent)

@@ -9,6 +9,7 @@ import { ProcessTree } from "./process-tree.ts";
 
 /** Exit code for a command that cannot be started, as a shell has it. */
 export const notStarted = 127;
+const orphanWaitMs = 5000;
 const orphanGraceMs = 30_000;
 
 /** What ran and how it ended. */
@@ -18,8 +19,8 @@ export type ChildResult =
   | { readonly ok: false; readonly reason: string; readonly exitCode: number };
 
 /**
- * Runs a command to completion, with its output forwarded to ours. Aborting `signal` sends it SIGTERM, and if it dies of
- * that, stops the processes that it leaves. Never throws: a command that cannot be started is reported as failed, with the reason.
+ * Runs a command to completion, with its output forwarded to ours. Aborting `signal` sends it SIGTERM, and then stops
+ * the processes that the signal missed. Never throws: a command that cannot be started is reported as failed, with the reason.
  */
 export function runChild(
   io: CommandIo,
@@ -50,12 +51,14 @@ export function runChild(
   child.stderr?.pipe(io.stderr, { end: false });
   let orphansStopped = Promise.resolve();
   const stop = (): void => {
-    // A wrapper such as `npm start` dies of the signal without passing it on. One that handles it has told its processes.
+    // A wrapper such as `npm start` dies of the signal without passing it on. One that handles it has signalled its
+    // children, which a second signal could kill. The child of yarn 1 is a shell, which dies without passing it on.
     const tree =
       child.pid === undefined || process.platform === "win32" ? null : new ProcessTree(child.pid, null);
     if (tree?.refresh())
-      child.once("exit", (_, signal) => {
+      child.once("exit", (code, signal) => {
         if (signal !== null) orphansStopped = tree.stop(orphanGraceMs);
+        else if (code !== 0) orphansStopped = tree.stopUnsignalled(orphanWaitMs, orphanGraceMs);
       });
     child.kill("SIGTERM");
   };

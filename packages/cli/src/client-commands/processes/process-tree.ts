@@ -10,6 +10,8 @@ import { setTimeout as wait } from "node:timers/promises";
 const pollMs = 20;
 /** A process that survives SIGKILL for so long is stuck in the kernel, or belongs to another user. */
 const killWaitMs = 2000;
+/** SIGTERM in Linux's signal masks. */
+const termBit = 1 << 14;
 
 /** A running process. `session` is its process group where the system does not report sessions. */
 type ProcessRow = {
@@ -18,6 +20,8 @@ type ProcessRow = {
   readonly session: number;
   /** Distinguishes it from a later process with the same ID. */
   readonly started: string;
+  /** Whether it has a handler for SIGTERM; known only on Linux. */
+  readonly handlesTerm?: boolean;
 };
 
 /** Identifies the processes of a command that shares our session, also after their parent has exited. */
@@ -40,6 +44,8 @@ export class ProcessTree {
   private readonly mark: JobMark | null;
   /** Start times by process ID. They are remembered because a process loses its parent when that exits. */
   private members = new Map<number, string>();
+  /** What the last refresh found. */
+  private rows: readonly ProcessRow[] = [];
 
   constructor(root: number, mark: JobMark | null) {
     this.mark = mark;
@@ -58,6 +64,25 @@ export class ProcessTree {
     for (; performance.now() < endMs && this.refresh(); await wait(pollMs)) this.signal("SIGKILL");
   }
 
+  /**
+   * Stops the processes whose parent has died since the last refresh, and had no handler that could pass SIGTERM on. They first get
+   * `waitMs` to exit, because the command may have signalled them directly.
+   */
+  async stopUnsignalled(waitMs: number, graceMs: number): Promise<void> {
+    const { rows } = this;
+    const selectChildren = (parents: readonly ProcessRow[]): void => {
+      const children = rows.filter(({ parent }) => parents.some(({ pid }) => pid === parent));
+      this.members = new Map(children.map(({ pid, started }) => [pid, started]));
+    };
+    const unhandled = rows.filter(({ pid, handlesTerm }) => pid !== this.root && handlesTerm !== true);
+    selectChildren(unhandled);
+    const endMs = performance.now() + waitMs;
+    while (performance.now() < endMs && this.refresh()) await wait(pollMs);
+    const running = new Set(listProcesses()?.map(({ pid }) => pid));
+    selectChildren(unhandled.filter(({ pid }) => !running.has(pid)));
+    if (this.members.size > 0) await this.stop(graceMs);
+  }
+
   /** Finds the processes again, and returns whether any of them runs. */
   refresh(): boolean {
     const rows = listProcesses();
@@ -72,7 +97,8 @@ export class ProcessTree {
       ),
     );
     for (const { pid } of found) for (const child of children.get(pid) ?? []) found.add(child);
-    this.members = new Map([...found].map(({ pid, started }) => [pid, started]));
+    this.rows = [...found];
+    this.members = new Map(this.rows.map(({ pid, started }) => [pid, started]));
     return found.size > 0;
   }
 
@@ -134,6 +160,7 @@ function readStat(pid: string): readonly ProcessRow[] {
       parent: Number(parent),
       session: Number(session),
       started: fields[19] ?? "",
+      handlesTerm: (Number(fields[31]) & termBit) !== 0,
     };
     return state === "Z" ? [] : [row];
   } catch {
