@@ -109,6 +109,26 @@ test("a service is read only with a permission for its exact name, and only whil
     assert.deepEqual([...new Set(text.match(/id-\w+/g))], ["id-order"], route);
     assert.equal((await send(member, `GET agent/${route}`, undefined, "olga:secret")).status, 403, route);
   }
+  const elsewhere = { Node: "elsewhere", Address: "127.0.0.9", Service: { Service: "other" } };
+  await send(member, "PUT catalog/register", elsewhere, "root:secret");
+  for (const [route, shown, hidden] of [
+    ["catalog/services", /"order"/, /Order/],
+    ["catalog/services?filter=ServicePort==0", /"order"/, /Order/],
+    ["catalog/nodes", /"Node":"a"/, /elsewhere/],
+    ["catalog/node/a", /id-order/, /Order/],
+    ["catalog/node/elsewhere", /^null/, /elsewhere/],
+    ["catalog/node-services/a", /id-order/, /Order/],
+    ["health/node/a", /id-order/, /Order/],
+    ["../prometheus/targets", /id-order/, /Order/],
+    ["health/state/any", /id-order/, /Order/],
+  ] as const) {
+    const as = (user: string) => send(member, `GET ${route}`, undefined, `${user}:secret`);
+    const [root, rita, olga] = await Promise.all([as("root"), as("rita"), as("olga")]);
+    assert.match(root.text, hidden, route);
+    assert.match(rita.text, shown, route);
+    assert.doesNotMatch(rita.text, hidden, route);
+    assert.equal(olga.status, 403, route);
+  }
   // A blocking query that loses its permission must not report that the service has no instances.
   const { index } = await send(member, "GET health/service/order", undefined, "rita:secret");
   const waiting = send(member, `GET health/service/order?index=${index}`, undefined, "rita:secret");

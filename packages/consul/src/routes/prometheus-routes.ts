@@ -9,7 +9,7 @@ import type { ConsulRequest } from "../http/request.ts";
 import { badRequest } from "../http/response.ts";
 import type { Route } from "../http/routes.ts";
 import { clusterService } from "../services/catalog.ts";
-import { type CatalogRoutesDeps, readableSpellings } from "../services/catalog-routes.ts";
+import { type CatalogRoutesDeps, readableServices, readableSpellings } from "../services/catalog-routes.ts";
 import {
   type AgentService,
   aggregatedStatus,
@@ -65,7 +65,7 @@ export function prometheusRoutes({ catalog, api, callerOf }: PrometheusRoutesDep
     if (wrong !== undefined)
       throw badRequest(`Invalid health: "${wrong}" must be one of ${healths.join(", ")}`);
     const caller = await callerOf(request);
-    if (asked.length === 0) api.demandService(serviceNamespace, null, caller);
+    const only = asked.length === 0 ? readableServices({ catalog, api }, caller) : [];
     const spellings = asked.flatMap((name) => {
       const readable = readableSpellings({ catalog, api }, name, caller);
       if (readable.length === 0) api.demandService(serviceNamespace, name, caller);
@@ -73,7 +73,8 @@ export function prometheusRoutes({ catalog, api, callerOf }: PrometheusRoutesDep
     });
     // Like `?passing`: a query for healthy instances only includes those that protection keeps offered.
     const failsOpen = wantedHealths.includes("passing") && !wantedHealths.includes("critical");
-    const all = catalog.serviceNames().flatMap(([name]) => (name === clusterService ? [] : [name]));
+    const names = only.length > 0 ? only : catalog.serviceNames().map(([name]) => name);
+    const all = names.filter((name) => name !== clusterService);
     return [...new Set(asked.length === 0 ? all : spellings)]
       .flatMap((name) => catalog.instances(name))
       .filter((instance) => hasTags(request, instance))

@@ -3,6 +3,7 @@
  */
 
 import { parseDurationMs } from "@quorate/foundation";
+import { hostOf } from "@quorate/server";
 import type { Resource } from "../http/blocking.ts";
 import { bodyFields } from "../http/body-fields.ts";
 import { Fields } from "../http/fields.ts";
@@ -47,7 +48,11 @@ export function sessionRoutes({ sessions, kv, health }: ConsulKeys, callers: Ask
       method: "PUT",
       path: "/v1/session/create",
       handle: async (request) => {
-        const wanted = readSession(new Fields(request.json(bodyFields.session)), health);
+        const wanted = readSession(
+          new Fields(request.json(bodyFields.session)),
+          health,
+          hostOf(request.head.peer),
+        );
         const id = await sessions.create(await admitToKeys(callers, request, "consul/session"), wanted);
         return jsonResponse({ ID: id }, request.isPretty);
       },
@@ -94,7 +99,7 @@ function describe({ session, createIndex }: SessionEntry): object {
   return { ...describeSession(session), CreateIndex: createIndex, ModifyIndex: createIndex };
 }
 
-function readSession(fields: Fields, health: SessionHealth): NewSession {
+function readSession(fields: Fields, health: SessionHealth, from: string): NewSession {
   const behavior = fields.text("Behavior") || "release";
   if (behavior !== "release" && behavior !== "delete")
     throw badRequest(`Invalid Behavior setting '${behavior}': it must be release or delete`);
@@ -105,10 +110,12 @@ function readSession(fields: Fields, health: SessionHealth): NewSession {
     nodeChecks: fields.texts("NodeChecks") ?? fields.texts("Checks") ?? [nodeCheck],
     serviceChecks: (fields.objects("ServiceChecks") ?? []).map((check) => check.text("ID") ?? ""),
   };
-  const problem = health.problem(checks);
+  const origin = health.originOf?.(checks, from);
+  const problem = health.problem({ ...checks, origin });
   if (problem !== null) throw new ConsulError(500, problem);
   return {
     ...checks,
+    origin,
     name: fields.text("Name") ?? "",
     behavior,
     ttl: ttlMs === 0 ? "" : ttl,

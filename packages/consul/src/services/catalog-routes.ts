@@ -43,10 +43,10 @@ export type CatalogRoutesDeps = {
 type Read = {
   /** The topics that the response depends on; only one if it asks for a service. */
   readonly topics: readonly [string, ...string[]];
-  /** The requested service. Without one, the caller must be allowed to read all. */
+  /** The requested service. Without one, the response is a list of what the caller may read. */
   readonly service?: string;
-  /** `spellings`: the names of that service which the caller may read. */
-  readonly value: (spellings: readonly string[], caller: RegistryCaller) => unknown;
+  /** `spellings`: the names of that service which the caller may read; for a list, see {@link readableServices}. */
+  readonly value: (spellings: ReadonlySet<string>, caller: RegistryCaller) => unknown;
   /** Whether the response depends on the caller's address. */
   readonly isPerHost?: boolean;
 };
@@ -70,13 +70,20 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
   /** Checks that are selected by their nodes' metadata depend on the nodes, too. */
   const ofChecks = (request: ConsulRequest, topic: string): Read["topics"] =>
     request.has("node-meta") ? [topic, topics.nodes] : [topic];
-  const instancesOf = (spellings: readonly string[]): readonly Instance[] =>
-    spellings.flatMap((name) => catalog.instances(name));
+  const instancesOf = (spellings: ReadonlySet<string>): readonly Instance[] =>
+    [...spellings].flatMap((name) => catalog.instances(name));
 
   const serviceChecks = (instance: Instance): readonly HealthCheck[] =>
     describeServiceChecks(instance, ids.of(instance), nodes.of(instance).Node);
-  const hostChecks = (node: CatalogNode): readonly HealthCheck[] => {
-    const there = catalog.on(node);
+  /** The readable instances of a node. Null hides a node without any from a caller that may read only some services. */
+  const readableOn = (node: CatalogNode, readable: ReadonlySet<string>): readonly Instance[] | null => {
+    if (readable.size === 0) return catalog.on(node);
+    const there = catalog.on(node).filter(({ service }) => readable.has(service));
+    return there.length === 0 ? null : there;
+  };
+  const hostChecks = (node: CatalogNode, readable: ReadonlySet<string>): readonly HealthCheck[] => {
+    const there = readableOn(node, readable);
+    if (there === null) return [];
     return [
       ...nodes.checks(
         node.Node,
@@ -88,7 +95,7 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
   /** Instances of a service that are on the right hosts and have the right tags. */
   const wanted = (
     request: ConsulRequest,
-    spellings: readonly string[],
+    spellings: ReadonlySet<string>,
   ): readonly (readonly [Instance, CatalogNode])[] => {
     const found = instancesOf(spellings).filter((instance) => hasTags(request, instance));
     const placed = found.map((instance) => [instance, nodes.of(instance)] as const);
@@ -109,10 +116,12 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
   };
   const hostServices = (
     request: ConsulRequest,
+    readable: ReadonlySet<string>,
   ): { readonly node: CatalogNode; readonly services: readonly AgentService[] } | null => {
     const node = nodes.find(nodes.spelling(request.name));
-    if (node === null) return null;
-    const services = catalog.on(node).map((instance) => describeService(instance, ids.of(instance), node));
+    const there = node && readableOn(node, readable);
+    if (node === null || there === null) return null;
+    const services = there.map((instance) => describeService(instance, ids.of(instance), node));
     return { node, services: keep(request, shapes.service, services) };
   };
 
@@ -122,8 +131,8 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
       checkFilter(request, shapes.catalogService);
       return {
         topics: [isPlain ? topics.serviceNames : topics.definitions],
-        value: () => {
-          const names = catalog.serviceNames();
+        value: (readable) => {
+          const names = catalog.serviceNames().filter(([name]) => readable.size === 0 || readable.has(name));
           if (isPlain) return Object.fromEntries(names);
           // Filtered in one pass, so that the filter's CPU limit holds for the whole request.
           const described = names
@@ -163,11 +172,16 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
       checkFilter(request, shapes.node);
       return {
         topics: [topics.nodes],
-        value: () =>
+        value: (readable) =>
           keep(
             request,
             shapes.node,
-            nodes.all().filter((node) => hasNodeMeta(request, node)),
+            nodes
+              .all()
+              .filter(
+                (node) =>
+                  hasNodeMeta(request, node) && (readable.size === 0 || readableOn(node, readable) !== null),
+              ),
           ),
       };
     }),
@@ -175,8 +189,8 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
       checkFilter(request, shapes.service);
       return {
         topics: [topics.node(request.name)],
-        value: () => {
-          const found = hostServices(request);
+        value: (readable) => {
+          const found = hostServices(request, readable);
           if (found === null) return null;
           return {
             Node: found.node,
@@ -189,8 +203,8 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
       checkFilter(request, shapes.service);
       return {
         topics: [topics.node(request.name)],
-        value: () => {
-          const found = hostServices(request);
+        value: (readable) => {
+          const found = hostServices(request, readable);
           return { Node: found?.node ?? null, Services: found?.services ?? [] };
         },
       };
@@ -236,9 +250,9 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
       checkFilter(request, shapes.check);
       return {
         topics: ofChecks(request, topics.nodeChecks(request.name)),
-        value: () => {
+        value: (readable) => {
           const node = nodes.find(nodes.spelling(request.name));
-          return node === null ? [] : checksOf(request, hostChecks(node));
+          return node === null ? [] : checksOf(request, hostChecks(node, readable));
         },
       };
     }),
@@ -251,8 +265,8 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
         );
       return {
         topics: ofChecks(request, topics.state(state)),
-        value: () => {
-          const checks = nodes.all().flatMap(hostChecks);
+        value: (readable) => {
+          const checks = nodes.all().flatMap((node) => hostChecks(node, readable));
           return checksOf(
             request,
             state === "any" ? checks : checks.filter(({ Status }) => Status === state),
@@ -292,14 +306,18 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
 function resourceOf(
   { catalog, api }: CatalogRoutesDeps,
   request: ConsulRequest,
-  { topics: watched, service, value, isPerHost = false }: Read,
+  { topics: own, service, value, isPerHost = false }: Read,
   caller: RegistryCaller,
 ): Resource {
   const { indexes } = catalog;
+  // Which nodes a filtered list shows depends on where the services run.
+  const isFiltered = service === undefined && !mayRead(api, null, caller);
+  const watched: Read["topics"] = isFiltered ? [...own, topics.definitions] : own;
   // Checked at each read: a caller that loses its access while it waits gets an error, not an empty list of instances.
   const spellings = (): readonly string[] => {
-    const readable = service === undefined ? [] : readableSpellings({ catalog, api }, service, caller);
-    if (readable.length === 0) api.demandService(serviceNamespace, service ?? null, caller);
+    if (service === undefined) return readableServices({ catalog, api }, caller);
+    const readable = readableSpellings({ catalog, api }, service, caller);
+    if (readable.length === 0) api.demandService(serviceNamespace, service, caller);
     return readable;
   };
   // Unlike the greatest index, the sum rises whenever one of the topics does.
@@ -318,7 +336,7 @@ function resourceOf(
       index: index(),
       newest: indexes.latest * watched.length + lagMax,
       answer: () => {
-        const answer = registryResponse(request, value(spellings(), caller));
+        const answer = registryResponse(request, value(new Set(spellings()), caller));
         const headers = { ...answer.headers, ...stalenessHeaders(request, api.standing(serviceNamespace)) };
         return { ...answer, headers };
       },
@@ -350,6 +368,18 @@ export function readableSpellings(
   const known = catalog.directory.spellings(serviceNamespace, service);
   const names = service.toLowerCase() === clusterService ? [...new Set([clusterService, ...known])] : known;
   return names.filter((name) => mayRead(api, name, caller));
+}
+
+/** The services to which a caller's lists are limited; empty if it may read all. @throws RpcError if it may read none */
+export function readableServices(
+  { catalog, api }: { readonly catalog: ServiceCatalog; readonly api: Pick<RegistryAccess, "demandService"> },
+  caller: RegistryCaller,
+): readonly string[] {
+  if (mayRead(api, null, caller)) return [];
+  const names = [clusterService, ...catalog.directory.services(serviceNamespace)];
+  const readable = names.filter((name) => mayRead(api, name, caller));
+  if (readable.length === 0) api.demandService(serviceNamespace, null, caller);
+  return readable;
 }
 
 /** Whether a caller may read a service or, with null, all of them. */

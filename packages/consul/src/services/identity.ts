@@ -82,7 +82,7 @@ export class Identities {
     const id = consulIdOf(instance);
     if (!ids.isShared(instance)) return id;
     const { Node } = nodes.of(instance);
-    const own = this.registeredBy(`id ${id}`, this.originsOf(from)).find(
+    const own = this.registeredBy(`id ${id}`, originsOf(this.catalog, from)).find(
       (each) => nodes.of(each).Node === Node,
     );
     if (own === undefined || longIdOf(this.instance(id) ?? own) === id) return ids.of(instance);
@@ -117,7 +117,7 @@ export class Identities {
   place(registration: Endpoint & Pick<Instance, "id" | "service">, from: string): Placement {
     const { catalog } = this;
     const { id, service, address, port } = registration;
-    const origins = this.originsOf(from);
+    const origins = originsOf(this.catalog, from);
     const [origin = from] = origins;
     const scope = this.scopeOf(registration, origin);
     const own = this.registeredBy(`id ${id}`, origins);
@@ -150,7 +150,7 @@ export class Identities {
 
   /** The instances of the caller's host with a name, or else those of all hosts. */
   private visible(name: string, from: string): readonly Instance[] {
-    const origins = this.originsOf(from);
+    const origins = originsOf(this.catalog, from);
     const own = this.registeredBy(name, origins);
     if (own.length > 0) return own;
     // A repeated deregistration or a late heartbeat must not reach the instance of the host that is left.
@@ -172,14 +172,6 @@ export class Identities {
     const own = origins.flatMap((origin) => catalog.named(`${name} from ${origin}`));
     const isLocal = origins[0] === `member ${catalog.nodes.selfId}`;
     return isLocal ? [...own, ...catalog.named(`${name} on ${catalog.nodes.self.Node}`)] : own;
-  }
-
-  /** The values of `originOf` that stand for a caller's host, the most specific one first. */
-  private originsOf(from: string): readonly string[] {
-    const { nodes } = this.catalog;
-    if (nodes.isLocal(from)) return [`member ${nodes.selfId}`, from];
-    const beside = nodes.ofCluster.filter(({ node }) => node.Address === from);
-    return [from, ...beside.map(({ id }) => `member ${id}`)];
   }
 
   /** The host that tells two equal addresses apart; empty: the address alone identifies the machine. */
@@ -209,6 +201,13 @@ export class Identities {
   private instance(id: string): Instance | null {
     return this.catalog.directory.instance(keyOf({ namespace: serviceNamespace, id }));
   }
+}
+
+/** The values of `originOf` that stand for a caller's host, the most specific one first. */
+export function originsOf({ nodes }: ServiceCatalog, from: string): readonly string[] {
+  if (nodes.isLocal(from)) return [`member ${nodes.selfId}`, from];
+  const beside = nodes.ofCluster.filter(({ node }) => node.Address === from);
+  return [from, ...beside.map(({ id }) => `member ${id}`)];
 }
 
 /** Whether the client gave no address. */

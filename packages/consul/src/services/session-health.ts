@@ -2,11 +2,12 @@
  * The health that a session depends on: its node's, and that of the checks which it names.
  */
 
-import { homeMemberOf, type Instance } from "@quorate/registry";
+import { homeMemberOf, type Instance, originOf } from "@quorate/registry";
 import type { SessionChecks, SessionHealth } from "../store/sessions.ts";
 import type { ServiceCatalog } from "./catalog.ts";
 import type { HealthCheck } from "./description.ts";
 import { consulIdOf, describeServiceChecks, findCheck, longIdOf } from "./description.ts";
+import { originsOf } from "./identity.ts";
 import { isTakenOver, type MemberNode } from "./nodes.ts";
 
 /** The catalog's view of health for sessions. */
@@ -33,14 +34,27 @@ export class CatalogHealth implements SessionHealth {
     return (this.member(node)?.health ?? "failed") === "failed";
   }
 
+  originOf({ node, nodeChecks, serviceChecks }: SessionChecks, from: string): string | undefined {
+    const ids = [...new Set([...nodeChecks, ...serviceChecks])];
+    return originsOf(this.catalog, from).find((origin) =>
+      ids.some((id) =>
+        this.catalog
+          .named(`check ${id} from ${origin}`)
+          .some((each) => this.catalog.nodes.of(each).Node === node),
+      ),
+    );
+  }
+
   /** In Consul's words. */
-  problem({ node, nodeChecks, serviceChecks }: SessionChecks): string | null {
+  problem({ node, nodeChecks, serviceChecks, origin }: SessionChecks): string | null {
     const { nodes } = this.catalog;
     if (nodes.find(node) === null) return "Missing node registration";
     // The leases of a member's sessions show whether it is alive.
     const ofNode = nodes.checks(node, true);
-    const ofServices = this.services(node, [...nodeChecks, ...serviceChecks]).flatMap((instance) =>
-      [consulIdOf(instance), longIdOf(instance)].flatMap((id) => describeServiceChecks(instance, id, node)),
+    const ofServices = this.services(node, [...nodeChecks, ...serviceChecks], origin).flatMap((instance) =>
+      [consulIdOf(instance), longIdOf(instance)]
+        .flatMap((id) => describeServiceChecks(instance, id, node))
+        .filter(({ CheckID }) => this.counts(instance, CheckID, origin)),
     );
     // Of two checks with one ID the first counts.
     const byId = (checks: readonly HealthCheck[]): ReadonlyMap<string, HealthCheck> =>
@@ -54,10 +68,10 @@ export class CatalogHealth implements SessionHealth {
     return problems.find((problem) => problem !== null) ?? null;
   }
 
-  isUnchecked({ node, nodeChecks, serviceChecks }: SessionChecks): boolean {
+  isUnchecked({ node, nodeChecks, serviceChecks, origin }: SessionChecks): boolean {
     const ids = new Set([...nodeChecks, ...serviceChecks]);
-    return [this.catalog.nodes.record(node), ...this.services(node, [...ids])].some(
-      (each) => each?.isHostLost === true && hasAny(each, ids),
+    return [this.catalog.nodes.record(node), ...this.services(node, [...ids], origin)].some(
+      (each) => each?.isHostLost === true && this.hasAny(each, ids, origin),
     );
   }
 
@@ -70,15 +84,17 @@ export class CatalogHealth implements SessionHealth {
   }
 
   /** The services of a node that may have one of the checks, followed by floating ones that were registered there and have moved. */
-  private services(node: string, checks: readonly string[]): readonly Instance[] {
+  private services(node: string, checks: readonly string[], origin: string | undefined): readonly Instance[] {
     const { catalog } = this;
     const [found, member] = [catalog.nodes.find(node), this.member(node)];
     const wanted = new Set(checks);
     // Describing every service of a large node would take as much memory again as the registry.
     const there = (found === null ? [] : catalog.on(found)).filter(
-      (each) => each.maintenance !== null || each.flapping !== null || hasAny(each, wanted),
+      (each) => each.maintenance !== null || each.flapping !== null || this.hasAny(each, wanted, origin),
     );
-    const known = new Set(there.flatMap((each) => each.checks.map(({ id }) => id)));
+    const known = new Set(
+      there.flatMap((each) => each.checks.map(({ id }) => id).filter((id) => this.counts(each, id, origin))),
+    );
     const moved = [...wanted]
       .flatMap((id) =>
         known.has(id) ? [] : [...catalog.named(`check ${id}`), ...catalog.withListedCheck(id)],
@@ -86,10 +102,22 @@ export class CatalogHealth implements SessionHealth {
       .filter((each) => isTakenOver(each) && homeMemberOf(each) === member?.id);
     return [...there, ...moved];
   }
-}
 
-function hasAny(instance: Instance, checks: ReadonlySet<string>): boolean {
-  return [...checks].some((id) => findCheck(instance, id) !== undefined);
+  private hasAny(instance: Instance, checks: ReadonlySet<string>, origin: string | undefined): boolean {
+    return [...checks].some(
+      (id) => findCheck(instance, id) !== undefined && this.counts(instance, id, origin),
+    );
+  }
+
+  /** Another host's check does not count if the session's host has, or has given up, a check with the same ID. */
+  private counts(instance: Instance, check: string, origin: string | undefined): boolean {
+    if (origin === undefined || originOf(instance) === origin) return true;
+    const { catalog } = this;
+    return (
+      catalog.named(`check ${check} from ${origin}`).length === 0 &&
+      !catalog.wasSharedWith(`check ${check}`, origin)
+    );
+  }
 }
 
 function troubleOf(id: string, check: HealthCheck | undefined): string | null {

@@ -108,6 +108,8 @@ export type Session = {
   readonly serviceChecks: readonly string[];
   /** The node that monitors the session's health, and renews it if it has no TTL. */
   readonly keeper: string;
+  /** The host that created the session, if it registered one of the checks. Other hosts may use the same check IDs. */
+  readonly origin?: string | undefined;
 };
 
 /** In Consul's words, for its record and for clients. Service checks are null without any, as Consul has it. */
@@ -126,7 +128,8 @@ export function describeSession(session: Session): object {
 }
 
 export function encodeSession(session: Session): Uint8Array {
-  return encodeText(toJson({ ...describeSession(session), Keeper: session.keeper }, false));
+  const origin = session.origin === undefined ? {} : { Origin: session.origin };
+  return encodeText(toJson({ ...describeSession(session), Keeper: session.keeper, ...origin }, false));
 }
 
 /** Decodes a session record; null if the bytes are not one. */
@@ -140,6 +143,7 @@ export function decodeSession(bytes: Uint8Array): Session | null {
     ttl: fields.text("TTL") ?? "",
     nodeChecks: fields.texts("NodeChecks") ?? [],
     serviceChecks: (fields.objects("ServiceChecks") ?? []).map((check) => check.text("ID") ?? ""),
+    origin: fields.text("Origin") ?? undefined,
     keeper: fields.text("Keeper") ?? fields.text("Node") ?? "",
   }));
 }

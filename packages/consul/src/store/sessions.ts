@@ -39,7 +39,7 @@ export type SessionsDeps = {
 };
 
 /** The checks that a session depends on besides its TTL. */
-export type SessionChecks = Pick<Session, "node" | "nodeChecks" | "serviceChecks">;
+export type SessionChecks = Pick<Session, "node" | "nodeChecks" | "serviceChecks" | "origin">;
 
 /** What sessions need to know of nodes and checks. */
 export type SessionHealth = {
@@ -51,6 +51,8 @@ export type SessionHealth = {
   spelling(node: string): string;
   /** Whether the member of a node is unreachable from here, or has left the cluster. */
   isDown(node: string): boolean;
+  /** The `origin` of a session that a client at this address creates. */
+  originOf?(checks: SessionChecks, from: string): string | undefined;
   /** Whether one of the checks is not being run, because it is bound to a lost host. */
   isUnchecked(checks: SessionChecks): boolean;
   /** Why a session cannot be, or not any longer: a check that does not exist, or is critical. Null: it can. */
