@@ -6,6 +6,7 @@ import { createServer, type RequestListener, type Server, type ServerResponse } 
 import { type AddressInfo, connect } from "node:net";
 import { before, describe, type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { brotliCompressSync, deflateSync, gzipSync } from "node:zlib";
 import { ClientError } from "@quorate/client";
 import { freePort, Subprocess, until } from "@quorate/testkit";
 import { offered, open, ownPort, startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
@@ -241,6 +242,30 @@ describe("a service call", () => {
       await assert.rejects(call, RangeError);
     }
     assert.equal(calls, 12);
+  });
+
+  test("decodes a compressed body for text and json, and leaves its bytes as they are", async (context) => {
+    const text = '{"name":"ü"}';
+    const bodies: Readonly<Record<string, Buffer>> = {
+      "/gzip": gzipSync(text),
+      "/deflate": deflateSync(text),
+      "/br": brotliCompressSync(text),
+      "/gzip/mislabelled": Buffer.from(text),
+    };
+    const port = await listen(context, ({ url = "" }, response) => {
+      response.setHeader("content-encoding", url.split("/")[1] ?? "");
+      response.end(bodies[url] ?? gzipSync(text).subarray(0, 15));
+    });
+    const { service } = await serve(context, [port]);
+    const get = (path: string, method = "GET") => service.fetch(path, { method, timeoutMs: 30_000 });
+    for (const [path, bytes] of Object.entries(bodies)) {
+      const response = await get(path);
+      assert.equal(await response.clone().text(), text, path);
+      assert.deepEqual(Buffer.from(await response.clone().arrayBuffer()), bytes, path);
+      assert.deepEqual(await response.json(), { name: "ü" }, path);
+    }
+    assert.equal(await (await get("/gzip", "HEAD")).text(), "");
+    await assert.rejects((await get("/gzip/truncated")).text(), { code: "Z_BUF_ERROR" });
   });
 
   test("has limited retries while a service is down", async (context) => {

@@ -2,10 +2,12 @@
  * HTTP requests to an instance, with a connection timeout and `fetch`-style responses.
  */
 
+import { constants, isUtf8 } from "node:buffer";
 import { addAbortListener } from "node:events";
 import { Agent, type IncomingMessage, type RequestOptions, request } from "node:http";
 import { Agent as TlsAgent, request as tlsRequest } from "node:https";
 import { Readable } from "node:stream";
+import { promisify } from "node:util";
 import { ClientError } from "@quorate/client";
 import { toError } from "@quorate/foundation";
 import type { ServiceInstance } from "../instance.ts";
@@ -93,5 +95,33 @@ function toResponse(message: IncomingMessage): Response {
   const hasBody = !withoutBody.has(status);
   if (!hasBody) message.resume();
   const body = hasBody ? (Readable.toWeb(message) as ReadableStream<Uint8Array>) : null;
-  return new Response(body, { status, statusText, headers });
+  return withDecodedText(new Response(body, { status, statusText, headers }));
+}
+
+/** Makes `text()` and `json()` decompress the body. Its bytes stay as they were sent, for callers that decompress or forward them. */
+function withDecodedText(response: Response): Response {
+  const coding = response.headers.get("content-encoding")?.toLowerCase() ?? "";
+  if (!["gzip", "x-gzip", "deflate", "br"].includes(coding)) return response;
+  const text = async (): Promise<string> => {
+    const bytes = await response.arrayBuffer();
+    const { brotliDecompress, unzip } = await import("node:zlib");
+    const decompress = coding === "br" ? promisify(brotliDecompress) : promisify(unzip);
+    const plain = await decompress(bytes, { maxOutputLength: constants.MAX_STRING_LENGTH }).catch(
+      (error: unknown) => {
+        // The body is empty, or a proxy has decompressed it and kept the header.
+        if (isUtf8(bytes)) return bytes;
+        throw error;
+      },
+    );
+    return new TextDecoder().decode(plain);
+  };
+  const clone = response.clone.bind(response);
+  return Object.defineProperties(
+    response,
+    Object.getOwnPropertyDescriptors({
+      text,
+      json: async (): Promise<unknown> => JSON.parse(await text()),
+      clone: () => withDecodedText(clone()),
+    }),
+  );
 }

@@ -21,7 +21,7 @@ import type { Context } from "../settings.ts";
 export type InstanceDescription = {
   readonly tags?: readonly string[];
   readonly meta?: Readonly<Record<string, string>>;
-  /** The share of calls while passing, and while in the warning state; default 1. */
+  /** The share of calls while passing, and while in the warning state; default 1. 0 counts as 1. */
   readonly weight?: number;
   readonly warningWeight?: number;
   /** The instance's zone, whose callers prefer it. Default: the zone in the registry's options. */
