@@ -40,6 +40,8 @@ export type ProbedInstance = {
 
 const timeoutMsDefault = 2000;
 const parallelDefault = 32;
+/** Closed on nearly every host, and harmless where it is open (RFC 863). */
+const discardPort = 9;
 
 /** Probes the instances and returns the outcomes in the same order. @throws OperationError `invalid-argument` */
 export async function probeInstances(
@@ -98,9 +100,12 @@ export async function probeUdp(
       if (!outcome.result?.isSilent || !offered || registration.checks.some(({ kind }) => kind !== "none"))
         continue;
       // The prober has resolved and allowed these addresses. A silent result holds no text from the instance.
-      for (const [, address = ""] of outcome.result.output.matchAll(/ECONNREFUSED ([\da-f.:]+):\d/g))
-        if (!(await refusesUdp(address, registration.port, timeoutMs, AbortSignal.any([signal]))))
+      for (const [, address = ""] of outcome.result.output.matchAll(/ECONNREFUSED ([\da-f.:]+):\d/g)) {
+        const refuses = (port: number) => refusesUdp(address, port, timeoutMs, AbortSignal.any([signal]));
+        // Silence means nothing if a firewall drops all datagrams.
+        if (!(await refuses(registration.port)) && (await refuses(discardPort)))
           marked[at] = { ...outcome, mayServeUdp: true };
+      }
     }
   };
   await Promise.all(Array.from({ length: Math.min(parallel, probed.length) }, work));
