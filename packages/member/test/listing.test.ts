@@ -20,7 +20,11 @@ async function afterResponses(
   let round = 0;
   const discovery = new Discovery({
     ...{ names: [name], port: 2380, process: 1, self: { id: 1, addresses: [addressOf(1)] } },
-    ...{ openTunnel: async () => null, close() {}, resolve: async () => responses[round] ?? [] },
+    ...{
+      openTunnel: async () => null,
+      close() {},
+      resolve: async () => responses[round] ?? responses.at(-1) ?? [],
+    },
     clock: { now: () => 2000 * round, setTimer: () => () => undefined, defer: queueMicrotask },
     async inquire(address) {
       const id = Number(/(\d+):/.exec(address)?.[1]);
@@ -30,7 +34,7 @@ async function afterResponses(
         bytes: encodeMessage({
           stage: "member",
           node,
-          process: id,
+          process: address.startsWith("twin") ? 99 : id,
           founding: null,
           isRemoved: false,
           contacts: [],
@@ -53,6 +57,12 @@ test("the hosts of SRV records stand for the addresses that their nodes advertis
   const hosts = ["app-1:2380", "app-2:2380"];
   const { marks, listing } = await afterResponses("_peers._tcp.app", hosts, hosts);
   assert.deepEqual([marks, listing.addresses], [{ isListed: true, isBound: true }, first(2)]);
+});
+
+test("a poll reports another process with the node's ID, and not the node itself", async () => {
+  const addresses = ["alias-1:2380", "twin-1:2380"];
+  const { statuses } = await (await afterResponses("app", addresses)).poll();
+  assert.deepEqual([...statuses.keys()], ["twin-1:2380"]);
 });
 
 test("eight records are complete only if the name server has returned more", async () => {

@@ -165,6 +165,17 @@ test("a partitioned leader does not acknowledge a keep-alive", async () => {
   assert.equal((await all.run(call)).ttlSeconds, 30);
 });
 
+test("lease calls that a leader cannot confirm in time are repeated", async () => {
+  const all = await StoreCluster.started();
+  const id = await all.grant(all.follower(), 30);
+  const old = await all.cluster.leader();
+  all.cluster.cutOff(old);
+  const call = all.on(old).keepLeaseAlive(id, { timeoutMs: 10_000 });
+  await all.cluster.advance(1100);
+  all.cluster.heal();
+  assert.equal((await all.run(call)).ttlSeconds, 30);
+});
+
 test("a leader that was replaced while paused and hears from no peer renews no lease", async () => {
   const all = await StoreCluster.started();
   const id = await all.grant(all.follower(), 2);
