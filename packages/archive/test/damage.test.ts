@@ -14,6 +14,18 @@ function truncate(site: Site, record: RecordName = assert.fail()): void {
   site.bucket.objects.set(keyOf(record), { bytes: new Uint8Array(0), etag: "changed" });
 }
 
+async function clientWithLostWrite(site: Site) {
+  site.archive = recovering;
+  const machine = await site.startAlone();
+  const client = machine.connect({ requestTimeoutMs: 60_000 });
+  await archiveKey(machine, "a");
+  await client.put("lost", "v");
+  machine.kill();
+  await machine.wipe();
+  await machine.start();
+  return { machine, client };
+}
+
 scenario("a snapshot and one segment without a head do not count as an empty archive", async (site) => {
   const machine = await site.startAlone();
   await archiveKey(machine, "a");
@@ -69,14 +81,7 @@ for (const isMissing of [false, true])
 scenario(
   "a wait without a revision fails once if a recovery has lost the client's last write",
   async (site) => {
-    site.archive = recovering;
-    const machine = await site.startAlone();
-    const client = machine.connect({ requestTimeoutMs: 60_000 });
-    await archiveKey(machine, "a");
-    await client.put("lost", "v");
-    machine.kill();
-    await machine.wipe();
-    await machine.start();
+    const { machine, client } = await clientWithLostWrite(site);
     await client
       .txn()
       .do(op.range({ prefix: "a" }))
@@ -136,14 +141,7 @@ scenario("an earlier copy of the registry does not pass for a missing latest one
 });
 
 scenario("a write after a recovery does not hide a lost one from a wait without a revision", async (site) => {
-  site.archive = recovering;
-  const machine = await site.startAlone();
-  const client = machine.connect({ requestTimeoutMs: 60_000 });
-  await archiveKey(machine, "a");
-  await client.put("lost", "v");
-  machine.kill();
-  await machine.wipe();
-  await machine.start();
+  const { client } = await clientWithLostWrite(site);
   await client.get("a");
   await client.put("later", "v");
   await assert.rejects(client.maintenance.waitForArchive(), /revision 3 may be lost/);

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { posix } from "node:path";
-import { test } from "node:test";
 import { type Client, type ClientOptions, createClient } from "@quorate/client";
 import { readSettings } from "@quorate/daemon";
 import { type Server, startSimulatedServer, supervise } from "@quorate/daemon/assembly";
@@ -15,6 +14,7 @@ import { MachineClock, MachineDisk, ProcessGate } from "@quorate/sim";
 import { SimulatedTestbed, stackPlan } from "@quorate/stack-sim";
 import { rangeRequest, type Store } from "@quorate/store";
 import type { StoreHost } from "@quorate/store-member/node";
+import { runScript, seededTest } from "@quorate/testkit/fixtures/virtual-scenario";
 import { type BucketLink, lostRequest, MemoryBucket } from "@quorate/testkit/memory-bucket";
 import { bytesOf, textOf } from "@quorate/testkit/text";
 import type { Head } from "../src/format/head.ts";
@@ -45,11 +45,8 @@ const temporaryRole: ReplicaRole = {
   knownMembers: () => [],
 };
 
-const [firstSeed = 1, lastSeed = firstSeed] = (process.env["SEEDS"] ?? "1").split("-").map(Number);
-
 export function scenario(title: string, run: (site: Site) => Promise<void>): void {
-  for (let seed = firstSeed; seed <= lastSeed; seed++)
-    test(`${title} (seed ${seed})`, { timeout: 120_000 }, () => new Site(seed).run(run));
+  seededTest(title, (seed) => new Site(seed).run(run));
 }
 
 /** Puts a key, and waits until it is archived. */
@@ -195,25 +192,9 @@ export class Site {
     return this.lines.filter((line) => pattern.test(line)).length;
   }
 
-  async run(scenario: (site: Site) => Promise<void>): Promise<void> {
-    const { time } = this.testbed.world;
-    let outcome = null as { error?: unknown } | null;
-    this.testbed.clock.setTimer(() => {
-      scenario(this).then(
-        () => (outcome = {}),
-        (error: unknown) => (outcome = { error }),
-      );
-    }, 0);
-    try {
-      await time.run(1_800_000_000, () => outcome !== null);
-    } finally {
-      time.end();
-      this.testbed.tcp.end();
-    }
-    if (outcome !== null && !("error" in outcome)) return;
-    throw new Error(`the scenario failed after:\n${this.lines.slice(-30).join("\n")}`, {
-      cause: outcome?.error ?? "it hangs",
-    });
+  run(scenario: (site: Site) => Promise<void>): Promise<void> {
+    const script = this.sleep(0).then(() => scenario(this));
+    return runScript(this.testbed, script, { limitMs: 1_800_000, lines: this.lines });
   }
 }
 

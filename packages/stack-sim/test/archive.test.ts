@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { runScript, seededTest } from "@quorate/testkit/fixtures/virtual-scenario";
 import { infrastructureOf } from "@quorate/testkit/testbed";
 import { ArchiveCopy } from "../src/operators/archive/archive-copy.ts";
 import { setArchiveFlags, weekMs } from "../src/operators/archive/archive-flags.ts";
@@ -16,7 +17,6 @@ import type { Recorder, Round, Workload } from "../src/run/round.ts";
 import { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
 import { StackSimulation } from "../src/simulated/stack-simulation.ts";
 
-const [firstSeed = 1, lastSeed = firstSeed] = (process.env["SEEDS"] ?? "1").split("-").map(Number);
 const options = { timeout: 60_000 };
 const ignore = (): void => undefined;
 
@@ -25,40 +25,28 @@ type Setup = Pick<Workload, "prepare" | "bootstrap"> & { readonly members: numbe
 type Scenario = (round: Round, log: readonly string[]) => Promise<void>;
 
 function scenario(title: string, { members, ...setup }: Setup, run: Scenario): void {
-  for (let seed = firstSeed; seed <= lastSeed; seed++)
-    it(`${title} (seed ${seed})`, options, async () => {
-      const drawn = stackPlan(seed, { members, workloads: [], hasFaults: false });
-      const plan = { ...drawn, settings: {}, workload: { ...drawn.workload, parameters: {} } };
-      const log: string[] = [];
-      const violations: string[] = [];
-      const recorder: Recorder = {
-        violation: (invariant, text) => void violations.push(`${invariant}: ${text}`),
-        ...{ note: ignore, mark: ignore, call: ignore },
-      };
-      const testbed = new SimulatedTestbed(
-        plan,
-        recorder,
-        (name, text) => log.push(`${name}: ${text}`),
-        null,
-      );
-      const { time, streams } = testbed.world;
-      const context = { testbed, recorder, features: featuresOf(plan), streams, memory: new Map() };
-      const work = (round: Round): Promise<void> =>
-        round.operate(() => round.think(1).then(() => run(round, log)));
-      const cluster = new ClusterRun(context, [
-        { ...setup, name: "test", percent: 0, invariants: {}, run: work },
-      ]);
-      let isOver = false;
-      const done = cluster
-        .start(testbed.machines.slice(0, members))
-        .then(() => cluster.round(0, { begin: ignore, end: ignore }));
-      done.catch(ignore).finally(() => (isOver = true));
-      await time.run(600_000_000, () => isOver || violations.length > 0);
-      time.end();
-      testbed.tcp.end();
-      assert.deepEqual(violations, [], `${violations.join("\n")}\n${log.slice(-40).join("\n")}`);
-      await done;
-    });
+  seededTest(title, async (seed) => {
+    const drawn = stackPlan(seed, { members, workloads: [], hasFaults: false });
+    const plan = { ...drawn, settings: {}, workload: { ...drawn.workload, parameters: {} } };
+    const log: string[] = [];
+    const violations: string[] = [];
+    const recorder: Recorder = {
+      violation: (invariant, text) => void violations.push(`${invariant}: ${text}`),
+      ...{ note: ignore, mark: ignore, call: ignore },
+    };
+    const testbed = new SimulatedTestbed(plan, recorder, (name, text) => log.push(`${name}: ${text}`), null);
+    const { streams } = testbed.world;
+    const context = { testbed, recorder, features: featuresOf(plan), streams, memory: new Map() };
+    const work = (round: Round): Promise<void> =>
+      round.operate(() => round.think(1).then(() => run(round, log)));
+    const cluster = new ClusterRun(context, [
+      { ...setup, name: "test", percent: 0, invariants: {}, run: work },
+    ]);
+    const done = cluster
+      .start(testbed.machines.slice(0, members))
+      .then(() => cluster.round(0, { begin: ignore, end: ignore }));
+    await runScript(testbed, done, { violations, lines: log });
+  });
 }
 
 describe("an archive without automatic recovery", () => {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { runScript } from "@quorate/testkit/fixtures/virtual-scenario";
 import type { Application } from "@quorate/testkit/testbed";
 import { featuresOf, stackPlan } from "../src/plan.ts";
 import { ClusterRun } from "../src/run/cluster-run.ts";
@@ -20,7 +21,7 @@ async function roundWithWaiter(
     ...{ note: ignore, mark: ignore, call: ignore },
   };
   const testbed = new SimulatedTestbed(plan, recorder, null, null);
-  const { time, streams } = testbed.world;
+  const { streams } = testbed.world;
   const contend = async (round: Round): Promise<void> => {
     const holder = round.client(round.startApplication("holder"));
     await holder.lock("job");
@@ -33,16 +34,10 @@ async function roundWithWaiter(
   const run = new ClusterRun({ testbed, recorder, features: featuresOf(plan), streams, memory: new Map() }, [
     { name: "waiter", percent: 100, invariants: {}, run: contend },
   ]);
-  let isOver = false;
   const done = run
     .start(testbed.machines.slice(0, 1))
-    .then(() => run.round(100, { begin: ignore, end: ignore }))
-    .finally(() => (isOver = true));
-  done.catch(ignore);
-  await time.run(200_000_000, () => isOver);
-  time.end();
-  testbed.tcp.end();
-  assert.ok(isOver, "the round did not end");
+    .then(() => run.round(100, { begin: ignore, end: ignore }));
+  await runScript(testbed, done.catch(ignore), { limitMs: 200_000 });
   if (violations.length === 0) await done;
   return violations;
 }

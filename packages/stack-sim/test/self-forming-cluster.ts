@@ -1,11 +1,11 @@
 /** Whole servers in virtual time that all start with `--join`, and a client whose acknowledged writes must survive. */
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type Client, ClientError, createClient } from "@quorate/client";
 import type { Member, SourcedEvent } from "@quorate/member";
 import type { ListenToProcess } from "@quorate/sim";
 import { rangeRequest } from "@quorate/store";
+import { runScript, seededTest } from "@quorate/testkit/fixtures/virtual-scenario";
 import { stackPlan } from "../src/plan.ts";
 import { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
 
@@ -15,12 +15,9 @@ export const deadVoterMs = 4000;
 export const deadStandbyMs = 12_000;
 const shownEvents = new Set(["join-waiting", "autopilot", "data-set-aside", "membership", "quorum-lost"]);
 
-const [firstSeed = 1, lastSeed = firstSeed] = (process.env["SEEDS"] ?? "1").split("-").map(Number);
-
 /** A test on a new cluster. `SEEDS=A-B` runs it with other seeds. */
 export function scenario(title: string, run: (cluster: SelfFormingCluster) => Promise<void>): void {
-  for (let seed = firstSeed; seed <= lastSeed; seed++)
-    test(`${title} (seed ${seed})`, { timeout: 120_000 }, () => new SelfFormingCluster(seed).run(run));
+  seededTest(title, (seed) => new SelfFormingCluster(seed).run(run));
 }
 
 export class SelfFormingCluster {
@@ -156,27 +153,11 @@ export class SelfFormingCluster {
   }
 
   /** Runs a scenario, and then checks that there is one cluster, and that it has every acknowledged write. */
-  async run(scenario: (cluster: SelfFormingCluster) => Promise<void>): Promise<void> {
-    const { time } = this.testbed.world;
-    let outcome = null as { error?: unknown } | null;
-    this.testbed.clock.setTimer(() => {
-      scenario(this)
-        .then(() => this.check())
-        .then(
-          () => (outcome = {}),
-          (error: unknown) => (outcome = { error }),
-        );
-    }, 0);
-    try {
-      await time.run(600_000_000, () => outcome !== null);
-    } finally {
-      time.end();
-      this.testbed.tcp.end();
-    }
-    if (outcome !== null && !("error" in outcome)) return;
-    throw new Error(`the scenario failed after:\n${this.lines.slice(-60).join("\n")}`, {
-      cause: outcome?.error,
-    });
+  run(scenario: (cluster: SelfFormingCluster) => Promise<void>): Promise<void> {
+    const script = this.sleep(0)
+      .then(() => scenario(this))
+      .then(() => this.check());
+    return runScript(this.testbed, script, { lines: this.lines, violations: this.problems });
   }
 
   private client(): Client {
@@ -201,7 +182,6 @@ export class SelfFormingCluster {
   private async check(): Promise<void> {
     this.writers.abort();
     await this.writing;
-    assert.deepEqual(this.problems, []);
     await this.until(
       () => this.running.length > 0 && this.running.every(({ lead }) => lead === this.leader?.id),
     );

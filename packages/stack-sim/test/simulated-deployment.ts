@@ -1,6 +1,6 @@
 /** Runs a script on a deployment of three expected pods, in virtual time. `SEED=N` changes the seed, and `TRACE=1` prints the run. */
 
-import assert from "node:assert/strict";
+import { runScript } from "@quorate/testkit/fixtures/virtual-scenario";
 import { Deployment } from "../src/operators/orchestrator/deployment.ts";
 import { featuresOf, stackPlan } from "../src/plan.ts";
 import { type Recorder, Round, RoundState } from "../src/run/round.ts";
@@ -23,12 +23,6 @@ export async function simulate(
   const testbed = new SimulatedTestbed(plan, recorder, null, null);
   const { time, streams } = testbed.world;
   const context = { testbed, recorder, features: featuresOf(plan), streams, memory: new Map() };
-  let isOver = false;
   const done = run(new Deployment(new Round(context, new RoundState(), "orchestrator", 1, 0), 3));
-  done.catch(ignore).finally(() => (isOver = true));
-  await time.run(86_400_000_000, () => isOver || violations.length > 0);
-  time.end();
-  testbed.tcp.end();
-  assert.deepEqual(violations, []);
-  await done;
+  await runScript(testbed, done, { violations, limitMs: 86_400_000 });
 }

@@ -1,15 +1,14 @@
 /** Two clusters of replicas form apart, and then find each other, in virtual time. `SEEDS=A-B` runs other seeds. */
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import type { Hold } from "@quorate/client";
+import { runScript, seededTest } from "@quorate/testkit/fixtures/virtual-scenario";
 import { protocolVersions } from "@quorate/transport";
 import { Pod } from "../src/operators/orchestrator/pod.ts";
 import { featuresOf, stackPlan } from "../src/plan.ts";
 import { type Recorder, Round, RoundState } from "../src/run/round.ts";
 import { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
 
-const [firstSeed = 1, lastSeed = firstSeed] = (process.env["SEEDS"] ?? "1").split("-").map(Number);
 const skipLong = process.env["QUORATE_LONG_TESTS"] === undefined && "expensive: npm run test:drills";
 const ignore = (): void => undefined;
 
@@ -89,20 +88,11 @@ function scenario(
   run: (platform: Platform) => Promise<void>,
   skip: string | false = false,
 ): void {
-  for (let seed = firstSeed; seed <= lastSeed; seed++)
-    test(`${title} (seed ${seed})`, { timeout: 120_000, skip }, async () => {
-      const platform = new Platform(seed);
-      const { world, tcp } = platform.testbed;
-      let isOver = false;
-      const done = run(platform);
-      done.catch(ignore).finally(() => (isOver = true));
-      await world.time.run(600_000_000, () => isOver);
-      world.time.end();
-      tcp.end();
-      assert.deepEqual(platform.violations, []);
-      assert.ok(isOver);
-      await done;
-    });
+  const onPlatform = (seed: number): Promise<void> => {
+    const platform = new Platform(seed);
+    return runScript(platform.testbed, run(platform), { violations: platform.violations });
+  };
+  seededTest(title, onPlatform, { skip });
 }
 
 const areHealthy = (pods: readonly Pod[]): boolean => pods.every(({ status }) => status?.state === "healthy");
