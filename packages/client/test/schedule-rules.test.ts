@@ -126,6 +126,25 @@ test("a slot that is due during a run is skipped, queued or run concurrently", (
   ]);
 });
 
+test("overlap skip drops the slots of retries and of a backlog, but not those of an outage", () => {
+  const rules = { delivery: "at-least-once", missed: "all", overlap: "skip" } as const;
+  const retried = scheduler(rules);
+  assert.deepEqual(
+    [retried.at(10), retried.end(25, "failed"), retried.at(25 + 1 / 30), retried.end(41), retried.at(50)],
+    ["10#1", null, "10#2", null, "50#1"],
+  );
+  const behind = scheduler(rules);
+  assert.deepEqual(
+    [behind.at(25), behind.end(41), behind.end(57), behind.at(60)],
+    ["10#1", "20#1", null, "60#1"],
+  );
+  const down = scheduler(rules);
+  assert.deepEqual(
+    [down.at(10), down.end(11, "failed"), down.at(35), down.end(36), down.end(37), down.end(38)],
+    ["10#1", null, "10#2", "20#1", "30#1", null],
+  );
+});
+
 test("at-least-once repeats a lost slot at once and a failed one later, until the attempts are used up", () => {
   const { at, end, state } = scheduler({ delivery: "at-least-once", missed: "all", overlap: "wait" });
   assert.deepEqual(

@@ -55,6 +55,8 @@ const pauseReason = "the schedule was paused";
 const hungMsMin = 60_000;
 const firstRunMsMax = 600_000;
 const historyMax = 10;
+/** A longer gap between two runs is an outage. */
+const handOverMsMax = 5_000;
 /** With `overlap: "allow"`, further slots wait. */
 const activeMax = 64;
 const retryDelayMsMin = 1_000;
@@ -146,25 +148,25 @@ function endRun(
 ): ScheduleState {
   const { slot, attempt, replica, startedAt } = run;
   const active = state.active.filter((other) => runId(other) !== runId(run));
-  const recorded = record(state, { slot, attempt, replica, startedAt, ...outcome });
+  const { busy, ...recorded } = record(state, { slot, attempt, replica, startedAt, ...outcome });
+  // Slots that were due before the runs began are missed ones. So are those after a death, whose time nobody knows.
+  const skips = rules.overlap === "skip" && outcome.status !== "lost";
+  const from = busy && startedAt - busy.until <= handOverMsMax ? busy.from : startedAt;
   if (outcome.status !== "succeeded" && rules.delivery === "at-least-once" && attempt < rules.attemptsMax) {
     const delayMs =
       outcome.status === "lost" ? 0 : Math.min(retryDelayMsMax, retryDelayMsMin * 2 ** (attempt - 1));
     // Zero, not this replica's time, which may be ahead of the others'.
     return {
       ...recorded,
+      ...(skips && { busy: { from, until: outcome.endedAt + delayMs } }),
       active: [...active, { ...run, lease: null, retryAt: delayMs === 0 ? 0 : outcome.endedAt + delayMs }],
     };
   }
-  // Slots that were due before the run began are missed ones. So are those after a death, whose time nobody knows.
-  const isOverlap =
-    rules.overlap === "skip" &&
-    outcome.status !== "lost" &&
-    (rules.slots.next(state.cursor) ?? 0) > startedAt;
   const rest = { ...recorded, active };
-  return isOverlap
+  if (!skips) return rest;
+  return (rules.slots.next(state.cursor) ?? 0) > from
     ? skip(rest, rules, outcome.endedAt, { replica, nowMs: outcome.endedAt }, overlapReason)
-    : rest;
+    : { ...rest, busy: { from, until: outcome.endedAt } };
 }
 
 function claim(

@@ -65,6 +65,8 @@ export type ScheduleState = {
   readonly isPaused?: boolean;
   /** When the latest pause has ended. The slots that it covered were not missed by accident. */
   readonly resumedAt?: number;
+  /** The time that retries or missed slots have filled so far. With `overlap: "skip"`, its slots are dropped when those are done. */
+  readonly busy?: { readonly from: number; readonly until: number };
   /** The latest request for an extra run. Its slot is never a whole second, as those of an expression are. */
   readonly request?: { readonly slot: number; readonly isClaimed: boolean };
 };
