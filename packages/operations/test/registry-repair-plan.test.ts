@@ -125,3 +125,20 @@ test("an HTTP check is repeated as members run it, or replaced with a connection
   ])
     assert.equal(probeFor(fields)?.kind, "tcp");
 });
+
+test("repair keeps an instance that sends heartbeats while its port is closed", () => {
+  for (const state of [
+    { draining: true, offered: false },
+    { draining: true, offered: false, owner: "" },
+    { health: "critical", owner: "" },
+  ])
+    assert.deepEqual(planned(alive, visit("refused", instance("x", state, ["ttl"]))), ["", 1]);
+  assert.deepEqual(planned(alive, visit("refused", instance("x", { health: "critical" }, ["ttl"]))), [
+    "- x",
+    0,
+  ]);
+});
+
+test("an instance may state the ID that it gave to Consul's API", () => {
+  assert.deepEqual(planned(alive, visit("alive", instance("web@10.0.0.1:80"), '{"id":"web"}')), ["", 0]);
+});

@@ -112,7 +112,12 @@ export function isOtherProcess({
   identity,
 }: Pick<ProbedInstance, "instance" | "identity">): boolean {
   const { service, id } = identity;
-  return (service !== "" && service !== registration.service) || (id !== "" && id !== registration.id);
+  return (service !== "" && service !== registration.service) || isOtherId(id, registration.id);
+}
+
+/** Whether a process states another ID than the registered one, to which Consul's API may have added `@ADDRESS:PORT`. */
+export function isOtherId(stated: string, registered: string): boolean {
+  return stated !== "" && stated !== registered && !registered.startsWith(`${stated}@`);
 }
 
 /** Whether the response only demands credentials, which the members may have. */

@@ -6,7 +6,7 @@
  */
 
 import type { RegistryDifference } from "./diff-registry.ts";
-import { findingText, type RegistryFinding } from "./findings.ts";
+import { findingText, isOtherId, type RegistryFinding } from "./findings.ts";
 import { ageText, plain, type ShownInstance, stateSinceMs } from "./instances.ts";
 import type { ProbedInstance } from "./probe-instances.ts";
 
@@ -85,9 +85,12 @@ function reasonToRemove(
   );
   const since = ageText(nowMs - stateSinceMs(instance));
   // Many health pages name their service in another way than its registration does.
-  if (kind === "wrong-address" && !isReporting && !["", registration.id].includes(identity.id))
+  if (kind === "wrong-address" && !isReporting && isOtherId(identity.id, registration.id))
     return "another process has its address, and it sends no heartbeats";
   if (kind !== "dead") return null;
+  // Its process may be starting or finishing, and hold a role. In a CP namespace, the end of the heartbeats removes it.
+  const hasLease = owner === "" && registration.checks.some((check) => check.kind === "ttl");
+  if ((isReporting || hasLease) && protection === "") return null;
   if (draining) return "it was drained, and its process has exited";
   if (!offered) {
     const evidence = owner === "" ? "it has sent no heartbeat" : `${plain(owner)} agrees`;
@@ -105,6 +108,8 @@ function adviceOf({ kind }: RegistryFinding, outcome: ProbedInstance | undefined
       if (outcome?.mayServeUdp)
         return "it may serve UDP: give it a TTL check, or deregister it if it is dead";
       if ((outcome?.instance.maintenance ?? "") !== "") return "it is in maintenance, so it stays registered";
+      if (outcome?.instance.offered === false)
+        return "its heartbeats have not expired, so it may be starting or stopping";
       return `${owner === "" ? "the registry" : plain(owner)} considers it alive: check the network between this machine and its host`;
     case "unfit":
       return "check its log, or drain it";
