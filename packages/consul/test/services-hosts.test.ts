@@ -283,6 +283,14 @@ describe("one ID on two hosts", () => {
       .sort()
       .join(" ");
 
+  it("gives a check's reports to the host's latest service with that check ID", async () => {
+    const hosts = await Hosts.started();
+    for (const [at, tag] of ["old", "new"].entries())
+      await register(hosts, [1, hostA, { ID: tag, Port: 80 + at }], tag);
+    assert.equal(await hosts.put(1, hostA, "check/fail/c"), 200);
+    assert.equal(await tags(hosts, "web?passing"), "old");
+  });
+
   for (const [name, [one, other]] of Object.entries(pairs)) {
     for (const isPartitioned of one[0] === other[0] ? [false] : [false, true])
       it(`is two instances, and each host accesses only its own (${name}${isPartitioned ? ", across a partition" : ""})`, async () => {

@@ -69,6 +69,12 @@ export class Identities {
 
   /** The service or node with the check that a caller means; null: none. @throws ConsulError 400 if it may mean several */
   check(id: string, from: string): Instance | null {
+    // In Consul, a check moves to the service that registers it last.
+    const own = this.registeredBy(`check ${id}`, originsOf(this.catalog, from)).filter((each) =>
+      this.isHere(each),
+    );
+    if (own.length > 1 && new Set(own.map(consulIdOf)).size === own.length)
+      return own.reduce((one, other) => (other.registeredMs < one.registeredMs ? one : other));
     const found = this.visible(`check ${id}`, from);
     return this.choose(
       found.length > 0 ? found : this.catalog.withListedCheck(id),
