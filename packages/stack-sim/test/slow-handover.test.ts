@@ -60,3 +60,32 @@ test("replicas with disks that close together keep their quorum for one whose wo
     await Promise.all([work, ...pods.map((pod) => pod.close())]);
     assert.ok(round.nowMs - beganMs < 4500, "they stop when the work has ended");
   }));
+
+for (const isTemporary of [true, false])
+  test(`${isTemporary ? "temporary" : "durable"} replicas that close together give a job its whole stop timeout`, () =>
+    simulate(async (deployment) => {
+      const { pods, round } = deployment;
+      deployment.isTemporary = isTemporary;
+      await deployment.start(3);
+      deployment.beginOutage();
+      const started = Promise.withResolvers<void>();
+      let finished = 0;
+      for (const [at, { client }] of pods.slice(0, 2).entries())
+        client.schedule(
+          `job-${at}`,
+          "* * * * * *",
+          async ({ signal }) => {
+            started.resolve();
+            await round.sleep(20_000 * (at + 1));
+            await client.put("done", "", { signal });
+            finished++;
+          },
+          { stopTimeoutMs: 60_000 },
+        );
+      await started.promise;
+      await round.sleep(2000);
+      const beganMs = round.nowMs;
+      await Promise.all(pods.map((pod) => pod.close()));
+      assert.equal(finished, 2);
+      assert.ok(round.nowMs - beganMs < 45_000, "they stop when the work has ended");
+    }));

@@ -22,8 +22,8 @@ const stepMs = 2500;
 const newcomerMs = 3500;
 /** The last member does not wait for a standby that has been silent for this long. */
 const goneMs = 10_000;
-/** How long a voter stays for the last work of others. Jobs get 5 s by default. */
-const drainMs = 6000;
+/** How long a voter stays for the last work of others. Jobs get 5 s by default, and only an application can give them more. */
+const drainMsMax = { server: 6000, replica: 600_000 };
 /** At an exit: the limit of the handover, the wait for a new member, and the time within which replicas count as exiting together. */
 const exitTiming = { limitMs: 4000, newcomerMs: 1500, togetherMs: 200 };
 
@@ -32,6 +32,7 @@ export class Handover {
   private readonly self: Candidate;
   /** This member's names to join. */
   private readonly names: readonly string[];
+  private readonly drainMs: number;
   private departure: Departure | null = null;
   private beganAtMs = 0;
   /** Null unless the process is exiting. */
@@ -47,7 +48,8 @@ export class Handover {
   /** Whether the cluster ends with this member. */
   private isLast = false;
 
-  constructor(deps: ManagementDeps, self: Candidate, names: readonly string[]) {
+  constructor(deps: ManagementDeps, self: Candidate, names: readonly string[], isReplica = false) {
+    this.drainMs = isReplica ? drainMsMax.replica : drainMsMax.server;
     this.deps = deps;
     this.self = self;
     this.names = names;
@@ -184,7 +186,8 @@ export class Handover {
       );
     };
     await waitFor(engine, isOver, Math.max(this.beganAtMs + busyTimeoutMs - clock.now(), stepMs));
-    if (this.departure === "restart") await this.untilOthersHaveDrained();
+    if ((await this.untilOthersHaveDrained()) && this.departure === "permanent")
+      await waitFor(engine, () => !this.mayProgress() || null, stepMs);
     if (!engine.isRunning || conditions.isRemoved || !this.isVoter || this.exitAtMs !== null) return null;
     this.isLast = this.departure === "permanent" && !this.others.some((other) => this.needsCluster(other));
     if (this.departure === "permanent" ? this.isLast : !(this.hasMajority() && this.mayPassVote()))
@@ -194,8 +197,9 @@ export class Handover {
     return message;
   }
 
-  /** When all replicas close together, the idle ones keep the quorum for those whose jobs are still ending. */
-  private async untilOthersHaveDrained(): Promise<void> {
+  /** When all replicas close together, the idle ones keep the quorum for those whose jobs are still ending. Resolves to whether it has waited. */
+  private async untilOthersHaveDrained(): Promise<boolean> {
+    let hasWaited = false;
     const { engine } = this.deps;
     const { clock, node, transport } = engine;
     const isDraining = ({ id }: MemberInfo): Promise<boolean> =>
@@ -207,7 +211,7 @@ export class Handover {
       engine.isRunning &&
       this.isVoter &&
       this.exitAtMs === null &&
-      clock.now() < this.beganAtMs + drainMs &&
+      clock.now() < this.beganAtMs + this.drainMs &&
       this.hasMajority()
     ) {
       const { voters } = node.config;
@@ -215,10 +219,12 @@ export class Handover {
       const staying = running.filter(
         ({ id, placement }) => voters.includes(id) && placement?.departure === undefined,
       );
-      if (staying.length >= majoritySize(voters.length)) return;
-      if (!(await Promise.all(running.map(isDraining))).includes(true)) return;
+      if (staying.length >= majoritySize(voters.length)) break;
+      if (!(await Promise.all(running.map(isDraining))).includes(true)) break;
+      hasWaited = true;
       await pause(clock, 100);
     }
+    return hasWaited;
   }
 
   /**
