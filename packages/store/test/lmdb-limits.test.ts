@@ -9,6 +9,7 @@ import { diskOf } from "@quorate/testkit/fixtures/store/file-disk";
 import { changesOf } from "../src/backend/backend.ts";
 import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
 import { chooseMap, fallbackMap } from "../src/backend/lmdb-map.ts";
+import { WriteBuffer } from "../src/backend/write-buffer.ts";
 import {
   type Command,
   CompareTarget,
@@ -78,6 +79,19 @@ test(
     await backend.close();
   },
 );
+
+test("with a limited address space, a commit in parts stores every record", options, async (context) => {
+  const backend = new LmdbBackend({
+    ...{ path: join(tempFolder(context), "data"), isDraft: true },
+    addressSpace: () => ({ freeBytes: 2048 * mebibyte, fileBytes: 0 }),
+  });
+  context.after(() => backend.close());
+  const buffer = new WriteBuffer(backend);
+  for (let at = 0; at < 12_000; at++) buffer.put(b(`\xfe${at}`), b("v"));
+  const guard = { key: b("\xfe0"), closed: b("closed") };
+  assert.equal(await new Promise((resolve) => buffer.commit(resolve, guard, 1)), null);
+  assert.equal(backend.count(b(""), null), 12_000);
+});
 
 test("the map takes a third of the free address space, and must be at least twice the file size", () => {
   const gibibyte = 1024 * mebibyte;

@@ -86,15 +86,13 @@ function* transactions(walk: () => ChangeCursor, guard: Guard): Generator<Change
   );
   let last: Change = { key: guard.key, value: null };
   for (let isMore = true, cursor = walk(); isMore; ) {
-    // Read while the backend takes them: very many changes would make very many objects.
-    yield {
-      forEach: (change) => {
-        isMore = takePart(cursor, (key, value) => {
-          if (compareBytes(key, guard.key) === 0) last = { key, value };
-          else change(key, value);
-        });
-      },
-    };
+    // A list, because a backend may read the changes twice.
+    const changes: Change[] = [];
+    isMore = takePart(cursor, (key, value) => {
+      if (compareBytes(key, guard.key) === 0) last = { key, value };
+      else changes.push({ key, value });
+    });
+    yield changesOf(changes);
   }
   yield changesOf(ending(parts, last));
 }
