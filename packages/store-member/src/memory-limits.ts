@@ -23,6 +23,7 @@ export function tuningWithin(memory: MemoryShares | undefined): Partial<StorageT
   return {
     cachedBlocks: Math.ceil(memory.indexCacheBytes / cachedBlockBytes),
     deltaBytes: memory.indexDeltaBytes,
+    draftBytes: memory.totalBytes / 8,
     stepReads: Math.min(1000, Math.ceil(memory.stepBytes / workUnitBytes)),
   };
 }

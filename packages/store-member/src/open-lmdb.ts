@@ -5,7 +5,14 @@
  * because it only has to outlive the process.
  */
 
-import { addressSpaceFor, confirmLocks, DiskError, type DiskFile, type HostDisk } from "@quorate/storage";
+import {
+  addressSpaceFor,
+  confirmLocks,
+  DiskError,
+  type DiskFile,
+  type HostDisk,
+  openScratchFile,
+} from "@quorate/storage";
 import { StoreError } from "@quorate/store";
 import {
   checkLmdbPages,
@@ -30,6 +37,7 @@ export async function openLmdb(
       isDraft,
       disk: forDefragmentation(disk),
       addressSpace: addressSpaceFor,
+      openScratch: openScratchFile,
       beforeCommit: confirmLocks,
       ...more,
     });

@@ -213,6 +213,7 @@ export class Store {
       sink(event);
     };
     this.settings = { sink: this.sink, counts: this.counts, tuning: storageTuning(options.tuning) };
+    this.buffer.draftBytesMax = this.settings.tuning.draftBytes;
     const { pins } = this.buffer;
     pins.memoryBytesMax = this.settings.tuning.pinnedBytes;
     pins.fileBytesMax = Math.min(2 * this.quotaBytes || Infinity, 0.75 * (this.sizeLimitBytes ?? Infinity));

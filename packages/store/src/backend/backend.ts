@@ -86,6 +86,13 @@ export type BackendSizes = {
   readonly writtenBytes?: number;
 };
 
+/** A temporary file. `append` and `read` may throw. @internal */
+export type ScratchFile = {
+  append(bytes: Uint8Array): void;
+  read(bytes: Uint8Array, position: number): void;
+  close(): void;
+};
+
 /**
  * The ordered key-value storage that holds the store's state. Keys are 1 byte to 3 MiB long, values 0 bytes to 1 GiB.
  * Reads see everything that was committed and reported; they may see a commit that was not reported yet, whole, but
@@ -114,6 +121,10 @@ export type Backend = BackendView & {
   /** @deprecated The store no longer calls it. */
   keyBehind?(low: Uint8Array, high: Uint8Array, entries: number): Uint8Array | null;
   sizes(): BackendSizes;
+  /** The free bytes of its volume; infinite if they are unknown. @internal */
+  freeBytes?(): number;
+  /** Creates a file on that volume, or throws. It is closed with the backend at the latest. @internal */
+  openScratch?(): ScratchFile;
   /**
    * Returns free space to the file system. Waits for the commit in progress; commits requested meanwhile wait until it
    * finishes. Reads continue, and pinned views stay valid. Absent in backends with no space to return.

@@ -6,50 +6,45 @@
  */
 
 import { heapBytesMax, Slab } from "@quorate/bytes";
+import type { Backend } from "./backend.ts";
 import type { KeyStorage } from "./byte-tree.ts";
+import { type Chunk, ChunkPool, chunkBytes, SpilledChunks } from "./chunks.ts";
 
-/** A longer string has a chunk of its own. */
-const chunkBytes = 65_536;
+export { ChunkPool };
+
 /** Values up to this length are copied into an arena; longer ones stay where they are. */
 const copiedBytesMax = chunkBytes / 8;
-/** Chunks that wait to be used again: two commits of a busy member. */
-const spareChunksMax = 128;
+/** What a scratch file leaves free besides the room for its commit: a segment of the log. */
+const freeBytesMin = 64 * 1024 * 1024;
 const wordBytes = 4;
 /** A flag in the length word: the string is stored elsewhere, and the next word is its index. */
 const borrowed = 0x8000_0000;
 
-type Chunk = { readonly buffer: ArrayBuffer; readonly bytes: Uint8Array; readonly words: Uint32Array };
-
 const copies = new Slab();
-
-/** The chunks of arenas that have ended. */
-export class ChunkPool {
-  private readonly spare: Chunk[] = [];
-
-  /** A chunk of at least so many bytes, with anything in it. */
-  take(bytesMin: number): Chunk {
-    const chunk = bytesMin > chunkBytes ? undefined : this.spare.pop();
-    if (chunk !== undefined) return chunk;
-    const buffer = new ArrayBuffer(Math.max(bytesMin, chunkBytes));
-    return { buffer, bytes: new Uint8Array(buffer), words: new Uint32Array(buffer) };
-  }
-
-  give(chunk: Chunk): void {
-    if (chunk.bytes.length === chunkBytes && this.spare.length < spareChunksMax) this.spare.push(chunk);
-  }
-}
 
 /** Keeps byte strings of less than 2 GiB each. Their numbers are never negative. */
 export class ByteArena implements KeyStorage {
   private readonly pool: ChunkPool;
-  private chunks: Chunk[] = [];
+  /** Null: the chunk is in the scratch file. */
+  private chunks: (Chunk | null)[] = [];
+  private spilled: SpilledChunks | null = null;
+  /** The chunks beyond `residentBytesMax` that are still in memory. */
+  private readonly excess: number[] = [];
+  private residentBytesMax: number;
+  private bytes = 0;
   private readonly lent: Uint8Array[] = [];
   /** The bytes used in the last chunk. */
   private used = 0;
   private capacity = 0;
 
-  constructor(pool = new ChunkPool()) {
+  /** {@link spill} leaves the first `residentBytesMax` in memory. */
+  constructor(pool = new ChunkPool(), residentBytesMax = Number.POSITIVE_INFINITY) {
     this.pool = pool;
+    this.residentBytesMax = residentBytesMax;
+  }
+
+  get isSpilled(): boolean {
+    return this.spilled !== null;
   }
 
   /** Keeps a copy. */
@@ -66,7 +61,8 @@ export class ByteArena implements KeyStorage {
 
   /** Keeps a string; one of more than 8 KiB without a copy, so it must not change. Not for {@link compare}. */
   borrow(string: Uint8Array): number {
-    if (string.length <= copiedBytesMax) return this.keep(string);
+    if (string.length <= copiedBytesMax || this.bytes > this.residentBytesMax) return this.keep(string);
+    this.bytes += string.length;
     const place = this.reserve(2 * wordBytes);
     const { words } = this.chunkOf(place);
     const word = (place % chunkBytes) >>> 2;
@@ -78,6 +74,8 @@ export class ByteArena implements KeyStorage {
   /** Allocates `count` zeroed words, which are valid for the arena's lifetime. */
   words(count: number): Uint32Array {
     const place = this.reserve(count * wordBytes);
+    // The caller changes them, so their chunk stays in memory.
+    if (this.excess.at(-1) === this.chunks.length - 1) this.excess.pop();
     return new Uint32Array(this.chunkOf(place).buffer, place % chunkBytes, count).fill(0);
   }
 
@@ -95,17 +93,17 @@ export class ByteArena implements KeyStorage {
 
   /** A string, to be read only. It outlives the arena. */
   bytesOf(place: number): Uint8Array {
-    const { bytes, words } = this.chunkOf(place);
+    const { buffer, bytes, words } = this.chunkOf(place);
     const at = place % chunkBytes;
     const length = words[at >>> 2] as number;
     if (length >= borrowed) return this.viewOf(place);
     const copy = copies.cut(length);
-    if (length > heapBytesMax) copy.set(this.viewOf(place));
+    if (length > heapBytesMax) copy.set(new Uint8Array(buffer, at + wordBytes, length));
     else for (let step = 0; step < length; step++) copy[step] = bytes[at + wordBytes + step] as number;
     return copy;
   }
 
-  /** A view of a byte string, which is valid only for the arena's lifetime. */
+  /** A view of a byte string, which is valid only for the arena's lifetime; if that is spilled, until it is used again. */
   viewOf(place: number): Uint8Array {
     const { buffer, words } = this.chunkOf(place);
     const at = place % chunkBytes;
@@ -118,21 +116,64 @@ export class ByteArena implements KeyStorage {
     return (this.chunkOf(place).words[(place % chunkBytes) >>> 2] as number) & ~borrowed;
   }
 
+  /**
+   * Moves the full chunks beyond the resident bytes to a scratch file. Earlier views become invalid. If the volume lacks the room,
+   * everything returns to memory and stays there, because the commit needs that room for its journal and its pages. Throws `io`.
+   */
+  spill(backend: Backend): void {
+    const { chunks, excess } = this;
+    if (excess.length < 2 || this.trySpill(backend)) return;
+    const { spilled } = this;
+    if (spilled !== null) this.chunks = chunks.map((chunk, number) => chunk ?? spilled.read(number));
+    this.closeScratch();
+    this.stopSpilling();
+  }
+
+  /** What is in memory stays there, and long strings are borrowed again. */
+  stopSpilling(): void {
+    this.residentBytesMax = Number.POSITIVE_INFINITY;
+    this.excess.length = 0;
+  }
+
+  private trySpill(backend: Backend): boolean {
+    if (backend.openScratch === undefined) return false;
+    if ((backend.freeBytes?.() ?? Number.POSITIVE_INFINITY) < 2 * this.bytes + freeBytesMin) return false;
+    try {
+      this.spilled ??= new SpilledChunks(backend.openScratch(), this.pool);
+      for (const number of this.excess.splice(0, this.excess.length - 1)) {
+        this.spilled.add(number, this.chunks[number] as Chunk);
+        this.chunks[number] = null;
+      }
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Reading a spilled string afterwards throws. */
+  closeScratch(): void {
+    this.spilled?.close();
+    this.spilled = null;
+  }
+
   /** Releases the chunks. Reading a string afterwards throws. */
   end(): void {
-    for (const chunk of this.chunks) this.pool.give(chunk);
+    for (const chunk of this.chunks) if (chunk !== null) this.pool.give(chunk);
     this.chunks = [];
   }
 
   private chunkOf(place: number): Chunk {
-    return this.chunks[(place / chunkBytes) | 0] as Chunk;
+    const number = (place / chunkBytes) | 0;
+    return (this.chunks[number] ?? this.spilled?.peek(number)) as Chunk;
   }
 
   private reserve(length: number): number {
     const needed = (length + wordBytes - 1) & -wordBytes;
     if (this.used + needed > this.capacity) {
       const chunk = this.pool.take(needed);
+      if (this.bytes > this.residentBytesMax) this.excess.push(this.chunks.length);
       this.chunks.push(chunk);
+      this.bytes += chunk.bytes.length;
       this.capacity = chunk.bytes.length;
       this.used = 0;
     }

@@ -10,6 +10,7 @@
  */
 
 import { ByteWriter, compareBytes, readU32be, writeU32be } from "@quorate/bytes";
+import { toError } from "@quorate/foundation";
 import { ByteReader, StoreError } from "../store-error.ts";
 import { type Backend, type BackendView, type Change, type Changes, changesOf } from "./backend.ts";
 
@@ -26,7 +27,7 @@ const journalStart = Uint8Array.of(0, 1);
 const markKey = Uint8Array.of(0, 2);
 const journalEnd = markKey;
 
-/** Walks changes in the order of their keys. */
+/** Walks changes in the order of their keys. A value need only be valid until the next step. */
 export type ChangeCursor = { readonly key: Uint8Array; readonly value: Uint8Array | null; next(): boolean };
 
 /** The record that is changed last, and its placeholder value until then. */
@@ -39,7 +40,7 @@ export function commitInParts(
   guard: Guard,
   done: (error: Error | null) => void,
 ): void {
-  const steps = transactions(walk, guard);
+  const steps = transactions(walk, guard, backend.copiesChanges === true);
   // A backend in memory is done before it returns: parts are then taken by this loop, not by ever deeper calls.
   let isInside = false;
   let isReady = false;
@@ -49,7 +50,13 @@ export function commitInParts(
     isInside = true;
     while (isReady) {
       isReady = false;
-      const step = steps.next();
+      let step: IteratorResult<Changes, void>;
+      try {
+        step = steps.next();
+      } catch (error) {
+        done(toError(error));
+        return;
+      }
       if (step.done === true) {
         done(null);
         return;
@@ -65,18 +72,21 @@ export function commitInParts(
 }
 
 /** The changes of each transaction, one after the other. */
-function* transactions(walk: () => ChangeCursor, guard: Guard): Generator<Changes, void, void> {
-  let parts = 0;
-  let lengthBefore = partBytesMin;
-  for (let isMore = true, cursor = walk(); isMore; parts++) {
-    const writer = new ByteWriter({ capacityBytes: lengthBefore });
-    isMore = takePart(cursor, (key, value) => {
-      writer.block(key).flag(value !== null);
-      if (value !== null) writer.block(value);
-    });
-    lengthBefore = writer.length;
-    yield changesOf([{ key: journalKey(parts), value: writer.view() }]);
+function* transactions(
+  walk: () => ChangeCursor,
+  guard: Guard,
+  isCopied: boolean,
+): Generator<Changes, void, void> {
+  const writer = new ByteWriter({ capacityBytes: partBytesMin });
+  // All parts share one buffer if the backend allows that: their garbage would otherwise add up to tens of megabytes.
+  function* encodedParts(): Generator<Uint8Array, void, void> {
+    for (let isMore = true, cursor = walk(); isMore; ) {
+      isMore = writePart(cursor, writer.reset());
+      yield isCopied ? writer.view() : writer.copy();
+    }
   }
+  let parts = 0;
+  for (const value of encodedParts()) yield changesOf([{ key: journalKey(parts++), value }]);
   const mark = new ByteWriter().varint(parts).raw(guard.key);
   yield changesOf(
     sorted([
@@ -84,16 +94,8 @@ function* transactions(walk: () => ChangeCursor, guard: Guard): Generator<Change
       { key: guard.key, value: guard.closed },
     ]),
   );
-  let last: Change = { key: guard.key, value: null };
-  for (let isMore = true, cursor = walk(); isMore; ) {
-    // A list, because a backend may read the changes twice.
-    const changes: Change[] = [];
-    isMore = takePart(cursor, (key, value) => {
-      if (compareBytes(key, guard.key) === 0) last = { key, value };
-      else changes.push({ key, value });
-    });
-    yield changesOf(changes);
-  }
+  const last = { key: guard.key, value: null };
+  for (const part of encodedParts()) yield changesOfPart(part, last, isCopied);
   yield changesOf(ending(parts, last));
 }
 
@@ -107,22 +109,32 @@ export function recoverCommit(backend: Backend): void {
   }
   const head = new ByteReader(mark);
   const parts = head.varint();
-  const guardKey = head.rest();
-  let last: Change = { key: guardKey, value: null };
+  const last = { key: head.rest(), value: null };
   for (let number = 0; number < parts; number++) {
     const part = backend.get(journalKey(number));
     if (part === undefined) throw new StoreError("corrupt", `part ${number} of a large commit is missing`);
-    const changes: Change[] = [];
-    const reader = new ByteReader(part);
-    while (reader.remaining > 0) {
-      const key = reader.keptBlock();
-      const change = { key, value: reader.flag() ? reader.keptBlock() : null };
-      if (compareBytes(key, guardKey) === 0) last = change;
-      else changes.push(change);
-    }
-    backend.commitNow(changesOf(changes));
+    backend.commitNow(changesOfPart(part, last, backend.copiesChanges === true));
   }
   backend.commitNow(changesOf(ending(parts, last)));
+}
+
+/** The changes of a part, which a backend may read more than once. The guard's value goes to `guard` instead. */
+function changesOfPart(
+  part: Uint8Array,
+  guard: { readonly key: Uint8Array; value: Uint8Array | null },
+  isCopied: boolean,
+): Changes {
+  return {
+    forEach: (change) => {
+      const reader = new ByteReader(part);
+      const next = (): Uint8Array => (isCopied ? reader.block() : new Uint8Array(reader.block()));
+      while (reader.remaining > 0) {
+        const key = next();
+        if (compareBytes(key, guard.key) === 0) guard.value = reader.flag() ? new Uint8Array(next()) : null;
+        else change(key, reader.flag() ? next() : null);
+      }
+    },
+  };
 }
 
 /** The last transaction: the guard opens, and the journal goes. */
@@ -152,13 +164,14 @@ function countParts(view: BackendView): number {
   return parts;
 }
 
-/** Passes on one part's worth of changes; false when none remain. */
-function takePart(cursor: ChangeCursor, take: (key: Uint8Array, value: Uint8Array | null) => void): boolean {
+/** Encodes one part's worth of changes; false when none remain. */
+function writePart(cursor: ChangeCursor, writer: ByteWriter): boolean {
   let bytes = 0;
   for (let records = 0; records < partRecordsMax && bytes < partBytesMax; records++) {
     if (!cursor.next()) return false;
     const { key, value } = cursor;
-    take(key, value);
+    writer.block(key).flag(value !== null);
+    if (value !== null) writer.block(value);
     bytes += key.length + (value === null ? 0 : value.length);
   }
   return true;

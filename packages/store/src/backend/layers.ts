@@ -25,7 +25,7 @@ type Walk = { readonly arena: ByteArena; readonly cursor: SplitCursor<number> };
  * is quick to search, so the bitmap, which is large and must be zeroed, is created only once it pays off.
  */
 export class Layer {
-  private readonly arena: ByteArena;
+  readonly arena: ByteArena;
   /** Values by their numbers in the arena. */
   private readonly tree: SplitTree<number>;
   private filter: Filter | null;
@@ -41,7 +41,7 @@ export class Layer {
     return this.tree.size;
   }
 
-  /** With `isLent`, the value is a view that is valid until the layer ends. */
+  /** With `isLent`, the value is a view; see {@link ByteArena.viewOf}. */
   get(key: Uint8Array, isLent = false): Uint8Array | null | undefined {
     if (this.tree.size === 0 || (this.filter !== null && !hasBit(this.filter, key))) return undefined;
     const place = this.tree.get(key);
@@ -104,7 +104,7 @@ function filterBit(key: Uint8Array): number {
 /** Walks what layers change, the newest first, as if they were one. Deletions are null. */
 export class LayersCursor {
   key: Uint8Array = noBytes;
-  /** Whether values are views, which hold only until their layer ends. */
+  /** Whether values are views; see {@link ByteArena.viewOf}. */
   isLending = false;
   private arena: ByteArena | null = null;
   private place = deleted;

@@ -17,6 +17,7 @@ import {
   changesOf,
   listOf,
   type PinnedView,
+  type ScratchFile,
 } from "./backend.ts";
 import { explainLmdbFailure, LmdbFile } from "./lmdb-file.ts";
 import { type AddressSpace, checkMapFits, chooseMap, type LmdbMap } from "./lmdb-map.ts";
@@ -62,6 +63,8 @@ export type LmdbBackendOptions = {
   readonly isDraft?: boolean;
   /** Required for {@link LmdbBackend.defragment}. */
   readonly disk?: LmdbDisk;
+  /** Creates a temporary file (`openScratchFile` of `@quorate/storage`). @internal */
+  readonly openScratch?: (path: string) => ScratchFile;
   /** Called before each commit. @internal */
   readonly beforeCommit?: () => void;
   /** Called when the file has been closed. @internal */
@@ -82,6 +85,8 @@ export class LmdbBackend implements Backend {
   private readonly disk: LmdbDisk | null;
   private readonly afterClose: (() => Promise<void>) | null;
   private readonly beforeCommit: (() => void) | null;
+  private readonly createScratch: ((path: string) => ScratchFile) | null;
+  private readonly scratchFiles = new Set<ScratchFile>();
   private file: LmdbFile;
   private committing = false;
   private isDefragmenting = false;
@@ -100,6 +105,7 @@ export class LmdbBackend implements Backend {
     this.isDraft = options.isDraft ?? false;
     this.disk = options.disk ?? null;
     this.beforeCommit = options.beforeCommit ?? null;
+    this.createScratch = options.openScratch ?? null;
     this.afterClose = options.afterClose ?? null;
     this.file = this.open(this.path, map);
     this.file.seedFreeListNow();
@@ -165,6 +171,35 @@ export class LmdbBackend implements Backend {
     return this.file.sizes();
   }
 
+  /** @internal */
+  freeBytes(): number {
+    try {
+      return this.disk?.freeBytes?.(folderOf(this.path)) ?? Number.POSITIVE_INFINITY;
+    } catch {
+      return Number.POSITIVE_INFINITY;
+    }
+  }
+
+  /** @internal */
+  openScratch(): ScratchFile {
+    const { scratchFiles } = this;
+    const file = this.createScratch?.(`${this.path}-scratch`);
+    if (file === undefined) throw new StoreError("io", "the backend needs the `openScratch` option");
+    scratchFiles.add(file);
+    // After a close, the descriptor may belong to another file.
+    const opened = (): ScratchFile => {
+      invariant(scratchFiles.has(file), "the scratch file is closed");
+      return file;
+    };
+    return {
+      append: (bytes) => opened().append(bytes),
+      read: (bytes, position) => opened().read(bytes, position),
+      close: () => {
+        if (scratchFiles.delete(file)) file.close();
+      },
+    };
+  }
+
   /** Writes a dense copy to another file, while this one stays in use. */
   copyCompacted(path: string): Promise<void> {
     return this.file.copyCompacted(path);
@@ -207,6 +242,8 @@ export class LmdbBackend implements Backend {
   /** Waits for the commit in progress, and closes the file. */
   async close(): Promise<void> {
     await this.file.close();
+    for (const file of this.scratchFiles) file.close();
+    this.scratchFiles.clear();
     await this.afterClose?.();
   }
 

@@ -56,6 +56,11 @@ export class PinnedViews {
     return this.pins.size;
   }
 
+  /** Whether an open view reads a layer. */
+  holds(layer: Layer): boolean {
+    return [...this.pins].some(({ layers }) => layers.includes(layer));
+  }
+
   /** Pins the backend as it is seen through `layers` now. */
   add(backend: Backend, layers: readonly Layer[]): PinnedView {
     const { inUseBytes } = backend.sizes();

@@ -8,7 +8,7 @@
  *
  * A command that is applied over several event-loop iterations writes to a *draft*, a separate layer that only that
  * command sees. When the command finishes, the draft replaces `active`, which becomes `immutable`: still readable, and
- * committed together with the new `active`.
+ * committed together with the new `active`. A draft can have any size, so most of a large one waits in a scratch file.
  */
 
 import { invariant, StoreError } from "../store-error.ts";
@@ -44,6 +44,10 @@ export class WriteBuffer implements BackendView {
   onDamage: (error: StoreError) => void = () => undefined;
   /** The owner's count of visible rows. A draft has its own. */
   rowCount = 0;
+  /** What a draft keeps in memory. */
+  draftBytesMax = Number.POSITIVE_INFINITY;
+  /** The layers with a scratch file. */
+  private readonly spilled = new Set<Layer>();
   /** The draft's count while it is closed, and the other one while it is open. */
   private hiddenRowCount = 0;
   private readonly backend: Backend;
@@ -187,14 +191,17 @@ export class WriteBuffer implements BackendView {
         const writtenBytes = (this.backend.sizes().writtenBytes ?? 0) - writtenBefore;
         this.pins.afterCommit({ layers: frozen, bytes }, Math.max(bytes, writtenBytes));
       }
+      this.closeScratchFiles();
       ended(null, isCurrent);
     };
+    const isSpilled = frozen.some(({ arena }) => arena.isSpilled);
+    invariant(guard !== null || !isSpilled, "a spilled draft must be committed in parts");
     const walk = (): LayersCursor => {
       const cursor = new LayersCursor(frozen);
       cursor.isLending = this.backend.copiesChanges === true;
       return cursor;
     };
-    if (guard !== null && records >= partsFrom) {
+    if (guard !== null && (records >= partsFrom || isSpilled)) {
       commitInParts(this.backend, walk, guard, done);
       return;
     }
@@ -233,13 +240,15 @@ export class WriteBuffer implements BackendView {
   openDraft(): void {
     if (this.draft === null) this.hiddenRowCount = this.rowCount;
     [this.rowCount, this.hiddenRowCount] = [this.hiddenRowCount, this.rowCount];
-    this.draft ??= new Layer(new ByteArena(this.pool));
+    this.draft ??= new Layer(new ByteArena(this.pool, this.draftBytesMax));
     this.isDraftOpen = true;
     this.look();
   }
 
   /** Leaves the draft as it is, unseen. */
   closeDraft(): void {
+    this.draft?.arena.spill(this.backend);
+    if (this.draft?.arena.isSpilled === true) this.spilled.add(this.draft);
     [this.rowCount, this.hiddenRowCount] = [this.hiddenRowCount, this.rowCount];
     this.isDraftOpen = false;
     this.look();
@@ -249,6 +258,7 @@ export class WriteBuffer implements BackendView {
   takeDraft(): void {
     if (this.draft === null) return;
     if (this.active.size > 0) this.immutable = [this.active, ...this.immutable];
+    this.draft.arena.stopSpilling();
     this.active = this.draft;
     this.activeBytes += this.draftBytes;
     this.draft = null;
@@ -262,6 +272,15 @@ export class WriteBuffer implements BackendView {
     // A copy of an empty layer would keep all that is written to it later.
     const layers = [this.active, ...this.older].filter(({ size }) => size > 0);
     return this.pins.add(this.backend, layers);
+  }
+
+  /** Closes those that nothing reads any more. No commit may be in progress. */
+  private closeScratchFiles(): void {
+    for (const layer of this.spilled) {
+      if ([this.draft, this.active, ...this.older].includes(layer) || this.pins.holds(layer)) continue;
+      layer.arena.closeScratch();
+      this.spilled.delete(layer);
+    }
   }
 
   /** All layers behind `active`, the newest first. */

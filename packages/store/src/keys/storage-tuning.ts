@@ -31,6 +31,8 @@ export type StorageTuning = {
   readonly compactionBatch: number;
   /** The memory of finished commits that pinned views may keep alive. */
   readonly pinnedBytes: number;
+  /** The changes of one command beyond this size wait in a scratch file. */
+  readonly draftBytes: number;
   /** Keys that a request reads, or writes, before it yields to the event loop. */
   readonly stepReads: number;
   readonly stepWrites: number;
@@ -48,6 +50,7 @@ const defaults: StorageTuning = {
   migratedRecords: 50_000,
   compactionBatch: 256 * 1024,
   pinnedBytes: 128 * 1024 * 1024,
+  draftBytes: Number.POSITIVE_INFINITY,
   stepReads: portionKeys,
   stepWrites: writtenKeys,
 };
