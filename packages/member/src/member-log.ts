@@ -21,7 +21,10 @@ export type MemberLog = Pick<
   | "read"
   | "close"
 > &
-  Partial<Pick<LogStore, "scrub">>;
+  Partial<Pick<LogStore, "scrub">> & {
+    /** @internal */
+    freeBytes?(): number;
+  };
 
 /** The location of a member's log, which opens an existing log or creates a new one. */
 export type LogPlace = {

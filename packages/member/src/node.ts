@@ -242,6 +242,7 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
     ...(forming?.placement.isTemporary === true && { segmentBytes: temporarySegmentBytes }),
     ...host.logOptions,
     identity: { clusterId, memberId },
+    freeBytes: () => disk.freeBytes(settings.dataDir),
     now: () => clock.now(),
     events: (event) => settings.onEvent?.({ source: "storage", event }),
     ...(settings.segmentBytes === undefined ? {} : { segmentBytes: settings.segmentBytes }),

@@ -101,6 +101,30 @@ test("a log of few large entries is compacted when it exceeds its limit in bytes
   assert.ok(cut > 0 && cut <= machineOf(host).store.durableIndex(), `cut to ${cut}`);
 });
 
+for (const [name, volumeBytes, isArchived, isCut] of [
+  ["is kept on a large volume", 1e9, true, false],
+  ["is compacted on a small volume", 200e6, true, true],
+  ["is kept for the archive on a small volume", 200e6, false, false],
+  ["is compacted ahead of the archive on a nearly full volume", 50e6, false, true],
+] as const) {
+  test(`a log of few large entries ${name}`, async () => {
+    const cluster = await VirtualCluster.started({
+      names: ["a"],
+      hasStateDisks: true,
+      settings: { limits: { catchUpBytes: 1_000_000 } },
+    });
+    const host = await cluster.leader();
+    host.disk.quotaBytes = volumeBytes;
+    if (!isArchived) host.running.logAccess.keepAfter(0);
+    const large = text("x".repeat(250_000));
+    for (let count = 0; count < 45; count++) await cluster.run(host.running.propose(large));
+    await cluster.advance(2500);
+    const cut = cluster.events.of("log-compacted", host.name).at(-1)?.event.upTo ?? 0;
+    assert.equal(host.disk.usedBytes < 5_000_000, isCut);
+    assert.ok(cut <= machineOf(host).store.durableIndex() - 3, `cut to ${cut}`);
+  });
+}
+
 test("the log is never compacted beyond the durable state", async () => {
   const cluster = await start({ flushEntries: 20 });
   const lead = await cluster.leader();

@@ -65,6 +65,8 @@ export type LogStoreOptions = {
   /** A monotonic clock in milliseconds, for the durations in events. Default: always 0. */
   readonly now?: () => number;
   readonly events?: StorageEventSink | undefined;
+  /** Measures the free bytes of the directory's volume; it may throw. @internal */
+  readonly freeBytes?: () => number;
 };
 
 /** The hard state and entries of one write. */
@@ -91,6 +93,7 @@ type LogStoreDeps = {
   readonly confState: ConfState;
   readonly recovered: Recovered;
   readonly segmentBytes: number;
+  readonly freeBytes: (() => number) | undefined;
 };
 
 /**
@@ -248,6 +251,15 @@ export class LogStore {
   /** About how many bytes of log there are from the entry at `index` to the end; 0 behind the end. */
   bytesFrom(index: number): number {
     return this.deps.index.bytesFrom(index, this.deps.segmentBytes);
+  }
+
+  /** The free bytes of the log's volume; infinite if they are unknown. @internal */
+  freeBytes(): number {
+    try {
+      return this.deps.freeBytes?.() ?? Number.POSITIVE_INFINITY;
+    } catch {
+      return Number.POSITIVE_INFINITY;
+    }
   }
 
   /** Begins to make a snapshot of the state machine; its last entry must have been applied, so it is committed. */
@@ -421,6 +433,7 @@ async function openDeps(
     confState,
     recovered: { ...recovered, unproven: null },
     segmentBytes,
+    freeBytes: options.freeBytes,
   };
 }
 

@@ -26,7 +26,8 @@ export type AutoCompaction = (
 ) & {
   /**
    * Also compacts by bytes. A mode's retention holds until three quarters of the quota are used. From there, and always in the mode
-   * `off`, the history is limited to between an eighth and a quarter of the room below the quota.
+   * `off`, the history is limited to between an eighth and a quarter of the room below the quota. While less than 192 MiB are
+   * left on the volume, it is compacted to the last 8 MiB or more.
    * A member with a NOSPACE alarm compacts all history, and clears the alarm when a tenth of its quota is free. Default false,
    * as in etcd.
    */
@@ -40,6 +41,10 @@ const samplesMax = 10_000;
 const alarmEveryMs = 1000;
 /** What a version takes besides its key and value, roughly. */
 const versionBytes = 32;
+/** Room for two more segments of the log, and for what is written until a compaction takes effect. */
+const volumeRoomBytesMin = 192 * 1024 * 1024;
+/** What a nearly full volume keeps of the history. */
+const historyBytesMin = 8 * 1024 * 1024;
 
 type Sample = { readonly atMs: number; readonly revision: number };
 
@@ -116,10 +121,13 @@ export class AutoCompactor {
 
   private checkBytes(): void {
     const { mark, store, writtenBytes } = this;
-    if (this.isStopped || mark === null || writtenBytes - mark.bytes <= Math.max(0, store.roomBytes / 8))
-      return;
+    if (this.isStopped || mark === null) return;
+    const newBytes = writtenBytes - mark.bytes;
+    const isVolumeFull = newBytes > historyBytesMin && store.volumeRoomBytes() < volumeRoomBytesMin;
+    if (!isVolumeFull && newBytes <= Math.max(0, store.roomBytes / 8)) return;
     this.mark = { revision: store.revision, bytes: writtenBytes };
-    if (!this.hasRetention || store.roomBytes < store.usedBytes() / 3) this.compact(mark.revision);
+    if (isVolumeFull || !this.hasRetention || store.roomBytes < store.usedBytes() / 3)
+      this.compact(mark.revision);
   }
 
   /** A failure is made up for by the next compaction. */

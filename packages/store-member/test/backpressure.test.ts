@@ -240,3 +240,22 @@ test("onQuota: the alarm of a former member is cleared, but not that of a member
   await all.cluster.advance(10_000);
   assert.deepEqual(new Set(leader.store.alarms), new Set(kept));
 });
+
+for (const [name, freeMib, isOn, isCompacted] of [
+  ["is compacted on a nearly full volume, far below the quota", 100, true, true],
+  ["is kept on a volume with room", 300, true, false],
+  ["is kept on a nearly full volume without onQuota", 100, false, false],
+] as const) {
+  test(`the history ${name}`, async () => {
+    const autoCompaction = { mode: "revision", retention: 10_000, onQuota: isOn } as const;
+    const all = await start({ store: { autoCompaction } });
+    Object.assign(all.backends.get("a") ?? {}, { freeBytes: () => freeMib * mebibyte });
+    const member = await all.leader();
+    for (let round = 0; round < 2; round++) {
+      await write(all, member, { count: 9 }, () => put(0, mebibyte));
+      await all.cluster.advance(1500);
+    }
+    assert.equal(member.store.compactRevision > 0, isCompacted);
+    assert.ok(member.store.compactRevision <= member.store.revision - 8);
+  });
+}

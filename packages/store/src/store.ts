@@ -580,6 +580,12 @@ export class Store {
     return Math.min(roomBytes, sizeLimitBytes - backend.sizes().totalBytes - buffer.bufferedBytes);
   }
 
+  /** The bytes that can be written before the backend's volume is full. It costs a system call. @internal */
+  volumeRoomBytes(): number {
+    const { totalBytes, inUseBytes } = this.backend.sizes();
+    return (this.backend.freeBytes?.() ?? Number.POSITIVE_INFINITY) + totalBytes - inUseBytes;
+  }
+
   /** The bytes that count against the quota: those in use in the backend, and those buffered for it. */
   usedBytes(): number {
     const { ownBytes, sweeper } = this.state;

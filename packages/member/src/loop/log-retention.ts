@@ -5,11 +5,22 @@
  * may become the leader. A leader also keeps what a responsive follower still needs, and everything after a snapshot
  * that is being made or sent, so that its receiver can continue from it. Every member keeps what its archive lacks. Nothing
  * is kept for an unresponsive follower, and `laggardBytesMax` caps the total.
+ *
+ * On a volume that is short of space, `catchUpEntries` no longer applies. Only on a nearly full one does the log drop what a
+ * follower or the archive needs. It always keeps `catchUpBytes`.
  */
 
 import { type NodeId, ProgressState, type ProgressView, Role } from "@quorate/raft";
 import type { Conditions } from "./conditions.ts";
 import type { LoopContext } from "./context.ts";
+
+const mebibyte = 1024 * 1024;
+/** Room for the next segment, and for what log and state grow by until a compaction takes effect. */
+const shortFreeBytes = 256 * mebibyte;
+/** Room for the next segment and a commit of the state. */
+const freeBytesMin = 96 * mebibyte;
+/** A smaller gain is not worth the syncs of a light snapshot. */
+const gainBytesMin = 8 * mebibyte;
 
 /** The bounds of one member's log. */
 export class LogRetention {
@@ -28,9 +39,10 @@ export class LogRetention {
   cutIndex(keptFrom: number | null): number {
     const { limits, replica } = this.loop;
     const durable = replica.durablePlace?.index ?? 0;
-    const least = this.indexWithin(limits.laggardBytesMax);
+    const freeBytes = this.freeBytes();
+    const least = this.indexWithin(this.bytesMax(freeBytes));
     const wanted = Math.min(
-      durable - limits.catchUpEntries,
+      freeBytes < shortFreeBytes ? durable : durable - limits.catchUpEntries,
       this.indexWithin(limits.catchUpBytes),
       keptFrom ?? Number.POSITIVE_INFINITY,
       this.loop.keptAfterIndex,
@@ -42,7 +54,30 @@ export class LogRetention {
 
   /** Whether the entries after `index` are within the limit for lagging followers. */
   isWithinBound(index: number): boolean {
-    return this.loop.log.bytesFrom(index + 1) <= this.loop.limits.laggardBytesMax;
+    return this.loop.log.bytesFrom(index + 1) <= this.bytesMax(this.freeBytes());
+  }
+
+  /** Whether the volume is short of space, and a compaction would help. */
+  isUrgent(): boolean {
+    if (this.freeBytes() >= shortFreeBytes) return false;
+    return this.logBytes - this.loop.log.bytesFrom(this.cutIndex(null) + 1) >= gainBytesMin;
+  }
+
+  private get logBytes(): number {
+    const { log } = this.loop;
+    return log.bytesFrom(log.storage.firstIndex());
+  }
+
+  /** The volume is not measured while the log has nothing to give up. */
+  private freeBytes(): number {
+    const { limits, log } = this.loop;
+    if (this.logBytes < limits.catchUpBytes + gainBytesMin) return Number.POSITIVE_INFINITY;
+    return log.freeBytes?.() ?? Number.POSITIVE_INFINITY;
+  }
+
+  private bytesMax(freeBytes: number): number {
+    const { catchUpBytes, laggardBytesMax } = this.loop.limits;
+    return Math.min(laggardBytesMax, Math.max(catchUpBytes, this.logBytes + freeBytes - freeBytesMin));
   }
 
   /** Whether a responsive follower is receiving, or has just received, the snapshot at `index`. */

@@ -50,6 +50,7 @@ export class Snapshotter {
   private readonly hasOwnDisk: boolean;
   private lastIndex: number;
   private lastAtMs: number;
+  private measuredIndex = 0;
   private working: Promise<Error | null> | null = null;
   private isStopping = false;
   private isWanted = false;
@@ -171,9 +172,13 @@ export class Snapshotter {
     if (this.working !== null || this.isStopping || this.keptFrom(nowMs) !== null) return;
     const ageMs = nowMs - this.lastAtMs;
     const place = replica.durablePlace;
-    if (place === null || place.index <= this.lastIndex || ageMs < lightEveryMs) return;
+    if (place === null || place.index <= this.lastIndex) return;
+    // Only writes fill the volume, so an idle member does not measure it.
+    const isUrgent = place.index !== this.measuredIndex && this.retention.isUrgent();
+    this.measuredIndex = place.index;
+    if (ageMs < lightEveryMs && !isUrgent) return;
     const isLarge = log.bytesFrom(log.storage.firstIndex()) > limits.laggardBytesMax + excessBytesMax;
-    const isDue = isLarge || ageMs >= limits.snapshotAgeMs;
+    const isDue = isUrgent || isLarge || ageMs >= limits.snapshotAgeMs;
     // The usual case on a lightly loaded member, which is cheaper to recognize than the exact gain.
     if (!isDue && place.index + 1 - log.storage.firstIndex() < limits.snapshotEntries) return;
     const gain = this.retention.cutIndex(null) + 1 - log.storage.firstIndex();
