@@ -525,6 +525,43 @@ test("a client's watches beyond its part of the budget are canceled, and another
   assert.ok(server.environment.budget.heaviestClients(5).every(({ memoryBytes }) => memoryBytes === 0));
 });
 
+describe("a watch that does not fit", () => {
+  const create = (startRevision: number) =>
+    ({
+      requestUnion: { case: "createRequest", value: WatchCreateRequest.create({ ...docs, startRevision }) },
+    }) as const;
+
+  /** `watch` opens a stream of etcd's Go client at a full member, and returns its status or "canceled". */
+  async function full(names = ["a", "b"]) {
+    const { kit, server, light } = await start(0, names);
+    const { watches } = server.environment.budget.pool;
+    watches.charge(watches.bytesMax);
+    light.headers = ["client-api-version", "3.5"];
+    const watch = async (startRevision: number) => {
+      const stream = light.begin(watchService.methods.watch, create(startRevision));
+      await kit.until(() => stream.received[0]?.canceled === true || stream.status !== null);
+      return stream.status ?? "canceled";
+    };
+    return { kit, light, watch };
+  }
+
+  test("ends the stream that etcd's Go client resumes with UNAVAILABLE, a few times in a row", async () => {
+    const { kit, watch } = await full();
+    for (let attempt = 0; attempt < 4; attempt++) assert.match(await watch(1), /^14 .*--memory-budget/);
+    assert.equal(await watch(1), "canceled");
+    await kit.time.advance(301_000);
+    assert.match(await watch(1), /^14 /);
+  });
+
+  test("is canceled if it is new, if its client may not resume, or if there is no other member", async () => {
+    const { light, watch } = await full();
+    assert.equal(await watch(0), "canceled");
+    light.headers = [];
+    assert.equal(await watch(1), "canceled");
+    assert.equal(await (await full(["a"])).watch(1), "canceled");
+  });
+});
+
 test("a light client can watch after many connections have each taken all the watches they can", async () => {
   const { kit, server, light } = await start(0);
   const create = { requestUnion: { case: "createRequest", value: WatchCreateRequest.create(docs) } } as const;

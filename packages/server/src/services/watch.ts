@@ -25,7 +25,7 @@ import {
 } from "@quorate/etcd-api";
 import { OverloadError, sliceUnits, smallResponseBytes } from "@quorate/foundation";
 import { nextIteration } from "@quorate/member";
-import type { CallContext, ResponseSink, Router, RpcError } from "@quorate/rpc";
+import { type CallContext, type ResponseSink, type Router, RpcCode, RpcError } from "@quorate/rpc";
 import type { WatchBatch } from "@quorate/store";
 import type { OpenWatch } from "@quorate/store-member";
 import { etcdError, etcdPrefix, goStatusText } from "../protocol/error-table.ts";
@@ -70,6 +70,15 @@ const positionEveryRevisions = 100;
 /** The random fraction of the interval, so that streams do not all report at once. */
 const progressJitter = 0.1;
 
+/** A client has resumed its watches this long after it opened their stream. */
+const resumingMs = 60_000;
+/** How often a connection is sent to another member in one period. After that, its watches probably fit nowhere. */
+const redirectsMax = 4;
+const redirectPeriodMs = 300_000;
+
+/** The streams that were ended for lack of memory in the current period, by connection. */
+type Redirects = { untilMs: number; readonly counts: Map<string, number> };
+
 /** One watch of the stream. */
 type StreamWatch = {
   readonly id: bigint;
@@ -92,8 +101,9 @@ type StreamWatch = {
 /** Registers the service. */
 export function registerWatch(router: Router, core: ServerCore, guard: LeaderGuard): void {
   const closer = new WatchCloser(core.clock);
+  const redirects: Redirects = { untilMs: 0, counts: new Map() };
   router.duplex(watchService.methods.watch, (requests, context, sink) =>
-    guard.run(context, (guarded) => new WatchStream(core, closer, guarded, sink).run(requests)),
+    guard.run(context, (guarded) => new WatchStream(core, closer, redirects, guarded, sink).run(requests)),
   );
 }
 
@@ -101,6 +111,8 @@ export function registerWatch(router: Router, core: ServerCore, guard: LeaderGua
 class WatchStream {
   private readonly core: ServerCore;
   private readonly closer: WatchCloser;
+  private readonly redirects: Redirects;
+  private hasNewWatch = false;
   private readonly context: CallContext;
   private readonly sink: ResponseSink<WatchResponse>;
   private readonly watches = new Map<bigint, StreamWatch>();
@@ -132,11 +144,13 @@ class WatchStream {
   constructor(
     core: ServerCore,
     closer: WatchCloser,
+    redirects: Redirects,
     context: CallContext,
     sink: ResponseSink<WatchResponse>,
   ) {
     this.core = core;
     this.closer = closer;
+    this.redirects = redirects;
     this.context = context;
     this.sink = sink;
   }
@@ -260,9 +274,12 @@ class WatchStream {
       open.cancel();
       return refuse("mvcc: duplicate watch ID provided on the WatchStream");
     }
+    this.hasNewWatch ||= request.startRevision === 0;
     if (context.account?.chargeWatch(watchBytes(keyBytes)) === false) {
       open.cancel();
-      return refuse(`${etcdPrefix}${context.account.reject(tooManyWatches).message}`);
+      const reason = `${etcdPrefix}${context.account.reject(tooManyWatches).message}`;
+      if (this.takeRedirect(context.account.openedAtMs)) throw new RpcError(RpcCode.unavailable, reason);
+      return refuse(reason);
     }
     const id = request.watchId === 0n ? this.freeId() : request.watchId;
     const { fragment: takesFragments, progressNotify: wantsProgress } = request;
@@ -272,6 +289,25 @@ class WatchStream {
     this.keyBytes += keyBytes;
     if (wantsProgress) this.armProgress();
     this.control.push(controlResponse(header, id, { created: true }));
+  }
+
+  /**
+   * Whether to end the stream instead of canceling a watch that does not fit. etcd's Go client, which sends `client-api-version`, never
+   * retries a canceled watch, but resumes an unavailable stream at the next member. It resumes before it creates new watches.
+   */
+  private takeRedirect(openedAtMs: number): boolean {
+    const { context, redirects } = this;
+    const { clock, storeMember } = this.core;
+    const isResuming = !this.hasNewWatch && clock.now() - openedAtMs < resumingMs;
+    if (!isResuming || context.metadata("client-api-version") === null) return false;
+    if (clock.now() >= redirects.untilMs) {
+      redirects.untilMs = clock.now() + redirectPeriodMs;
+      redirects.counts.clear();
+    }
+    const count = redirects.counts.get(context.peer) ?? 0;
+    if (count >= redirectsMax || storeMember.member.members().length < 2) return false;
+    redirects.counts.set(context.peer, count + 1);
+    return true;
   }
 
   private freeId(): bigint {
