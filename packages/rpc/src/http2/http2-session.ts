@@ -166,7 +166,7 @@ export class Http2Session implements FrameSink {
     const { limits, sender } = this;
     sender.writer.settings([
       ...[SettingId.maxConcurrentStreams, limits.streamsPerConnectionMax],
-      ...[SettingId.initialWindowSize, limits.streamWindowBytes],
+      ...[SettingId.initialWindowSize, this.streams.firstWindowBytes],
       ...[SettingId.maxHeaderListSize, limits.headerBytesMax],
     ]);
     const more = limits.connectionWindowBytes - windowBytesDefault;

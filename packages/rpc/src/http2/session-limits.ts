@@ -27,6 +27,8 @@ export type SessionShare = {
   readonly limits: SessionLimits;
   readonly pool: BufferPool;
   readonly usual: CommonResponse;
+  /** What a new connection may send on a stream before the server admits more. Default: the stream's whole window. */
+  readonly firstWindowBytes?: () => number;
 };
 
 /** Frames without effect: SETTINGS, PRIORITY, unknown ones, empty DATA. */

@@ -59,7 +59,9 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
    * How much less window the client has on each stream than `receiveWindow` says. The smaller window is not enforced, because data may
    * be on its way; the memory budget charges whatever arrives.
    */
-  private withheldBytes = 0;
+  private withheldBytes: number;
+  /** The window of a new stream while none is held back. */
+  readonly firstWindowBytes: number;
   private heldBackStreams = 0;
   private heldBackAtMs = 0;
   /** The stream of the DATA frame that is being received. */
@@ -71,6 +73,9 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
     const { limits } = share;
     this.limits = limits;
     this.clock = share.clock;
+    const allowedBytes = Math.max(narrowWindowBytes, share.firstWindowBytes?.() ?? limits.streamWindowBytes);
+    this.firstWindowBytes = Math.min(limits.streamWindowBytes, allowedBytes);
+    this.withheldBytes = limits.streamWindowBytes - this.firstWindowBytes;
     this.sender = new Sender(socket, share, this);
     this.owner = owner;
     this.onEmpty = onEmpty;
@@ -256,12 +261,13 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
     }
     this.lastStreamId = streamId;
     if (streamId > this.servedIdMax) return;
+    const usualBytes = this.limits.streamWindowBytes - this.firstWindowBytes;
     if (
-      this.withheldBytes > 0 &&
+      this.withheldBytes > usualBytes &&
       this.heldBackStreams === 0 &&
       this.clock.now() - this.heldBackAtMs > narrowMs
     )
-      this.withhold(0);
+      this.withhold(usualBytes);
     const stream = new Http2Stream(
       streamId,
       this,

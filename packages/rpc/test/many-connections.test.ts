@@ -1,0 +1,27 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { kvService } from "@quorate/etcd-api";
+import { testBudget } from "@quorate/testkit/fixtures/budget";
+import { TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
+import { FrameType } from "@quorate/testkit/fixtures/rpc/raw-connection";
+import { closeLater, serve } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { SettingId } from "../src/http2/frame.ts";
+
+test("what many connections may send unasked fits the budget, and the last one's large requests are served", {
+  timeout: 60_000,
+}, async () => {
+  const budget = testBudget();
+  const fixture = await serve({}, { budget });
+  let windowBytes = 0;
+  for (let count = 0; count < 100; count++) {
+    const settings = await fixture.raw().frame(({ type }) => type === FrameType.settings);
+    assert.equal(settings?.payload.readUInt16BE(6), SettingId.initialWindowSize);
+    windowBytes += settings.payload.readUInt32BE(8);
+  }
+  assert.ok(windowBytes < budget.shares.totalBytes / 2, `${windowBytes} bytes`);
+  const client = new TestClient(fixture.url);
+  closeLater(() => client.close());
+  // The first request begins before the client has the server's SETTINGS.
+  for (const bytes of [1_200_000, 1_200_000, 20_000])
+    assert.equal((await client.call(kvService.methods.range, { key: new Uint8Array(bytes) })).code, 0);
+});
