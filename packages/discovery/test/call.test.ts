@@ -268,6 +268,32 @@ describe("a service call", () => {
     await assert.rejects((await get("/gzip/truncated")).text(), { code: "Z_BUF_ERROR" });
   });
 
+  test("in a burst is retried once beyond the budget if it was never sent", async (context) => {
+    const port = await listen(context, (_, response) => response.end());
+    const { service } = await serve(context, [await freePort(), port]);
+    const work = async (instance: { address: string; port: number }): Promise<number> => {
+      const socket = connect(instance.port, instance.address);
+      await once(socket, "connect");
+      socket.destroy();
+      return instance.port;
+    };
+    const calls = Array.from({ length: 60 }, () => service.call(work, { timeoutMs: 30_000 }));
+    assert.deepEqual(new Set(await Promise.all(calls)), new Set([port]));
+  });
+
+  test("closes an idle connection before the time that its server has announced", {
+    timeout: 30_000,
+  }, async (context) => {
+    const ended = Promise.withResolvers<string>();
+    const port = await listen(context, ({ socket }, response) => {
+      socket.once("end", () => ended.resolve("client")).once("close", () => ended.resolve("server"));
+      response.setHeader("keep-alive", "timeout=2").end();
+    });
+    const { service } = await serve(context, [port]);
+    await (await service.fetch("/", { timeoutMs: 30_000 })).text();
+    assert.equal(await ended.promise, "client");
+  });
+
   test("has limited retries while a service is down", async (context) => {
     const { service } = await serve(context, [await ownPort(), await ownPort()]);
     let tries = 0;

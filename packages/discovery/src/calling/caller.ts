@@ -87,9 +87,12 @@ export class ServiceCaller {
       try {
         result = await this.try(work, options, tried);
       } catch (error) {
-        const isAllowed = signal?.aborted !== true && tried.size > 0 && tries < triesMax && this.budget >= 1;
+        // The first retry of a call that no instance has received adds no load.
+        const cost = tries === 1 && wasNeverSent(error) ? 0 : 1;
+        const isAllowed =
+          signal?.aborted !== true && tried.size > 0 && tries < triesMax && this.budget >= cost;
         if (isAllowed && (isIdempotent || wasNeverSent(error))) {
-          this.budget -= 1;
+          this.budget -= cost;
           const waitMs = random() * Math.min(lastWaitMs, firstWaitMs * 2 ** (tries - 1));
           await pause(clock, waitMs, signal ?? new AbortController().signal);
           continue;

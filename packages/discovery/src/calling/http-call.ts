@@ -29,7 +29,8 @@ const idempotentMethods: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"
 const failures: ReadonlySet<number> = new Set([502, 503, 504]);
 const withoutBody: ReadonlySet<number> = new Set([204, 205, 304]);
 
-const keptConnections = new Agent({ keepAlive: true });
+/** Only an agent with a timeout obeys a server's shorter `Keep-Alive: timeout`. Load balancers usually close after 60 s. */
+const keptConnections = new Agent({ keepAlive: true, timeout: 55_000 });
 
 /** Options of the call behind a request. */
 export function callOptionsOf(options: FetchOptions): CallOptions<Response> {
