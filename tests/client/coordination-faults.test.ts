@@ -358,7 +358,6 @@ test("a replica keeps at most one batch of shared refunds", async (context) => {
       (await clientFor(context, { endpoints: [url] })).rateLimit("api", {
         limit: 10,
         ...longWindow,
-        timeoutMs: 30_000,
       }),
       {
         sharesRefunds: true,
@@ -370,4 +369,31 @@ test("a replica keeps at most one batch of shared refunds", async (context) => {
   // This write is not earlier than that of the refund.
   await one.consume("bob");
   assert.equal((await other.consume("ann", 9)).isAllowed, true);
+});
+
+test("a costly request that is rejected leaves the rest of the limit to other replicas", async (context) => {
+  await using cluster = await startTestbed("quorate", { members: 1 });
+  const endpoints = [(await proxyFor(context, cluster)).url];
+  const open = async () =>
+    (await clientFor(context, { endpoints })).rateLimit("api", {
+      limit: 1000,
+      ...longWindow,
+    });
+  const [one, other] = [await open(), await open()];
+  await one.consume("ann", 200);
+  assert.equal((await other.consume("ann", 900)).isAllowed, false);
+  assert.equal((await one.consume("ann", 800)).isAllowed, true);
+});
+
+test("a stall of the process does not use up the timeout of a rate limit", async (context) => {
+  await using cluster = await startTestbed("quorate", { members: 1 });
+  const clock = new TestClock();
+  const client = await clientFor(context, { endpoints: [(await proxyFor(context, cluster)).url], clock });
+  const limiter = client.rateLimit("api", { limit: 5, ...longWindow, timeoutMs: 2000 });
+  await limiter.consume("ann");
+  const decision = limiter.consume("bob");
+  // The request is sent, and the event loop cannot read its response.
+  await new Promise((resolve) => process.nextTick(resolve));
+  clock.advanceSync(2500);
+  assert.equal((await decision).isAllowed, true);
 });

@@ -62,6 +62,7 @@ const optionNames: Rules<RateLimitOptions> = {
 
 /** How often per `timeoutMs` the waiting requests are checked. */
 const expiryChecks = 20;
+const lateMs = 100;
 const waitingMax = 100_000;
 /** etcd allows 128 operations in a transaction. */
 const bucketsPerTxnMax = 100;
@@ -81,7 +82,10 @@ const windowMsMax = 366 * 86_400_000;
 
 type Request = {
   readonly cost: number;
-  readonly endMs: number;
+  endMs: number;
+  /** Whether it has been given more time after a stall of this process, and whether its key has been read for it. */
+  isExtended?: true;
+  isChecked?: true;
   readonly result: PromiseWithResolvers<RateLimitResult>;
 };
 
@@ -296,7 +300,7 @@ export class RateLimiter {
         buckets.push(bucket);
       }
       try {
-        await this.refill(buckets);
+        await this.refill(buckets).finally(() => this.noteStall(this.writeStartMs + this.timeoutMs));
         for (const bucket of buckets) this.serve(bucket);
       } catch (cause) {
         this.lease = null;
@@ -419,6 +423,12 @@ export class RateLimiter {
 
   private batchOf({ waiting, available, used, taken }: Bucket): number {
     const untaken = Math.max(0, this.limit - taken);
+    // The key is read first, because a costly request that no longer fits would strand the rest of the window.
+    const [first] = waiting;
+    if (first && !first.isChecked && first.cost > Math.max(this.batchSize, this.limit / 10)) {
+      for (const request of waiting) request.isChecked = true;
+      return 0;
+    }
     let needed = 0;
     for (const { cost } of waiting) if (needed + cost <= available + untaken) needed += cost;
     const inAdvance = Math.min(this.batchSize, used, Math.ceil(untaken / 8));
@@ -448,10 +458,22 @@ export class RateLimiter {
     if (bucket.waiting.length > 0) this.hungry.add(bucket);
   }
 
+  /** If a timer for `dueMs` is late, the process has been busy, and could read no response. Each request then gets its time once more. */
+  private noteStall(dueMs: number): void {
+    const nowMs = this.coordinator.clock.now();
+    if (nowMs - dueMs <= lateMs) return;
+    for (const { waiting } of this.hungry)
+      for (const request of waiting)
+        if (!request.isExtended && request.endMs <= nowMs)
+          Object.assign(request, { endMs: nowMs + this.timeoutMs, isExtended: true });
+  }
+
   /** Regularly fails the requests that have waited for `timeoutMs` behind other writes. */
   private expireRequests(): void {
     const { clock } = this.coordinator;
+    const dueMs = clock.now() + this.timeoutMs / expiryChecks;
     this.cancelExpiry = clock.setTimer(() => {
+      this.noteStall(dueMs);
       const nowMs = clock.now();
       const text = `no decision within ${this.timeoutMs} ms`;
       // A write that has only just begun says nothing about the cluster.
@@ -471,7 +493,7 @@ export class RateLimiter {
     for (const bucket of buckets) this.returning.delete(bucket);
     this.reject(buckets, this.writeStartMs + timeoutMs, error);
     this.outage = null;
-    if (error.code !== "no-quorum") return;
+    if (error.code !== "no-quorum" || buckets.some(({ waiting }) => waiting[0]?.isExtended)) return;
     const outage = { error, responses: caller.leaderResponses };
     this.outage = outage;
     // A response to this read ends the outage. If neither it nor a write is pending, the error is out of date.
