@@ -1,11 +1,13 @@
 /** What a node concludes from the responses of the name server, and what it keeps of its waits across a restart. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import fs, { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { DataDirectory, NodeDisk } from "@quorate/storage";
+import { scratch } from "@quorate/testkit";
 import { Discovery } from "../src/forming/discovery.ts";
 import { encodeMessage } from "../src/forming/messages.ts";
 
@@ -86,4 +88,25 @@ test("waits of format 1 are read, and any others begin again", async (context) =
   assert.equal((await read(stored.replace("[]}", '[],"renewedAtMs":5000}')))?.renewedAtMs, 5000);
   for (const text of ["", stored.slice(0, -5), stored.replace(":1,", ":2,"), stored.replace("1500", "null")])
     assert.equal(await read(text), null);
+});
+
+test("waits that cannot be written for lack of space or descriptors are dropped, but a failing disk is reported", async (context) => {
+  const dataDir = scratch(context);
+  const directory = new DataDirectory(new NodeDisk(), { dataDir, walDir: dataDir });
+  const write = async (code: string): Promise<void> => {
+    await directory.writeWaits({ census: [[addressOf(2), 1500]], tenure: [] });
+    const { mock } = context.mock.method(fs, "open", (...args: readonly unknown[]) =>
+      (args.at(-1) as (error: Error) => void)(Object.assign(new Error(code), { code })),
+    );
+    syncBuiltinESMExports();
+    await directory.writeWaits({ census: [], tenure: [] }).finally(() => {
+      mock.restore();
+      syncBuiltinESMExports();
+    });
+  };
+  for (const code of ["ENOSPC", "EMFILE"]) {
+    await write(code);
+    assert.equal((await directory.read()).waits, null);
+  }
+  await assert.rejects(write("EIO"), { code: "io" });
 });

@@ -94,7 +94,7 @@ export class LifeCycle {
   firstTenureUntilMs = Number.NEGATIVE_INFINITY;
   /** A replica awaits this when its member has caught up. Never rejects. */
   beforeServing = (): Promise<void> => Promise.resolve();
-  /** As on disk. */
+  /** As last read from the disk, or passed to it. */
   waits: Waits | null = null;
   private readonly clock: Pick<MemberClock, "now">;
   private peerReport = { finding: "peers-unknown" as PeerFinding, text: "", atMs: 0 };

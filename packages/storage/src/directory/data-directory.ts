@@ -3,7 +3,7 @@
  */
 
 import type { NodeId } from "@quorate/raft";
-import { type HostDisk, joinPath } from "../disk/disk.ts";
+import { DiskError, type HostDisk, joinPath } from "../disk/disk.ts";
 import { identityDraftName, identityName, isolatedName, namesOfLog, setAsidePrefix } from "../layout.ts";
 import { readSmallFile } from "../log/state-files.ts";
 import { StorageError } from "../storage-error.ts";
@@ -167,11 +167,19 @@ export class DataDirectory {
     return replaceSmallFile(this.disk, this.paths.dataDir, names.note, new TextEncoder().encode(text));
   }
 
-  /** Null removes the file. */
-  writeWaits(waits: Waits | null): Promise<void> {
-    if (waits === null) return mark(this.disk, this.paths.logDir, names.waits).clear();
+  /** Null removes the file. So does a lack of space or of file descriptors, which must not stop an idle member: its waits begin again. */
+  async writeWaits(waits: Waits | null): Promise<void> {
+    const { disk } = this;
+    const { logDir } = this.paths;
     const text = JSON.stringify({ format: waitsFormat, ...waits });
-    return replaceSmallFile(this.disk, this.paths.logDir, names.waits, new TextEncoder().encode(text));
+    try {
+      if (waits === null) await mark(disk, logDir, names.waits).clear();
+      else await replaceSmallFile(disk, logDir, names.waits, new TextEncoder().encode(text));
+    } catch (error) {
+      if (!(error instanceof DiskError) || (error.code === "io" && !/^E[MN]FILE/.test(error.what)))
+        throw error;
+      await unless("not-found", disk.remove(joinPath(logDir, names.waits)));
+    }
   }
 
   /** The member whose database this is, if that was recorded. */
