@@ -89,3 +89,20 @@ for (const isTemporary of [true, false])
       assert.equal(finished, 2);
       assert.ok(round.nowMs - beganMs < 45_000, "they stop when the work has ended");
     }));
+
+for (const expect of [1, 3])
+  test(`a deploy of ${expect} temporary replicas keeps the data while the autopilot is paused`, () =>
+    simulate(async (deployment) => {
+      const { pods } = deployment;
+      deployment.expect = expect;
+      await deployment.start(expect);
+      const former = [...pods];
+      await former[0]?.client.put("kept", "yes");
+      await former[0]?.member?.setAutopilot({ isPaused: true });
+      await deployment.start(expect);
+      deployment.beginOutage();
+      const { client, member } = pods.at(-1) ?? assert.fail();
+      for (const pod of former) assert.equal(await pod.close(), null);
+      assert.equal((await client.get("kept"))?.text(), "yes");
+      assert.deepEqual([member?.status().config.voters.length, member?.members().length], [expect, expect]);
+    }));

@@ -30,6 +30,7 @@ import {
   type ClusterView,
   type Decision,
   decide,
+  decideWhilePaused,
   evictee,
   expectedVoters,
   listingOf,
@@ -162,9 +163,9 @@ export class Autopilot {
         { ...state, listedBy },
         "the names to join list the replicas, so other processes are visitors",
       );
-    if (state.isPaused) return null;
-    const decision = decide(view);
+    const decision = state.isPaused ? decideWhilePaused(view) : decide(view);
     if (decision !== null) return this.carryOut(decision);
+    if (state.isPaused) return null;
     const voters = expectedVoters(view) ?? state.voters;
     if (voters !== state.voters && !this.isPinned(state))
       return this.update(

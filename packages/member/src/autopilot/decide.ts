@@ -79,6 +79,15 @@ export function decide(view: ClusterView): Decision | null {
   );
 }
 
+/** The only action of a paused autopilot: a temporary voter that leaves deletes its data, so its vote would be lost for good. */
+export function decideWhilePaused(view: ClusterView): Decision | null {
+  const members = view.members.map((one) =>
+    isTemporary(one) && one.placement?.departure === "permanent" ? one : { ...one, departedMs: null },
+  );
+  const rules = new Rules({ ...view, members });
+  return rules.withoutVisitors(rules.completeDeparture());
+}
+
 /**
  * Whether another temporary replica should hold data: there are as many standbys as voters, and at least two. Visitors do not keep out a
  * listed replica that is needed as a voter.

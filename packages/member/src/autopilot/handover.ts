@@ -105,7 +105,8 @@ export class Handover {
       !this.mayResume &&
       !conditions.isRemoved &&
       node.config.learners.includes(id) &&
-      replica.roster.autopilot?.isPaused === false &&
+      replica.roster.autopilot !== null &&
+      !this.isPaused &&
       this.hasMajority();
     for (
       const endMs = clock.now() + stepMs;
@@ -159,6 +160,12 @@ export class Handover {
 
   private get isRecorded(): boolean {
     return this.deps.engine.replica.roster.get(this.self.id)?.placement?.departure === this.departure;
+  }
+
+  /** A pause does not apply to a temporary member that leaves. */
+  private get isPaused(): boolean {
+    const isLeaving = this.self.placement.isTemporary === true && this.departure === "permanent";
+    return this.deps.engine.replica.roster.autopilot?.isPaused === true && !isLeaving;
   }
 
   private get isVoter(): boolean {
@@ -274,7 +281,7 @@ export class Handover {
     if (autopilot === null || isUnmanaged || (!mustPassVote && !this.hasMajority())) return false;
     // Wait until the leader has recorded the departure, unless it runs a release that does not.
     if (!this.isRecorded && (this.oldLeader === none || this.oldLeader !== node.lead)) return true;
-    if (!this.isVoter || autopilot.isPaused) return false;
+    if (!this.isVoter || this.isPaused) return false;
     // Wait for a change of the voters that is in progress.
     if (node.config.votersOutgoing.length > 0) return true;
     // A member that will return waits only if another can take its vote or its leadership.

@@ -52,7 +52,7 @@ export type Departure = "restart" | "permanent";
 export type AutopilotState = {
   /** The wanted number of voters. Further members are standbys. */
   readonly voters: number;
-  /** While it is paused, nodes still join and move, but no member gains or loses a vote, or is removed. */
+  /** While it is paused, nodes still join and move, but votes change and members are removed only when a temporary one leaves. */
   readonly isPaused: boolean;
   /** Whether `voters` stays as it is when the members expect another number, because an operator has set it. */
   readonly isPinned?: boolean;
