@@ -1,4 +1,4 @@
-/** Credentials from AWS's provider, which is an optional package and not installed here. */
+/** Credentials from the environment, and from AWS's provider, which is an optional package and not installed here. */
 
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { Subprocess, scratch } from "@quorate/testkit";
 import { S3StandIn } from "@quorate/testkit/fixtures/s3-stand-in";
+import { findCredentials } from "../src/buckets/s3-credentials.ts";
 
 /** Like the package, a provider keeps its first result, and the process keeps the file's text unless `ignoreCache` is set. */
 const providerStandIn = `let text;
@@ -48,4 +49,17 @@ test("S3: after a rejection, the bucket uses the new keys in the credentials fil
     assert.equal(await writer.line(new RegExp(`^${key} `)), `${key} saved`);
   }
   assert.deepEqual([...server.objects.keys()], ["prefix/first", "prefix/second"]);
+});
+
+test("temporary credentials from the environment include their token, unless that is empty", async () => {
+  const keys = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "key" };
+  for (const [given, sessionToken] of [
+    ["token", "token"],
+    ["", undefined],
+  ])
+    assert.deepEqual(await findCredentials(null, { ...keys, AWS_SESSION_TOKEN: given })(false), {
+      accessKeyId: "id",
+      secretAccessKey: "key",
+      sessionToken,
+    });
 });

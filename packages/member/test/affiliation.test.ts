@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isUnrelated } from "../src/forming/affiliation.ts";
+import { chooseCluster, type FoundMember, isUnrelated } from "../src/forming/affiliation.ts";
 import type { Status } from "../src/forming/messages.ts";
 
 test("nodes are unrelated if both list at least three addresses, and know less than half of each other's", () => {
@@ -17,4 +17,16 @@ test("nodes are unrelated if both list at least three addresses, and know less t
     const status = { scope: scopeOf(other), contacts: contacts.split(""), node: { addresses: [] } };
     assert.equal(isUnrelated(scopeOf(own), status as unknown as Status), expected, `${own} and ${other}`);
   }
+});
+
+test("a new node joins the older of two temporary clusters under its name", () => {
+  const scope = { names: "app", addresses: ["old", "young", "new"] };
+  const memberOf = (address: string, sinceUs: number): FoundMember => ({
+    ...{ stage: "member", address, node: { id: sinceUs, addresses: [address] }, scope, contacts: [] },
+    ...{ founding: null, isRemoved: false, hasLeader: true, incarnation: sinceUs },
+    standing: { revision: 1, sinceUs, ageMs: 100_000 - sinceUs / 1000, isTemporary: true },
+  });
+  const [older, younger] = [memberOf("old", 1e6), memberOf("young", 9e7)];
+  const self = { name: "new", addresses: ["new"], scope, mayBootstrap: true };
+  assert.deepEqual(chooseCluster(self, [younger, older]), [older]);
 });

@@ -67,6 +67,12 @@ test("a poll reports another process with the node's ID, and not the node itself
   assert.deepEqual([...statuses.keys()], ["twin-1:2380"]);
 });
 
+test("a poll passes on each status as it arrives", async () => {
+  const ids: number[] = [];
+  await (await afterResponses("app", first(3))).poll({ onStatus: ({ node }) => void ids.push(node.id) });
+  assert.deepEqual(ids, [2, 3]);
+});
+
 test("eight records are complete only if the name server has returned more", async () => {
   assert.equal((await afterResponses("app", first(7), first(8))).listing.isComplete, false);
   assert.equal((await afterResponses("app", first(9), first(8))).listing.isComplete, true);

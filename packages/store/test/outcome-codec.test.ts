@@ -41,3 +41,8 @@ for (const outcome of outcomes) {
     assert.deepEqual(decodeOutcome(bytes), outcome);
   });
 }
+
+test("a field that is undefined is left out", () => {
+  const encoded = (fields: object) => encodeOutcome({ ok: true, ...fields } as Outcome);
+  assert.deepEqual(encoded({ extra: undefined }), encoded({}));
+});
