@@ -17,6 +17,7 @@ import {
   type Store,
   type StoreEvent,
 } from "@quorate/store";
+import { raisedRevisionsVersion } from "@quorate/transport";
 
 /** The automatic compaction policy. */
 export type AutoCompaction = (
@@ -39,6 +40,9 @@ const samplesPerRound = 10;
 const revisionEveryMs = 5 * 60 * 1000;
 const samplesMax = 10_000;
 const alarmEveryMs = 1000;
+/** A revision with more changes than a transaction may have is a large deletion. Watchers get some time to read it. */
+const tombstonesMin = 128;
+const tombstonesKeptMs = 10_000;
 /** What a version takes besides its key and value, roughly. */
 const versionBytes = 32;
 /** Room for two more segments of the log, and for what is written until a compaction takes effect. */
@@ -60,6 +64,8 @@ export class AutoCompactor {
   /** The revision that is compacted next by bytes, and the bytes written up to it; null without `onQuota`. */
   private mark: { readonly revision: number; readonly bytes: number } | null = null;
   private readonly hasRetention: boolean;
+  /** Since when this revision has lacked room under an alarm. */
+  private stuck: Sample = { revision: 0, atMs: 0 };
   private isReclaiming = false;
   private isStopped = false;
 
@@ -156,10 +162,27 @@ export class AutoCompactor {
     // With less room, the next few writes or a single large one would raise the alarm again.
     const usedBytes = store.usedBytes();
     const neededBytes = Math.max(usedBytes / 9, Math.min(usedBytes, member.limits.commandBytesMax));
-    if (store.roomBytes < neededBytes) this.compact(store.revision);
-    else
+    if (store.roomBytes >= neededBytes) {
       for (const alarm of alarms)
         await this.propose({ kind: "alarm", action: AlarmAction.deactivate, ...alarm });
+    } else if (this.isStuckOnTombstones()) {
+      await this.propose({ kind: "compaction", revision: store.revision + 1, raises: true });
+    } else this.compact(store.revision);
+  }
+
+  /** A compaction keeps the deletions of its own revision for watchers, and under the alarm no put makes a later one. */
+  private isStuckOnTombstones(): boolean {
+    const { member, store, clock } = this;
+    if (this.stuck.revision !== store.revision) this.stuck = { revision: store.revision, atMs: clock.now() };
+    return (
+      clock.now() - this.stuck.atMs >= tombstonesKeptMs &&
+      store.latestChanges() > tombstonesMin &&
+      member
+        .status()
+        .peers.every(
+          ({ id, protocolVersion }) => id === member.id || (protocolVersion ?? 0) >= raisedRevisionsVersion,
+        )
+    );
   }
 
   /** This member's NOSPACE alarm and, on the leader, those of former members, which nobody else would clear. */

@@ -218,6 +218,18 @@ for (const isRestarted of [false, true]) {
   });
 }
 
+test("onQuota: the alarm is cleared although the last deletion's tombstones take as much room as its keys", async () => {
+  const all = await start({ store: { quotaBytes: mebibyte, autoCompaction: onQuota } });
+  const leader = await all.leader();
+  const putOf = (number: number) => putRequest({ key: bytesOf(`key/${`${number},`.repeat(200)}`) });
+  for (let number = 0; (await all.run(leader.execute(putOf(number)))).ok; number++)
+    await all.cluster.advance(20);
+  const { revision } = responseOf(await all.run(leader.execute(deleteAll)));
+  await all.cluster.advance(30_000);
+  assert.deepEqual([leader.store.alarms, leader.store.revision], [[], revision + 1]);
+  await all.put(leader, "key", "value");
+});
+
 test("without onQuota, the alarm stays until it is disarmed", async () => {
   const all = await filled({});
   const leader = await all.leader();

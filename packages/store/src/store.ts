@@ -580,6 +580,12 @@ export class Store {
     return Math.min(roomBytes, sizeLimitBytes - backend.sizes().totalBytes - buffer.bufferedBytes);
   }
 
+  /** The number of changes in the latest revision. @internal */
+  latestChanges(): number {
+    const { log } = this.state.keys.reader;
+    return log.nextSequence - log.after(this.revision - 1);
+  }
+
   /** The bytes that can be written before the backend's volume is full. It costs a system call. @internal */
   volumeRoomBytes(): number {
     const { totalBytes, inUseBytes } = this.backend.sizes();
