@@ -148,3 +148,18 @@ test("a lapsed tenure is not renewed by another cluster at a member's address", 
   });
   assert.deepEqual(tenures, [Number.NEGATIVE_INFINITY, 20_000]);
 });
+
+test("a response from before a deploy does not keep the new replicas waiting for a dead one", () => {
+  const resumes = [true, false].map((isListingOutdated) => {
+    const tenure = new Tenure(35_000);
+    for (let atMs = 0; atMs <= 60_000; atMs += 1000)
+      tenure.observe({
+        ...{ atMs, hasLeader: true, isBound: true, self: ["new"], members: [], linked: [] },
+        ...{ isExcused: (address) => address === "old", givenUp: new Set(), contacts: new Map() },
+        listing: { atMs, addresses: [atMs < 20_000 ? "old" : "new", "dead"], isComplete: true },
+        isListingOutdated: isListingOutdated && atMs < 20_000,
+      });
+    return tenure.untilMs > 60_000;
+  });
+  assert.deepEqual(resumes, [true, false]);
+});

@@ -373,6 +373,10 @@ export class MajorityWatch {
       .observe({
         ...{ atMs, listing, contacts, isExcused, givenUp, isBound: this.isBound, isExempt: this.isExempt },
         ...{ self: self.addresses, members: addressesOf(others), linked: addressesOf(linked) },
+        isListingOutdated:
+          this.deps.guard.isNew &&
+          discovery.marks.isListed !== true &&
+          listing.addresses.some((one) => left.has(one)),
         exited: addressesOf(others.filter((one) => !voters.includes(one) && one.placement?.departure)),
         standbys: this.hasServed ? [] : addressesOf(others.filter((one) => !voters.includes(one))),
         hasLeader: hasLeader && voters.length > 0,

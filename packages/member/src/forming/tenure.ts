@@ -22,6 +22,8 @@ export type TenureView = {
   /** Whether others give this member up only if they have seen its process end, which none has. */
   readonly isExempt?: boolean;
   readonly listing: Listing;
+  /** Whether the name has never listed this member, and still lists one that has left in order. It has then dropped nobody. */
+  readonly isListingOutdated?: boolean;
   readonly self: readonly string[];
   /** The other members, and those with a working link. */
   readonly members: readonly string[];
@@ -133,7 +135,7 @@ export class Tenure {
     if (isListed) this.isOmitted = false;
     else if (contacts !== null && listing.isComplete) {
       this.isOmitted = true;
-      this.wasOmitted = true;
+      this.wasOmitted ||= view.isListingOutdated !== true;
       this.inheritedAtMs = never;
       this.listedUntilMs = never;
       waited.clear();
