@@ -8,7 +8,7 @@ import * as fs from "node:fs";
 import { basename, join } from "node:path";
 import { test } from "node:test";
 import { scratch } from "@quorate/testkit";
-import { removeAbandoned, removeSetAside } from "../src/join/clean-up.ts";
+import { removeAbandoned, removeSetAside, touchData } from "../src/join/clean-up.ts";
 import { readLeftHolds } from "../src/join/hold-files.ts";
 import { type JoinOptions, mayBeTest, placeOf, serverSettingsOf } from "../src/join/join-options.ts";
 import { markAsLeft, ResumableDirectory } from "../src/join/resumable-directory.ts";
@@ -205,4 +205,20 @@ test("a replica with several secrets finds the directory of each, and prefers on
   await choose(folder, { secret: secret[0] }).adopt("second", () => undefined);
   for (const one of [secret, secret.toReversed(), secret.join("\n# secret\n")])
     assert.equal(choose(folder, { secret: one }).path, path);
+});
+
+test("the files in use are kept young for cleaners of the temporary folder", async (context) => {
+  const dataDir = scratch(context);
+  fs.mkdirSync(join(dataDir, "log"));
+  const files = ["replica.json", "log/identity", "log/removed-1f.identity"].map((name) =>
+    join(dataDir, name),
+  );
+  for (const path of files) fs.writeFileSync(path, "");
+  const paths = [dataDir, join(dataDir, "log"), ...files];
+  for (const path of paths) fs.utimesSync(path, 0, 0);
+  await touchData(dataDir);
+  assert.deepEqual(
+    paths.map((path) => fs.statSync(path).mtimeMs > 0),
+    [true, true, true, true, false],
+  );
 });

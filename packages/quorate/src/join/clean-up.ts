@@ -1,5 +1,5 @@
 /**
- * Removes what temporary replicas leave behind: directories without an owner, and data that were set aside.
+ * Removes what temporary replicas leave behind: directories without an owner, and data that were set aside. Protects the rest from other cleaners.
  */
 
 import * as fs from "node:fs";
@@ -48,6 +48,15 @@ export async function removeSetAside(dataDir: string, which: "all" | "old"): Pro
   for (const path of paths)
     if (which === "all" || ageMs(path, "ctimeMs") > keptMs)
       await fs.promises.rm(path, { recursive: true, force: true }).catch(() => undefined);
+}
+
+/** Marks the files in use as new, because systemd-tmpfiles and tmpwatch delete old ones, also under a running process. Never rejects. */
+export async function touchData(dataDir: string): Promise<void> {
+  const now = new Date();
+  // The times of these have a meaning.
+  for (const name of ["", ...(await fs.promises.readdir(dataDir, { recursive: true }).catch(() => []))])
+    if (!/(?:^|[/\\])(?:removed-|damaged-|\._lock\.)/.test(name))
+      await fs.promises.lutimes(join(dataDir, name), now, now).catch(() => undefined);
 }
 
 /** The file that shows that a random directory has had an owner. */

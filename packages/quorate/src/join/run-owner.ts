@@ -20,7 +20,7 @@ import { makeNodeHost, readMemberIdentityOn, storedRoster } from "@quorate/membe
 import { defaultMemoryBudgetBytes, loggerFor, type ServerLog } from "@quorate/server";
 import { DataPaths, startWriteThread } from "@quorate/storage";
 import type { CallRouter } from "./call-router.ts";
-import { removeAbandoned, removeSetAside } from "./clean-up.ts";
+import { removeAbandoned, removeSetAside, touchData } from "./clean-up.ts";
 import type { ReplicaStatus } from "./cluster-status.ts";
 import { readLeftHolds, removeEndedGuests } from "./hold-files.ts";
 import { arePeersLocal, mayBeTest } from "./join-options.ts";
@@ -195,7 +195,9 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
   });
   if (isTemporary) {
     void removeAbandoned(dataDir);
+    if (resumable?.isResumed === true) void touchData(dataDir);
     setInterval(() => {
+      void touchData(dataDir);
       void removeAbandoned(dataDir);
       void removeEndedGuests(dataDir);
       if (isAvailable) void removeSetAside(dataDir, "old");
