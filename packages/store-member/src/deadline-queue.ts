@@ -9,10 +9,14 @@
 
 type Place = { readonly id: bigint; readonly atMs: number };
 
+const deletionsMin = 1000;
+
 /** Deadlines by lease. */
 export class DeadlineQueue {
   private readonly deadlines = new Map<bigint, number>();
   private readonly heaps = new Map<number, Place[]>();
+  /** Since the heaps were last rebuilt. */
+  private deletions = 0;
   private readonly ttlOf: (id: bigint) => number;
 
   constructor(ttlOf: (id: bigint) => number) {
@@ -46,7 +50,13 @@ export class DeadlineQueue {
   }
 
   delete(id: bigint): void {
-    this.deadlines.delete(id);
+    const { deadlines } = this;
+    deadlines.delete(id);
+    // The places of revoked leases would otherwise stay for their whole TTL.
+    if (++this.deletions <= deadlines.size + deletionsMin) return;
+    this.deletions = 0;
+    for (const [tier, heap] of this.heaps)
+      for (const place of heap.splice(0)) if (deadlines.has(place.id)) this.push(place, tier);
   }
 
   clear(): void {
@@ -77,8 +87,7 @@ export class DeadlineQueue {
     if (deadlineMs !== undefined) this.push({ id, atMs: Math.max(deadlineMs, notBeforeMs) });
   }
 
-  private push(place: Place): void {
-    const tier = Math.floor(Math.log2(this.ttlOf(place.id)));
+  private push(place: Place, tier = Math.floor(Math.log2(this.ttlOf(place.id)))): void {
     const heap = this.heaps.get(tier) ?? [];
     this.heaps.set(tier, heap);
     let at = heap.length;
