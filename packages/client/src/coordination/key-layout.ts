@@ -78,8 +78,19 @@ export function hasRoom(keyValues: Iterable<QueueEntry>, weight: number, limit: 
   return total <= limit && requests.every((request) => total <= request.limit);
 }
 
+type Demand = { readonly replica: string; readonly weight: number; readonly limit: number };
+
+/** Each request of a semaphore looks at all others, which a mirror keeps as the same objects. */
+const demands = new WeakMap<QueueEntry, Demand>();
+
 /** A key that another program has written counts as one permit. */
-export function readRequest(entry: QueueEntry): { replica: string; weight: number; limit: number } {
+export function readRequest(entry: QueueEntry): Demand {
+  let demand = demands.get(entry);
+  if (demand === undefined) demands.set(entry, (demand = parseRequest(entry)));
+  return demand;
+}
+
+function parseRequest(entry: QueueEntry): Demand {
   const { replica, weight, limit } = fieldsOf(entry);
   if (typeof replica === "string" && typeof weight === "number" && typeof limit === "number" && weight > 0)
     return { replica, weight, limit };
