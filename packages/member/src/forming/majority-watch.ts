@@ -59,6 +59,8 @@ export class MajorityWatch {
   private leaderlessAtMs: number;
   private isBound = false;
   private hasServed = false;
+  /** By the polls alone, because one that is in progress may have an older listing than the discovery. */
+  private wasListed = false;
   /** See {@link TenureView}. Others may have seen an earlier process of this member end, until it has been in contact with all. */
   private isExempt = false;
   private wasExempt = false;
@@ -368,15 +370,14 @@ export class MajorityWatch {
       left.has(address) ||
       (vacated.has(address) && !discovery.wasListed(address)) ||
       (areAllMembers && !known.has(address));
+    this.wasListed ||= poll !== undefined && self.addresses.some((one) => found.addresses.includes(one));
     this.hasServed ||= nowMs < this.tenure.untilMs;
     this.lost = this.tenure
       .observe({
         ...{ atMs, listing, contacts, isExcused, givenUp, isBound: this.isBound, isExempt: this.isExempt },
         ...{ self: self.addresses, members: addressesOf(others), linked: addressesOf(linked) },
         isListingOutdated:
-          this.deps.guard.isNew &&
-          discovery.marks.isListed !== true &&
-          listing.addresses.some((one) => left.has(one)),
+          this.deps.guard.isNew && !this.wasListed && listing.addresses.some((one) => left.has(one)),
         exited: addressesOf(others.filter((one) => !voters.includes(one) && one.placement?.departure)),
         standbys: this.hasServed ? [] : addressesOf(others.filter((one) => !voters.includes(one))),
         hasLeader: hasLeader && voters.length > 0,
