@@ -94,7 +94,7 @@ export async function waitForOwnHost(host: Host, search: OwnHostSearch): Promise
 
 /**
  * Has a member restart when it is without a leader, and the machine has exchanged the address that {@link waitForOwnHost} has chosen for
- * another. Resolves when the member has ended.
+ * a new one. Resolves when the member has ended.
  * @internal
  */
 export async function followOwnHost(
@@ -104,10 +104,17 @@ export async function followOwnHost(
   chosen: string,
   ownIps: () => readonly string[],
 ): Promise<void> {
-  for (; member.isRunning && !isLoopback(chosen); await pause(clock, followEveryMs)) {
+  // While its interface is down, the default route has the address of another one, at which the peers may not reach it.
+  const formerIps = [chosen, ...ownIps()];
+  for (; member.isRunning && formerIps.length > 1 && !isLoopback(chosen); await pause(clock, followEveryMs)) {
     if (member.lead !== none || ownIps().includes(chosen)) continue;
     const found = await findOwnHost(names, wildcard, port).catch(() => null);
-    if (found?.doubt !== null || found.isUnrouted === true || isLoopback(found.host) || found.host === chosen)
+    if (
+      found?.doubt !== null ||
+      found.isUnrouted === true ||
+      isLoopback(found.host) ||
+      formerIps.includes(found.host)
+    )
       continue;
     const text = `this machine's address has changed from ${chosen} to ${found.host}`;
     if (member.isRunning)
