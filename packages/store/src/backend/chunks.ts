@@ -13,6 +13,8 @@ export const chunkBytes = 65_536;
 const spareChunksMax = 128;
 /** Enough for the chunks that a few searches of a layer's tree pass. */
 const cachedBytesMax = 64 * chunkBytes;
+/** A commit reads the file twice for each table that the command has changed. */
+const passesMax = 16;
 
 export type Chunk = { readonly buffer: ArrayBuffer; readonly bytes: Uint8Array; readonly words: Uint32Array };
 
@@ -45,6 +47,9 @@ export class SpilledChunks {
   /** In the order in which they were read. */
   private readonly cached = new Map<number, Chunk>();
   private cachedBytes = 0;
+  private readBytes = 0;
+  /** Keys that arrive in no order make nearly every comparison a read. The cache then keeps everything. */
+  private isThrashing = false;
 
   constructor(file: ScratchFile, pool: ChunkPool) {
     this.file = file;
@@ -65,12 +70,14 @@ export class SpilledChunks {
     let chunk = this.cached.get(number);
     if (chunk !== undefined) return chunk;
     for (const [oldest, evicted] of this.cached) {
-      if (this.cachedBytes < cachedBytesMax) break;
+      if (this.cachedBytes < cachedBytesMax || this.isThrashing) break;
       this.cached.delete(oldest);
       this.cachedBytes -= evicted.bytes.length;
       this.pool.give(evicted);
     }
     chunk = this.read(number);
+    this.readBytes += chunk.bytes.length;
+    this.isThrashing ||= this.readBytes > passesMax * this.bytes;
     this.cached.set(number, chunk);
     this.cachedBytes += chunk.bytes.length;
     return chunk;
