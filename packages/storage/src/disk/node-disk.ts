@@ -216,11 +216,11 @@ export class NodeDisk implements HostDisk {
     );
   }
 
-  /** The bytes available to unprivileged users on the volume that holds a file or directory. */
+  /** The bytes available to unprivileged users on the volume that holds a file or directory; infinite if it reports no size. */
   freeBytes(path: string): number {
     try {
-      const { bavail, bsize } = fs.statfsSync(path);
-      return bavail * bsize;
+      const { bavail, blocks, bsize } = fs.statfsSync(path);
+      return blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize;
     } catch (error) {
       throw diskError(path, error);
     }
