@@ -15,8 +15,8 @@ import { ThreadChannel } from "./thread-channel.ts";
 
 /** A graceful stop takes less, even if its handover and its last upload time out, unless the disk hangs. */
 const stopTimeoutMs = 35_000;
-/** Covers the ten minutes that a member stays for others. */
-const stopExtensionsMax = 18;
+/** The longest time that a member stays for others. */
+const drainMsMax = 600_000;
 
 /**
  * By default, a burst leaves the thread with up to 128 MiB of young generation. With 3 MiB, concurrent locks took a fifth more CPU time
@@ -146,14 +146,15 @@ export class MemberHandle {
     this.outbox.send({ kind: "stop" });
     // The member stays for the jobs of other closing replicas, and that time does not count.
     let cancelTimer = (): void => undefined;
-    const arm = (extensions: number, hadCompany: boolean): void => {
-      cancelTimer = systemClock.setTimer(() => {
-        const hasCompany = this.status.members.filter(({ state }) => state === "stopping").length > 1;
-        if (extensions > 0 && (hasCompany || hadCompany)) arm(extensions - 1, hasCompany);
-        else void this.worker.terminate();
-      }, stopTimeoutMs);
+    const drainEndMs = systemClock.now() + drainMsMax;
+    const watch = (endMs: number): void => {
+      const nowMs = systemClock.now();
+      const hasCompany =
+        nowMs < drainEndMs && this.status.members.filter(({ state }) => state === "stopping").length > 1;
+      if (nowMs >= endMs) void this.worker.terminate();
+      else cancelTimer = systemClock.setTimer(() => watch(hasCompany ? nowMs + stopTimeoutMs : endMs), 1000);
     };
-    arm(stopExtensionsMax, this.status.members.length > 1);
+    watch(systemClock.now() + stopTimeoutMs);
     await this.exited;
     cancelTimer();
     this.status = withoutMember("this replica is closed");
