@@ -170,7 +170,7 @@ scenario(
     }
     const [first, second, last] = machines;
     for (const machine of [first, second, first])
-      await assert.rejects(machine.start(), /restored again.*empty this data directory/);
+      await assert.rejects(machine.start(), /restored again.*move this data directory away/);
     await last.start();
     await first.wipe();
     await first.start();

@@ -25,28 +25,37 @@ type Setup = Pick<Workload, "prepare" | "bootstrap"> & { readonly members: numbe
 type Scenario = (round: Round, log: readonly string[]) => Promise<void>;
 
 function scenario(title: string, { members, ...setup }: Setup, run: Scenario): void {
-  seededTest(title, async (seed) => {
-    const drawn = stackPlan(seed, { members, workloads: [], hasFaults: false });
-    const plan = { ...drawn, settings: {}, workload: { ...drawn.workload, parameters: {} } };
-    const log: string[] = [];
-    const violations: string[] = [];
-    const recorder: Recorder = {
-      violation: (invariant, text) => void violations.push(`${invariant}: ${text}`),
-      ...{ note: ignore, mark: ignore, call: ignore },
-    };
-    const testbed = new SimulatedTestbed(plan, recorder, (name, text) => log.push(`${name}: ${text}`), null);
-    const { streams } = testbed.world;
-    const context = { testbed, recorder, features: featuresOf(plan), streams, memory: new Map() };
-    const work = (round: Round): Promise<void> =>
-      round.operate(() => round.think(1).then(() => run(round, log)));
-    const cluster = new ClusterRun(context, [
-      { ...setup, name: "test", percent: 0, invariants: {}, run: work },
-    ]);
-    const done = cluster
-      .start(testbed.machines.slice(0, members))
-      .then(() => cluster.round(0, { begin: ignore, end: ignore }));
-    await runScript(testbed, done, { violations, lines: log });
-  });
+  seededTest(
+    title,
+    async (seed) => {
+      const drawn = stackPlan(seed, { members, workloads: [], hasFaults: false });
+      const plan = { ...drawn, settings: {}, workload: { ...drawn.workload, parameters: {} } };
+      const log: string[] = [];
+      const violations: string[] = [];
+      const recorder: Recorder = {
+        violation: (invariant, text) => void violations.push(`${invariant}: ${text}`),
+        ...{ note: ignore, mark: ignore, call: ignore },
+      };
+      const testbed = new SimulatedTestbed(
+        plan,
+        recorder,
+        (name, text) => log.push(`${name}: ${text}`),
+        null,
+      );
+      const { streams } = testbed.world;
+      const context = { testbed, recorder, features: featuresOf(plan), streams, memory: new Map() };
+      const work = (round: Round): Promise<void> =>
+        round.operate(() => round.think(1).then(() => run(round, log)));
+      const cluster = new ClusterRun(context, [
+        { ...setup, name: "test", percent: 0, invariants: {}, run: work },
+      ]);
+      const done = cluster
+        .start(testbed.machines.slice(0, members))
+        .then(() => cluster.round(0, { begin: ignore, end: ignore }));
+      await runScript(testbed, done, { violations, lines: log });
+    },
+    options,
+  );
 }
 
 describe("an archive without automatic recovery", () => {

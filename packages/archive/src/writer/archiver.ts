@@ -103,7 +103,7 @@ export class Archiver {
     if (head?.former.includes(this.cluster) === true)
       throw new ArchiveError(
         "conflict",
-        `${this.name} was restored again after this data directory, and only the last restore counts. To join its cluster, empty this data directory; to run a separate cluster, choose another archive`,
+        `${this.name} was restored again after this data directory, and only the last restore counts. To join its cluster, move this data directory away; to run a separate cluster, choose another archive`,
       );
   }
 
