@@ -125,6 +125,21 @@ for (const [name, volumeBytes, isArchived, isCut] of [
   });
 }
 
+test("a small volume keeps the log for a follower that is down, because a snapshot needs more room", async () => {
+  const cluster = await VirtualCluster.started({
+    hasStateDisks: true,
+    settings: { limits: { catchUpBytes: 1_000_000 } },
+  });
+  const [host, [down = assert.fail()]] = [await cluster.leader(), cluster.followers()];
+  host.disk.quotaBytes = 200e6;
+  down.crash();
+  await cluster.advance(5000);
+  const large = text("x".repeat(250_000));
+  for (let count = 0; count < 45; count++) await cluster.run(host.running.propose(large));
+  await cluster.advance(2500);
+  assert.deepEqual(cluster.events.of("log-compacted", host.name), []);
+});
+
 test("the log is never compacted beyond the durable state", async () => {
   const cluster = await start({ flushEntries: 20 });
   const lead = await cluster.leader();

@@ -42,7 +42,7 @@ export class LogRetention {
     const freeBytes = this.freeBytes();
     const least = this.indexWithin(this.bytesMax(freeBytes));
     const wanted = Math.min(
-      freeBytes < shortFreeBytes ? durable : durable - limits.catchUpEntries,
+      this.isShort(freeBytes) ? durable : durable - limits.catchUpEntries,
       this.indexWithin(limits.catchUpBytes),
       keptFrom ?? Number.POSITIVE_INFINITY,
       this.loop.keptAfterIndex,
@@ -59,8 +59,16 @@ export class LogRetention {
 
   /** Whether the volume is short of space, and a compaction would help. */
   isUrgent(): boolean {
-    if (this.freeBytes() >= shortFreeBytes) return false;
+    if (!this.isShort(this.freeBytes())) return false;
     return this.logBytes - this.loop.log.bytesFrom(this.cutIndex(null) + 1) >= gainBytesMin;
+  }
+
+  /** A member that is down would need a snapshot, which takes more room than the log, so for it the volume may become nearly full. */
+  private isShort(freeBytes: number): boolean {
+    if (freeBytes >= shortFreeBytes) return false;
+    const { id: self, replica } = this.loop;
+    const isUp = (id: NodeId): boolean => id === self || this.healthOf(id) === "alive";
+    return freeBytes < freeBytesMin || replica.roster.list().every(({ id }) => isUp(id));
   }
 
   private get logBytes(): number {
