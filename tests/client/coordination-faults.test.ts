@@ -397,3 +397,23 @@ test("a stall of the process does not use up the timeout of a rate limit", async
   clock.advanceSync(2500);
   assert.equal((await decision).isAllowed, true);
 });
+
+test("a client's compaction spares its own open iterator", async (context) => {
+  await using cluster = await startTestbed("quorate", { members: 1 });
+  const client = await clientFor(context, {
+    endpoints: cluster.endpoints,
+    coordination: { keepRevisions: 100 },
+  });
+  await client.put("source/1", "");
+  const { revision } = await client.put("source/2", "");
+  const map = await client.map("copy");
+  const write = () => Promise.all(Array.from({ length: 200 }, (_, at) => map.set(`${at}`, at)));
+  for await (const _ of client.iterate({ prefix: "source/" }, { pageSize: 1 })) await write();
+  await write();
+  await until(() =>
+    client.get("source/1", { revision }).then(
+      () => false,
+      () => true,
+    ),
+  );
+});

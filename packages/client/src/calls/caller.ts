@@ -100,6 +100,8 @@ const registryPaths: ReadonlySet<string> = new Set(
 
 /** Makes the calls of one client. */
 export class Caller {
+  /** The open iterators, whose revisions this client does not compact. @internal */
+  readonly iterators = new Set<{ readonly revision: number }>();
   readonly settings: Settings;
   readonly balancer: Balancer;
   /** Aborted when the client is closed. */

@@ -11,6 +11,8 @@ import { compact, get } from "../keys/kv.ts";
 
 /** About 100 MB of the primitives' writes. */
 const revisionsBeforeWarning = 1_000_000;
+/** An iterator may keep this many times the usual history. One that is older may have been abandoned. */
+const iteratorFactor = 20;
 
 /** Observes the revisions of the primitives' writes. */
 export class HistoryLimit {
@@ -41,7 +43,12 @@ export class HistoryLimit {
     const oldest = revision - (keepRevisions ?? revisionsBeforeWarning);
     if (oldest <= 0 || this.hasWarned) return;
     if (keepRevisions !== null) {
-      await compact(this.caller, oldest, {}).catch((error: unknown) => {
+      const { iterators } = this.caller;
+      let target = oldest;
+      for (const one of iterators)
+        if (revision - one.revision > iteratorFactor * keepRevisions) iterators.delete(one);
+        else target = Math.min(target, one.revision);
+      await compact(this.caller, target, {}).catch((error: unknown) => {
         if (toClientError(error).code === "permission-denied")
           this.warn("coordination.keepRevisions needs a user that may compact the store");
       });

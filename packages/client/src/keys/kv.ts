@@ -151,5 +151,14 @@ export async function* iterate(
     request.sortOrder === SortOrder.NONE
       ? rangePages(call, request, keysMax, "full")
       : [await wholeRange(call, { ...request, limit: 0 })];
-  for await (const page of pages) for (const wire of page.kvs) yield new KeyValue(wire);
+  const reader = { revision: request.revision };
+  try {
+    for await (const page of pages) {
+      reader.revision ||= page.header?.revision ?? 0;
+      if (caller.settings.coordination.keepRevisions !== null) caller.iterators.add(reader);
+      for (const wire of page.kvs) yield new KeyValue(wire);
+    }
+  } finally {
+    caller.iterators.delete(reader);
+  }
 }
