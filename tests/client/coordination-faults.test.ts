@@ -381,8 +381,9 @@ test("a costly request that is rejected leaves the rest of the limit to other re
     });
   const [one, other] = [await open(), await open()];
   await one.consume("ann", 200);
-  assert.equal((await other.consume("ann", 900)).isAllowed, false);
-  assert.equal((await one.consume("ann", 800)).isAllowed, true);
+  const [, costly] = await Promise.all([other.consume("ann"), other.consume("ann", 900)]);
+  assert.equal(costly.isAllowed, false);
+  assert.equal((await one.consume("ann", 799)).isAllowed, true);
 });
 
 test("a stall of the process does not use up the timeout of a rate limit", async (context) => {
@@ -396,6 +397,24 @@ test("a stall of the process does not use up the timeout of a rate limit", async
   await new Promise((resolve) => process.nextTick(resolve));
   clock.advanceSync(2500);
   assert.equal((await decision).isAllowed, true);
+});
+
+test("a request whose permit a stall has stranded fails, and is not denied", async (context) => {
+  await using cluster = await startTestbed("quorate", { members: 1 });
+  const clock = new TestClock();
+  const [client, observer] = [
+    await clientFor(context, { endpoints: cluster.endpoints, clock }),
+    await clientFor(context, { endpoints: cluster.endpoints }),
+  ];
+  const limiter = client.rateLimit("api", { limit: 1, ...longWindow, timeoutMs: 2000 });
+  await limiter.consume("ann");
+  const [own = assert.fail()] = await observer.getAll("/quorate/rate-limit/");
+  // This is what the write leaves if it arrives.
+  await observer.put(own.keyText().replace("ann", "bob"), "1");
+  const decision = limiter.consume("bob");
+  await new Promise((resolve) => process.nextTick(resolve));
+  clock.advanceSync(2500);
+  await assert.rejects(decision, { code: "no-quorum" });
 });
 
 test("a client's compaction spares its own open iterator", async (context) => {

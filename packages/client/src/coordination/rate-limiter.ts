@@ -86,6 +86,8 @@ type Request = {
   /** Whether it has been given more time after a stall of this process, and whether its key has been read for it. */
   isExtended?: true;
   isChecked?: true;
+  /** The error of a write that may have stranded its permits. A denial could then be wrong. */
+  failure?: ClientError;
   readonly result: PromiseWithResolvers<RateLimitResult>;
 };
 
@@ -425,7 +427,11 @@ export class RateLimiter {
     const untaken = Math.max(0, this.limit - taken);
     // The key is read first, because a costly request that no longer fits would strand the rest of the window.
     const [first] = waiting;
-    if (first && !first.isChecked && first.cost > Math.max(this.batchSize, this.limit / 10)) {
+    if (
+      first &&
+      !first.isChecked &&
+      waiting.some(({ cost }) => cost > Math.max(this.batchSize, this.limit / 10))
+    ) {
       for (const request of waiting) request.isChecked = true;
       return 0;
     }
@@ -451,7 +457,8 @@ export class RateLimiter {
         continue;
       }
       this.waitingCount--;
-      if (decision !== null) request.result.resolve(decision);
+      if (decision?.isAllowed === false && request.failure) request.result.reject(request.failure);
+      else if (decision !== null) request.result.resolve(decision);
       else
         request.result.reject(busyError(`${this.subject} is busy: no decision within ${this.timeoutMs} ms`));
     }
@@ -492,6 +499,8 @@ export class RateLimiter {
     const { timeoutMs } = this;
     for (const bucket of buckets) this.returning.delete(bucket);
     this.reject(buckets, this.writeStartMs + timeoutMs, error);
+    for (const { waiting } of buckets)
+      for (const request of waiting) if (request.isExtended) request.failure = error;
     this.outage = null;
     if (error.code !== "no-quorum" || buckets.some(({ waiting }) => waiting[0]?.isExtended)) return;
     const outage = { error, responses: caller.leaderResponses };
