@@ -19,7 +19,7 @@ test("nodes are unrelated if both list at least three addresses, and know less t
   }
 });
 
-test("a new node joins the older of two temporary clusters under its name", () => {
+test("a new node joins the older of two temporary clusters under its name, and neither of two others", () => {
   const scope = { names: "app", addresses: ["old", "young", "new"] };
   const memberOf = (address: string, sinceUs: number): FoundMember => ({
     ...{ stage: "member", address, node: { id: sinceUs, addresses: [address] }, scope, contacts: [] },
@@ -29,4 +29,6 @@ test("a new node joins the older of two temporary clusters under its name", () =
   const [older, younger] = [memberOf("old", 1e6), memberOf("young", 9e7)];
   const self = { name: "new", addresses: ["new"], scope, mayBootstrap: true };
   assert.deepEqual(chooseCluster(self, [younger, older]), [older]);
+  const durable = [younger, older].map(({ standing: _, ...one }) => one);
+  assert.match(chooseCluster(self, durable) as string, /lead to two clusters, at young and at old/);
 });

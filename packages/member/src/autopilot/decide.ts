@@ -84,7 +84,12 @@ export function decideWhilePaused(view: ClusterView): Decision | null {
   const members = view.members.map((one) =>
     isTemporary(one) && one.placement?.departure === "permanent" ? one : { ...one, departedMs: null },
   );
-  const rules = new Rules({ ...view, members });
+  // No other voter is shed, however many there are.
+  const rules = new Rules({
+    ...view,
+    members,
+    wantedVoters: members.filter(({ isVoter }) => isVoter).length,
+  });
   return rules.withoutVisitors(rules.completeDeparture());
 }
 
