@@ -1,6 +1,7 @@
 /** The evidence that a node needs before it founds a cluster or takes an archive over. */
 
 import assert from "node:assert/strict";
+import { Ownership } from "../src/ownership.ts";
 import { archiveKey, automatic, type Machine, type Site, scenario, unreachable } from "./site.ts";
 
 const leaseMs = automatic.outageLimitMs;
@@ -191,3 +192,17 @@ scenario("claim: without the head, an empty node joins a running cluster, and fo
   await replaced.wipe();
   await assert.rejects(replaced.start(), /head.* is missing/);
 });
+
+scenario(
+  "claim: of two claims on one head, the second fails, even if it would release the head",
+  async (site) => {
+    site.archive = recovering;
+    (await site.startAlone()).kill();
+    const claimants = [new Ownership(site.objects), new Ownership(site.objects)];
+    await Promise.all(claimants.map((one) => one.read()));
+    const { head } = site;
+    const successor = { members: [], place: "", leaseMs, keptRevision: 1, isReleased: true };
+    for (const [at, one] of claimants.entries())
+      assert.equal(await one.claim(head, { ...successor, cluster: `1-${at}` }), at === 0);
+  },
+);

@@ -89,6 +89,10 @@ describe("the log: stored and unstable entries as one (Raft §5.3)", () => {
       () => own.tryAppend(1, 1, [makeEntry(0, 9, 2, noData)], 0),
       /conflicts with a committed entry/,
     );
+    assert.throws(
+      () => own.tryAppend(2, 1, [makeEntry(0, 9, 3, noData)], 0),
+      /conflicts with a committed entry/,
+    );
     assert.throws(() => own.append([makeEntry(0, 9, 3, noData)]), /would replace a committed one/);
   });
 
