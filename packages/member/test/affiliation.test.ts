@@ -29,6 +29,9 @@ test("a new node joins the older of two temporary clusters under its name, and n
   const [older, younger] = [memberOf("old", 1e6), memberOf("young", 9e7)];
   const self = { name: "new", addresses: ["new"], scope, mayBootstrap: true };
   assert.deepEqual(chooseCluster(self, [younger, older]), [older]);
-  const durable = [younger, older].map(({ standing: _, ...one }) => one);
+  const durable = [younger, older].map((member) => {
+    const { standing: _, ...rest } = member;
+    return rest;
+  });
   assert.match(chooseCluster(self, durable) as string, /lead to two clusters, at young and at old/);
 });
