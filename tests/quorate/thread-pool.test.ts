@@ -2,32 +2,56 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { closeSync, mkdtempSync, openSync, read, rmSync, writeSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { closeSync, openSync, read, writeSync } from "node:fs";
 import { join as joinPath } from "node:path";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { join } from "@quorate/quorate";
+import { freePorts, scratch } from "@quorate/testkit";
 
 const skip = process.platform !== "linux" && "needs Linux";
+const log = { write: () => undefined };
 
-test("a member writes durably while the application blocks the thread pool", { skip }, async (context) => {
-  const root = mkdtempSync(joinPath(tmpdir(), "thread-pool-"));
-  context.after(() => rmSync(root, { recursive: true }));
-  const options = { dataDir: joinPath(root, "data"), log: { write: () => undefined } };
-  execFileSync("mkfifo", [joinPath(root, "pipe")]);
-  const pipe = openSync(joinPath(root, "pipe"), "r+");
-  const cluster = await join(options);
-  await cluster.put("key", "before");
+async function withBlockedPool(context: TestContext, work: () => Promise<void>): Promise<void> {
+  const path = joinPath(scratch(context), "pipe");
+  execFileSync("mkfifo", [path]);
+  const pipe = openSync(path, "r+");
   const reads = Array.from({ length: 128 }, () => promisify(read)(pipe, Buffer.alloc(1), 0, 1, null));
   try {
-    for (let count = 1; count <= 100; count++) await cluster.put("key", String(count));
+    await work();
   } finally {
     writeSync(pipe, Buffer.alloc(reads.length));
     await Promise.all(reads);
     closeSync(pipe);
-    await cluster.close();
+  }
+}
+
+test("a member writes durably while the application blocks the thread pool", { skip }, async (context) => {
+  const options = { dataDir: scratch(context), log };
+  {
+    await using cluster = await join(options);
+    await cluster.put("key", "before");
+    await withBlockedPool(context, async () => {
+      for (let count = 1; count <= 100; count++) await cluster.put("key", String(count));
+    });
   }
   await using restarted = await join(options);
   assert.equal((await restarted.get("key"))?.text(), "100");
+});
+
+test("members elect leaders while the application blocks the thread pool", { skip }, async (context) => {
+  const ports = await freePorts(3);
+  const common = { peers: ports.map((port) => `127.0.0.1:${port}`), expect: 3, log };
+  const replicas = await Promise.all(ports.map((port) => join({ ...common, port })));
+  context.after(() => Promise.all(replicas.map((replica) => replica.close())));
+  const statuses = () => Promise.all(replicas.map(({ maintenance }) => maintenance.status()));
+  await withBlockedPool(context, async () => {
+    for (const [at, replica] of replicas.entries()) {
+      const all = await statuses();
+      const leader = replicas[all.findIndex((one) => one.header?.memberId === one.leader)];
+      await leader?.maintenance.moveLeader(all[at]?.header?.memberId ?? 0n);
+      await replica.put("key", "v");
+      assert.equal((await replica.maintenance.status()).leader, all[at]?.header?.memberId);
+    }
+  });
 });

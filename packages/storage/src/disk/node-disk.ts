@@ -44,7 +44,7 @@ export function checkNodeVersion(): void {
 
 let writeThread: WriteThread | null = null;
 
-/** From now on, this thread's appends to logs bypass libuv's pool. Only Linux has such durable writes. @internal */
+/** From now on, this thread's appends and votes bypass libuv's pool. Only Linux has such durable writes. @internal */
 export function startWriteThread(): void {
   try {
     // A thread reserves over 150 MiB of address space. Under a limit, the database needs that for its map.
@@ -299,7 +299,9 @@ class NodeFile implements DiskFile {
   private async openSyncing(): Promise<number> {
     this.opened();
     const flags = fs.constants.O_WRONLY | fs.constants.O_DSYNC;
-    this.opening ??= settle<number>(this.path, (done) => fs.open(this.path, flags, done));
+    // A write that bypasses the pool must not wait there for its descriptor.
+    const open = writeThread === null ? promisify(fs.open) : async () => fs.openSync(this.path, flags);
+    this.opening ??= withDiskError(this.path, open(this.path, flags));
     this.syncingHandle = await this.opening;
     return this.syncingHandle;
   }
@@ -368,7 +370,7 @@ function settle<T>(path: string, start: (done: Done<T>) => void): Promise<T> {
   });
 }
 
-function withDiskError(path: string, operation: Promise<void>): Promise<void> {
+function withDiskError<Value>(path: string, operation: Promise<Value>): Promise<Value> {
   return operation.catch((error: unknown) => {
     throw diskError(path, error);
   });

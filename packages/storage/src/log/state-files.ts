@@ -217,8 +217,12 @@ export class StateFiles {
       const slot = generation % 2;
       const file = slot === 0 ? this.files[0] : this.files[1];
       encodeState(this.sector, record, generation, slot, this.logSeed);
-      await file.write(this.sector, 0);
-      await file.datasync();
+      if (file.writeDurably === undefined) {
+        await file.write(this.sector, 0);
+        await file.datasync();
+      } else {
+        await file.writeDurably(this.sector, 0);
+      }
       this.generation = generation;
       this.buffer = record;
     });
