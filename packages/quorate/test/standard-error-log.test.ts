@@ -3,6 +3,8 @@
  */
 
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { test } from "node:test";
 import { standardErrorLog } from "../src/join/standard-error-log.ts";
 
@@ -27,4 +29,19 @@ test("join()'s default logger writes each warning once, with its fields", { time
       "quorate: the member cannot continue: EIO event=member-failing\n",
     ],
   );
+});
+
+test("a warning does not end an application whose standard error has lost its reader", async () => {
+  const program = `
+    const { standardErrorLog } = await import(${JSON.stringify(import.meta.resolve("../src/join/standard-error-log.ts"))});
+    await process.stdin.toArray();
+    for (const message of "abc") {
+      standardErrorLog().write("warn", message);
+      standardErrorLog().write("warn", message);
+      await new Promise(setImmediate);
+    }`;
+  const child = spawn(process.execPath, ["-e", program], { timeout: 60_000 });
+  await once(child.stderr.destroy(), "close");
+  child.stdin.end();
+  assert.deepEqual(await once(child, "exit"), [0, null]);
 });

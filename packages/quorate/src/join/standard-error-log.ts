@@ -25,9 +25,17 @@ export function standardErrorLog(): ServerLog {
       if (performance.now() < (writtenMs.get(message) ?? -repeatAfterMs) + repeatAfterMs) return;
       if (writtenMs.size >= recentLinesMax) writtenMs.clear();
       writtenMs.set(message, performance.now());
-      process.stderr.write(`quorate: ${[escapeText(message), ...detailsOf(message, fields)].join(" ")}\n`);
+      process.stderr.write(
+        `quorate: ${[escapeText(message), ...detailsOf(message, fields)].join(" ")}\n`,
+        ignoreFailure,
+      );
     },
   };
+}
+
+/** Without a listener, the stream's error would end the application, as when its log collector has closed the pipe. */
+function ignoreFailure(error?: Error | null): void {
+  if (error && process.stderr.listenerCount("error") === 0) process.stderr.once("error", () => undefined);
 }
 
 /** The fields as `name=value`, without IDs, and without the error text if the message has it already. */
