@@ -46,6 +46,8 @@ export async function openLmdb(
   };
   if (isDamaged) await checkPages(disk, path, "read");
   if (isDraft || isDamaged) return open({});
+  // The copy of an interrupted defragmentation may be what has filled the disk.
+  for (const copy of ["dense-1", "dense-2"]) await disk.remove(`${path}-${copy}`).catch(() => undefined);
   const markerPath = `${path}-unclosed`;
   // A full disk must not keep the member from starting.
   const marker = await disk

@@ -76,3 +76,13 @@ test("a page that LMDB rejects on a read is reported as damage", async (context)
     message: /a page of the database is invalid/,
   });
 });
+
+test("a start removes the copies of interrupted defragmentations", async (context) => {
+  const path = join(scratch(context), "data.mdb");
+  const { openBackend } = makeNodeStoreHost();
+  await (await openBackend({ path })).close();
+  const copies = [`${path}-dense-1`, `${path}-dense-2`];
+  for (const copy of copies) cpSync(path, copy);
+  await (await openBackend({ path })).close();
+  assert.deepEqual([path, ...copies].filter(existsSync), [path]);
+});
