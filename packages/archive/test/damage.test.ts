@@ -147,3 +147,37 @@ scenario("a write after a recovery does not hide a lost one from a wait without 
   await assert.rejects(client.maintenance.waitForArchive(), /revision 3 may be lost/);
   await client.maintenance.waitForArchive();
 });
+
+scenario("a first snapshot with data does not count as an empty archive without its head", async (site) => {
+  const machine = site.add("a");
+  machine.archive = null;
+  await machine.start();
+  await machine.client.put("a", "v");
+  await machine.stop();
+  machine.archive = site.archive;
+  await machine.start();
+  await site.until(() => site.bucket.objects.has("head"));
+  machine.kill();
+  for (const key of ["head", ...site.records("segment").map(keyOf)]) site.bucket.objects.delete(key);
+  await assert.rejects(site.add("b").start(), /quorate archive restore/);
+  await machine.wipe();
+  await machine.restore();
+  await machine.start();
+  assert.deepEqual(machine.keys, ["a=v"]);
+});
+
+for (const isDamaged of [true, false])
+  scenario(
+    `an idle leader ${isDamaged ? "replaces a damaged" : "keeps an intact"} snapshot that is a day old`,
+    async (site) => {
+      const machine = await site.startAlone();
+      await machine.stop();
+      if (isDamaged) truncate(site, site.records("snapshot")[0]);
+      machine.clock.wallOffsetMs += 25 * 3_600_000;
+      await machine.start();
+      await site.sleep(5000);
+      assert.equal(site.records("snapshot").length, isDamaged ? 2 : 1);
+      assert.equal(site.logged(/a new snapshot is uploaded/) > 0, isDamaged);
+      assert.equal((await site.replay()).revision, 1);
+    },
+  );

@@ -188,9 +188,10 @@ export class ArchiveReader {
       const found = await catalog.objects
         .retrying(() => ownership.read(), signal)
         .catch((error: unknown) => {
-          if (catalog.headDamage !== null && hasCode(error, "damaged")) return head;
+          if (catalog.headDamage !== null && hasCode(error, "damaged")) return null;
           throw error;
         });
+      if (found === null && catalog.headDamage !== null) continue;
       if (found?.writeId !== head.writeId) throw stillWritten(catalog);
     }
   }

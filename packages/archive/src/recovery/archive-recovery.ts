@@ -8,8 +8,9 @@ import { type ArchiveReport, type LifeCycle, type Recovery, throwIfAborted } fro
 import type { RecoveryNote } from "@quorate/storage";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
-import type { Head } from "../format/head.ts";
+import { followsClock, type Head } from "../format/head.ts";
 import { expiryMs, Ownership } from "../ownership.ts";
+import { listRecords } from "../reader/catalog.ts";
 import { otherDeployment, ownerOf, reportValidMs } from "./head-report.ts";
 import { Succession } from "./succession.ts";
 import { continueFromOwnData, restoreFromArchive } from "./take-over.ts";
@@ -118,7 +119,14 @@ export class ArchiveRecovery implements Recovery {
       if (isFirst && this.isAutomatic && head !== null && otherDeployment(this.context, head) === null)
         await this.context.objects.checkWriteAccess();
       if (head !== null) return { ...(await this.describe(head, succession)), owner: ownerOf(head) };
-      if (isFirst) await this.context.objects.probe();
+      const { objects } = this.context;
+      // Founders may have crashed between their first snapshot and its head, so only a snapshot with writes counts.
+      if ((await listRecords(objects)).some(({ revision }) => revision > 1 && !followsClock(revision)))
+        return {
+          finding: "archive-needs-restore",
+          text: `${objects.bucket.name} has a snapshot of a cluster but no head, so no empty one is bootstrapped. Start its members, restore it with quorate archive restore, or choose another archive`,
+        };
+      if (isFirst) await objects.probe();
       return { finding: "archive-empty" };
     } catch (cause) {
       const error = toError(cause);

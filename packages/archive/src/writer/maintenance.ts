@@ -1,5 +1,5 @@
 /**
- * The leader's listings of the archive, which delete what has expired and notice what somebody else has deleted.
+ * The leader's listings of the archive, which delete what has expired and notice what somebody else has deleted or damaged.
  */
 
 import { toError } from "@quorate/foundation";
@@ -16,6 +16,8 @@ const retryMs = 60_000;
 /** While the archive grows, its latest moment is checked this often. A slow listing, as of a large directory, prolongs the pause. */
 const checkEveryMs = 60_000;
 const restPerCheck = 100;
+/** Writes cause a daily snapshot, which ends the dependence on older objects. An idle archive is downloaded as often instead. */
+const readEveryMs = 24 * 3_600_000;
 
 export class Maintenance {
   /** The time of the oldest snapshot after the last deletion; 0 before it. */
@@ -29,6 +31,7 @@ export class Maintenance {
   private error: Error | null = null;
   private startedAtMs = Number.NEGATIVE_INFINITY;
   private restMs = 0;
+  private readAtMs = Number.NEGATIVE_INFINITY;
   private checkedAtMs = Number.NEGATIVE_INFINITY;
   /** The wall clock minus the monotonic clock, at the previous start. */
   private offsetMs: number;
@@ -124,6 +127,21 @@ export class Maintenance {
     if (!hasParts(head, parts) || !hasRecords(head, listed)) throw this.noteLoss(head);
     if (keptFromMs !== null)
       this.fromMs = await deleteExpired(objects, head, { listed, parts }, keptFromMs, signal);
+    if (!this.isReadDue(head)) return;
+    const damage = await findDamage(objects, latestRecords(head, listed), signal);
+    this.readAtMs = objects.host.clock.now();
+    if (damage === null) return;
+    this.brokenAfter = head.snapshot.id;
+    throw new ArchiveError("damaged", `${damage.message}; a new snapshot is uploaded`);
+  }
+
+  private isReadDue({ tip, snapshot }: Head): boolean {
+    const { clock, wallNow } = this.objects.host;
+    return (
+      tip.revision === snapshot.revision &&
+      this.objects.hasSecrets(snapshot.secretIds) &&
+      Math.min(wallNow() - snapshot.atMs, clock.now() - this.readAtMs) >= readEveryMs
+    );
   }
 
   private noteLoss(head: Head): ArchiveError {
