@@ -40,7 +40,7 @@ export function addAutopilotCommands(program: Command, io: CommandIo): void {
         ? "stop changing votes and removing members, as during maintenance"
         : "continue after a pause",
       details:
-        "A pause applies to the whole cluster, and survives restarts. Nodes can still join and change their addresses.",
+        "A pause applies to the whole cluster, and survives restarts. Nodes can still join and change their addresses, and temporary replicas that close still hand their votes over.",
       examples: [`quorate autopilot ${name}`],
       flags: {},
       async run({ args }, context) {
