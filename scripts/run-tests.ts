@@ -1,9 +1,9 @@
 /**
  * Runs tests with Node's test runner: `npm test -- [OPTION]… [NAME | PATH]…`.
  *
- * Without arguments it runs the packages' tests. A name selects `packages/NAME` and `tests/NAME`.
+ * Without arguments it runs the unit tests. A name selects `packages/NAME` and `tests/NAME`.
  *
- * - `--integration` runs only files in `tests/`.
+ * - `--integration` runs only the files in `tests/`, and those of the simulators and the archive.
  * - `--drills` runs the files of both suites that have long variants, with those variants enabled.
  * - `--coverage` also reports line coverage, and writes coverage/lcov.info.
  * - `--update` makes golden tests record their actual output as the expected output.
@@ -26,6 +26,7 @@ import {
   isIntegrationTest,
   suites,
   testsAt,
+  usesProcesses,
 } from "./test-selection.ts";
 
 const root = resolve(import.meta.dirname, "..");
@@ -101,7 +102,10 @@ async function run(): Promise<number> {
   const untilMs = 1000 * Number(values.until ?? Number.POSITIVE_INFINITY);
   // A small number is a duration, given by mistake.
   if (!(untilMs >= 1e12)) throw new Error(`--until ${values.until} is not a time in seconds since 1970`);
-  const files = selectFiles(positionals, values.integration, isDrill);
+  // Coverage also counts the packages of the integration suite.
+  const isAll = hasCoverage && !values.integration && positionals.length === 0;
+  const targets = isAll ? [join(root, "packages")] : positionals;
+  const files = selectFiles(targets, values.integration, isDrill);
   const folder = mkdtempSync(join(tmpdir(), "quorate-tests-"));
   try {
     const modules = batchesOf(files).map((batch, at) => {
@@ -128,7 +132,7 @@ async function run(): Promise<number> {
         NODE_COMPILE_CACHE: undefined,
         // V8 reports less precise coverage for code from the compile cache.
         ...(hasCoverage ? { NODE_DISABLE_COMPILE_CACHE: "1" } : {}),
-        ...(files.some(isIntegrationTest) ? await testedProgram() : {}),
+        ...(files.some(usesProcesses) ? await testedProgram() : {}),
         ...(values.update ? { QUORATE_UPDATE: "1" } : {}),
       },
     });

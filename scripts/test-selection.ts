@@ -1,14 +1,25 @@
 /** Finds the test files of a run, and divides them among processes. Paths are relative to the repository's root. */
 
-import { existsSync, globSync, readFileSync, statSync } from "node:fs";
+import { existsSync, globSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, relative, resolve, sep } from "node:path";
 
 const root = resolve(import.meta.dirname, "..");
 
+/** The tests of these packages simulate whole clusters, so they span most other packages. */
+const simulating = ["packages/archive", "packages/sim", "packages/stack-sim"];
+const packageFolders = readdirSync(resolve(root, "packages"), { withFileTypes: true })
+  .filter((entry) => entry.isDirectory())
+  .map(({ name }) => `packages/${name}`);
+
 /** The folders of `npm test` and of `npm run test:integration`. Every test file is in exactly one of them. */
 export const suites = {
-  packages: ["packages", "scripts", "bench", "examples"],
-  integration: ["tests"],
+  packages: [
+    ...packageFolders.filter((folder) => !simulating.includes(folder)),
+    "scripts",
+    "bench",
+    "examples",
+  ],
+  integration: ["tests", ...simulating],
 } as const;
 
 /** The environment of drills. A variable that is already set takes precedence. */
@@ -33,7 +44,12 @@ const read = (file: string): string => readFileSync(resolve(root, file), "utf8")
 
 /** Whether the file belongs to `npm run test:integration`. */
 export function isIntegrationTest(file: string): boolean {
-  return file.startsWith("tests/");
+  return suites.integration.some((folder) => file.startsWith(`${folder}/`));
+}
+
+/** Whether the tests at this path may start the `quorate` command. */
+export function usesProcesses(path: string): boolean {
+  return path.startsWith("tests/");
 }
 
 /** Whether `--until` may leave the file out. The guard against foreign web pages always runs. */
@@ -85,7 +101,7 @@ export function hasDrills(file: string): boolean {
 
 /**
  * Groups the files of each folder into batches that share a process, because loading the packages takes longer than most files'
- * tests. Integration tests are slower, so their batches are smaller.
+ * tests. Tests with real processes are slower, so their batches are smaller.
  * @returns the batches in starting order
  */
 export function batchesOf(files: readonly string[]): string[][] {
@@ -94,7 +110,7 @@ export function batchesOf(files: readonly string[]): string[][] {
     const { alone = [], shared = [] } = Object.groupBy(all, (file) =>
       ownProcessPattern.test(read(file)) ? "alone" : "shared",
     );
-    const count = Math.ceil(shared.length / (isIntegrationTest(folder) ? 4 : 12));
+    const count = Math.ceil(shared.length / (usesProcesses(folder) ? 4 : 12));
     // Files with similar names take similar time, so they go to different batches.
     const groups = [
       ...Map.groupBy(shared, (_, index) => index % count).values(),
