@@ -20,6 +20,8 @@ export const placeholderPrefix = "test runner: ";
 export const outOfTime = "not run, because the time was up";
 /** A placeholder lasts while the next file loads, which may include building a third-party program. */
 const placeholderOptions = { timeout: 900_000 };
+/** A failed test may leave a member running. Its process then fails after this time, instead of blocking the whole run. */
+const exitTimeoutMs = 180_000;
 const root = resolve(import.meta.dirname, "..");
 /**
  * Node's test runner tracks every promise to find the test that it belongs to, which takes up to a quarter of the CPU time. So
@@ -113,4 +115,8 @@ export async function runTestFiles(
     await finished.promise;
   }
   loading.resolve();
+  setTimeout(() => {
+    console.error(`a test has left ${process.getActiveResourcesInfo().join(", ")} open: ${files.join(" ")}`);
+    process.exit(1);
+  }, exitTimeoutMs).unref();
 }

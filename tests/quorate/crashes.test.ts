@@ -250,7 +250,9 @@ test(
       clientOnly: true,
       log: { write: (_: string, line: string) => void lines.push(line) },
     });
-    await until(() => lines.some((line) => /no replica at .* serves it; 127/.test(line)));
+    await until(() =>
+      lines.some((line) => /no replica at .* serves it\. If .* leave that option out; 127/.test(line)),
+    );
     assert.deepEqual(directories(), []);
     const [app, client] = await Promise.all([start(0, { recoverAfterMs: 14_000 }), starting]);
     const lock = await client.lock("lock", { ttlSeconds: 3600 });
