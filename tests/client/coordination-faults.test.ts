@@ -7,6 +7,7 @@ import { spawn } from "node:child_process";
 import { type TestContext, test } from "node:test";
 import { type Client, type ClientOptions, connect, type Hold } from "@quorate/client";
 import { systemClock } from "@quorate/foundation/system-clock";
+import { join } from "@quorate/quorate";
 import { freePorts, until } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
@@ -381,8 +382,9 @@ test("a costly request that is rejected leaves the rest of the limit to other re
     });
   const [one, other] = [await open(), await open()];
   await one.consume("ann", 200);
-  const [, costly] = await Promise.all([other.consume("ann"), other.consume("ann", 900)]);
-  assert.equal(costly.isAllowed, false);
+  const [cheap, costly] = await Promise.all([other.consume("ann"), other.consume("ann", 900)]);
+  assert.deepEqual([cheap.isAllowed, costly.isAllowed], [true, false]);
+  assert.equal((await other.consume("ann", 900)).isAllowed, false);
   assert.equal((await one.consume("ann", 799)).isAllowed, true);
 });
 
@@ -417,22 +419,33 @@ test("a request whose permit a stall has stranded fails, and is not denied", asy
   await assert.rejects(decision, { code: "no-quorum" });
 });
 
-test("a client's compaction spares its own open iterator", async (context) => {
-  await using cluster = await startTestbed("quorate", { members: 1 });
-  const client = await clientFor(context, {
-    endpoints: cluster.endpoints,
-    coordination: { keepRevisions: 100 },
-  });
-  await client.put("source/1", "");
-  const { revision } = await client.put("source/2", "");
-  const map = await client.map("copy");
-  const write = () => Promise.all(Array.from({ length: 200 }, (_, at) => map.set(`${at}`, at)));
-  for await (const _ of client.iterate({ prefix: "source/" }, { pageSize: 1 })) await write();
-  await write();
-  await until(() =>
-    client.get("source/1", { revision }).then(
-      () => false,
-      () => true,
-    ),
+for (const isEmbedded of [true, false])
+  test(
+    isEmbedded
+      ? "the compaction of join() spares its own open iterator"
+      : "an abandoned iterator does not delay the compaction of a separate cluster",
+    async (context) => {
+      await using cluster = isEmbedded ? null : await startTestbed("quorate", { members: 1 });
+      const coordination = { keepRevisions: 100 };
+      await using client = await (cluster === null
+        ? join({ coordination })
+        : clientFor(context, { endpoints: cluster.endpoints, coordination }));
+      await client.put("source/1", "");
+      const { revision } = await client.put("source/2", "");
+      const map = await client.map("copy");
+      const write = () => Promise.all(Array.from({ length: 200 }, (_, at) => map.set(`${at}`, at)));
+      if (isEmbedded)
+        for await (const _ of client.iterate({ prefix: "source/" }, { pageSize: 1 })) await write();
+      // An iterator on its last page needs no history.
+      await client.iterate({ prefix: "source/" }, { pageSize: isEmbedded ? 10 : 1 }).next();
+      const { revision: peeked } = await client.put("other", "");
+      await write();
+      for (const old of [revision, peeked])
+        await until(() =>
+          client.get("source/1", { revision: old }).then(
+            () => false,
+            () => true,
+          ),
+        );
+    },
   );
-});

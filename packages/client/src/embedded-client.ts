@@ -13,22 +13,22 @@ export function createEmbeddedClient(
   channel: Channel,
   options: Omit<ClientOptions, "endpoints">,
   describeOutage: () => string,
+  sparesIterators = false,
 ): Client {
-  return new Client(
-    resolveSettings(
-      { ...options, endpoints: ["http://embedded"] },
-      (_, { clock }) =>
-        new ChannelConnection("the embedded member", {
-          clock,
-          describeOutage,
-          openChannel(listener) {
-            // Not queueMicrotask, which fake timers replace.
-            void Promise.resolve().then(() => listener.onReady());
-            return channel;
-          },
-        }),
-    ),
+  const settings = resolveSettings(
+    { ...options, endpoints: ["http://embedded"] },
+    (_, { clock }) =>
+      new ChannelConnection("the embedded member", {
+        clock,
+        describeOutage,
+        openChannel(listener) {
+          // Not queueMicrotask, which fake timers replace.
+          void Promise.resolve().then(() => listener.onReady());
+          return channel;
+        },
+      }),
   );
+  return new Client(Object.assign(settings, { sparesIterators }));
 }
 
 /** Calls `listener` whenever the client has gained a hold, with a function that returns all that it has then. */

@@ -136,6 +136,8 @@ export type Settings = {
   readonly requestTimeoutMs: number;
   /** Whether the program has set `requestTimeoutMs`, which fake timers then end sooner. */
   readonly isRequestTimeoutChosen?: boolean;
+  /** Whether compactions spare open iterators. Only for a store that also compacts by size, because an iterator may be abandoned. */
+  readonly sparesIterators?: boolean;
   readonly keepaliveTimeMs: number;
   readonly keepaliveTimeoutMs: number;
   readonly watchRequiresLeader: boolean;

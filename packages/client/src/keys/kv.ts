@@ -155,7 +155,8 @@ export async function* iterate(
   try {
     for await (const page of pages) {
       reader.revision ||= page.header?.revision ?? 0;
-      if (caller.settings.coordination.keepRevisions !== null) caller.iterators.add(reader);
+      if (page.more && caller.settings.sparesIterators === true) caller.iterators.add(reader);
+      else caller.iterators.delete(reader);
       for (const wire of page.kvs) yield new KeyValue(wire);
     }
   } finally {

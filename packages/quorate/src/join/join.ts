@@ -222,6 +222,7 @@ async function createClient(
       },
     },
     () => (member.status.state === "unavailable" ? member.status.message : ""),
+    mayCompact,
   );
   observe(client, {
     onUnhandled(text, stack) {
