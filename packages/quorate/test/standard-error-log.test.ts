@@ -34,13 +34,15 @@ test("join()'s default logger writes each warning once, with its fields", { time
 test("a warning does not end an application whose standard error has lost its reader", async () => {
   const program = `
     const { standardErrorLog } = await import(${JSON.stringify(import.meta.resolve("../src/join/standard-error-log.ts"))});
+    const { join } = await import(${JSON.stringify(import.meta.resolve("../src/index.ts"))});
+    await using cluster = await join();
     await process.stdin.toArray();
     for (const message of "abc") {
       standardErrorLog().write("warn", message);
       standardErrorLog().write("warn", message);
       await new Promise(setImmediate);
     }`;
-  const child = spawn(process.execPath, ["-e", program], { timeout: 60_000 });
+  const child = spawn(process.execPath, ["--input-type=module", "-e", program], { timeout: 60_000 });
   await once(child.stderr.destroy(), "close");
   child.stdin.end();
   assert.deepEqual(await once(child, "exit"), [0, null]);

@@ -8,6 +8,7 @@ import type { ServerLog } from "@quorate/server";
 
 const repeatAfterMs = 60_000;
 const recentLinesMax = 100;
+const ignore = (): void => undefined;
 
 /** Such a line has the level `info`, but without it a start that cannot finish would hang in silence. */
 export function isWaiting(fields: LogFields): boolean {
@@ -35,7 +36,7 @@ export function standardErrorLog(): ServerLog {
 
 /** Without a listener, the stream's error would end the application, as when its log collector has closed the pipe. */
 function ignoreFailure(error?: Error | null): void {
-  if (error && process.stderr.listenerCount("error") === 0) process.stderr.once("error", () => undefined);
+  if (error && process.stderr.listenerCount("error", ignore) === 0) process.stderr.once("error", ignore);
 }
 
 /** The fields as `name=value`, without IDs, and without the error text if the message has it already. */
