@@ -90,8 +90,12 @@ for (const isTemporary of [true, false])
       assert.ok(round.nowMs - beganMs < 45_000, "they stop when the work has ended");
     }));
 
-for (const expect of [1, 3])
-  test(`a deploy of ${expect} temporary replicas keeps the data while the autopilot is paused`, () =>
+for (const [expect, added] of [
+  [1, 1],
+  [1, 2],
+  [3, 3],
+] as const)
+  test(`a deploy from ${expect} to ${added} temporary replicas keeps the data and the number of voters while the autopilot is paused`, () =>
     simulate(async (deployment) => {
       const { pods } = deployment;
       deployment.expect = expect;
@@ -99,10 +103,10 @@ for (const expect of [1, 3])
       const former = [...pods];
       await former[0]?.client.put("kept", "yes");
       await former[0]?.member?.setAutopilot({ isPaused: true });
-      await deployment.start(expect);
+      await deployment.start(added);
       deployment.beginOutage();
       const { client, member } = pods.at(-1) ?? assert.fail();
       for (const pod of former) assert.equal(await pod.close(), null);
       assert.equal((await client.get("kept"))?.text(), "yes");
-      assert.deepEqual([member?.status().config.voters.length, member?.members().length], [expect, expect]);
+      assert.deepEqual([member?.status().config.voters.length, member?.members().length], [expect, added]);
     }));

@@ -84,13 +84,8 @@ export function decideWhilePaused(view: ClusterView): Decision | null {
   const members = view.members.map((one) =>
     isTemporary(one) && one.placement?.departure === "permanent" ? one : { ...one, departedMs: null },
   );
-  // No other voter is shed, however many there are.
-  const rules = new Rules({
-    ...view,
-    members,
-    wantedVoters: members.filter(({ isVoter }) => isVoter).length,
-  });
-  return rules.withoutVisitors(rules.completeDeparture());
+  const rules = new Rules({ ...view, members });
+  return rules.withoutVisitors(rules.completeDeparture(true));
 }
 
 /**
@@ -209,7 +204,7 @@ class Rules {
   }
 
   /** Takes the leadership and the votes from members that are stopping. A leader that nobody can succeed yet moves the others' first. */
-  completeDeparture(): Decision | null {
+  completeDeparture(isPaused = false): Decision | null {
     const { voters, view } = this;
     const leader = voters.find(({ id, departedMs }) => id === view.leader && departedMs !== null);
     // A deploy replaces the oldest members first.
@@ -231,7 +226,11 @@ class Rules {
     const permanent = leaving.filter(({ placement }) => placement?.departure === "permanent");
     const [first] = [...permanent, ...leaving];
     if (first !== undefined)
-      return this.shed() ?? this.swapAtOnce(first, `${first.label} is stopping`) ?? this.shrink(permanent);
+      return (
+        this.shed(isPaused ? first : undefined) ??
+        this.swapAtOnce(first, `${first.label} is stopping`) ??
+        this.shrink(permanent)
+      );
     // The only voter needs a second one, to which it can pass the leadership.
     const swap =
       leader !== undefined && voters.length === 1
@@ -377,10 +376,11 @@ class Rules {
   }
 
   /** A lower wanted number causes a surplus, and so does the handover of the only voter. */
-  shed(): Decision | null {
+  shed(chosen?: Observed): Decision | null {
     const { voters, view } = this;
     if (voters.length <= view.wantedVoters) return null;
     const worst =
+      chosen ??
       this.movable.find(({ healthyMs }) => healthyMs === null) ??
       this.movable.find(({ failingMs }) => failingMs !== null) ??
       this.weakest()[0];
