@@ -181,3 +181,29 @@ for (const isDamaged of [true, false])
       assert.equal((await site.replay()).revision, 1);
     },
   );
+
+for (const hasData of [true, false])
+  scenario(
+    `a temporary replica ${hasData ? "waits for the restore of" : "ignores"} a first snapshot without a head, ${hasData ? "with" : "without"} data`,
+    async (site) => {
+      const first = site.addTemporary("a");
+      first.link = async (request, apply) => {
+        if (request.key === "head" && request.method === "put") return unreachable(request, apply);
+        await site.sleep(500);
+        return site.direct(request, apply);
+      };
+      await first.start();
+      if (hasData) await first.client.put("a", "v");
+      await site.until(() => site.records("snapshot").length > 0);
+      first.kill();
+      site.archive = recovering;
+      const second = site.addTemporary("b");
+      const started = second.start();
+      if (hasData) {
+        await site.until(() => site.logged(/has a snapshot of a cluster but no head/) > 0);
+        await site.add("c").handOver();
+      }
+      await started;
+      assert.deepEqual(second.keys, hasData ? ["a=v"] : []);
+    },
+  );

@@ -9,6 +9,8 @@ import type { RecoveryNote } from "@quorate/storage";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
 import { followsClock, type Head } from "../format/head.ts";
+import type { Objects } from "../format/objects.ts";
+import { keyOf, type StreamHeader, splitBody } from "../format/records.ts";
 import { expiryMs, Ownership } from "../ownership.ts";
 import { listRecords } from "../reader/catalog.ts";
 import { otherDeployment, ownerOf, reportValidMs } from "./head-report.ts";
@@ -120,11 +122,10 @@ export class ArchiveRecovery implements Recovery {
         await this.context.objects.checkWriteAccess();
       if (head !== null) return { ...(await this.describe(head, succession)), owner: ownerOf(head) };
       const { objects } = this.context;
-      // Founders may have crashed between their first snapshot and its head, so only a snapshot with writes counts.
-      if ((await listRecords(objects)).some(({ revision }) => revision > 1 && !followsClock(revision)))
+      if (await hasSnapshotWithWrites(objects))
         return {
           finding: "archive-needs-restore",
-          text: `${objects.bucket.name} has a snapshot of a cluster but no head, so no empty one is bootstrapped. Start its members, restore it with quorate archive restore, or choose another archive`,
+          text: `${objects.bucket.name} has a snapshot of a cluster but no head, so no empty one is bootstrapped. Start its members, restore it with quorate archive restore${this.isAutomatic ? " (without --data-dir if no member has a disk)" : ""}, or choose another archive`,
         };
       if (isFirst) await objects.probe();
       return { finding: "archive-empty" };
@@ -158,6 +159,17 @@ export class ArchiveRecovery implements Recovery {
       text: `a cluster holds the lease on ${name}; this node recovers it when it has stopped, or has been silent for ${formatDuration(expiryMs(head) * 1e6)} of this start, so any limit on the start must be longer`,
     };
   }
+}
+
+/** Founders may have crashed between their first snapshot and its head, and must then be able to begin again. */
+async function hasSnapshotWithWrites(objects: Objects): Promise<boolean> {
+  const snapshots = (await listRecords(objects)).filter(({ kind }) => kind === "snapshot");
+  const [latest] = snapshots.toSorted((one, other) => other.revision - one.revision);
+  if (latest === undefined) return false;
+  if (!followsClock(latest.revision)) return latest.revision > 1;
+  // Temporary founders skip as many revisions as their cluster incarnation.
+  const { header } = splitBody<StreamHeader>(await objects.read(keyOf(latest), new AbortController().signal));
+  return latest.revision !== 1 + Number(header.cluster.split("-")[1]);
 }
 
 function unreadable({ message }: Error): Omit<ArchiveReport, "validMs"> {

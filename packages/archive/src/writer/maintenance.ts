@@ -128,8 +128,9 @@ export class Maintenance {
     if (keptFromMs !== null)
       this.fromMs = await deleteExpired(objects, head, { listed, parts }, keptFromMs, signal);
     if (!this.isReadDue(head)) return;
+    // A download that fails counts too, so that a large one is not repeated every minute.
+    this.readAtMs = this.startedAtMs;
     const damage = await findDamage(objects, latestRecords(head, listed), signal);
-    this.readAtMs = objects.host.clock.now();
     if (damage === null) return;
     this.brokenAfter = head.snapshot.id;
     throw new ArchiveError("damaged", `${damage.message}; a new snapshot is uploaded`);
