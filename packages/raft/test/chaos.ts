@@ -274,6 +274,14 @@ export class Chaos {
     for (const member of this.members.values()) if (!member.isUp) this.restart(member);
     let leader = this.findLeader();
     if (leader === null) return;
+    const { autoLeave, voters, votersOutgoing, learners } = leader.node.status().config;
+    if (autoLeave && ![...voters, ...votersOutgoing, ...learners].includes(leader.id)) {
+      // Without stepDownOnRemoval a removed leader proposes nothing, so its application must stop it.
+      assert.equal(this.settings.stepDownOnRemoval, false);
+      leader.crash();
+      leader = this.findLeader();
+      if (leader === null) return;
+    }
     const { config: found } = leader.node.status();
     assert.ok(!found.autoLeave, "V3: a joint configuration is not left by itself");
     if (found.votersOutgoing.length > 0) {

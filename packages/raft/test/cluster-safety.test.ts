@@ -32,6 +32,10 @@ test(`Raft figure 3, thesis §6.4: ${schedules} random schedules keep every safe
   }
 });
 
+test("the successor of a removed leader leaves its joint configuration", () => {
+  assert.equal(campaign(657, 1)["wedged"], 0);
+});
+
 test("the same seed gives the same history", () => {
   const histories = [0, 1].map(() => {
     const chaos = new Chaos(4711);
