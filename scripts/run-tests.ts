@@ -104,7 +104,7 @@ async function run(): Promise<number> {
   if (!(untilMs >= 1e12)) throw new Error(`--until ${values.until} is not a time in seconds since 1970`);
   // Coverage also counts the packages of the integration suite.
   const isAll = hasCoverage && !values.integration && positionals.length === 0;
-  const targets = isAll ? [join(root, "packages")] : positionals;
+  const targets = isAll ? ["packages", ...suites.packages].map((path) => join(root, path)) : positionals;
   const files = selectFiles(targets, values.integration, isDrill);
   const folder = mkdtempSync(join(tmpdir(), "quorate-tests-"));
   try {
