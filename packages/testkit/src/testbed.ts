@@ -28,6 +28,8 @@ export type ServerMachine = {
   readonly lastExit: string | null;
   /** Exits that an operator has caused on purpose, by their message. Any other exit that no disk fault explains fails the run. */
   readonly expectedExits: Set<RegExp>;
+  /** The address behind the proxy of the advertised peer URL. That proxy accepts connections before the server does. */
+  readonly proxiedPeerUrl?: string | undefined;
   /** Enables the server. It does not wait for the server to be ready. */
   start(): void;
   /** Disables the server, and resolves when its process is gone. A real machine treats `power-loss` as `kill`. */

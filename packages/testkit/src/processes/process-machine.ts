@@ -206,6 +206,10 @@ export class ProcessMachine implements ServerMachine {
     return [...command, ...[...flags].map(([flag, value]) => `--${flag}=${value}`), ...args];
   }
 
+  get proxiedPeerUrl(): string | undefined {
+    return this.proxies.get(this.flags.get("initial-advertise-peer-urls") ?? "")?.listenUrl;
+  }
+
   /** A proxy listens only while its server runs, because a rescue probes the peer ports to see which members are down. */
   private openProxies(urls: readonly string[]): void {
     for (const [url, { server, port }] of this.proxies) {

@@ -172,7 +172,7 @@ async function makeMistake(
 /** Tries a rescue while another old member runs. It must stop if that member can be reached. */
 async function rescueBeside(round: Round, machine: ServerMachine, peer: ServerMachine): Promise<void> {
   const newDataDir = `${machine.directory}/mistake`;
-  const { hostname, port } = new URL(`http://${addressOf(peer)}`);
+  const { hostname, port } = new URL(peer.proxiedPeerUrl ?? `http://${addressOf(peer)}`);
   peer.start();
   await round.sleep(200);
   const result = await runToEnd(round, machine, (host) => {
