@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { until } from "@quorate/testkit";
+import { freePort, until } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { open, ownPort, startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
@@ -36,6 +36,18 @@ describe("registrations", () => {
     const before = heard();
     await until(() => heard() >= before + 10);
     assert.deepEqual([registration.fence, signal.aborted], [fence, false]);
+  });
+
+  test("that cannot be probed survive a restart of their member", async (context) => {
+    const [member = assert.fail()] = await startMembers(1);
+    const { registry } = open(context, [member.url]);
+    const { fence } = await registry.register({ ...web, port: await freePort(), ttlMs: 60_000 });
+    await member.stop();
+    await member.start();
+    assert.deepEqual(
+      member.server.registry.directory.instances("default", "web").map((one) => one.fence),
+      [fence],
+    );
   });
 
   test(`all ${many} survive a rolling restart of the members`, async (context) => {

@@ -292,6 +292,8 @@ async function report(
     isEnded = !cancelled.aborted;
   } finally {
     ended.abort();
+    // A member that stops ends the stream itself, which says nothing about the client.
+    isEnded ||= cancelled.reason instanceof RpcError && cancelled.reason.code === RpcCode.unavailable;
     // The death of a process says nothing about its successor.
     for (const [key, { namespace, id, fence }] of isEnded ? [] : spokenFor)
       if (api.directory.instance(key)?.fence === fence) api.node.doubt(namespace, id);
