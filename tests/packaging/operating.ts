@@ -88,7 +88,7 @@ export function describeOperating(
     await until(async () => /failed/.test(await runs()));
 
     await next(
-      /the schedule report is failing[^]*(?:\n {2}app-\d+-0 +app-.*){3}[^]*quorate schedule list/,
+      /(?:\n {2}app-\d+-0 +app-.*){3}[^]*WARNING +the schedule report is failing[^]*quorate schedule list/,
       1,
     );
     await next(/^report .* cannot send the report: connect ECONNREFUSED$/m);

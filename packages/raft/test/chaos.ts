@@ -379,7 +379,9 @@ export class Chaos {
   /** One tick of a healthy network, delivered to the end. */
   private calm(): void {
     for (const member of this.up()) tick(member);
-    for (let round = 0; round < 200; round++) {
+    // With a window of one entry, a follower needs two rounds for each entry that it lacks.
+    const roundsMax = 200 + 2 * Math.max(0, ...this.up().map(({ node }) => node.lastIndex));
+    for (let round = 0; round < roundsMax; round++) {
       for (const member of this.up()) {
         while (member.hasWork()) {
           this.transmit(member, member.process());

@@ -36,6 +36,10 @@ test("the successor of a removed leader leaves its joint configuration", () => {
   assert.equal(campaign(657, 1)["wedged"], 0);
 });
 
+test("followers catch up on a long log with a window of one entry", () => {
+  assert.equal(campaign(2402, 1)["wedged"], 0);
+});
+
 test("the same seed gives the same history", () => {
   const histories = [0, 1].map(() => {
     const chaos = new Chaos(4711);

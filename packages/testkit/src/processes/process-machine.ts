@@ -36,6 +36,9 @@ export type ProcessMachineOptions = {
   };
 };
 
+/** With its zap logger, etcd 3.4 prints only the second text. */
+const readyLine = /ready to serve client requests|serving client traffic/;
+
 /** A proxy at an advertised peer URL, and the URL on which the server really listens. */
 type PeerProxy = { readonly server: Server; readonly port: number; readonly listenUrl: string };
 
@@ -110,7 +113,7 @@ export class ProcessMachine implements ServerMachine {
   }
 
   /** Starts the server unless it runs, and waits until it logs that it is ready, or another text. @throws Error if it exits first */
-  async serve(text = "ready to serve client requests", timeoutMs?: number): Promise<void> {
+  async serve(text: string | RegExp = readyLine, timeoutMs?: number): Promise<void> {
     this.start();
     await this.stopped;
     const child = this.process?.latest;
