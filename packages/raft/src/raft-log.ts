@@ -199,11 +199,16 @@ export class RaftLog {
     return lo > last ? noEntries : this.slice(lo, last + 1, maxBytes);
   }
 
-  /** Whether a membership change lies in `(applied, committed]`. */
-  hasUnappliedChange(isChange: (entry: Entry) => boolean, pageBytesMax: number): boolean {
-    let lo = this.applied + 1;
-    while (lo <= this.committed) {
-      const page = this.slice(lo, this.committed + 1, pageBytesMax);
+  /** Whether a membership change lies in `(after, last]`. */
+  hasUnappliedChange(
+    isChange: (entry: Entry) => boolean,
+    pageBytesMax: number,
+    after = this.applied,
+    last = this.committed,
+  ): boolean {
+    let lo = after + 1;
+    while (lo <= last) {
+      const page = this.slice(lo, last + 1, pageBytesMax);
       if (page === "compacted") throw storageError(page, `scan unapplied entries from ${lo}`);
       if (page.some(isChange)) return true;
       lo += page.length;

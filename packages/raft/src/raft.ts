@@ -661,6 +661,7 @@ export class Raft implements AckedIndexes, CoreView {
     this.emitVote(message, refusal);
     if (refusal !== VoteRefusal.none) {
       this.sendAfterAppend(reply, message.from, { reject: true, refusal });
+      if (this.revealsChange(message)) this.handleCommitNotice(message);
       return;
     }
     // The grant names the request's term, since a pre-candidate's own term is still the old one.
@@ -668,6 +669,19 @@ export class Raft implements AckedIndexes, CoreView {
     if (isPreVote) return;
     this.electionElapsed = 0;
     this.votedFor = message.from;
+  }
+
+  /**
+   * Whether a candidate with a shorter log has applied a membership change that this member has not committed. Otherwise neither may
+   * win: the candidate needs this vote, and this member that of a removed one. A pre-vote must not raise a voter's term.
+   */
+  private revealsChange({ type, term, index, logTerm, commit, rejectHint }: Message): boolean {
+    const { log } = this;
+    if (log.isUpToDate(index, logTerm) || commit <= log.committed || !log.matches(commit, rejectHint))
+      return false;
+    if (type === MessageType.MsgPreVote && term - 1 > this.currentTerm) return false;
+    const isChange = (entry: Entry): boolean => entry.type !== EntryType.normal;
+    return log.hasUnappliedChange(isChange, this.settings.messageBytesMax, log.committed, commit);
   }
 
   /** If a learner's log is the longest, only it can be elected, and no leader is left to tell it that its promotion is committed. */
