@@ -26,3 +26,17 @@ scenario("handover: an outage of the bucket causes no storm of elections", async
   await site.sleep(3 * automatic.outageLimitMs);
   assert.ok(storeMember.term - term <= 3 * 6, `${storeMember.term - term} elections`);
 });
+
+scenario("a voter that is still checking its data does not turn automatic recovery off", async (site) => {
+  site.archive = { ...site.archive, ...automatic };
+  const [, restarted, stalled] = await site.startThree();
+  await restarted.stop();
+  await site.sleep(automatic.outageLimitMs / 4);
+  restarted.flags.set("initial-corrupt-check", "true");
+  const started = restarted.start();
+  const resume = stalled.pause();
+  await site.sleep(2 * automatic.outageLimitMs);
+  resume();
+  await started;
+  assert.equal(site.logged(/automatic recovery is off/), 0);
+});

@@ -190,6 +190,9 @@ export class StoreMember {
         encryption: (key) => this.encryption.answer(key),
         askNeighbour: async (who, asker, question) => {
           const handler = this.neighbours.get(who);
+          // A refusal would tell the peer that this member serves without a lease on the archive.
+          if (handler === undefined && who === "archive" && member.life?.settings.autoRecover === true)
+            throw definiteError("not-leader", "this member is still starting");
           if (handler === undefined)
             throw definiteError("refused", "this member has no handler for that request yet");
           return handler(asker, question);
