@@ -128,9 +128,10 @@ export class Maintenance {
     if (keptFromMs !== null)
       this.fromMs = await deleteExpired(objects, head, { listed, parts }, keptFromMs, signal);
     if (!this.isReadDue(head)) return;
-    // A download that fails counts too, so that a large one is not repeated every minute.
-    this.readAtMs = this.startedAtMs;
+    // A download that fails waits for the next regular run, so that a large one is not repeated every minute.
+    this.readAtMs = this.startedAtMs - readEveryMs + everyMs;
     const damage = await findDamage(objects, latestRecords(head, listed), signal);
+    this.readAtMs = this.startedAtMs;
     if (damage === null) return;
     this.brokenAfter = head.snapshot.id;
     throw new ArchiveError("damaged", `${damage.message}; a new snapshot is uploaded`);
