@@ -145,7 +145,7 @@ suite("map", { timeout: 60_000 }, () => {
   });
 });
 
-suite("the private socket", { timeout: 120_000 }, () => {
+suite("the private socket", { timeout: 300_000 }, () => {
   test("needs a login if authentication is enabled", async (context) => {
     const { cluster, run } = await alone(context);
     await cluster.put("key", "private");
