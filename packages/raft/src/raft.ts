@@ -673,13 +673,12 @@ export class Raft implements AckedIndexes, CoreView {
 
   /**
    * Whether a candidate with a shorter log has applied a membership change that this member has not committed. Otherwise neither may
-   * win: the candidate needs this vote, and this member that of a removed one. A pre-vote must not raise a voter's term.
+   * win: the candidate needs this vote, and this member that of a removed one.
    */
-  private revealsChange({ type, term, index, logTerm, commit, rejectHint }: Message): boolean {
+  private revealsChange({ index, logTerm, commit, rejectHint }: Message): boolean {
     const { log } = this;
     if (log.isUpToDate(index, logTerm) || commit <= log.committed || !log.matches(commit, rejectHint))
       return false;
-    if (type === MessageType.MsgPreVote && term - 1 > this.currentTerm) return false;
     const isChange = (entry: Entry): boolean => entry.type !== EntryType.normal;
     return log.hasUnappliedChange(isChange, this.settings.messageBytesMax, log.committed, commit);
   }

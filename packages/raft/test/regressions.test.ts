@@ -229,25 +229,27 @@ test("a learner with the longest log learns of its promotion from a candidate, a
   assert.equal(cluster.leader()?.id, 2);
 });
 
-test("a voter with the longest log learns of a removal from the candidate that it refuses, and is elected", () => {
-  const cluster = new Cluster({ voters: [1, 2, 3, 4] });
-  const leader = cluster.elect(1);
-  const { commit } = cluster.get(2).node.status();
-  cluster.isolate(2);
-  cluster.change(1, changeOf("r4"));
-  const { term, lastIndex } = leader.node.status();
-  const removal = leader.disk.entries(lastIndex, lastIndex + 1, Number.POSITIVE_INFINITY);
-  assert.ok(typeof removal !== "string");
-  const entries = [...removal, makeEntry(EntryType.normal, term, lastIndex + 1, text("only at 2"))];
-  cluster
-    .get(2)
-    .receive(MessageType.MsgApp, { from: 1, term, index: lastIndex - 1, logTerm: term, entries, commit });
-  // 2 and 3 are a majority only without 4.
-  cluster.heal();
-  for (const gone of [1, 4]) cluster.isolate(gone);
-  cluster.tick(200);
-  assert.equal(cluster.leader()?.id, 2);
-});
+for (const isAhead of [false, true])
+  test(`a voter with the longest log learns of a removal from a candidate of ${isAhead ? "the next" : "its"} term, and is elected`, () => {
+    const cluster = new Cluster({ voters: [1, 2, 3, 4] });
+    const leader = cluster.elect(1);
+    const { commit } = cluster.get(2).node.status();
+    cluster.isolate(2);
+    cluster.change(1, changeOf("r4"));
+    const { term, lastIndex } = leader.node.status();
+    const removal = leader.disk.entries(lastIndex, lastIndex + 1, Number.POSITIVE_INFINITY);
+    assert.ok(typeof removal !== "string");
+    const entries = [...removal, makeEntry(EntryType.normal, term, lastIndex + 1, text("only at 2"))];
+    cluster
+      .get(2)
+      .receive(MessageType.MsgApp, { from: 1, term, index: lastIndex - 1, logTerm: term, entries, commit });
+    if (isAhead) cluster.get(3).node.leaveTerm(term);
+    // 2 and 3 are a majority only without 4.
+    cluster.heal();
+    for (const gone of [1, 4]) cluster.isolate(gone);
+    cluster.tick(200);
+    assert.equal(cluster.leader()?.id, 2);
+  });
 
 test("a learner that takes a commit index from a candidate advances past its old leader's term", () => {
   const learner = new Member(3, makeDisk({ voters: [1, 2], learners: [3] }));
