@@ -19,8 +19,8 @@ import { pathToFileURL } from "node:url";
 import type { FailureReason } from "@quorate/foundation/log-events";
 import { freePorts, type Subprocess, scratch } from "@quorate/testkit";
 import { onlyMember, quorate, run } from "@quorate/testkit/fixtures/processes";
-import { breakSyncVariable } from "../member/broken-sync.ts";
 import { runCommand } from "../support/run-client-command.ts";
+import { breakSyncVariable } from "./serve-broken-disk.ts";
 
 const ready = /ready to serve client requests/;
 const because = (reason: FailureReason): string => ` (event=start-failed reason=${reason})`;
@@ -198,7 +198,7 @@ test("a member whose disk fails exits with code 70 and one clear line", async (c
   const dir = scratch(context);
   const { flags, client } = await onlyMember(dir);
   const trigger = join(dir, "broken");
-  const preload = pathToFileURL(join(import.meta.dirname, "../member/broken-sync.ts")).href;
+  const preload = pathToFileURL(join(import.meta.dirname, "serve-broken-disk.ts")).href;
   const env = { NODE_OPTIONS: `--import ${preload}`, [breakSyncVariable]: trigger };
   const member = quorate(context, ["serve", ...flags, "--log-outputs", "stdout"], env);
   await member.line(ready);

@@ -59,6 +59,8 @@ export type DiskFile = {
    * under which it was opened. Absent where it is no faster, or less durable.
    */
   readonly writeDurably?: ((bytes: Uint8Array, position: number) => Promise<void>) | undefined;
+  /** Whether `writeDurably` waits in libuv's thread pool, as the other operations do. @internal */
+  readonly sharesThreadPool?: boolean;
   /**
    * Extends the file to `bytes` with zeros for which space is really allocated, so that later writes there need none.
    * Existing data is unchanged. Durable only after `datasync()`.

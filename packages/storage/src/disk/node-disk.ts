@@ -235,6 +235,7 @@ class NodeFile implements DiskFile {
   readonly path: string;
   /** Elsewhere O_DSYNC may leave the drive's cache as it is; on macOS, Node's `fdatasync` is `F_FULLFSYNC`, which flushes it. */
   readonly writeDurably = process.platform === "linux" ? this.writeThrough.bind(this) : undefined;
+  readonly sharesThreadPool = writeThread === null;
   private handle: number | null;
   /** A second one, through which every write syncs itself; opened when it is first needed. */
   private syncingHandle: number | null = null;

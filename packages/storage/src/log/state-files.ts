@@ -217,7 +217,8 @@ export class StateFiles {
       const slot = generation % 2;
       const file = slot === 0 ? this.files[0] : this.files[1];
       encodeState(this.sector, record, generation, slot, this.logSeed);
-      if (file.writeDurably === undefined) {
+      // These writes are rare, so a second descriptor is only worth it if it bypasses the pool.
+      if (file.writeDurably === undefined || file.sharesThreadPool === true) {
         await file.write(this.sector, 0);
         await file.datasync();
       } else {
