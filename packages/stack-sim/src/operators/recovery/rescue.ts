@@ -174,7 +174,8 @@ async function rescueBeside(round: Round, machine: ServerMachine, peer: ServerMa
   const newDataDir = `${machine.directory}/mistake`;
   const { hostname, port } = new URL(peer.proxiedPeerUrl ?? `http://${addressOf(peer)}`);
   peer.start();
-  await round.sleep(200);
+  // A real process needs longer until it listens, and the check below applies only from then on.
+  await round.sleep(peer.proxiedPeerUrl === undefined ? 200 : 3000);
   const result = await runToEnd(round, machine, (host) => {
     const isReachable = (): Promise<boolean> =>
       new Promise((resolve) => {
