@@ -4,8 +4,10 @@ import assert from "node:assert/strict";
 import { op } from "@quorate/client";
 import { RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
 import { ArchiveError } from "../src/archive-error.ts";
+import { Objects } from "../src/format/objects.ts";
 import { keyOf, type RecordName } from "../src/format/records.ts";
 import { Ownership } from "../src/ownership.ts";
+import { Maintenance } from "../src/writer/maintenance.ts";
 import { archiveKey, automatic, type Site, scenario, unreachable } from "./site.ts";
 
 const recovering = { lagMs: 1000, ...automatic };
@@ -207,3 +209,28 @@ for (const hasData of [true, false])
       assert.deepEqual(second.keys, hasData ? ["a=v"] : []);
     },
   );
+
+scenario("an idle archive is read every day, and at the next regular run after a failure", async (site) => {
+  await (await site.startAlone()).stop();
+  const { host, head } = site;
+  let hour = 0;
+  const hoursOfReads = new Set<number>();
+  const bucket = site.bucket.client((request, apply) => {
+    if (request.method === "get") hoursOfReads.add(hour);
+    return (request.method === "get" && hour === 48 ? unreachable : site.direct)(request, apply);
+  });
+  const clock = { now: () => hour * 3_600_000, setTimer: host.clock.setTimer.bind(host.clock) };
+  const objects = new Objects(
+    { ...host, clock, wallNow: () => head.snapshot.atMs + clock.now() },
+    bucket,
+    [],
+  );
+  const maintenance = new Maintenance(objects, 7 * 24 * 3_600_000, () => undefined);
+  for (; hour < 90; hour++) {
+    maintenance.startIfDue(head);
+    await site.sleep(hour === 48 ? 120_000 : 100);
+  }
+  // The listing is repeated at hour 49, and the regular runs count from there.
+  assert.deepEqual([...hoursOfReads], [24, 48, 55, 79]);
+  assert.equal(maintenance.takeError(), null);
+});
