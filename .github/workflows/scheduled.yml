@@ -27,6 +27,10 @@ jobs:
         with:
           go-version: stable
           cache-dependency-path: tests/**/go.sum
+      # With it, the tests get Consul, SeaweedFS, MinIO, Traefik and Kubernetes from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       # The checkout belongs to the runner's user, and the container runs as root.
       - run: git config --global --add safe.directory '*'
       - run: apt-get update && apt-get install -y --no-install-recommends qemu-user libstdc++6-arm64-cross libatomic1-arm64-cross
