@@ -3,7 +3,7 @@
  *
  * Without arguments it runs the unit tests. A name selects `packages/NAME` and `tests/NAME`.
  *
- * - `--integration` runs only the files in `tests/`, and those of the simulators and the archive.
+ * - `--integration` runs only the files in `tests/`, those of the simulators and the archive, and the packages' long tests.
  * - `--drills` runs the files of both suites that have long variants, with those variants enabled.
  * - `--coverage` also reports line coverage, and writes coverage/lcov.info.
  * - `--update` makes golden tests record their actual output as the expected output.
@@ -24,7 +24,7 @@ import {
   findTests,
   hasDrills,
   isIntegrationTest,
-  suites,
+  testFolders,
   testsAt,
   usesProcesses,
 } from "./test-selection.ts";
@@ -43,8 +43,9 @@ const heapFlags = ["--min-semi-space-size=64", "--initial-old-space-size=256"];
 const compileCache = dirname(getCompileCacheDir() ?? join(tmpdir(), "node-compile-cache", "any"));
 
 function selectFiles(targets: readonly string[], isIntegration: boolean, isDrill: boolean): string[] {
-  const folders = isIntegration || isDrill ? Object.values(suites).flat() : suites.packages;
-  const files = [...new Set(targets.length > 0 ? targets.flatMap(findTests) : folders.flatMap(testsAt))]
+  const isUnit = targets.length === 0 && !isIntegration && !isDrill;
+  const files = [...new Set(targets.length > 0 ? targets.flatMap(findTests) : testFolders.flatMap(testsAt))]
+    .filter((file) => !isUnit || !isIntegrationTest(file))
     .filter((file) => !isIntegration || isIntegrationTest(file))
     .filter((file) => !isDrill || hasDrills(file));
   if (files.length === 0)
@@ -104,7 +105,9 @@ async function run(): Promise<number> {
   if (!(untilMs >= 1e12)) throw new Error(`--until ${values.until} is not a time in seconds since 1970`);
   // Coverage also counts the packages of the integration suite.
   const isAll = hasCoverage && !values.integration && positionals.length === 0;
-  const targets = isAll ? ["packages", ...suites.packages].map((path) => join(root, path)) : positionals;
+  const targets = isAll
+    ? testFolders.filter((path) => path !== "tests").map((path) => join(root, path))
+    : positionals;
   const files = selectFiles(targets, values.integration, isDrill);
   const folder = mkdtempSync(join(tmpdir(), "quorate-tests-"));
   try {

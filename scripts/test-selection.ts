@@ -1,26 +1,25 @@
 /** Finds the test files of a run, and divides them among processes. Paths are relative to the repository's root. */
 
-import { existsSync, globSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { existsSync, globSync, readFileSync, statSync } from "node:fs";
 import { dirname, relative, resolve, sep } from "node:path";
 
 const root = resolve(import.meta.dirname, "..");
 
-/** The tests of these packages simulate whole clusters, so they span most other packages. */
-const simulating = ["packages/archive", "packages/sim", "packages/stack-sim"];
-const packageFolders = readdirSync(resolve(root, "packages"), { withFileTypes: true })
-  .filter((entry) => entry.isDirectory())
-  .map(({ name }) => `packages/${name}`);
+/** The folders with test files. */
+export const testFolders = ["packages", "scripts", "bench", "examples", "tests"];
 
-/** The folders of `npm test` and of `npm run test:integration`. Every test file is in exactly one of them. */
-export const suites = {
-  packages: [
-    ...packageFolders.filter((folder) => !simulating.includes(folder)),
-    "scripts",
-    "bench",
-    "examples",
-  ],
-  integration: ["tests", ...simulating],
-} as const;
+/** The tests of these packages simulate whole clusters, so they span most other packages. */
+const integrationFolders = ["tests", "packages/archive", "packages/sim", "packages/stack-sim"];
+
+/** Sustained loads, large data and exhaustive searches. Each takes about five seconds of CPU time, or more. */
+export const longTests = Object.entries({
+  consul: ["growth", "memory-budget"],
+  member: ["durable-chaos", "durable-state", "lost-majority"],
+  operations: ["operations"],
+  server: ["growth", "overload", "registry-memory"],
+  store: ["damage", "large-commands", "lmdb-churn", "short-steps", "versions-model"],
+  "store-member": ["backpressure", "encryption-chaos", "large-deletions", "repair"],
+}).flatMap(([folder, names]) => names.map((name) => `packages/${folder}/test/${name}.test.ts`));
 
 /** The environment of drills. A variable that is already set takes precedence. */
 export const drillVariables = {
@@ -42,9 +41,9 @@ const ownProcessPattern = /^(?:before|beforeEach|afterEach)\(|^\s*process\.env\b
 
 const read = (file: string): string => readFileSync(resolve(root, file), "utf8");
 
-/** Whether the file belongs to `npm run test:integration`. */
+/** Whether the file belongs to `npm run test:integration`, and not to `npm test`. */
 export function isIntegrationTest(file: string): boolean {
-  return suites.integration.some((folder) => file.startsWith(`${folder}/`));
+  return longTests.includes(file) || integrationFolders.some((folder) => file.startsWith(`${folder}/`));
 }
 
 /** Whether the tests at this path may start the `quorate` command. */

@@ -6,7 +6,15 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { type TestContext, test } from "node:test";
-import { batchesOf, findTests, hasDrills, suites, testsAt } from "../test-selection.ts";
+import {
+  batchesOf,
+  findTests,
+  hasDrills,
+  isIntegrationTest,
+  longTests,
+  testFolders,
+  testsAt,
+} from "../test-selection.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 const passing = 'test("passes", () => {});';
@@ -27,12 +35,17 @@ test("every test file of the repository runs in exactly one suite, once", (conte
   const args = ["ls-files", "--cached", "--others", "--exclude-standard", "*.test.ts"];
   const { status, stdout } = spawnSync("git", args, { cwd: root, encoding: "utf8" });
   if (status !== 0) return context.skip("this is not a Git checkout");
-  const scheduled = Object.values(suites).flatMap((folders) => batchesOf(folders.flatMap(testsAt)).flat());
+  const suites = Map.groupBy(testFolders.flatMap(testsAt), isIntegrationTest);
+  const scheduled = [...suites.values()].flatMap((suite) => batchesOf(suite).flat());
   const files = stdout
     .trim()
     .split("\n")
     .filter((file) => existsSync(join(root, file)));
   assert.deepEqual(scheduled.toSorted(), files.toSorted());
+});
+
+test("every listed long test exists", () => {
+  for (const file of longTests) assert.ok(existsSync(join(root, file)), file);
 });
 
 test("a name selects the package's tests and its integration tests", () => {
