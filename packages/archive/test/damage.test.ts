@@ -219,7 +219,11 @@ scenario("an idle archive is read every day, and at the next regular run after a
     if (request.method === "get") hoursOfReads.add(hour);
     return (request.method === "get" && hour === 48 ? unreachable : site.direct)(request, apply);
   });
-  const clock = { now: () => hour * 3_600_000, setTimer: host.clock.setTimer.bind(host.clock) };
+  const clock = {
+    ...host.clock,
+    now: () => hour * 3_600_000,
+    setTimer: host.clock.setTimer.bind(host.clock),
+  };
   const objects = new Objects(
     { ...host, clock, wallNow: () => head.snapshot.atMs + clock.now() },
     bucket,
