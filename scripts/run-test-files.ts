@@ -9,7 +9,7 @@ import { resolve } from "node:path";
 import type { TestContext } from "node:test";
 import { pathToFileURL } from "node:url";
 import { resolveSourcesDirectly } from "./resolve-sources.ts";
-import { isDeferrable } from "./test-selection.ts";
+import { isDeferred } from "./test-selection.ts";
 
 /** What one file took, including its loading and clean-up. */
 export type FileTime = { readonly file: string; readonly wallMs: number; readonly cpuMs: number };
@@ -67,7 +67,7 @@ async function releaseFixtures(): Promise<void> {
  * Loads each file when the tests of the previous one have finished. A file that cannot be loaded is a failed test, and the others
  * still run. Node runs the final hooks as soon as no test is left, so a placeholder test is pending while a file loads.
  * @param files paths from the repository's root
- * @param untilMs after this time, in milliseconds since 1970, each deferrable file is reported as a skipped test instead
+ * @param untilMs after this time, in milliseconds since 1970, and any grace period, a deferrable file is reported as a skipped test
  */
 export async function runTestFiles(
   files: readonly string[],
@@ -86,7 +86,7 @@ export async function runTestFiles(
     const [startMs, startCpuMs] = [performance.now(), cpuMs()];
     for (const hook of hooks) hook.enable();
     try {
-      if (Date.now() > untilMs && isDeferrable(file))
+      if (isDeferred(file, Date.now() - untilMs))
         void topLevel.runInAsyncScope(() => test(file, { skip: outOfTime }));
       else await topLevel.runInAsyncScope(() => import(pathToFileURL(resolve(root, file)).href));
     } catch (error) {

@@ -8,7 +8,7 @@
  * - `--coverage` also reports line coverage, and writes coverage/lcov.info.
  * - `--update` makes golden tests record their actual output as the expected output.
  * - `--jobs N` sets the number of concurrent test processes.
- * - `--until TIME`, in seconds since 1970, starts no deferrable file after that time, and lists those that are left.
+ * - `--until TIME`, in seconds since 1970, starts no deferrable file after that time or its grace period, and lists those that are left.
  */
 
 import { spawnSync } from "node:child_process";

@@ -36,6 +36,18 @@ const slowFolders = [
 ];
 /** Integration tests of tools and of third-party programs. They start last, in this order, and a deadline may leave them out. */
 const deferrableFolders = ["etcd-clients", "cli", "deployment", "web", "doctor", "sim"];
+/** Loads, and tests of the simulator and of Consul's clients. They start before those, and have this long after the deadline. */
+const graceMs = 90_000;
+const gracePatterns = [
+  /^packages\/sim\//,
+  /^packages\/consul\/test\/memory-budget\./,
+  /^packages\/server\/test\/(?:growth|overload|registry-memory)\./,
+  /^packages\/store\/test\/short-steps\./,
+  /^packages\/store-member\/test\/backpressure\./,
+  /^tests\/consul\/(?:consul-api|npm-consul|prometheus|traefik)/,
+  /^tests\/mutation\/(?:generated|shrink)-/,
+];
+const hasGrace = (file: string): boolean => gracePatterns.some((pattern) => pattern.test(file));
 /** Top-level hooks and changes to the environment would affect the other files of a process. */
 const ownProcessPattern = /^(?:before|beforeEach|afterEach)\(|^\s*process\.env\b.* = /m;
 
@@ -51,9 +63,11 @@ export function usesProcesses(path: string): boolean {
   return path.startsWith("tests/");
 }
 
-/** Whether `--until` may leave the file out. The guard against foreign web pages always runs. */
-export function isDeferrable(file: string): boolean {
+/** Whether the file is left out this long after the time of `--until`. The guard against foreign web pages always runs. */
+export function isDeferred(file: string, lateMs: number): boolean {
+  if (hasGrace(file)) return lateMs > graceMs;
   return (
+    lateMs > 0 &&
     file !== "tests/web/foreign-page.test.ts" &&
     deferrableFolders.some((folder) => file.startsWith(`tests/${folder}/`))
   );
@@ -104,7 +118,10 @@ export function hasDrills(file: string): boolean {
  * @returns the batches in starting order
  */
 export function batchesOf(files: readonly string[]): string[][] {
-  const folders = Map.groupBy(files, (file) => file.split("/", 2).join("/"));
+  const folders = Map.groupBy(
+    files,
+    (file) => `${file.split("/", 2).join("/")}/${isDeferred(file, Infinity)}`,
+  );
   const batches = [...folders].flatMap(([folder, all]) => {
     const { alone = [], shared = [] } = Object.groupBy(all, (file) =>
       ownProcessPattern.test(read(file)) ? "alone" : "shared",
@@ -116,8 +133,10 @@ export function batchesOf(files: readonly string[]): string[][] {
       ...alone.map((file) => [file]),
     ];
     const rank = slowFolders.indexOf(folder.split("/")[1] ?? "");
-    const late = deferrableFolders.findIndex((name) => folder === `tests/${name}`);
-    if (late >= 0) return groups.map((batch) => ({ batch, order: 2000 + late }));
+    const late = deferrableFolders.findIndex((name) => folder.startsWith(`tests/${name}/`));
+    if (all.every((file) => isDeferred(file, 1)))
+      return groups.map((batch) => ({ batch, order: 2000 + late }));
+    if (all.every(hasGrace)) return groups.map((batch) => ({ batch, order: 1500 }));
     // Folders take turns, which runs tests that compute beside tests that wait.
     return groups.map((batch, index) => ({ batch, order: rank < 0 ? 1000 : rank + 2 * index }));
   });
