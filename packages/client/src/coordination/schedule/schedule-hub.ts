@@ -12,6 +12,8 @@ import { WriteBatcher } from "./write-batcher.ts";
 const probeEveryMs = 5_000;
 /** How many schedules take a step in one event-loop iteration. */
 const stepsPerSlice = 32;
+/** This many other steps are taken even if urgent ones fill the slice, which may go on for ever. */
+const waitingStepsMin = 4;
 const noKeys: ReadonlyMap<string, KeyValue> = new Map();
 const decoder = new TextDecoder();
 
@@ -92,7 +94,7 @@ export class ScheduleHub {
     const { urgent, waiting } = this;
     const runSlice = (): void => {
       const admitted = urgent.splice(0, stepsPerSlice);
-      admitted.push(...waiting.splice(0, stepsPerSlice - admitted.length));
+      admitted.push(...waiting.splice(0, Math.max(waitingStepsMin, stepsPerSlice - admitted.length)));
       this.steps = admitted.length;
       if (urgent.length + waiting.length > 0) this.planSlice();
       for (const resolve of admitted) resolve();
