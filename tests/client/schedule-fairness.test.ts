@@ -12,8 +12,12 @@ test("a new schedule starts while many others wake in every event-loop iteration
 }, async (context) => {
   await using cluster = await startTestbed("quorate", { members: 1 });
   // The sleep until a distant slot lasts one iteration, as it does under a fake `Date` on a busy machine.
-  const setTimer = (callback: () => void, delayMs: number) =>
-    systemClock.setTimer(callback, delayMs === 30_000 ? 0 : delayMs);
+  let sleeps = 0;
+  const setTimer = (callback: () => void, delayMs: number) => {
+    if (delayMs !== 30_000) return systemClock.setTimer(callback, delayMs);
+    sleeps++;
+    return systemClock.setTimer(callback, 0);
+  };
   const defer = (callback: () => void) => void setTimeout(callback, 2);
   const clock = { ...systemClock, wallNow: () => Date.parse("2030-01-01T12:00Z"), setTimer, defer };
   const client = await connect({ endpoints: cluster.endpoints, clock });
@@ -23,6 +27,7 @@ test("a new schedule starts while many others wake in every event-loop iteration
     until(async () => (await client.count({ prefix: "/quorate/schedule/" })) === 2 * count);
   for (let index = 0; index < 100; index++) client.schedule(`early-${index}`, "0 2 * * *", () => undefined);
   await untilListed(100);
+  assert.ok(sleeps > 100);
   client.schedule("late", "0 2 * * *", () => undefined);
   await untilListed(101);
   assert.equal(await client.count({ prefix: "/quorate/schedule/late/candidate/" }), 1);
