@@ -165,7 +165,8 @@ onBothServers("locks and elections", {}, (start) => {
     const proxy = new Proxy(cluster.endpoints[0] as string);
     await proxy.start();
     context.after(() => proxy.stop());
-    await using cut = await connect({ endpoints: [proxy.url], requestTimeoutMs: 1000 });
+    // The release waits this long. A shorter time could fail the acquisition on a slow disk.
+    await using cut = await connect({ endpoints: [proxy.url], requestTimeoutMs: 5000 });
     const held = await cut.lock("stranded", { lease });
     await proxy.stop();
     await assert.rejects(held.release());

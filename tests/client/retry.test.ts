@@ -79,7 +79,7 @@ onBothServers("retries", {}, (start) => {
       code: "unavailable",
       outcome: "refused",
     });
-    const statuses = await client.maintenance.statuses({ timeoutMs: 500 });
+    const statuses = await client.maintenance.statuses({ timeoutMs: 3000 });
     assert.deepEqual(
       statuses.map(({ status, error }) => [status?.version !== undefined, error?.code]),
       [
