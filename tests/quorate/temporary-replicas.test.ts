@@ -14,12 +14,9 @@ async function makeReplicas(context: TestContext, common: JoinOptions) {
   const warnings: string[] = [];
   const lines: string[] = [];
   const log = {
-    write(level: string, message: string, fields: Readonly<Record<string, unknown>> = {}): void {
+    write(level: string, message: string): void {
       lines.push(message);
-      // On a busy machine a dial can time out, and is then repeated.
-      const { event, cause } = fields;
-      const isSlowDial = cause === "timeout" || (event === "handshake-failed" && cause === "closed");
-      if (level === "warn" && !isSlowDial) warnings.push(message);
+      if (level === "warn") warnings.push(message);
     },
   };
   const start = async (number: number, peers: readonly number[], options: JoinOptions = {}) => {
@@ -52,7 +49,15 @@ function votersOf(cluster: JoinedCluster): string {
 
 // Beside the members of other tests, these could stall, and would warn of that.
 test("the voters follow temporary replicas down to one and up again", async (context) => {
-  const { start, warnings } = await makeReplicas(context, { expect: 3 });
+  const log = {
+    write(level: string, message: string, fields: Readonly<Record<string, unknown>> = {}): void {
+      // On a busy machine a dial can time out, and is then repeated.
+      const { event, cause } = fields;
+      const isSlowDial = cause === "timeout" || (event === "handshake-failed" && cause === "closed");
+      if (level === "warn" && !isSlowDial) warnings.push(message);
+    },
+  };
+  const { start, warnings } = await makeReplicas(context, { expect: 3, log });
   const [first, ...others] = await Promise.all([
     start(0, [0, 1, 2]),
     start(1, [0, 1, 2]),

@@ -110,3 +110,22 @@ test("a test in a suite is selected if it has changed, or has moved to another s
   assert.equal(changedTitles(file(a), file(a).replace("start", "stop")), null);
   assert.equal(changedTitles(file(a), file(a).replace('"run",', '"run", { skip },')), null);
 });
+
+test("an added import or comment selects nothing, and a name from another module selects the file", () => {
+  const released = 'import { a, b } from "one";\ntest("a", () => a(b));\n';
+  assert.deepEqual(changedTitles(released, released.replace(" a, b ", "\n  a,\n  b,\n  c,\n")), []);
+  assert.deepEqual(changedTitles(released, `/** Why. */\n// How.\n${released}`), []);
+  assert.deepEqual(changedTitles(released, released.replace("test", "// test")), ["a"]);
+  assert.equal(changedTitles(released, released.replace("one", "other")), null);
+  assert.equal(changedTitles(released, released.replace("b }", "c as b }")), null);
+});
+
+test("an added loop of tests selects nothing, and a changed one selects the file", () => {
+  const released = 'test("a", () => 1);\n';
+  for (const cases of ["[2, 3]", "[\n  2,\n  3,\n] as const"]) {
+    const loop = `for (const one of ${cases})\n  test(String(one), () => {\n    run(one);\n  });\n`;
+    assert.deepEqual(changedTitles(released, loop + released), []);
+    assert.equal(changedTitles(loop, loop.replace("3", "4")), null);
+    assert.equal(changedTitles(released, loop.replace("test", "before") + released), null);
+  }
+});

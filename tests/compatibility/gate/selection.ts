@@ -94,22 +94,26 @@ export function selectTests(checkout: string, redirects: readonly Redirect[]): M
   return selected;
 }
 
-/** A call of `test`, with the lines that are indented further or that close it. */
-const testPattern = /^( *)test\(.*(?:\n+\1[ })].*)*/gm;
-const namedImportPattern = /^import \{[^}]*\} from .*/gm;
+/** A call of `test`, or a loop whose whole body is one, with the lines that are indented further or that close it. */
+const testPattern = /^( *)(?:for \(.*(?:\[(?:\n\1 .*)+\n\1\].*)?\)\n\1 {2})?test\(.*(?:\n+\1[ })].*)*/gm;
+const namedImportPattern = /^import \{([^}]*)\} from (.*)/gm;
+const commentLinePattern = /^ *(?:\/\/.*|\/\*\*[^*\n]*\*\/)\n/gm;
 
 /** Splits a source into its imports, its tests and the rest. A test's key includes its position in the rest, and so its suite. */
 function splitTests(source: string) {
-  const body = source.replaceAll(namedImportPattern, "");
+  const body = source.replaceAll(namedImportPattern, "").replaceAll(commentLinePattern, "");
   const restOf = (text: string): string => text.replaceAll(testPattern, "").replaceAll(/^\n/gm, "");
   const tests = Array.from(body.matchAll(testPattern), ({ 0: text, index }) => ({
     key: `${restOf(body.slice(0, index)).length} ${text}`,
     title: /^ *test\("([^"\\]+)"/.exec(text)?.[1],
   }));
-  return { imports: [...(source.match(namedImportPattern) ?? [])], tests, rest: restOf(body) };
+  const imports = [...source.matchAll(namedImportPattern)].flatMap(([, names = "", path]) =>
+    (names.match(/[^\s,][^,\n]*/g) ?? []).map((name) => `${name.trim()} from ${path}`),
+  );
+  return { imports, tests, rest: restOf(body) };
 }
 
-/** The tests of a released file that today's lacks, or has changed or moved. Null if anything else differs, except added tests and imports. */
+/** The tests of a released file that today's lacks, or has changed or moved. Null if anything else differs, except comments, added tests and added imports. */
 export function changedTitles(released: string, current: string): string[] | null {
   const [before, after] = [splitTests(released), splitTests(current)];
   const kept = new Set(after.tests.map(({ key }) => key));
