@@ -303,7 +303,9 @@ export function describeHosts(context: PackageTestContext): void {
       const config = JSON.stringify({ output: "standalone", serverExternalPackages });
       writeFileSync(join(cwd, "next.config.mjs"), `export default ${config};`);
       rmSync(join(cwd, ".next"), { recursive: true, force: true });
-      await node(cwd, "node_modules/next/dist/bin/next", "build", `--${bundler}`);
+      // Beside other drills, webpack needs minutes.
+      const build = ["node_modules/next/dist/bin/next", "build", `--${bundler}`];
+      await exec(process.execPath, build, { cwd, env, timeout: 420_000, killSignal: "SIGKILL" });
       const output = context.project(`standalone-${bundler}-${serverExternalPackages.length}`);
       cpSync(join(cwd, ".next/standalone"), output, { recursive: true, verbatimSymlinks: true });
       const [port] = await context.freePorts(1);
