@@ -4,7 +4,8 @@
  * Without arguments it runs the unit tests. A name selects `packages/NAME` and `tests/NAME`.
  *
  * - `--integration` runs only the files in `tests/`, those of the simulators and the archive, and the packages' long tests.
- * - `--drills` runs the files of both suites that have long variants, with those variants enabled.
+ * - `--drills` runs the files of both suites that have long variants, with those variants enabled. Those that need the whole
+ *   machine run last, one at a time, with a summary of their own.
  * - `--coverage` also reports line coverage, and writes coverage/lcov.info.
  * - `--update` makes golden tests record their actual output as the expected output.
  * - `--jobs N` sets the number of concurrent test processes.
@@ -24,6 +25,7 @@ import {
   findTests,
   hasDrills,
   isIntegrationTest,
+  soloDrills,
   testFolders,
   testsAt,
   usesProcesses,
@@ -85,30 +87,20 @@ function prepareCoverage(): string[] {
   ];
 }
 
-async function run(): Promise<number> {
-  const flag = { type: "boolean", default: false } as const;
-  const { values, positionals } = parseArgs({
-    allowPositionals: true,
-    options: {
-      integration: flag,
-      drills: flag,
-      coverage: flag,
-      update: flag,
-      jobs: { type: "string" },
-      until: { type: "string" },
-    },
-  });
-  const { drills: isDrill, coverage: hasCoverage, jobs = String(jobsDefault) } = values;
-  if (!/^[1-9]\d?$/.test(jobs)) throw new Error(`--jobs ${jobs} is not a number from 1 to 99`);
-  const untilMs = 1000 * Number(values.until ?? Number.POSITIVE_INFINITY);
-  // A small number is a duration, given by mistake.
-  if (!(untilMs >= 1e12)) throw new Error(`--until ${values.until} is not a time in seconds since 1970`);
-  // Coverage also counts the packages of the integration suite.
-  const isAll = hasCoverage && !values.integration && positionals.length === 0;
-  const targets = isAll
-    ? testFolders.filter((path) => path !== "tests").map((path) => join(root, path))
-    : positionals;
-  const files = selectFiles(targets, values.integration, isDrill);
+type RunSettings = {
+  readonly jobs: string;
+  readonly untilMs: number;
+  readonly isDrill: boolean;
+  readonly hasCoverage: boolean;
+  readonly isUpdate: boolean;
+};
+
+/** Resolves to the exit code of Node's test runner. */
+async function runFiles(
+  files: readonly string[],
+  { jobs, untilMs, isDrill, hasCoverage, isUpdate }: RunSettings,
+): Promise<number> {
+  if (files.length === 0) return 0;
   const folder = mkdtempSync(join(tmpdir(), "quorate-tests-"));
   try {
     const modules = batchesOf(files).map((batch, at) => {
@@ -136,13 +128,44 @@ async function run(): Promise<number> {
         // V8 reports less precise coverage for code from the compile cache.
         ...(hasCoverage ? { NODE_DISABLE_COMPILE_CACHE: "1" } : {}),
         ...(files.some(usesProcesses) ? await testedProgram() : {}),
-        ...(values.update ? { QUORATE_UPDATE: "1" } : {}),
+        ...(isUpdate ? { QUORATE_UPDATE: "1" } : {}),
       },
     });
     return status ?? 1;
   } finally {
     rmSync(folder, { recursive: true });
   }
+}
+
+async function run(): Promise<number> {
+  const flag = { type: "boolean", default: false } as const;
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
+    options: {
+      integration: flag,
+      drills: flag,
+      coverage: flag,
+      update: flag,
+      jobs: { type: "string" },
+      until: { type: "string" },
+    },
+  });
+  const { drills: isDrill, coverage: hasCoverage, jobs = String(jobsDefault) } = values;
+  if (!/^[1-9]\d?$/.test(jobs)) throw new Error(`--jobs ${jobs} is not a number from 1 to 99`);
+  const untilMs = 1000 * Number(values.until ?? Number.POSITIVE_INFINITY);
+  // A small number is a duration, given by mistake.
+  if (!(untilMs >= 1e12)) throw new Error(`--until ${values.until} is not a time in seconds since 1970`);
+  // Coverage also counts the packages of the integration suite.
+  const isAll = hasCoverage && !values.integration && positionals.length === 0;
+  const targets = isAll
+    ? testFolders.filter((path) => path !== "tests").map((path) => join(root, path))
+    : positionals;
+  const files = selectFiles(targets, values.integration, isDrill);
+  const settings = { jobs, untilMs, isDrill, hasCoverage, isUpdate: values.update };
+  // A second pass would replace the coverage report.
+  const alone = isDrill && !hasCoverage ? files.filter((file) => soloDrills.includes(file)) : [];
+  const shared = files.filter((file) => !alone.includes(file));
+  return Math.max(await runFiles(shared, settings), await runFiles(alone, { ...settings, jobs: "1" }));
 }
 
 try {

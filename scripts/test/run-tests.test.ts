@@ -13,6 +13,7 @@ import {
   isDeferred,
   isIntegrationTest,
   longTests,
+  soloDrills,
   testFolders,
   testsAt,
 } from "../test-selection.ts";
@@ -46,7 +47,7 @@ test("every test file of the repository runs in exactly one suite, once", (conte
 });
 
 test("every listed long test exists", () => {
-  for (const file of longTests) assert.ok(existsSync(join(root, file)), file);
+  for (const file of [...longTests, ...soloDrills]) assert.ok(existsSync(join(root, file)), file);
 });
 
 test("a name selects the package's tests and its integration tests", () => {
