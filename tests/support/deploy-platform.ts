@@ -40,15 +40,16 @@ export class Platform {
 
   /** Starts pods, and resolves when they are ready. */
   async start(count: number, hosts = this.freeHosts(count)): Promise<void> {
-    await Promise.all(
-      this.launch(hosts).map((pod) =>
-        until(
-          () =>
-            this.events.of("ready").some(({ pid }) => pid === pod.pid) ||
-            (pod.process.pid === null && assert.fail(pod.process.output)),
-          () => `${pod.host} to be ready:\n${pod.process.output}`,
-        ),
-      ),
+    let waiting = this.launch(hosts);
+    // One poll serves all pods, because each poll reads the whole record.
+    await until(
+      () => {
+        const ready = new Set(this.events.of("ready").map(({ pid }) => pid));
+        waiting = waiting.filter(({ pid }) => !ready.has(pid));
+        for (const { process } of waiting) if (process.pid === null) assert.fail(process.output);
+        return waiting.length === 0;
+      },
+      () => `${waiting.length} pods to be ready, such as ${waiting[0]?.host}:\n${waiting[0]?.process.output}`,
     );
   }
 
