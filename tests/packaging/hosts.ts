@@ -109,8 +109,12 @@ export function describeHosts(context: PackageTestContext): void {
   }
 
   /** Runs Node, and returns its standard output. A program that does not exit by itself fails. */
-  async function node(cwd: string, ...args: string[]): Promise<string> {
-    const options = { cwd, env, timeout: 150_000, killSignal: "SIGKILL" } as const;
+  function node(cwd: string, ...args: string[]): Promise<string> {
+    return nodeWithin(150_000, cwd, args);
+  }
+
+  async function nodeWithin(timeoutMs: number, cwd: string, args: readonly string[]): Promise<string> {
+    const options = { cwd, env, timeout: timeoutMs, killSignal: "SIGKILL" } as const;
     const { stdout } = await exec(process.execPath, args, options).catch((error: unknown) => {
       throw new Error(`${String(error)}\n${(error as { readonly stdout: string }).stdout}`);
     });
@@ -304,8 +308,7 @@ export function describeHosts(context: PackageTestContext): void {
       writeFileSync(join(cwd, "next.config.mjs"), `export default ${config};`);
       rmSync(join(cwd, ".next"), { recursive: true, force: true });
       // Beside other drills, webpack needs minutes.
-      const build = ["node_modules/next/dist/bin/next", "build", `--${bundler}`];
-      await exec(process.execPath, build, { cwd, env, timeout: 420_000, killSignal: "SIGKILL" });
+      await nodeWithin(420_000, cwd, ["node_modules/next/dist/bin/next", "build", `--${bundler}`]);
       const output = context.project(`standalone-${bundler}-${serverExternalPackages.length}`);
       cpSync(join(cwd, ".next/standalone"), output, { recursive: true, verbatimSymlinks: true });
       const [port] = await context.freePorts(1);
