@@ -128,6 +128,7 @@ export class Discovery {
   private readonly listedAtMs = new Map<string, number>();
   private readonly muteAtMs = new Map<string, number>();
   private examining: Promise<void> | null = null;
+  private lastStalled: readonly string[] = [];
   private mayBeTruncated = false;
   /** The most addresses that one name has stood for. */
   private recordsMax = 0;
@@ -192,6 +193,18 @@ export class Discovery {
     };
     this.examining ??= examine().finally(() => (this.examining = null));
     return this.examining;
+  }
+
+  /**
+   * Many nodes that start together stall each other, and further handshakes would keep them stalled. A proxy stalls in every poll,
+   * so among many addresses the examination waits until only a few stall, all of which did in the previous poll.
+   */
+  async examineUnlessCongested({ responses, failures }: Poll): Promise<void> {
+    const before = this.lastStalled;
+    const stalled = failures.flatMap(({ address, cause }) => (cause === "stalled" ? address : []));
+    this.lastStalled = stalled;
+    const isSteady = stalled.length <= parallelAddressesMax && stalled.every((one) => before.includes(one));
+    if (responses.size <= parallelAddressesMax || isSteady) await this.examineStalled(failures);
   }
 
   /** Includes addresses in the next polls. */

@@ -305,7 +305,7 @@ export class Newcomer {
   private findHiddenCluster(poll: Poll): [PeerFinding, string] {
     const { discovery, clock } = this.deps;
     const { failures, mayBeTruncated } = poll;
-    void discovery.examineStalled(failures);
+    void discovery.examineUnlessCongested(poll);
     const refusal = failures.find((failure) => failure.cause !== null && !discovery.isMute(failure));
     if (refusal !== undefined) {
       // A busy member may later end a connection without a byte, so the wait for silent addresses begins again.
