@@ -41,8 +41,10 @@ export class DirectoryBucket implements Bucket {
   put(key: string, bytes: Uint8Array, expected?: string | null): Promise<string | null> {
     return this.inTurn(async () => {
       const { disk } = this.host;
-      await this.checkParent();
-      await disk.createDirectory(parentOf(joinPath(this.name, key)));
+      const names = await this.checkParent();
+      // Creating a folder also creates its parents, and so would replace a volume that has just gone away.
+      const hasFolder = names !== null && (!key.includes("/") || names.includes(parentOf(key)));
+      if (!hasFolder) await disk.createDirectory(parentOf(joinPath(this.name, key)));
       const lock = expected === undefined ? null : await this.lock();
       try {
         if (lock !== null) {
@@ -131,10 +133,12 @@ export class DirectoryBucket implements Bucket {
     }
   }
 
-  private async checkParent(): Promise<void> {
+  /** Returns the names in the directory, or null if the first write is to create it. */
+  private async checkParent(): Promise<readonly string[] | null> {
     const { disk } = this.host;
     const parent = this.required;
-    if ((await unlessMissing(disk.list(this.name))) ?? (await unlessMissing(disk.list(parent)))) return;
+    const names = await unlessMissing(disk.list(this.name));
+    if (names ?? (await unlessMissing(disk.list(parent)))) return names;
     throw new ArchiveError(
       "no-bucket",
       `${parent} does not exist; create or mount it, or correct the archive's path`,
