@@ -53,6 +53,26 @@ test("a leader with a stalled disk and no successor gives up leadership", async 
   await cluster.propose(other.name, "after");
 });
 
+test("a sole voter keeps leading through a stall that its callers can wait out, but not through a longer one", async () => {
+  const cluster = await VirtualCluster.started({ names: ["a"] });
+  const lead = await cluster.leader();
+  const { term } = lead.running.status();
+  lead.stallDisk();
+  const write = cluster.propose("a", "during");
+  await cluster.advance(4500);
+  assert.deepEqual([lead.running.isLeader, lead.running.status().isDiskStalled], [true, true]);
+  lead.unstallDisk();
+  await write;
+  assert.equal(lead.running.status().term, term);
+  lead.stallDisk();
+  lead.running.propose(text("too long")).catch(() => undefined);
+  await cluster.advance(5500);
+  assert.equal(lead.running.isLeader, false);
+  lead.unstallDisk();
+  await cluster.leader();
+  await cluster.propose("a", "after");
+});
+
 test("leadership does not circulate while all disks are slow, but still leaves one that stops", async () => {
   const cluster = await VirtualCluster.started();
   const all = [await cluster.leader(), ...cluster.followers()];

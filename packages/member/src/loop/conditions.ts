@@ -134,6 +134,11 @@ export class Conditions {
     return { low: low * tickMs, high: (low + spread) * tickMs };
   }
 
+  get isSoleVoter(): boolean {
+    const { voters, votersOutgoing } = this.loop.node.config;
+    return voters.length === 1 && voters[0] === this.loop.id && votersOutgoing.length === 0;
+  }
+
   get isDiskStalled(): boolean {
     return this.stalledSinceMs !== null;
   }
@@ -258,6 +263,8 @@ export class Conditions {
     }
     const { node } = this.loop;
     if (node.role !== Role.leader) return;
+    // No other member could take over, so stepping down only serves to report a stall that callers cannot wait out.
+    if (this.isSoleVoter && nowMs - writingSinceMs < limits.requestTimeoutMs) return;
     const { endMs, durationMs } = this.lastStall;
     const toleratedMs = Math.min(2 * durationMs, stallFactorMax * limits.diskStallMs);
     if (writingSinceMs - endMs < stallRememberedMs && nowMs - writingSinceMs < toleratedMs) return;

@@ -19,7 +19,7 @@ const earlyMs = 0.1;
 /** Gives the core of one member its ticks. */
 export class Ticker {
   private readonly loop: LoopContext;
-  private readonly conditions: Pick<Conditions, "isHeldBack" | "mayCampaign">;
+  private readonly conditions: Pick<Conditions, "isHeldBack" | "isSoleVoter" | "mayCampaign">;
   private readonly pacer: Pacer;
   private ticksToDuty = dutyTicks;
   private cancel: (() => void) | null = null;
@@ -29,7 +29,7 @@ export class Ticker {
   /** True until a member that started from stored state may first campaign. */
   private isRestarting: boolean;
 
-  constructor(loop: LoopContext, conditions: Pick<Conditions, "isHeldBack" | "mayCampaign">) {
+  constructor(loop: LoopContext, conditions: Pick<Conditions, "isHeldBack" | "isSoleVoter" | "mayCampaign">) {
     this.loop = loop;
     this.conditions = conditions;
     this.pacer = new Pacer(loop.clock.now());
@@ -54,7 +54,7 @@ export class Ticker {
     const { isRestarting } = this;
     this.isRestarting = false;
     // A sole voter has no leader to wait for. If the core rejects the campaign, the election timeout still applies.
-    if (isRestarting && this.isSoleVoter) this.loop.check(this.loop.node.campaign());
+    if (isRestarting && this.conditions.isSoleVoter) this.loop.check(this.loop.node.campaign());
     this.loop.check(this.loop.node.actOnTime());
   }
 
@@ -97,15 +97,10 @@ export class Ticker {
     this.loop.wake();
   };
 
-  private get isSoleVoter(): boolean {
-    const { voters, votersOutgoing } = this.loop.node.config;
-    return voters.length === 1 && voters[0] === this.loop.id && votersOutgoing.length === 0;
-  }
-
   /** A member whose disk stalls must not campaign: it could not even vote for itself. */
   private get isHeld(): boolean {
     if (this.loop.node.role === Role.leader) return false;
-    return this.conditions.isHeldBack || !this.conditions.mayCampaign(this.isSoleVoter);
+    return this.conditions.isHeldBack || !this.conditions.mayCampaign(this.conditions.isSoleVoter);
   }
 }
 
