@@ -22,7 +22,7 @@ export type CensusView = Pick<Poll, "atMs" | "listing" | "responses"> & {
 };
 
 /** Stands for any member that has a leader. */
-const leader = 0;
+export const leader = 0;
 /** The least time that may pass between two polls without an obstacle, and what each address adds to it. */
 const gapMsMin = 3500;
 const gapPerAddressMs = 100;

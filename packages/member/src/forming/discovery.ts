@@ -3,13 +3,14 @@
  * from incoming requests and from each other's contacts, so one common name is enough.
  */
 
-import { toError } from "@quorate/foundation";
+import { pause, toError } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
 import type { InquiryResponse, RefusalCauseName, Tunnel } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import { FormatError } from "../format.ts";
 import type { Placement } from "../replica/roster.ts";
 import { type FoundMember, isUnrelated } from "./affiliation.ts";
+import { Congestion } from "./congestion.ts";
 import {
   addressesPolledMax,
   decodeStatus,
@@ -86,12 +87,16 @@ export type PollOptions = {
   readonly onStatus?: (status: Status) => void;
   /** Whether a poll of many addresses may end at the first member of its cluster that has a leader. */
   readonly needsOneMember?: boolean;
+  /** Ends the pauses that such a poll makes during congestion. */
+  readonly signal?: AbortSignal | undefined;
 };
 
 const statusTimeoutMs = 1000;
 /** More addresses than this are polled a few at a time: each costs a TLS handshake, and all nodes may poll each other at once. */
 const parallelAddressesMax = 16;
 const turnsInParallel = 4;
+/** The mean pause after each request during congestion. */
+const backOffMs = 4000;
 /** Longer than the leader needs for a membership change, and shorter than the time after which a member drops the inquiry. */
 const joinTimeoutMs = 3000;
 const resolveEveryMs = 1000;
@@ -129,6 +134,9 @@ export class Discovery {
   private readonly muteAtMs = new Map<string, number>();
   private examining: Promise<void> | null = null;
   private lastStalled: readonly string[] = [];
+  private readonly congestion = new Congestion();
+  /** The member at which the last poll has ended early. */
+  private lastMember: string | null = null;
   private mayBeTruncated = false;
   /** The most addresses that one name has stood for. */
   private recordsMax = 0;
@@ -279,9 +287,10 @@ export class Discovery {
   /** Among many addresses, those that were last known to be members are asked first. */
   private async askAll(
     targets: readonly string[],
-    { incarnation = null, isForeign = isUnrelated, onStatus, needsOneMember = false }: PollOptions,
+    { incarnation = null, isForeign = isUnrelated, onStatus, needsOneMember = false, signal }: PollOptions,
   ): Promise<readonly (readonly [string, Status | Failure])[]> {
-    const { self, process } = this.deps;
+    const { self, process, clock } = this.deps;
+    const { congestion, lastMember } = this;
     const question = this.question(self.addresses, incarnation);
     const isMany = targets.length > parallelAddressesMax;
     const first = isMany ? process % targets.length : 0;
@@ -291,21 +300,44 @@ export class Discovery {
       ...targets.slice(0, first),
     ];
     const results = new Map<string, Status | Failure | null>();
-    const work = async (): Promise<void> => {
-      for (let address = queue.shift(); address !== undefined; address = queue.shift()) {
-        if (results.has(address) || self.addresses.includes(address)) continue;
-        results.set(address, null);
-        const result = await this.ask(address, question, decodeStatus);
-        results.set(address, result);
-        if ("cause" in result) continue;
-        onStatus?.(result);
-        if (!isMany || !needsOneMember || isForeign(this.scope, result)) continue;
-        if (result.stage === "newcomer")
-          queue.unshift(...result.contacts.slice(0, result.hasSeenCluster ? 1 : 0));
-        else if (result.hasLeader === true) queue.length = 0;
+    const isSearch = isMany && needsOneMember;
+    const pauses = new AbortController();
+    const endPauses = (): void => pauses.abort();
+    const isPaced = (): boolean => isSearch && signal?.aborted !== true && congestion.isPresent(clock.now());
+    const backOff = (): Promise<void> => pause(clock, backOffMs / 2 + (process % backOffMs), pauses.signal);
+    const visit = async (address: string): Promise<void> => {
+      results.set(address, null);
+      const result = await this.ask(address, question, decodeStatus);
+      results.set(address, result);
+      if ("cause" in result) return;
+      onStatus?.(result);
+      if (!isSearch || isForeign(this.scope, result)) return;
+      congestion.noteStatus(result, clock.now());
+      if (result.stage === "newcomer")
+        queue.unshift(...result.contacts.slice(0, result.hasSeenCluster ? 1 : 0));
+      else if (result.hasLeader === true) {
+        this.lastMember = address;
+        queue.length = 0;
+        endPauses();
       }
     };
+    const work = async (): Promise<void> => {
+      for (let address = queue.shift(); address !== undefined; address = queue.shift()) {
+        // A paced poll is long, so a busy member is asked again when another node refers to it.
+        const isDone = results.has(address) && !(isPaced() && isBusy(results.get(address)));
+        if (isDone || self.addresses.includes(address)) continue;
+        await visit(address);
+        if (isPaced()) await backOff();
+      }
+    };
+    signal?.addEventListener("abort", endPauses);
+    this.lastMember = null;
+    if (isSearch && lastMember !== null) {
+      if (isPaced()) await backOff();
+      await visit(lastMember);
+    }
     await Promise.all(Array.from({ length: isMany ? turnsInParallel : targets.length }, work));
+    signal?.removeEventListener("abort", endPauses);
     return [...results].flatMap(([address, result]) => (result === null ? [] : [[address, result] as const]));
   }
 
@@ -329,13 +361,13 @@ export class Discovery {
   ): Promise<Value | Failure> {
     const timeoutMs = question.ask === "join" ? joinTimeoutMs : statusTimeoutMs;
     const response = await this.deps.inquire(address, encodeMessage(question), timeoutMs);
-    if (!response.ok)
-      return {
-        address,
-        text: response.text,
-        cause: response.cause ?? response.contact ?? null,
-        sign: response.sign,
-      };
+    if (!response.ok) {
+      const { text, sign } = response;
+      const failure: Failure = { address, text, cause: response.cause ?? response.contact ?? null, sign };
+      if (isBusy(failure) && this.scope.addresses.includes(address) && !this.isMute(failure))
+        this.congestion.noteBusy(this.deps.clock.now());
+      return failure;
+    }
     try {
       return decode(response.bytes);
     } catch (error) {
@@ -463,6 +495,10 @@ export function membersAmong(
   return [...responses].flatMap(([address, one]) =>
     "stage" in one && one.stage === "member" ? [{ ...one, address }] : [],
   );
+}
+
+function isBusy(result: Status | Failure | null = null): boolean {
+  return result !== null && "cause" in result && (result.cause === "stalled" || result.cause === "notNow");
 }
 
 /** Hosts often have both an IPv4 and an IPv6 address, and listen on one. The others would count as silent nodes. */

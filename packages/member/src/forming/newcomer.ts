@@ -142,7 +142,7 @@ export class Newcomer {
       for (let reason = "no node has responded yet"; ; ) {
         throwIfAborted(signal, reason);
         const polledAtMs = clock.now();
-        const poll = await discovery.poll({ needsOneMember: true });
+        const poll = await discovery.poll({ needsOneMember: true, signal });
         this.pollMs = Math.min(clock.now() - polledAtMs, pollGapMsMax);
         const members = this.observe(poll);
         if (members === null && this.seen.expire(poll, clock.now())) await this.forgetCluster();

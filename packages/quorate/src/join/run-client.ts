@@ -70,7 +70,11 @@ export async function runClient(
       await pause(systemClock, pollEveryMs, signal);
       addresses = role.members;
       if (signal.aborted || router.hasDestination) continue;
-      const { statuses, failures } = await discovery.poll({ needsOneMember: true, isForeign: () => false });
+      const { statuses, failures } = await discovery.poll({
+        needsOneMember: true,
+        isForeign: () => false,
+        signal,
+      });
       const members = [...statuses].flatMap(([address, { stage }]) => (stage === "member" ? address : []));
       if (members.length > 0) addresses = members;
       const message = [
