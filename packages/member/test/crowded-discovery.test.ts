@@ -129,3 +129,20 @@ test("a slowed search returns to a busy member that other nodes refer to", async
   });
   assert.ok((await search()).statuses.has(memberAddress));
 });
+
+test("a slowed search returns to a member that had no leader, and keeps its status if it then stalls", async () => {
+  for (const later of [member, null]) {
+    const { search } = searcher((address, nowMs) => {
+      if (address === memberAddress) return nowMs > 3000 ? later : { ...member, hasLeader: false };
+      return crowd.indexOf(address) % 2 === 0 ? witness : null;
+    });
+    assert.partialDeepStrictEqual((await search()).statuses.get(memberAddress), {
+      hasLeader: later !== null,
+    });
+  }
+});
+
+test("one frozen node does not slow searches down", async () => {
+  const { search } = searcher((address) => (address === memberAddress ? null : witness));
+  for (let count = 0; count < 8; count++) assert.equal((await search()).tookMs, 1000);
+});

@@ -5,17 +5,23 @@
 import { leader } from "./census.ts";
 import type { Status } from "./messages.ts";
 
-const busyRequestsMin = 2;
+/** Fewer busy nodes may only be frozen. */
+const busyNodesMin = 5;
 const windowMs = 30_000;
 const never = Number.NEGATIVE_INFINITY;
 
 export class Congestion {
-  private busyAtMs: readonly number[] = [];
+  private readonly busyAtMs = new Map<string, number>();
+  private congestedAtMs = never;
   private leaderAtMs = never;
 
   /** Notes a request that a listed node has accepted, and then put off or left without a response. */
-  noteBusy(nowMs: number): void {
-    this.busyAtMs = [...this.busyAtMs, nowMs].slice(-busyRequestsMin);
+  noteBusy(address: string, nowMs: number): void {
+    const { busyAtMs } = this;
+    for (const [one, atMs] of busyAtMs.set(address, nowMs))
+      if (nowMs - atMs >= windowMs) busyAtMs.delete(one);
+    // Once the searches have slowed down, only the few members are still busy.
+    if (busyAtMs.size >= busyNodesMin || this.isPresent(nowMs)) this.congestedAtMs = nowMs;
   }
 
   noteStatus(status: Status, nowMs: number): void {
@@ -26,6 +32,6 @@ export class Congestion {
 
   /** False without a recent leader, because founding a cluster and giving one up need prompt polls of all addresses. */
   isPresent(nowMs: number): boolean {
-    return nowMs - Math.min(this.leaderAtMs, this.busyAtMs.at(-busyRequestsMin) ?? never) < windowMs;
+    return nowMs - Math.min(this.leaderAtMs, this.congestedAtMs) < windowMs;
   }
 }

@@ -306,9 +306,10 @@ export class Discovery {
     const isPaced = (): boolean => isSearch && signal?.aborted !== true && congestion.isPresent(clock.now());
     const backOff = (): Promise<void> => pause(clock, backOffMs / 2 + (process % backOffMs), pauses.signal);
     const visit = async (address: string): Promise<void> => {
+      const earlier = results.get(address);
       results.set(address, null);
       const result = await this.ask(address, question, decodeStatus);
-      results.set(address, result);
+      results.set(address, "cause" in result && earlier ? earlier : result);
       if ("cause" in result) return;
       onStatus?.(result);
       if (!isSearch || isForeign(this.scope, result)) return;
@@ -323,8 +324,8 @@ export class Discovery {
     };
     const work = async (): Promise<void> => {
       for (let address = queue.shift(); address !== undefined; address = queue.shift()) {
-        // A paced poll is long, so a busy member is asked again when another node refers to it.
-        const isDone = results.has(address) && !(isPaced() && isBusy(results.get(address)));
+        // A paced poll is long, so a busy or leaderless member is asked again when another node refers to it.
+        const isDone = results.has(address) && !(isPaced() && mayServeSoon(results.get(address)));
         if (isDone || self.addresses.includes(address)) continue;
         await visit(address);
         if (isPaced()) await backOff();
@@ -365,7 +366,7 @@ export class Discovery {
       const { text, sign } = response;
       const failure: Failure = { address, text, cause: response.cause ?? response.contact ?? null, sign };
       if (isBusy(failure) && this.scope.addresses.includes(address) && !this.isMute(failure))
-        this.congestion.noteBusy(this.deps.clock.now());
+        this.congestion.noteBusy(address, this.deps.clock.now());
       return failure;
     }
     try {
@@ -497,8 +498,13 @@ export function membersAmong(
   );
 }
 
-function isBusy(result: Status | Failure | null = null): boolean {
-  return result !== null && "cause" in result && (result.cause === "stalled" || result.cause === "notNow");
+function isBusy({ cause }: Failure): boolean {
+  return cause === "stalled" || cause === "notNow";
+}
+
+function mayServeSoon(result: Status | Failure | null = null): boolean {
+  if (result === null) return false;
+  return "cause" in result ? isBusy(result) : result.stage === "member" && result.hasLeader !== true;
 }
 
 /** Hosts often have both an IPv4 and an IPv6 address, and listen on one. The others would count as silent nodes. */
