@@ -21,8 +21,8 @@ export const longTests = Object.entries({
   "store-member": ["backpressure", "encryption-chaos", "large-deletions", "repair"],
 }).flatMap(([folder, names]) => names.map((name) => `packages/${folder}/test/${name}.test.ts`));
 
-/** These drills compare consecutive runs, so the changing load of other tests would decide their result. */
-export const soloDrills = ["tests/compatibility/containers.test.ts"];
+/** These drills compare consecutive runs or start 40 processes, so the load of other tests would decide their result. */
+export const soloDrills = ["tests/compatibility/containers.test.ts", "tests/quorate/deploy-drills.test.ts"];
 
 /** The environment of drills. A variable that is already set takes precedence. */
 export const drillVariables = {
