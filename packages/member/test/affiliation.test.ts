@@ -35,3 +35,18 @@ test("a new node joins the older of two temporary clusters under its name, and n
   });
   assert.match(chooseCluster(self, durable) as string, /lead to two clusters, at young and at old/);
 });
+
+test("a new node joins an unlisted member only if its own list has most of that member's addresses", () => {
+  const choose = (own: string, theirs: string) => {
+    const scopeOf = (letters: string) => ({ names: letters, addresses: letters.split("") });
+    const member: FoundMember = {
+      ...{ stage: "member", address: "m", node: { id: 1, addresses: ["m"] }, scope: scopeOf(theirs) },
+      ...{ contacts: [], founding: null, isRemoved: false, hasLeader: true, incarnation: 1 },
+    };
+    const self = { name: "new", addresses: ["a"], scope: scopeOf(own), mayBootstrap: true };
+    const chosen = chooseCluster(self, [member]);
+    return typeof chosen === "string" ? chosen : chosen.map(({ address }) => address).join();
+  };
+  assert.equal(choose("abcde", "abm"), "m");
+  assert.match(choose("abc", "abklm"), /the member at m may belong to another cluster/);
+});

@@ -163,3 +163,25 @@ test("a response from before a deploy does not keep the new replicas waiting for
   });
   assert.deepEqual(resumes, [true, false]);
 });
+
+test("a census that is restarted does not count the time before a missing member last responded", () => {
+  const observe = (census: Census, nowMs: number, responses = new Map<string, Status>()): boolean =>
+    census.observe({
+      ...{ atMs: nowMs, nowMs, graceMs: 35_000, self: { id: 2, addresses: ["b"] }, responses },
+      members: [{ id: 1, addresses: ["a"], loss: "name" }],
+      listing: { atMs: nowMs, addresses: ["b"], isComplete: true },
+    });
+  const returned: Status = {
+    stage: "member",
+    ...{ node: { id: 1, addresses: ["a"] }, contacts: [], founding: null, isRemoved: false, heard: [] },
+  };
+  const times = Array.from({ length: 40 }, (_, second) => 1000 * second);
+  const first = new Census();
+  for (const nowMs of times.slice(0, 30)) observe(first, nowMs);
+  observe(first, 30_000, new Map([["a", returned]]));
+  const second = new Census(first.waited);
+  assert.equal(
+    times.find((nowMs) => observe(second, nowMs)),
+    35_000,
+  );
+});
