@@ -175,6 +175,29 @@ onBothServers("shared leases", { timeout: 120_000 }, (start) => {
       await (await behind).release();
     });
 
+    test(`after many canceled waits for a ${kind}, a task inherits the place of the next one that gives up`, async (context) => {
+      const client = await open(context, { clock: new TestClock() });
+      const first = await acquire(other, "heir");
+      const [early, last] = [new AbortController(), new AbortController()];
+      const request = ({ signal }: AbortController) =>
+        assert.rejects(acquire(client, "heir", { signal }), { code: "canceled" });
+      const earlyWaits = range(8).map(() => request(early));
+      const lastWait = request(last);
+      await untilKeys("heir", 10);
+      early.abort();
+      await Promise.all(earlyWaits);
+      await untilKeys("heir", 2);
+      const [, place] = await keys("heir");
+      const heir = acquire(client, "heir");
+      await nextTurn();
+      last.abort();
+      await lastWait;
+      await first.release();
+      const held = await heir;
+      assert.equal(held.fencingToken, place?.createRevision);
+      await held.release();
+    });
+
     test(`a client with a long queue for a ${kind} takes more places beside one that has many`, async (context) => {
       const [orderly, crowded] = [await open(context), await open(context)];
       await acquire(orderly, "share");

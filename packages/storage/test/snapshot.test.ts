@@ -535,3 +535,29 @@ test("a snapshot reader's ID names the member", async () => {
   await store.close();
   await settle();
 });
+
+test("a durable snapshot is reported with its size, its origin and its duration", async () => {
+  const reports: unknown[] = [];
+  let nowMs = 100;
+  const store = await createStore(new MemoryDisk(), {
+    now: () => nowMs,
+    events: (event) => {
+      if (event.kind === "snapshot-durable") reports.push(event);
+    },
+  });
+  await store.append({ hardState: { term: 1, vote: 0, commit: 2 }, entries: entries(1, 3, 1) });
+  const draft = await store.beginSnapshot(metadata(2, 1));
+  await draft.write(new Uint8Array(5));
+  nowMs += 30;
+  const committed = draft.commit();
+  nowMs += 4;
+  await committed;
+  const { store: sender, snapshot } = await peerSnapshot(50, 3, "content");
+  await transfer(sender, store, snapshot);
+  const kind = "snapshot-durable";
+  assert.deepEqual(reports, [
+    { kind, snapshot: metadata(2, 1), bytes: 5, isReceived: false, saveMs: 34, syncMs: 4 },
+    { kind, snapshot: metadata(50, 3), bytes: 7, isReceived: true, saveMs: 0, syncMs: 0 },
+  ]);
+  await Promise.all([store.close(), sender.close()]);
+});

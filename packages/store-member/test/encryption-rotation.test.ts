@@ -331,3 +331,38 @@ test("the encryption key response decodes with and without the list of spare key
   const older = encodeEncryptionAnswer({ hasKey: true, agreed }).subarray(0, -1);
   assert.deepEqual(decodeEncryptionAnswer(older), { hasKey: true, agreed });
 });
+
+test("followers leave re-encryption to the leader, also after an earlier rotation", options, async () => {
+  const rotation = await Rotation.started();
+  const { all, hosts } = rotation;
+  for (const [next, old] of [
+    ["k2", "k1"],
+    ["k3", "k2"],
+  ] as const) {
+    rotation.give([next, old]);
+    await rotation.reach(() => hosts.every((host) => rotation.isRetired(host, old)));
+  }
+  assert.deepEqual(
+    all.cluster.followers().map((host) => rotation.status(host).resealed),
+    [0, 0],
+  );
+});
+
+test("a write that cannot be encrypted yet is retried at intervals, then fails", options, async () => {
+  const a = { keys: new ToyKeys("k1"), prefixes, onNotice: () => undefined };
+  const b = { ...a, keys: new ToyKeys("k2"), prefixes: [] };
+  const all = await StoreCluster.started({ names: ["a", "b"], encryptionOf: { a, b } });
+  const writer = all.on([...all.cluster.hosts.values()][0] as VirtualHost);
+  const put = putRequest({ key: bytesOf("s/1"), value: bytesOf("secret") });
+  // Each poll ends with a quorum read.
+  const reads = (): number => all.cluster.events.countOfCore("read-released");
+  const before = reads();
+  await assert.rejects(all.run(writer.execute(put, { timeoutMs: 500 })), {
+    code: "failed",
+    definite: true,
+    message: /must be encrypted.*b must have it, too/,
+  });
+  const polls = reads() - before;
+  assert.ok(polls >= 2 && polls <= 15, `${polls} polls`);
+  assert.equal(await all.get(writer, "s/1"), null);
+});

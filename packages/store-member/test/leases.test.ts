@@ -382,3 +382,24 @@ test("checkpoints of successive leaders do not add up to more than a lease's TTL
   await all.cluster.advance(2000 + electionTimeoutMs + slackMs);
   assert.notEqual(all.removedAtMs(id), null);
 });
+
+test("a lease that reuses the ID of a revoked one lasts for its own TTL", async () => {
+  const all = await StoreCluster.started();
+  const id = await all.grant(all.follower(), 2);
+  responseOf(await all.run(all.follower().execute({ kind: "lease-revoke", id })));
+  await all.grant(all.follower(), 60, id);
+  await all.put(all.follower(), "key", "value", id);
+  await all.cluster.advance(2000 + slackMs);
+  assert.equal(await all.get(all.follower(), "key"), "value");
+});
+
+test("a lease that reuses the ID of an expired one can be renewed, and expires", async () => {
+  const all = await StoreCluster.started();
+  const id = await all.grant(all.follower(), 2);
+  await all.cluster.advance(2000 + slackMs);
+  await all.grant(all.follower(), 2, id);
+  await all.put(all.follower(), "key", "value", id);
+  assert.equal((await all.run(all.follower().keepLeaseAlive(id))).ttlSeconds, 2);
+  await all.cluster.advance(2000 + slackMs);
+  assert.equal(await all.get(all.follower(), "key"), null);
+});
