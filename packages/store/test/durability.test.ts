@@ -183,3 +183,12 @@ test("replaying a log in different batches gives the same digest at every index"
   other.apply([{ index: 400, term: 1, command: putRequest({ key: b("different") }) }]);
   assert.notEqual(one.applyDigest, other.applyDigest);
 });
+
+test("entries that are applied one by one are committed at the size threshold", () => {
+  const store = new Store({ backend: new MemoryBackend(), flushEntriesMax: 5 });
+  const durable = [1, 2, 3, 4, 5].map((index) => {
+    store.applyEntry({ index, term: 1, command: putRequest({ key: b(`k${index}`) }) });
+    return store.durableIndex();
+  });
+  assert.deepEqual(durable, [0, 0, 0, 0, 5]);
+});

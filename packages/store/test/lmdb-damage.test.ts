@@ -171,3 +171,26 @@ test("members whose files have flipped bits and lost sectors rebuild a state", a
   context.diagnostic(`${reconstructed} of ${rounds} clusters`);
   assert.ok(reconstructed >= 0.8 * rounds);
 });
+
+test("the page check rejects a leaf whose first key is below the range that its branch gives it", async () => {
+  const backend = open("bounds");
+  const keys = Array.from({ length: 30 }, (_, at) => `key-${100 + at}`);
+  await commit(
+    backend,
+    keys.map((key) => ({ key: b(key), value: new Uint8Array(500) })),
+  );
+  await backend.close();
+  const file = readFileSync(join(folder, "bounds"));
+  assert.equal(pageDamage(file, "write"), null);
+  let leaves = 0;
+  for (let page = 0; page < file.length; page += 4096) {
+    if (file.readUInt16LE(page + 18) !== 2) continue;
+    const firstKey = page + 24 + file.readUInt16LE(page + 24) + 8;
+    // The first leaf has no lower bound.
+    if (keys.indexOf(file.toString("latin1", firstKey, firstKey + 7)) < 1) continue;
+    const damaged = Buffer.from(file).fill("a", firstKey, firstKey + 1);
+    assert.match(pageDamage(damaged, "write") ?? "", /has keys out of order/);
+    leaves++;
+  }
+  assert.ok(leaves > 1, `${leaves} leaves`);
+});

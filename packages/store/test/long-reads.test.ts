@@ -99,3 +99,27 @@ test("a short read completes at once, and a read of a missing revision is reject
   const [future] = finish(store, store.startRange(rangeRequest({ ...all, revision: 1_000_000 })));
   assert.deepEqual(future, { ok: false, code: "future-revision" });
 });
+
+/** Has 30 keys, and reads 10 in a step. */
+function smallStore(): Store {
+  const store = new Store({ backend: new MemoryBackend(), tuning: { stepReads: 10 } });
+  apply(
+    store,
+    Array.from({ length: 30 }, (_, at) => putRequest({ key: keyOf(at) })),
+  );
+  return store;
+}
+
+test("a range with a limit is a long read if the limit exceeds one step", () => {
+  const store = smallStore();
+  assert.equal(store.isLongRead(rangeRequest({ ...all, limit: 5 })), false);
+  assert.equal(store.isLongRead(rangeRequest({ ...all, limit: 20 })), true);
+});
+
+test("a transaction is a long read if either of its branches is long", () => {
+  const store = smallStore();
+  const [short, long] = [[rangeRequest({ key: keyOf(0) })], [rangeRequest(all)]];
+  assert.equal(store.isLongRead(txnRequest({ success: short, failure: short })), false);
+  assert.equal(store.isLongRead(txnRequest({ success: long, failure: short })), true);
+  assert.equal(store.isLongRead(txnRequest({ success: short, failure: long })), true);
+});

@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { MemoryBackend } from "../src/backend/memory-backend.ts";
+import { WriteBuffer } from "../src/backend/write-buffer.ts";
 import { rangeRequest, SortTarget, type Store } from "../src/index.ts";
 import { runJob } from "../src/steps.ts";
 import { Driver } from "./driver.ts";
@@ -99,4 +101,15 @@ test("views that keep too much of the write buffer alive are closed, the least r
   for (const reader of idle) assert.throws(() => readAll(reader), { code: "busy", message: /memory/ });
   readAll(busy);
   readAll(latest);
+});
+
+test("a closed cursor of a pinned view returns no more entries", () => {
+  const buffer = new WriteBuffer(new MemoryBackend());
+  for (const key of ["a", "b"]) buffer.put(b(key), b("v"));
+  const view = buffer.pin();
+  const cursor = view.cursor(b("a"), null, false);
+  assert.equal(cursor.next(), true);
+  cursor.close();
+  assert.equal(cursor.next(), false);
+  view.close();
 });

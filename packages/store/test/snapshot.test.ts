@@ -5,6 +5,7 @@ import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import type { Hasher } from "../src/state/sha256.ts";
+import { SnapshotParser } from "../src/state/snapshot-parser.ts";
 import { Store } from "../src/store.ts";
 import { Driver } from "./driver.ts";
 import { feed, snapshotBytes } from "./harness.ts";
@@ -338,4 +339,51 @@ test("the state that a snapshot replaced is deleted although a commit is always 
     backend.settle();
   }
   assert.ok(backend.sizes().inUseBytes < 10_000, `${backend.sizes().inUseBytes}`);
+});
+
+test("a snapshot restores a key that is longer than several chunks", () => {
+  const source = new Driver();
+  const key = "k".repeat(700_000);
+  source.put(key, "v");
+  const target = new Driver();
+  feed(target.store, snapshotBytes(source.store), 70_000);
+  assert.deepEqual(target.keys("k", "l"), [key]);
+  assert.deepEqual(target.store.hashKv(0), source.store.hashKv(0));
+});
+
+test("a snapshot record that arrives in parts is available with its last byte", () => {
+  const source = new Driver();
+  const value = "x".repeat(1000);
+  source.put("k", value);
+  const bytes = snapshotBytes(source.store);
+  const end = Buffer.from(bytes).indexOf(value) + value.length;
+  const parser = new SnapshotParser(1, createHash("sha256"));
+  parser.write(bytes.subarray(0, end - 1));
+  parser.takeBatch();
+  parser.write(bytes.subarray(end - 1, end));
+  assert.deepEqual(
+    parser.takeBatch().map((record) => Buffer.from(record.value).includes(value)),
+    [true],
+  );
+});
+
+test("a paced restore pauses after each portion of the versions that it replays", () => {
+  const source = new Driver();
+  for (let at = 0; at < 100; at++) source.put(`k${at % 5}`);
+  const pauses = (replayedVersions: number): number => {
+    const backend = new MemoryBackend({ settling: "manual" });
+    const target = new Store({ backend, tuning: { replayedVersions } });
+    const writer = target.restore();
+    const reader = source.store.snapshot({ isNative: true });
+    for (let chunk = reader.next(); chunk !== null; chunk = reader.next()) writer.write(chunk);
+    const results: (Error | null)[] = [];
+    writer.settle(true, (error) => results.push(error));
+    let count = 0;
+    for (; results.length === 0 && count < 100; count++) backend.settle();
+    assert.deepEqual(results, [null]);
+    writer.finish();
+    assert.deepEqual(target.hashKv(0), source.store.hashKv(0));
+    return count;
+  };
+  assert.equal(pauses(30) - pauses(1000), 3);
 });

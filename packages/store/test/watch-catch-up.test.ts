@@ -357,3 +357,12 @@ test("under any limits and any order of writes, polls and turns, each watch gets
     { numRuns: 200, seed: 1 },
   );
 });
+
+test("a catch-up step ends with the revision that exceeds its limit of bytes", () => {
+  const loop = new Loop({ catchUpBytesMax: 25 * KiB });
+  loop.fill(12, () => "k", 10 * KiB);
+  const { seen } = loop.watch("k", { startRevision: 2 });
+  loop.settle();
+  assert.equal(seen.length, 12);
+  assert.equal(loop.batchBytesMax, 30 * KiB);
+});
