@@ -40,3 +40,31 @@ scenario("a voter that is still checking its data does not turn automatic recove
   await started;
   assert.equal(site.logged(/automatic recovery is off/), 0);
 });
+
+scenario(
+  "a leader that has moved does not wait for the end of a lease that its followers have",
+  async (site) => {
+    site.archive = { autoRecover: true, outageLimitMs: 60_000 };
+    const machines = site.addGroup("abc");
+    const [original = assert.fail(), ...others] = machines;
+    // The moved member wins the election, so no leader gives it a share of the lease.
+    for (const { flags } of others) flags.set("election-timeout", "5000");
+    await Promise.all(machines.map((machine) => machine.start()));
+    const { member } = (await site.leaderOf(machines)).running.storeMember;
+    const { id } = original.running.storeMember.member;
+    if (member.id !== id) await member.transferLeadership(id);
+    await original.client.maintenance.waitForArchive();
+    original.kill();
+    const [moved = assert.fail()] = site.addGroup("a");
+    moved.flags.set("join", "abc").set("election-timeout", "500");
+    site.testbed.publish(
+      "abc",
+      [moved, ...others].map(({ ip }) => `${ip}:2380`),
+    );
+    await moved.copyFrom(original);
+    const starting = moved.start();
+    await site.until(() => site.head.members.includes(`${moved.ip}:2380`), 25_000);
+    await starting;
+    await moved.client.put("key", "v");
+  },
+);

@@ -501,3 +501,37 @@ scenario("a restore into a directory that never started can be repeated without 
   await second.start();
   assert.deepEqual(second.keys, ["a=v"]);
 });
+
+scenario(
+  "copy: a disk that has moved reads the head about ten times while it waits for the lease",
+  async (site) => {
+    site.archive = recovering;
+    const [, moved] = await withCopy(site);
+    let reads = 0;
+    moved.link = (request, apply) => {
+      if (request.method === "get" && request.key === "head") reads++;
+      return site.direct(request, apply);
+    };
+    await moved.start();
+    await archiveKey(moved, "b");
+    assert.ok(reads <= 15, `${reads} reads`);
+  },
+);
+
+scenario(
+  "lease: a member logs once that it has lost the lease, and once that it serves again",
+  async (site) => {
+    site.archive = recovering;
+    const machine = await site.startAlone();
+    const counts = (): readonly number[] => [
+      site.logged(/a: this member does not serve without a lease on /),
+      site.logged(/serves again/),
+    ];
+    machine.link = unreachable;
+    await site.sleep(2 * leaseMs);
+    assert.deepEqual(counts(), [1, 0]);
+    machine.link = site.direct;
+    await site.sleep(leaseMs);
+    assert.deepEqual(counts(), [1, 1]);
+  },
+);

@@ -276,3 +276,37 @@ for (const mayUpload of [true, false])
       if (mayUpload) assert.deepEqual((await site.replay()).keys, ["key=v"]);
     },
   );
+
+for (const when of ["before", "after"])
+  scenario(
+    `retention: a new archive ${when === "after" ? "needs" : "does not need"} a key that was replaced ${when} its first snapshot`,
+    async (site) => {
+      const machine = site.add("a");
+      const [oldKey, newKey] = [`old ${"ab".repeat(32)}\n`, `new ${"cd".repeat(32)}\n`];
+      const replaceKey = async (): Promise<void> => {
+        await machine.writeFile("/keys/file", bytesOf(`${newKey}${oldKey}`));
+        await machine.running.reloadEncryptionKeys();
+        const { store } = machine.running.storeMember;
+        await site.until(() => store.encryption?.keys.find(({ id }) => id === "old")?.isNeeded === false);
+      };
+      await machine.writeFile("/keys/file", bytesOf(oldKey));
+      machine.flags.set("encryption-keys-file", "/keys/file").set("encrypted-prefixes", "key");
+      machine.archive = null;
+      await machine.start();
+      await machine.client.put("key", "v");
+      if (when === "before") await replaceKey();
+      await machine.stop();
+      machine.archive = site.archive;
+      machine.link = async (request, apply) => {
+        if (when === "after" && request.method === "put" && request.key.includes("snapshot"))
+          await replaceKey();
+        return site.direct(request, apply);
+      };
+      await machine.start();
+      await site.until(() => site.bucket.objects.has("head"));
+      assert.deepEqual(
+        (await site.open()).status().valueKeys.toSorted(),
+        when === "after" ? ["new", "old"] : ["new"],
+      );
+    },
+  );

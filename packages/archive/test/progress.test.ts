@@ -1,0 +1,18 @@
+/** What a member knows to be archived. */
+
+import assert from "node:assert/strict";
+import { Marks } from "../src/writer/marks.ts";
+import { Progress } from "../src/writer/progress.ts";
+import { scenario } from "./site.ts";
+
+scenario("progress: a late report of an earlier state does not lower what is archived", async (site) => {
+  const machine = site.add("a");
+  machine.archive = null;
+  await machine.start();
+  const progress = new Progress(new Marks(site.nowMs), machine.running.storeMember.member.logAccess);
+  const latest = { index: 20, revision: 10, atMs: 2000, skipped: [], freeKeys: ["old"] };
+  progress.note(latest);
+  progress.note({ index: 19, revision: 9, atMs: 1000, skipped: [], freeKeys: [] });
+  assert.deepEqual(progress.archived, latest);
+  assert.ok(progress.covers({ index: 20, revision: 10 }));
+});
