@@ -50,3 +50,15 @@ test("hashes and the portable snapshot of a fixed history have their released va
   driver.compactFully();
   assert.deepEqual(digests(), released);
 });
+
+test("past hashes stay the same when a key that was deleted at the compacted revision is created again", () => {
+  const driver = new Driver();
+  driver.put("k", "old");
+  driver.delete("k");
+  driver.put("other");
+  driver.compact(3);
+  const before = driver.store.hashKv(4);
+  assert.ok(before.ok);
+  driver.put("k", "new");
+  assert.deepEqual(driver.store.hashKv(4), before);
+});
