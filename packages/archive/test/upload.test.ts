@@ -329,3 +329,77 @@ for (const autoRecover of [true, false])
         assert.deepEqual([site.head.hasRegistry, (await site.open()).status().damage], [true, []]);
       },
     );
+
+scenario("upload: a member keeps an entry in its log only until it is archived", async (site) => {
+  const machine = site.add("a");
+  keepLittle(machine, 10_000_000);
+  await machine.start();
+  await machine.client.maintenance.waitForArchive();
+  // The log after a new snapshot is kept for a while in any case.
+  await site.sleep(65_000);
+  machine.link = unreachable;
+  await machine.client.put("first", "v");
+  const { appliedIndex, logAccess } = machine.running.storeMember.member;
+  await writeMany(site, machine, 30);
+  assert.equal(logAccess.committedEntries(appliedIndex, 0).length, 1);
+  machine.link = site.direct;
+  await machine.client.maintenance.waitForArchive();
+  await writeMany(site, machine, 10);
+  await site.until(() => logAccess.committedEntries(appliedIndex, 0).length === 0);
+});
+
+scenario(
+  "upload: a snapshot is repeated if it has taken so long that its parts may be deleted",
+  async (site) => {
+    const machine = site.add("a");
+    machine.archive = null;
+    await machine.start();
+    for (const key of "abc") await machine.client.put(key, key.repeat(720_000));
+    await machine.stop();
+    machine.archive = site.archive;
+    let attempts = 0;
+    machine.link = (request, apply) => {
+      if (request.method === "put" && request.key.startsWith("parts/") && ++attempts === 1)
+        machine.clock.wallOffsetMs += 13 * 3_600_000;
+      return site.direct(request, apply);
+    };
+    await machine.start();
+    await site.until(() => site.bucket.objects.has("head"));
+    assert.deepEqual(
+      [attempts, site.records("snapshot").length, site.logged(/snapshot has taken too long/)],
+      [2, 1, 1],
+    );
+  },
+);
+
+scenario("upload: a follower that stops uploads nothing if its leader has no archive", async (site) => {
+  const [follower, leader] = await site.startThree();
+  await leader.stop();
+  leader.archive = null;
+  await leader.start();
+  await follower.running.storeMember.member.transferLeadership(leader.running.storeMember.member.id);
+  await follower.client.put("key", "v");
+  await site.sleep(1000);
+  const records = site.records();
+  await follower.stop();
+  assert.deepEqual(site.records(), records);
+  assert.equal(site.logged(/stops before .*the leader has no archive/), 1);
+});
+
+scenario(
+  "upload: the snapshot after a gap restores the latest moment when only segments remain before it",
+  async (site) => {
+    const machine = site.add("a");
+    keepLittle(machine, 20_000);
+    await machine.start();
+    await machine.client.maintenance.waitForArchive();
+    await archiveKey(machine, "before");
+    machine.link = unreachable;
+    await writeMany(site, machine, 30);
+    machine.link = site.direct;
+    await machine.client.maintenance.waitForArchive();
+    assert.ok(site.logged(/after a gap/) > 0);
+    for (const record of site.records("snapshot").slice(0, -1)) site.bucket.objects.delete(keyOf(record));
+    assert.deepEqual((await site.replay()).keys, machine.keys);
+  },
+);
