@@ -54,14 +54,14 @@ export class LmdbFile {
         });
       const state = table("state");
       const walked = this.root.openDB<Uint8Array, Uint8Array>({ name: "state", ...walkingOptions });
-      this.tables = { state, walked, long: table("long"), longKeys: 0 };
+      this.tables = { state, walked, long: table("long"), mayHaveLongKeys: false };
     } catch (error) {
       throw new StoreError("io", `cannot open ${path}: ${explain(error)}`, error);
     }
     this.pageBytes = (this.root.getStats() as PageStats).pageSize;
     const [last] = this.tables.long.getKeys({ reverse: true, limit: 1 });
     this.nextSpace = last === undefined ? 1 : readU32be(last, 0) + 1;
-    this.tables.longKeys = this.tables.long.getKeysCount({ start: Uint8Array.of(0), limit: 1 });
+    this.tables.mayHaveLongKeys = this.tables.long.getKeysCount({ start: Uint8Array.of(0), limit: 1 }) > 0;
     this.view = new TableView(this.tables, null);
   }
 
@@ -205,7 +205,7 @@ export class LmdbFile {
     for (const { table, key, value } of longKeys.finish()) {
       writes.add(value === null ? table.remove(key) : table.put(key, value));
     }
-    this.tables.longKeys += longKeys.created - longKeys.removed;
+    this.tables.mayHaveLongKeys ||= longKeys.created > 0;
   }
 }
 

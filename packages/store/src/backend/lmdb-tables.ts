@@ -19,12 +19,13 @@ export const segmentBytes = 1900;
 
 export type Table = Database<Uint8Array, Uint8Array>;
 
-/** The tables of a file; `walked` is `state` once more, for walks between two bounds; `longKeys` counts the spaces of long keys. */
+/** The tables of a file; `walked` is `state` once more, for walks between two bounds. */
 export type Tables = {
   readonly state: Table;
   readonly walked: Table;
   readonly long: Table;
-  longKeys: number;
+  /** It stays set when they are deleted, because a pinned view may still have them. */
+  mayHaveLongKeys: boolean;
 };
 
 /** Whether an entry's key (in its space) is the name of a space. */
@@ -86,8 +87,6 @@ export class LongKeyWriter {
   private readonly shrunk = new Map<number, { readonly parent: number; readonly name: Uint8Array }>();
   /** Spaces that this commit made. */
   created = 0;
-  /** Spaces that this commit left empty and removed. */
-  removed = 0;
 
   constructor(first: Table, second: Table, nextSpace: () => number) {
     this.first = first;
@@ -119,7 +118,6 @@ export class LongKeyWriter {
       if (!this.isEmpty(space)) continue;
       this.put(parent, name, null);
       this.put(space, noBytes, null);
-      this.removed++;
     }
     for (const writes of this.writes.values()) yield* writes.values();
   }
@@ -242,7 +240,7 @@ export class TableView implements BackendView {
   count(low: Uint8Array, high: Uint8Array | null): number {
     if (isVoid(low, high)) return 0;
     if (
-      this.tables.longKeys === 0 &&
+      !this.tables.mayHaveLongKeys &&
       low.length <= segmentBytes &&
       (high === null || high.length <= segmentBytes)
     ) {
