@@ -5,7 +5,7 @@
 import type { NodeId } from "@quorate/raft";
 import type { Placement } from "../replica/roster.ts";
 import type { Failure, Poll } from "./discovery.ts";
-import { addressesPolledMax, type Heard, type Loss, type Status, type Terms } from "./messages.ts";
+import { addressesPolledMax, anyLeader, type Heard, type Loss, type Status, type Terms } from "./messages.ts";
 
 /** A member of the cluster. A node without data knows only its addresses. */
 export type Counted = { readonly id?: NodeId; readonly addresses: readonly string[]; readonly loss: Loss };
@@ -21,8 +21,6 @@ export type CensusView = Pick<Poll, "atMs" | "listing" | "responses"> & {
   readonly members: readonly Counted[];
 };
 
-/** Stands for any member that has a leader. */
-export const leader = 0;
 /** The least time that may pass between two polls without an obstacle, and what each address adds to it. */
 const gapMsMin = 3500;
 const gapPerAddressMs = 100;
@@ -49,7 +47,7 @@ export class Census {
   hear(id: NodeId, hasLeader: boolean, nowMs: number): void {
     remember(this.heardAtMs, id, nowMs);
     if (!hasLeader) return;
-    remember(this.heardAtMs, leader, nowMs);
+    remember(this.heardAtMs, anyLeader, nowMs);
     this.responders.clear();
     this.waited.clear();
   }
@@ -74,7 +72,7 @@ export class Census {
           remember(this.reportedAtMs, id, nowMs - ageMs);
     }
     const isRecent = listing.addresses.length > 0 && nowMs - Math.min(atMs, listing.atMs) <= gapMs;
-    const missing = view.members.filter((one) => !present.has(one.id ?? leader) && !this.isDisplaced(one));
+    const missing = view.members.filter((one) => !present.has(one.id ?? anyLeader) && !this.isDisplaced(one));
     const silent = listing.addresses.filter((address) => {
       const response = responses.get(address);
       if (view.self.addresses.includes(address) || (response && "stage" in response)) return false;

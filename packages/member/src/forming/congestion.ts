@@ -2,8 +2,7 @@
  * Notices that the nodes which search for a working cluster overload it and each other. It has no I/O.
  */
 
-import { leader } from "./census.ts";
-import type { Status } from "./messages.ts";
+import { anyLeader, type Status } from "./messages.ts";
 
 /** Fewer busy nodes may only be frozen. */
 const busyNodesMin = 5;
@@ -26,7 +25,7 @@ export class Congestion {
 
   noteStatus(status: Status, nowMs: number): void {
     const hasLeader = status.stage === "member" && status.hasLeader === true;
-    const ageMs = hasLeader ? 0 : status.heard?.find(({ id }) => id === leader)?.ageMs;
+    const ageMs = hasLeader ? 0 : status.heard?.find(({ id }) => id === anyLeader)?.ageMs;
     if (ageMs !== undefined) this.leaderAtMs = Math.max(this.leaderAtMs, nowMs - ageMs);
   }
 

@@ -40,6 +40,9 @@ export type Terms = { readonly graceMs: number; readonly loss: Loss; readonly tr
 /** How long ago a node has heard each member. The ID 0 stands for any member that had a leader. */
 export type Heard = readonly { readonly id: NodeId; readonly ageMs: number }[];
 
+/** In {@link Heard}, the ID that stands for any member that has a leader. */
+export const anyLeader = 0;
+
 /** Here and in the statuses, earlier releases omit the optional fields. */
 export type StatusQuestion = {
   readonly ask: "status";
