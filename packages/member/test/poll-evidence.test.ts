@@ -4,9 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DataDirectory, joinRecord, MemoryDisk, NodeDisk } from "@quorate/storage";
 import { TestClock } from "@quorate/testkit/clock";
-import { leader } from "../src/forming/census.ts";
 import { Discovery } from "../src/forming/discovery.ts";
-import { encodeMessage, type Status } from "../src/forming/messages.ts";
+import { anyLeader, encodeMessage, type Status } from "../src/forming/messages.ts";
 import { Newcomer } from "../src/forming/newcomer.ts";
 import { RivalWatch } from "../src/forming/rival-watch.ts";
 import { autopilotTimingDefault } from "../src/index.ts";
@@ -53,7 +52,7 @@ test("a node without data passes on the poll of a member as a sign of life, but 
   await node.clock.advance(1000);
   assert.deepEqual(newcomer.answer(question)?.heard, [
     { id: 2, ageMs: 1000 },
-    { id: leader, ageMs: 1000 },
+    { id: anyLeader, ageMs: 1000 },
   ]);
   start.abort();
   await node.clock.run(ended);
