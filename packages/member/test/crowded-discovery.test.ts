@@ -146,3 +146,13 @@ test("one frozen node does not slow searches down", async () => {
   const { search } = searcher((address) => (address === memberAddress ? null : witness));
   for (let count = 0; count < 8; count++) assert.equal((await search()).tookMs, 1000);
 });
+
+test("every search for an unlisted member also asks listed nodes, which show that it is of this deployment", async () => {
+  const unlisted = "10.0.2.1:2380";
+  const { search } = searcher((address) =>
+    address === unlisted ? member : { ...witness, contacts: [unlisted] },
+  );
+  await search();
+  const { statuses } = await search();
+  assert.deepEqual([statuses.has(unlisted), crowd.some((one) => statuses.has(one))], [true, true]);
+});

@@ -333,7 +333,8 @@ export class Discovery {
     };
     signal?.addEventListener("abort", endPauses);
     this.lastMember = null;
-    if (isSearch && lastMember !== null) {
+    // Only the responses of listed nodes show that an unlisted member is of this deployment.
+    if (isSearch && lastMember !== null && this.scope.addresses.includes(lastMember)) {
       if (isPaced()) await backOff();
       await visit(lastMember);
     }
