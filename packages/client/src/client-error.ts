@@ -127,6 +127,11 @@ export class ClientError extends Error {
   }
 }
 
+/** An error's message without its remedy. */
+export function problemOf({ message, remedy }: ClientError): string {
+  return remedy === "" ? message : message.slice(0, -`; ${remedy}`.length);
+}
+
 /** The error for a call on a closed client. */
 export function closedError(): ClientError {
   return new ClientError("closed", "the client is closed");

@@ -14,6 +14,8 @@ export class Balancer {
   readonly endpoints: readonly Endpoint[];
   private readonly settings: Settings;
   private preferredIndex: number;
+  /** The latest failure of any endpoint; null if one has served since. @internal */
+  lastFailure: ClientError | null = null;
 
   constructor(settings: Settings) {
     this.settings = settings;
@@ -57,6 +59,7 @@ export class Balancer {
 
   /** The endpoint has served. */
   succeeded(endpoint: Endpoint): void {
+    this.lastFailure = null;
     if (endpoint.failures === 0) return;
     endpoint.failures = 0;
     endpoint.suspectUntilMs = 0;
@@ -65,6 +68,8 @@ export class Balancer {
 
   /** The endpoint has not served, for a reason that is its own. */
   failed(endpoint: Endpoint, error: ClientError): void {
+    // An error without an endpoint may itself quote the latest failure.
+    if (error.endpoint !== null) this.lastFailure = error;
     endpoint.failures += 1;
     endpoint.suspectUntilMs =
       this.settings.clock.now() + suspectMsMin + backOffMs(endpoint.failures, this.settings.random);

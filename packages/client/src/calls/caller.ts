@@ -172,6 +172,7 @@ export class Caller {
     const tried = new Set<Endpoint>();
     let renewals = 0;
     let wasUnknown = false;
+    let earlier: ClientError | null = null;
     for (let failures = 1; ; failures += 1) {
       const endpoint = plan.pinned ?? this.balancer.pick(tried);
       tried.add(endpoint);
@@ -196,7 +197,8 @@ export class Caller {
         }
         this.judge(endpoint, error);
         if (!mayTryAgain(error, plan)) throw wasUnknown ? asUnknown(error) : error;
-        await this.waitUntilFirst(wasUnknown ? asUnknown(error) : error, failures, tried, plan);
+        earlier = this.clearest(error, earlier, plan);
+        await this.waitUntilFirst(wasUnknown ? asUnknown(earlier) : earlier, failures, tried, plan);
       }
     }
   }
@@ -505,6 +507,14 @@ export class Caller {
     // The password itself is wrong.
     if (error.serverText.includes("authentication failed")) return false;
     return renewals < renewalsMax && this.leftMs(plan) > 0;
+  }
+
+  /** A dial that the deadline has cut short knows less than the previous attempt at that endpoint. */
+  private clearest(error: ClientError, earlier: ClientError | null, plan: Plan): ClientError {
+    const isCutShort = error.code === "unavailable" && error.grpcCode === null && this.leftMs(plan) <= 0;
+    return isCutShort && earlier?.code === error.code && earlier.endpoint === error.endpoint
+      ? earlier
+      : error;
   }
 
   private leftMs(plan: Plan): number {

@@ -4,7 +4,7 @@
 
 import { inspect } from "node:util";
 import { isError } from "@quorate/foundation";
-import { ClientError, isUnreachable, toClientError } from "../client-error.ts";
+import { ClientError, isUnreachable, problemOf, toClientError } from "../client-error.ts";
 
 const causesMax = 4;
 const checkCluster = "check the cluster's health, and the connections to its members";
@@ -15,8 +15,8 @@ const checkCluster = "check the cluster's health, and the connections to its mem
  */
 export function explain(cause: unknown, subject: string, { isWrite = false } = {}): ClientError {
   const error = toClientError(cause);
-  const { code, message, outcome, endpoint, grpcCode, serverText } = error;
-  const problem = error.remedy === "" ? message : message.slice(0, -`; ${error.remedy}`.length);
+  const { code, outcome, endpoint, grpcCode, serverText } = error;
+  const problem = problemOf(error);
   if (code === "permission-denied") {
     const remedy = "let the user read and write the keys under coordination.prefix, by default /quorate/";
     const details = { outcome, endpoint, grpcCode, serverText, remedy, cause: error };

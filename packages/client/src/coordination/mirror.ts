@@ -10,8 +10,8 @@ import { onAbort } from "../abort.ts";
 import { backOffMs } from "../backoff.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import type { PeriodicChecks } from "../calls/periodic-checks.ts";
-import { within } from "../calls/within.ts";
-import { ClientError, closedError, toClientError } from "../client-error.ts";
+import { waitTimeout, within } from "../calls/within.ts";
+import { type ClientError, closedError, toClientError } from "../client-error.ts";
 import { KeyValue } from "../keys/key-value.ts";
 import { rangeCall } from "../keys/kv.ts";
 import { op, rangeRequest, revisionOf } from "../keys/operation.ts";
@@ -119,7 +119,7 @@ export class Mirror {
 
   /** Resolves when the copy has every change that was made before the call. Throws ClientError. */
   async sync(timeoutMs: number, signal?: AbortSignal): Promise<void> {
-    const { clock } = this.coordinator;
+    const { caller, clock } = this.coordinator;
     const endMs = clock.now() + timeoutMs;
     await this.until(() => this.revision > 0 || this.error?.isTransient === false, timeoutMs, signal);
     let target = Number.POSITIVE_INFINITY;
@@ -129,10 +129,7 @@ export class Mirror {
       if (this.revision >= target) return;
       const leftMs = endMs - clock.now();
       if (leftMs <= 0 || this.revision === 0)
-        throw (
-          this.error ??
-          new ClientError("timeout", `no current data after ${timeoutMs} ms`, { isTransient: true })
-        );
+        throw this.error ?? waitTimeout(`no current data after ${timeoutMs} ms`, caller.balancer);
       const { revision } = this;
       const storeRevision = await (this.size < sharedProbeKeysMin
         ? this.probe(leftMs, signal)
