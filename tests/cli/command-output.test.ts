@@ -171,7 +171,7 @@ test("an unreachable endpoint is reported with its address and a remedy", async 
     "--endpoints",
     "127.0.0.1:1",
     "--command-timeout",
-    "300ms",
+    "2s",
   ]);
   assert.equal(code, 1);
   assert.match(stderr, /^Error: .*127\.0\.0\.1:1.*ECONNREFUSED.*; check the address.*\n$/);

@@ -22,7 +22,7 @@ export const connectionFlags = {
     { initial: defaultEndpoint, adds: true },
   ),
   "dial-timeout": duration(2000, "timeout for opening a connection"),
-  "command-timeout": duration(5000, "timeout for a short command, excluding the time to connect"),
+  "command-timeout": duration(5000, "timeout for a short command, including the time to connect"),
   "keepalive-time": duration(2000, "interval between keepalive pings to an idle server"),
   "keepalive-timeout": duration(6000, "timeout for a keepalive ping"),
   "insecure-transport": toggle("use no TLS unless an endpoint or a certificate flag requires it", {
