@@ -34,8 +34,8 @@ import {
 const root = resolve(import.meta.dirname, "..");
 const usage =
   "usage: npm test -- [--integration] [--drills] [--coverage] [--update] [--jobs N] [--until TIME] [NAME | PATH]…";
-/** One more than the number of cores, because tests of clusters often wait. The upper limit bounds memory use. */
-const jobsDefault = Math.min(availableParallelism() + 1, 6);
+/** Bounds the memory use of a run without `--jobs`. */
+const defaultJobsMax = 6;
 /** The timeout of a test that sets none. */
 const timeoutMs = 180_000;
 const drillTimeoutMs = 3_600_000;
@@ -150,7 +150,10 @@ async function run(): Promise<number> {
       until: { type: "string" },
     },
   });
-  const { drills: isDrill, coverage: hasCoverage, jobs = String(jobsDefault) } = values;
+  const { drills: isDrill, coverage: hasCoverage } = values;
+  // There are more processes than cores, because tests of clusters often wait. Those of the unit suite leave the most CPU time.
+  const extraJobs = isDrill || hasCoverage || values.integration || positionals.length > 0 ? 1 : 2;
+  const jobs = values.jobs ?? String(Math.min(availableParallelism() + extraJobs, defaultJobsMax));
   if (!/^[1-9]\d?$/.test(jobs)) throw new Error(`--jobs ${jobs} is not a number from 1 to 99`);
   const untilMs = 1000 * Number(values.until ?? Number.POSITIVE_INFINITY);
   // A small number is a duration, given by mistake.
