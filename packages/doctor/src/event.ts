@@ -50,6 +50,8 @@ export type EventKind =
   | "heard"
   /** An attempt to connect to `peer` failed. */
   | "unreachable"
+  /** It is connected to `peer`, whose host name does not resolve. */
+  | "unresolved"
   /** It rejected a connection from `peer`. */
   | "refused"
   /** It `stopped`, `removed` or `added` (`detail`) its own connections to `peer`. A history has none of these. */

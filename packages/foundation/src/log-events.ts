@@ -127,6 +127,7 @@ export const logEvents = {
   ],
   "peer-active": ["info", "A peer responds", "peer"],
   "peer-restarted": ["info", "A peer connected from a new process", "peer"],
+  "peer-name-unresolved": ["warn", "The host name of a connected peer does not resolve", "peer", "error"],
   "peer-unreachable": ["warn", "A connection to a peer failed", "peer", "error", "errorClass"],
   "peer-rejected": ["warn", "This member rejected a peer", "peer", "cause", "error"],
   "rejected-by-peer": ["warn", "A peer rejected this member", "peer", "cause", "error"],

@@ -69,6 +69,13 @@ export type TransportEvent =
       readonly text: string;
       readonly retryMs: number;
     }
+  /** A connected peer's host name still does not resolve. Repeated every 30 seconds. */
+  | {
+      readonly kind: "name-unresolved";
+      readonly peer: NodeId;
+      readonly address: string;
+      readonly text: string;
+    }
   /** This member refused a peer's connection. `peer` is the ID that the peer claimed. */
   | {
       readonly kind: "peer-refused";

@@ -64,6 +64,43 @@ test("host look-up: a peer whose name does not resolve is dialed where it has co
   await network.settle(() => one.transport.stats(2)?.connected === true);
 });
 
+for (const ending of ["resolves", "is no longer a peer's"])
+  test(`host look-up: the missing name of a connected peer is reported every 30 s, until it ${ending}`, async (context) => {
+    const network = new TcpNetwork();
+    context.after(() => network.close());
+    let isListed = false;
+    let queries = 0;
+    const lookUp = () => {
+      queries++;
+      return isListed
+        ? Promise.resolve(["127.0.0.1"])
+        : Promise.reject(Object.assign(new Error("no such name"), { code: "ENOTFOUND" }));
+    };
+    const one = await network.add(1, { sockets: { ...nodeSockets, lookUp }, limits: { silenceMs: 600_000 } });
+    const two = await network.add(2);
+    const address = `peer.test:${two.tcp.port}`;
+    one.transport.setPeers(new Map([[2, [address]]]));
+    await network.settle(() => one.of("dial-failed").length === 2);
+    two.transport.setPeers(new Map([[1, [one.address]]]));
+    await network.settle(() => one.of("connected").length === 4);
+    const reportsAfter = async (ms: number) => {
+      one.clock.advanceSync(ms);
+      await network.exhaust();
+      return one.of("name-unresolved");
+    };
+    const report = { kind: "name-unresolved", peer: 2, address, text: "no such name" };
+    assert.deepEqual(await reportsAfter(29_000), []);
+    assert.deepEqual(await reportsAfter(1000), [report]);
+    assert.deepEqual(await reportsAfter(30_000), [report, report]);
+
+    queries = 0;
+    if (ending === "resolves") isListed = true;
+    else one.transport.setPeers(new Map());
+    await reportsAfter(30_000);
+    assert.deepEqual(await reportsAfter(30_000), [report, report]);
+    assert.equal(queries, isListed ? 1 : 0);
+  });
+
 test("host look-up: succeeds with a name server that is too slow for the system's resolver", {
   timeout: 60_000,
   skip:

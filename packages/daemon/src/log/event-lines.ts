@@ -352,6 +352,11 @@ const transportLines: Table<EventOf<"transport">> = {
     `cannot connect to ${nameOf(peer)}`,
     { peer: nameOf(peer), address, cause, error: text, errorClass: connectionErrorOf(text) },
   ],
+  "name-unresolved": ({ peer, address, text }, nameOf) => [
+    "peer-name-unresolved",
+    `the host name of ${nameOf(peer)} does not resolve, so it is reachable only after it has connected; check its DNS record`,
+    { peer: nameOf(peer), address, error: text },
+  ],
   "peer-refused": ({ peer, address, cause, text, remedy }, nameOf) => [
     "peer-rejected",
     `rejected a connection from ${nameOf(peer)}: ${text}. ${remedy}`,

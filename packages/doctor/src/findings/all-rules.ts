@@ -26,7 +26,7 @@ import { lostQuorum } from "./quorum.ts";
 import { removedMember } from "./removed-member.ts";
 import type { Rule } from "./rule.ts";
 import { expensiveRequests, slowDisks, slowLeader, slowRequests } from "./slowness.ts";
-import { unreachablePeers, unresolvedNames } from "./unreachable.ts";
+import { namelessPeers, unreachablePeers, unresolvedNames } from "./unreachable.ts";
 
 /** Causes come before their consequences: a rule sees the earlier findings, and findings of one severity keep this order. */
 const rules: readonly Rule[] = [
@@ -62,6 +62,7 @@ const rules: readonly Rule[] = [
   oldLeader,
   isolatedMember,
   slowRequests,
+  namelessPeers,
 ];
 
 /** Returns the findings of all rules. */

@@ -6,7 +6,7 @@ import { type ConnectionError, shellWord } from "@quorate/foundation";
 import { type Confidence, type LogFinding, listOf, makeFinding, maxOf, minOf, spanOf } from "../finding.ts";
 import type { History } from "../history/history.ts";
 import { isLostContact, type Silence } from "../history/silences.ts";
-import { firstWhere, groupsWithin, lengthOf } from "../history/spans.ts";
+import { around, firstWhere, groupsWithin, lengthOf } from "../history/spans.ts";
 import { clientOf } from "../problems/remedies.ts";
 import { reasonOf } from "./elections.ts";
 import {
@@ -189,20 +189,49 @@ export function unresolvedNames(
         silence.complaints.some(({ kind, ms }) => kind === "unreachable" && ms >= restartMs) ||
         (isSeenFromBothSides(history, silence) && lengthOf(silence) >= restartMs)),
   );
+  return nameFindings(history, "dns", silences, (own) =>
+    own.some((silence) => isSeenFromBothSides(history, silence)) ? "high" : confidenceOf(own),
+  );
+}
+
+/** Connected peers whose names do not resolve. That explains no outage, so the rule has its own name and runs last. */
+export function namelessPeers(
+  history: History,
+  earlier: readonly LogFinding[],
+): readonly (LogFinding | null)[] {
+  const explained = new Explained(earlier, ["dns"]);
+  const failures = history
+    .of("unresolved")
+    .filter(({ member, peer, atMs }) => ![member, peer].some((name) => explained.blames(name, around(atMs))))
+    .map((event) => ({
+      hearer: event.member,
+      silent: event.peer,
+      complaints: [event],
+      toMs: event.atMs + event.repeatsForMs,
+    }));
+  return nameFindings(history, "unresolved-name", failures, () => "high");
+}
+
+function nameFindings<Failure extends Pick<Silence, "hearer" | "silent" | "complaints" | "toMs">>(
+  history: History,
+  rule: string,
+  failures: readonly Failure[],
+  confidence: (own: readonly Failure[]) => Confidence,
+): readonly (LogFinding | null)[] {
   // A member that resolves none of several names has a broken resolver, unless others fail on the same names.
-  const byHearer = Map.groupBy(silences, ({ hearer }) => hearer);
-  const isResolver = byHearer.size === 1 && new Set(silences.map(({ silent }) => silent)).size > 1;
-  return Array.from(isResolver ? byHearer : Map.groupBy(silences, ({ silent }) => silent), ([name, own]) => {
-    const complaints = own.flatMap((silence) => silence.complaints);
+  const byHearer = Map.groupBy(failures, ({ hearer }) => hearer);
+  const isResolver = byHearer.size === 1 && new Set(failures.map(({ silent }) => silent)).size > 1;
+  return Array.from(isResolver ? byHearer : Map.groupBy(failures, ({ silent }) => silent), ([name, own]) => {
+    const complaints = own.flatMap((failure) => failure.complaints);
     const hosts = [...new Set(complaints.flatMap(({ detail }) => hostIn(detail) ?? []))].slice(0, 3);
     const hearers = [...new Set(own.map(({ hearer }) => hearer))].sort();
     const isServerDown = complaints.some(({ detail }) =>
       /:53\b.*(?:timeout|refused|misbehaving)|EAI_AGAIN/.test(detail),
     );
     const names = hosts.length === 0 ? "" : ` (${hosts.join(", ")})`;
-    return makeFinding("dns", {
+    return makeFinding(rule, {
       severity: "warning",
-      confidence: own.some((silence) => isSeenFromBothSides(history, silence)) ? "high" : confidenceOf(own),
+      confidence: confidence(own),
       title: isResolver
         ? `${name} cannot resolve the host names of its peers${names}`
         : `${listOf(hearers)} cannot resolve the host name of ${name}${names}`,

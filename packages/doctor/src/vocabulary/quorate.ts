@@ -76,6 +76,7 @@ const meanings: Meanings = {
     as("unheard", { peer: field("peer"), ms: lasting(field("silentMs"), field), detail: field("error?") }),
   "peer-active": (field) => as("heard", { peer: field("peer") }),
   "peer-restarted": (field) => as("heard", { peer: field("peer"), detail: "restarted" }),
+  "peer-name-unresolved": (field) => as("unresolved", { peer: field("peer"), detail: field("error") }),
   "peer-unreachable"(field) {
     // The `rejected-by-peer` line beside it has the cause.
     if (field("cause?") === "refused") return routine();

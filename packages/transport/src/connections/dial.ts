@@ -20,7 +20,13 @@ import { lookUpHost, needsLookUp } from "./host-lookup.ts";
 export type DialTarget = { readonly peer: NodeId; readonly address: string; readonly lane: Lane };
 
 export type DialOutcome =
-  | { readonly ok: true; readonly connection: Connection; readonly rest: Uint8Array }
+  | {
+      readonly ok: true;
+      readonly connection: Connection;
+      readonly rest: Uint8Array;
+      /** Whether the name did not resolve, so that the peer was dialed where it had connected from. */
+      readonly isUnresolved: boolean;
+    }
   | {
       readonly ok: false;
       readonly cause: DisconnectCause;
@@ -164,7 +170,8 @@ class Dial {
     const { version, incarnation } = welcome;
     const identity = { peer, lane, direction: "out", address, version, incarnation } as const;
     emit({ kind: "connected", ...identity, lane: laneName(lane) });
-    this.onOutcome({ ok: true, connection: new Connection(socket, identity, limits, clock), rest });
+    const connection = new Connection(socket, identity, limits, clock);
+    this.onOutcome({ ok: true, connection, rest, isUnresolved: this.lookUpFailure !== null });
   }
 
   private onRefusal(refusal: Refused): void {

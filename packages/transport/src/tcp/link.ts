@@ -4,10 +4,12 @@
 
 import type { CancelTimer } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
+import { parseAddress } from "../address.ts";
 import { backoffMs } from "../connections/back-off.ts";
 import type { Connection } from "../connections/connection.ts";
 import { type CancelDial, type DialOutcome, dial } from "../connections/dial.ts";
 import type { Environment } from "../connections/environment.ts";
+import { lookUpHost } from "../connections/host-lookup.ts";
 import type { DisconnectCause } from "../event.ts";
 import type { Unit } from "../wire/frame.ts";
 import { Lane, laneName } from "../wire/lane.ts";
@@ -26,6 +28,9 @@ export type LinkHandlers = LaneWriterHandlers & {
  */
 export type LinkState = "idle" | "dialing" | "open" | "waiting";
 
+/** A name server may list a member only once it is ready, and cache its absence. So a missing name is reported after this time. */
+const nameCheckMs = 30_000;
+
 export class Link {
   state: LinkState = "idle";
   readonly writer: LaneWriter;
@@ -39,6 +44,7 @@ export class Link {
   private active: Connection | null = null;
   private cancelDial: CancelDial = () => {};
   private cancelTimer: CancelTimer = () => {};
+  private cancelNameCheck: CancelTimer = () => {};
 
   constructor(environment: Environment, peer: NodeId, lane: Lane, handlers: LinkHandlers) {
     this.environment = environment;
@@ -153,14 +159,29 @@ export class Link {
       outcome.rest,
     );
     if (connection.isClosed) return;
+    if (outcome.isUnresolved && this.lane === Lane.urgent) this.checkName(connection);
     this.writer.attach(connection);
     this.handlers.onOpen(connection);
+  }
+
+  /** Reports the peer's name until it resolves. This link works without it, but two such peers could not find each other. */
+  private checkName(connection: Connection): void {
+    const { sockets, clock, emit } = this.environment;
+    const { peer, address } = connection.identity;
+    this.cancelNameCheck = clock.setTimer(() => {
+      lookUpHost(sockets, clock, parseAddress(address)).catch((error: unknown) => {
+        if (this.active !== connection) return;
+        this.checkName(connection);
+        emit({ kind: "name-unresolved", peer, address, text: (error as Error).message });
+      });
+    }, nameCheckMs);
   }
 
   private onClosed(connection: Connection, cause: DisconnectCause, text: string): void {
     const { clock, limits, emit } = this.environment;
     this.active = null;
     this.cancelDialing();
+    this.cancelNameCheck();
     const { peer, lane, direction } = connection.identity;
     emit({ kind: "disconnected", peer, lane: laneName(lane), direction, cause, text });
     if (clock.now() - connection.openedAtMs >= limits.stableMs) this.failures = 0;
