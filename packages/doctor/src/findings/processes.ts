@@ -13,19 +13,37 @@ import { clientOf, replaceMember } from "../problems/remedies.ts";
 import { beganInPause, unexplainedSilences } from "./open-silences.ts";
 import { Explained, strangersIn } from "./rule.ts";
 
-/** Members that keep exiting while they start, without logging an error. */
+function isUnfinished({ start, joined, exit, last }: Incarnation): boolean {
+  return start !== null && joined === null && exit === null && last.level !== "fatal";
+}
+
+/** The unfinished starts directly before one that repaired the data. A damaged database can crash a start without a log line. */
+function crashesBeforeRepairs(runs: readonly Incarnation[]): readonly Incarnation[] {
+  let isNextRepaired = false;
+  return runs.toReversed().filter((run) => {
+    const isExplained = isNextRepaired && isUnfinished(run);
+    const joinedMs = run.joined?.atMs ?? Infinity;
+    isNextRepaired =
+      isExplained ||
+      run.events.some(({ problem, atMs }) => problem === "repaired-from-peers" && atMs <= joinedMs);
+    return isExplained;
+  });
+}
+
+/** Members that keep exiting while they start, without logging an error, or that did so until they repaired their data. */
 export function crashLoop(history: History): readonly (LogFinding | null)[] {
   return history.members.map(({ name }) => {
     const runs = history.incarnationsOf(name);
-    const isUnfinished = ({ start, joined, exit, last }: Incarnation): boolean =>
-      start !== null && joined === null && exit === null && last.level !== "fatal";
-    const attempts = runs.slice(runs.findLastIndex((run) => !isUnfinished(run)) + 1);
+    const latest = runs.slice(runs.findLastIndex((run) => !isUnfinished(run)) + 1);
     // The latest attempt may still be starting.
-    if (attempts.length < 2) return null;
+    const isOver = latest.length < 2;
+    const attempts = isOver ? crashesBeforeRepairs(runs) : latest;
     return makeFinding("failed", {
-      severity: "critical",
+      severity: isOver ? "warning" : "critical",
       confidence: "medium",
-      title: `${name} exits while it starts, without logging an error (${attempts.length} attempts)`,
+      title: isOver
+        ? `${name} exited while it started, without logging an error, until it repaired its data`
+        : `${name} exits while it starts, without logging an error (${attempts.length} attempts)`,
       members: [name],
       cause:
         "its exit status shows why: SIGBUS or SIGSEGV means a damaged database file; SIGKILL means too little memory, or a startup probe that does not wait long enough",
@@ -35,7 +53,7 @@ export function crashLoop(history: History): readonly (LogFinding | null)[] {
         `${clientOf(history.product)} endpoint health --cluster`,
       ],
       evidence: attempts.flatMap(({ start, last }) => [...(start === null ? [] : [start]), last]),
-      toMs: history.toMs,
+      ...(!isOver && { toMs: history.toMs }),
     });
   });
 }

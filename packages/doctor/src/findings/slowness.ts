@@ -19,6 +19,8 @@ const againWithinMs = 5 * 60_000;
 /** One write that takes this long is a problem. Shorter ones are if they recur. */
 const longWriteMs = 500;
 const recurrencesMin = 3;
+/** The first write after a repair waits until a whole segment is filled with zeros. It ends within this time on a sound disk. */
+const afterRepairMs = 3000;
 
 const diskCheck =
   "fio --name=sync --rw=write --bs=2300 --size=22m --fdatasync=1 --directory=DIR   # on that disk: p99 should be under 10 ms";
@@ -75,14 +77,25 @@ function slowWrites(history: History): readonly LogEvent[] {
   const writes = history
     .of("slow-disk")
     .filter(({ member, atMs }) => !history.isPaused(member, around(atMs, momentMs / 10)));
+  const byMember = Map.groupBy(writes, ({ member }) => member);
   const recurring = new Set(
-    [...Map.groupBy(writes, ({ member }) => member).values()]
+    [...byMember.values()]
       .flatMap((own) => groupsWithin(own, againWithinMs))
       .filter((group) => countOf(group) >= recurrencesMin)
       .flat(),
   );
+  const expected = new Set(
+    history
+      .of("damaged")
+      .filter(({ problem }) => problem === "repaired-from-peers")
+      .map(({ member, atMs }) => firstIn(byMember.get(member) ?? [], around(atMs, 0, afterRepairMs))),
+  );
+  const isShared = ({ member, atMs }: LogEvent): boolean =>
+    [...byMember].some(([name, own]) => name !== member && firstIn(own, around(atMs, togetherMs)));
+  const isLong = (event: LogEvent): boolean =>
+    event.ms >= longWriteMs && (!expected.has(event) || isShared(event));
   // Some lines give no duration.
-  return writes.filter((event) => event.ms === 0 || event.ms >= longWriteMs || recurring.has(event));
+  return writes.filter((event) => event.ms === 0 || isLong(event) || recurring.has(event));
 }
 
 const latencyKinds: ReadonlySet<EventKind> = new Set(["late-heartbeat", "slow-request", "symptom"]);
