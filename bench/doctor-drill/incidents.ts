@@ -2,7 +2,7 @@
  * The incidents that the drill causes.
  */
 
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFile, execFileSync, spawnSync } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
 import {
   chmodSync,
@@ -16,6 +16,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
 import { beginDiskFault, findFaketime, orNull, WallClock } from "@quorate/lab";
 import { SupervisedProcess } from "@quorate/testkit";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
@@ -200,7 +201,7 @@ const networkIncidents: readonly Scenario[] = [
   {
     name: "peer-name-unknown",
     description: "The DNS name of a follower disappears, and the follower restarts.",
-    rules: ["dns"],
+    rules: ["dns", "unresolved-name"],
     consequences: disconnected,
     fromOneSide: ["no-quorum", "down"],
     mayElect: true,
@@ -236,13 +237,16 @@ const networkIncidents: readonly Scenario[] = [
 ];
 
 /** Takes nearly all the free space of a volume, which shrinks meanwhile because its member writes. */
-function fill(volume: string): void {
+async function fill(volume: string): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const { bavail, bsize } = statfsSync(volume);
     try {
-      execFileSync("fallocate", ["-l", `${bavail * bsize - attempt * 65_536}`, join(volume, "filler")], {
-        stdio: "pipe",
-      });
+      // A synchronous call would count as a stall of the machine.
+      await promisify(execFile)("fallocate", [
+        "-l",
+        `${bavail * bsize - attempt * 65_536}`,
+        join(volume, "filler"),
+      ]);
       return;
     } catch (error) {
       if (attempt === 20) throw error;
@@ -259,7 +263,7 @@ const storageIncidents: readonly Scenario[] = [
     consequences: [...crashed, "lagging"],
     async run(cluster) {
       const { leader, follower } = await cluster.bootstrap();
-      fill(follower.volume);
+      await fill(follower.volume);
       cluster.note(`the volume of ${follower.name} is full`);
       for (let count = 0; count < 400 && follower.exits === 0; count++) await writeLargeValue(leader, count);
       await sleep(faultMs);

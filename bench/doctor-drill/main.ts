@@ -76,7 +76,7 @@ async function record(products: readonly string[], chosen: readonly Scenario[], 
   if (obstacle !== null) throw new Error(obstacle);
   const jobs: Job[] = [];
   for (const name of products) {
-    const product = findProduct(name, flags);
+    const product = await findProduct(name, flags);
     if (typeof product === "string") {
       console.error(`${name}: skipped, ${product}`);
       continue;

@@ -10,7 +10,7 @@ const packedPath = join(import.meta.dirname, "recordings.json.br");
 /** Command lines and stack traces name folders of the machine that recorded them. */
 const localFolders = /\/(?:tmp|home|root|work|build)\/[\w@./+~-]*\//g;
 
-/** Replaces the packed recordings with those in a directory. @throws Error if it has none */
+/** Packs the recordings in a directory in place of those of the same products. @throws Error if it has none */
 export function packRecordings(directory: string): void {
   const paths = globSync("*/*/{*.log,truth.json}", { cwd: directory }).sort();
   if (paths.length === 0) throw new Error(`there is no recording in ${directory}; run record first`);
@@ -20,6 +20,9 @@ export function packRecordings(directory: string): void {
       readFileSync(join(directory, path), "utf8").replaceAll(localFolders, "/src/"),
     ]),
   );
+  const products = new Set(paths.map((path) => path.split("/")[0]));
+  for (const [path, text] of Object.entries(readPackedRecordings()))
+    if (!products.has(path.split("/")[0])) files[path] = text;
   const params = { [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS };
   writeFileSync(packedPath, brotliCompressSync(JSON.stringify(files), { params }));
 }

@@ -38,13 +38,21 @@ export function quorateCommand(checkout = root): readonly string[] {
 }
 
 /** Returns the product, or the reason why this machine cannot run it. */
-export function findProduct(name: string, paths: ProgramPaths): Product | string {
+export async function findProduct(name: string, paths: ProgramPaths): Promise<Product | string> {
   const program = (path: string | undefined): string[] | null =>
     path === undefined ? null : [resolve(path)];
   const checkout = paths["old-quorate"];
   const old = checkout === undefined ? null : [...quorateCommand(checkout), "serve"];
-  if (name === "quorate")
-    return { name, kind: "quorate", command: [...quorateCommand(), "serve"], previous: old };
+  if (name === "quorate") {
+    // Members run bundled, because a start from the sources can outlast a scenario. The sandboxes do not load the bundler.
+    const { bundleTestedProgram } = await import("../../scripts/package/tested-program.ts");
+    return {
+      name,
+      kind: "quorate",
+      command: [process.execPath, await bundleTestedProgram(), "serve"],
+      previous: old,
+    };
+  }
   if (name === "quorate-uncoded")
     return old === null ? "it needs --old-quorate" : { name, kind: "quorate", command: old, previous: null };
   if (name === "etcd-3.7") {

@@ -7,6 +7,7 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { monitorEventLoopDelay } from "node:perf_hooks";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Subprocess } from "@quorate/testkit";
 import { DrillCluster } from "./cluster.ts";
 import type { Product } from "./products.ts";
@@ -19,6 +20,8 @@ const attemptsMax = 3;
 const scenarioMsMax = 180_000;
 /** If the recorder stalls this long, the members may have stalled too. */
 const stallMsMax = 500;
+/** Clusters that start together stall each other, above all while they write their compile cache. */
+const staggerMs = 5000;
 const scratch = "/run/drill";
 const sandbox = [
   ...(process.getuid?.() === 0 ? [] : ["--user", "--map-root-user"]),
@@ -39,7 +42,8 @@ export function sandboxObstacle(): string | null {
 export async function recordAll(jobs: readonly Job[], parallel: number): Promise<boolean> {
   const queue = jobs.values();
   let isComplete = true;
-  const work = async (): Promise<void> => {
+  const work = async (place: number): Promise<void> => {
+    await sleep(place * staggerMs);
     for (const job of queue) {
       let failure: string | null = "";
       for (let attempt = 1; attempt <= attemptsMax && failure !== null; attempt++) {
@@ -51,7 +55,7 @@ export async function recordAll(jobs: readonly Job[], parallel: number): Promise
       isComplete &&= failure === null;
     }
   };
-  await Promise.all(Array.from({ length: parallel }, work));
+  await Promise.all(Array.from({ length: parallel }, (_, place) => work(place)));
   return isComplete;
 }
 
