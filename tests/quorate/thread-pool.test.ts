@@ -5,8 +5,11 @@ import { execFileSync } from "node:child_process";
 import { closeSync, openSync, read, writeSync } from "node:fs";
 import { join as joinPath } from "node:path";
 import { type TestContext, test } from "node:test";
+import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
 import { join } from "@quorate/quorate";
+import { EntryType } from "@quorate/raft";
+import { LogStore, NodeDisk, startWriteThread } from "@quorate/storage";
 import { freePorts, scratch } from "@quorate/testkit";
 
 const skip = process.platform !== "linux" && "needs Linux";
@@ -54,4 +57,28 @@ test("members elect leaders while the application blocks the thread pool", { ski
       assert.equal((await replica.maintenance.status()).leader, all[at]?.header?.memberId);
     }
   });
+});
+
+test("a log begins its next segment while the thread pool is blocked", { skip }, async (context) => {
+  startWriteThread();
+  const [disk, directory] = [new NodeDisk(), scratch(context)];
+  const options = { identity: { clusterId: 1n, memberId: 1 }, segmentBytes: 4096 };
+  await LogStore.initialize(disk, directory, options);
+  const store = await LogStore.open(disk, directory, options);
+  const entries = [1, 2].map((index) => ({
+    ...{ type: EntryType.normal, term: 1, index },
+    data: new Uint8Array(2500).fill(index),
+  }));
+  await store.append({ hardState: { term: 1, vote: 1, commit: 0 }, entries: entries.slice(0, 1) });
+  assert.ok(await store.reserve());
+  await withBlockedPool(context, async () => {
+    const appending = store.append({ hardState: null, entries: entries.slice(1) });
+    assert.notEqual(await Promise.race([appending, delay(10_000, "stuck", { ref: false })]), "stuck");
+  });
+  await store.close();
+  assert.equal((await disk.list(directory)).filter((name) => /^log-\d+$/.test(name)).length, 2);
+  const reopened = await LogStore.open(disk, directory, options);
+  const stored = reopened.storage.entries(1, 3, Infinity);
+  await reopened.close();
+  assert.deepEqual(stored, entries);
 });

@@ -97,6 +97,11 @@ export type Disk = {
   remove(path: string): Promise<void>;
   /** Makes names durable: files created, renamed, removed in the directory by calls that resolved before this one. */
   syncDirectory(directory: string): Promise<void>;
+  /**
+   * Writes the start of the synced file `from` durably, renames it durably within its directory, and opens it for writing, all without
+   * libuv's thread pool. Resolves to null if the caller must take those steps itself. @internal
+   */
+  publish?(from: string, header: Uint8Array, to: string): Promise<DiskFile | null>;
 };
 
 /** A file system on which whole data directories can be managed. Here `list` and `rename` apply to directories too. */

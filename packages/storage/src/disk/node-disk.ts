@@ -35,6 +35,8 @@ const openFlags: Record<OpenMode, number> = {
   write: fs.constants.O_RDWR,
   create: fs.constants.O_RDWR | fs.constants.O_CREAT | fs.constants.O_EXCL,
 };
+const syncingFlags = fs.constants.O_WRONLY | fs.constants.O_DSYNC;
+const directoryFlags = fs.constants.O_RDONLY | fs.constants.O_DIRECTORY;
 
 /** @throws Error that names the version to install, if this release of Node cannot run a member */
 export function checkNodeVersion(): void {
@@ -82,7 +84,7 @@ const sharingRetryDelaysMs = [10, 20, 40, 80, 160, 320, 640];
  */
 export async function syncDirectory(directory: string): Promise<void> {
   try {
-    const handle = await promisify(fs.open)(directory, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY);
+    const handle = await promisify(fs.open)(directory, directoryFlags);
     try {
       await promisify(fs.fsync)(handle);
     } finally {
@@ -229,6 +231,31 @@ export class NodeDisk implements HostDisk {
   syncDirectory(directory: string): Promise<void> {
     return withDiskError(directory, syncDirectory(directory));
   }
+
+  /** See {@link HostDisk}. @internal */
+  async publish(from: string, header: Uint8Array, to: string): Promise<DiskFile | null> {
+    const thread = writeThread;
+    if (thread === null) return null;
+    try {
+      if (!(await withHandle(from, syncingFlags, (handle) => thread.write(handle, header, 0)))) return null;
+      const isDurable =
+        (await thread.call("renameSync", from, to)) &&
+        (await withHandle(dirname(to), directoryFlags, (handle) => thread.call("fsyncSync", handle)));
+      if (!isDurable) throw new Error("the thread for durable writes has ended");
+      return new NodeFile(to, fs.openSync(to, openFlags.write));
+    } catch (error) {
+      throw diskError(from, error);
+    }
+  }
+}
+
+async function withHandle<T>(path: string, flags: number, use: (handle: number) => Promise<T>): Promise<T> {
+  const handle = fs.openSync(path, flags);
+  try {
+    return await use(handle);
+  } finally {
+    fs.closeSync(handle);
+  }
 }
 
 class NodeFile implements DiskFile {
@@ -299,10 +326,9 @@ class NodeFile implements DiskFile {
 
   private async openSyncing(): Promise<number> {
     this.opened();
-    const flags = fs.constants.O_WRONLY | fs.constants.O_DSYNC;
     // A write that bypasses the pool must not wait there for its descriptor.
-    const open = writeThread === null ? promisify(fs.open) : async () => fs.openSync(this.path, flags);
-    this.opening ??= withDiskError(this.path, open(this.path, flags));
+    const open = writeThread === null ? promisify(fs.open) : async () => fs.openSync(this.path, syncingFlags);
+    this.opening ??= withDiskError(this.path, open(this.path, syncingFlags));
     this.syncingHandle = await this.opening;
     return this.syncingHandle;
   }

@@ -105,18 +105,25 @@ export class SegmentSet {
     const sizeBytes = Math.max(segmentBytes, segmentHeaderBytes + bytes);
     const id = this.current.id + 1;
     const path = joinPath(directory, spareName);
-    const draft = wasSpare ? await disk.open(path, "write") : await this.createSpare();
-    try {
-      await draft.preallocate(sizeBytes);
-      await draft.write(encodeSegmentHeader({ id, sizeBytes, ...log }, logSeed), 0);
-      await draft.datasync();
-    } finally {
-      await draft.close();
-    }
     const target = joinPath(directory, segmentName(id));
-    await disk.rename(path, target);
-    await disk.syncDirectory(directory);
-    const file = await disk.open(target, "write");
+    const header = encodeSegmentHeader({ id, sizeBytes, ...log }, logSeed);
+    let file =
+      wasSpare && sizeBytes === segmentBytes && disk.publish
+        ? await disk.publish(path, header, target)
+        : null;
+    if (file === null) {
+      const draft = wasSpare ? await disk.open(path, "write") : await this.createSpare();
+      try {
+        await draft.preallocate(sizeBytes);
+        await draft.write(header, 0);
+        await draft.datasync();
+      } finally {
+        await draft.close();
+      }
+      await disk.rename(path, target);
+      await disk.syncDirectory(directory);
+      file = await disk.open(target, "write");
+    }
     this.segments.push({ id, file, sizeBytes, lastIndexBefore: log.last.index });
     emit({ kind: "segment-begun", id, bytes: sizeBytes, wasSpare });
   }
