@@ -5,7 +5,7 @@ import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { type Client, type ClientOptions, connect } from "@quorate/client";
+import { type Client, type ClientError, type ClientOptions, connect } from "@quorate/client";
 import { TestClock } from "@quorate/testkit/clock";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { startTestbed } from "@quorate/testkit/fixtures/processes";
@@ -106,4 +106,35 @@ test("work that outlasts the close of its client learns that its permit was pass
     return closed;
   });
   await Promise.all([released, assert.rejects(running, { code: "lost" })]);
+});
+
+test("a stall of the process does not make a semaphore report a lost quorum", async (context) => {
+  await using cluster = await startTestbed("quorate", { members: 1 });
+  const client = await open(context, { endpoints: cluster.endpoints });
+  const other = await open(context, { endpoints: cluster.endpoints });
+  await other.semaphore("taken", { limit: 1, ttlSeconds: 600 }).acquire();
+  const run = (name: string, waitMs: number): Promise<string> =>
+    client
+      .semaphore(name, { limit: 1 })
+      .run(() => "granted", { waitMs })
+      .catch((error: unknown) => (error as ClientError).code);
+  const outcomes = Promise.all([run("tried", 0), run("awaited", 1_000), run("taken", 0)]);
+  await nextTurn();
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_300);
+  assert.deepEqual(await outcomes, ["granted", "granted", "busy"]);
+});
+
+test("a try that fits into a wide semaphore does not make the store scan the holders", async (context) => {
+  await using cluster = await startTestbed("quorate", { members: 1 });
+  const client = await open(context, { endpoints: cluster.endpoints, clock: new TestClock() });
+  const semaphore = client.semaphore("wide", { limit: 70, ttlSeconds: 600 });
+  const transactions = async (): Promise<number> => {
+    const metrics = await (await fetch(`${cluster.endpoints[0]}/metrics`)).text();
+    return Number(/^grpc_server_started_total\{.*"Txn".*\} (\d+)$/m.exec(metrics)?.[1]);
+  };
+  for (const _ of range(20)) await semaphore.acquire();
+  const before = await transactions();
+  for (const _ of range(50)) await semaphore.acquire({ waitMs: 0 });
+  assert.equal((await transactions()) - before, 50);
+  await assert.rejects(semaphore.acquire({ waitMs: 0 }), { code: "busy" });
 });

@@ -6,13 +6,13 @@
  * fits in an outdated copy of the queue still fits.
  */
 
-import { closedError } from "../client-error.ts";
+import { closedError, toClientError } from "../client-error.ts";
 import { op } from "../keys/operation.ts";
 import { toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { deleteKey } from "../leases/delete-key.ts";
 import { LocalQueue } from "../locks/local-queue.ts";
-import type { Limits, Recipe } from "../locks/place.ts";
+import { isStall, type Limits, type Recipe } from "../locks/place.ts";
 import { goneError, QueueKey } from "../locks/queue-key.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { hasRoom, readRequests } from "./key-layout.ts";
@@ -20,6 +20,8 @@ import { Mirror } from "./mirror.ts";
 
 /** The minimum timeout for the requests that distinguish `busy` from `no-quorum`, however short the wait. */
 export const callTimeoutMsMin = 2_000;
+/** How long a late request waits for the watch to bring its key, before it asks the store. */
+const watchWaitMs = 200;
 const probeEveryMs = 5_000;
 /** While a client has more keys in the queue, it follows a mirror instead of reading all keys with each put. */
 const keysWithoutMirrorMax = 16;
@@ -65,10 +67,7 @@ export class SemaphoreQueue {
         ),
       put: (key, isTry, limits) => this.put(key, demand, isTry, limits),
       wait: (key, signal) => this.wait(key, signal),
-      isBlocked: async (key, signal) => {
-        await this.mirror.sync(callTimeoutMsMin, signal);
-        return !signal.aborted && !this.isDecided(key);
-      },
+      isBlocked: (key, signal) => this.isBlocked(key, signal),
       // A place can be lost while it waits, as after a pause of the process.
       alwaysRejoins: true,
     };
@@ -103,7 +102,8 @@ export class SemaphoreQueue {
     const { caller, replica, history } = this.coordinator;
     const { key, lease } = queueKey;
     const isLong = this.local.places > keysWithoutMirrorMax;
-    if (isLong && isTry) {
+    // Only a refusal needs a current copy, for which the store scans all keys.
+    if (isLong && isTry && (this.mirror.revision === 0 || !hasRoom(this.mirror.values(), weight, limit))) {
       await this.mirror.sync(limits.timeoutMs, limits.signal);
       if (!hasRoom(this.mirror.values(), weight, limit)) return "refused";
     }
@@ -146,6 +146,24 @@ export class SemaphoreQueue {
     // Throws if the permission is still missing.
     if (!this.isDecided(key)) await mirror.sync(callTimeoutMsMin, signal);
     if (!this.isDecided(key) || this.isGone(key)) throw goneError(key.key);
+  }
+
+  private async isBlocked(key: QueueKey, signal: AbortSignal): Promise<boolean> {
+    const { mirror } = this;
+    const { clock } = this.coordinator;
+    // A key that fits is granted as soon as the watch brings it, which saves a scan of all keys.
+    if (this.local.places > keysWithoutMirrorMax) {
+      await mirror.until(() => mirror.revision >= key.createRevision, watchWaitMs, signal);
+      if (this.isDecided(key)) return false;
+    }
+    const dueMs = clock.now() + callTimeoutMsMin;
+    try {
+      await mirror.sync(callTimeoutMsMin, signal);
+    } catch (error) {
+      if (!isStall(toClientError(error), dueMs, clock)) throw error;
+      await mirror.sync(callTimeoutMsMin, signal);
+    }
+    return !signal.aborted && !this.isDecided(key);
   }
 
   private isDecided(key: QueueKey): boolean {

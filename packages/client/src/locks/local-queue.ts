@@ -11,7 +11,7 @@ import type { Clock } from "@quorate/foundation";
 import type { Cancellation } from "../abort.ts";
 import { type ClientError, isUnreachable, toClientError } from "../client-error.ts";
 import { hasFakeTimers, setWaitTimer } from "../former-clock.ts";
-import { isLoss, Place, type Recipe } from "./place.ts";
+import { isLoss, isStall, Place, type Recipe } from "./place.ts";
 import type { QueueKey } from "./queue-key.ts";
 
 /** A task's request. A lock has a weight and a limit of 1. */
@@ -55,6 +55,8 @@ type Waiter = {
   readonly reject: (error: unknown) => void;
   place: Place | null;
   cancelTimer?: () => void;
+  /** Whether it has taken a new place because this process had stalled. */
+  hasStalled?: boolean;
 };
 
 /** See the top of this file. */
@@ -233,12 +235,16 @@ export class LocalQueue {
       );
     };
     const onError = (error: ClientError): void => {
+      const waiter = this.waiterAt.get(place) as Waiter;
       if (this.entering.has(place) && isUnreachable(error)) {
+        if (recipe.alwaysRejoins && !waiter.hasStalled && isStall(error, place.dueMs, this.clock)) {
+          waiter.hasStalled = true;
+          return this.rejoin(waiter, place);
+        }
         // One failed request is no outage.
         if (outageSinceMs !== null) this.failOverdue(recipe, error);
         this.outageSinceMs ??= startMs;
       }
-      const waiter = this.waiterAt.get(place) as Waiter;
       const rejoins = isLoss(error) && (isSpare || recipe.alwaysRejoins === true);
       if (waiter === opener && !rejoins) return this.fail(waiter, error);
       this.rejoin(waiter, place);
