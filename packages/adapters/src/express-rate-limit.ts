@@ -8,6 +8,7 @@
 import { createHash } from "node:crypto";
 import { type Client, ClientError, type RateLimiter } from "@quorate/client";
 import { checkInteger, checkText } from "@quorate/client/arguments";
+import { emitWarning } from "@quorate/client/warning";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { checkClient } from "./client-argument.ts";
 
@@ -135,7 +136,7 @@ export class QuorateStore {
   private countAlone(error: unknown): null {
     if (!(error instanceof Error && "exceeded" in error && error.exceeded === "keysMax")) throw error;
     if (!this.hasWarned)
-      process.emitWarning(`${error.message}. Until then, each replica counts further keys alone`, {
+      emitWarning(`${error.message}. Until then, each replica counts further keys alone`, {
         code: "QUORATE_COORDINATION",
       });
     this.hasWarned = true;

@@ -6,6 +6,7 @@
 import { isTypedArray, isUint8Array } from "node:util/types";
 import { describeUnknownOptions } from "@quorate/foundation/options";
 import { ClientError } from "./client-error.ts";
+import { emitWarning } from "./warning.ts";
 
 /** Throws ClientError `invalid` unless the value is an integer in `[least, most]`. */
 export function checkInteger(
@@ -201,7 +202,7 @@ export function warnOfValue(name: string, value: unknown, expected: string): voi
 
 /** Emits the process warning `QUORATE_ARGUMENT`, once for each ID. */
 export function warnOnce(text: string, id = text): void {
-  if (isFirstWarning(id)) process.emitWarning(text, { code: "QUORATE_ARGUMENT" });
+  if (isFirstWarning(id)) emitWarning(text, { code: "QUORATE_ARGUMENT" });
 }
 
 function isFirstWarning(id: string): boolean {
@@ -214,7 +215,7 @@ function warnOfOption(method: string, name: string, known: readonly string[]): v
   if (!isFirstWarning(`${method} ${name}`)) return;
   const names = Object.fromEntries(known.map((each) => [each, true] as const));
   const [text] = describeUnknownOptions({ [name]: true }, names);
-  process.emitWarning(`${method} ignores the unknown option ${text}`, { code: "QUORATE_UNKNOWN_OPTION" });
+  emitWarning(`${method} ignores the unknown option ${text}`, { code: "QUORATE_UNKNOWN_OPTION" });
 }
 
 function describe(value: unknown): string {

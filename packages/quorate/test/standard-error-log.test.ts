@@ -47,3 +47,19 @@ test("a warning does not end an application whose standard error has lost its re
   child.stdin.end();
   assert.deepEqual(await once(child, "exit"), [0, null]);
 });
+
+test("the errors of listeners do not end an application whose standard error has lost its reader", async () => {
+  const program = `
+    const { join } = await import(${JSON.stringify(import.meta.resolve("../src/index.ts"))});
+    await using cluster = await join();
+    const map = await cluster.map("flags");
+    map.onChange(({ key }) => {
+      throw new Error(key);
+    });
+    await process.stdin.toArray();
+    for (const key of "abc") await map.set(key, true);`;
+  const child = spawn(process.execPath, ["--input-type=module", "-e", program], { timeout: 60_000 });
+  await once(child.stderr.destroy(), "close");
+  child.stdin.end();
+  assert.deepEqual(await once(child, "exit"), [0, null]);
+});

@@ -13,6 +13,7 @@ import { LeaseHub } from "../leases/lease.ts";
 import { SharedLeases } from "../leases/shared-leases.ts";
 import { LeasePool } from "../locks/lease-pool.ts";
 import { ShortLivedSet } from "../short-lived.ts";
+import { emitWarning } from "../warning.ts";
 import { WatchHub } from "../watches/watch-hub.ts";
 import { messageWithCauses } from "./errors.ts";
 import { HistoryLimit } from "./history-limit.ts";
@@ -178,7 +179,7 @@ export class Coordinator {
       const detail = error instanceof ClientError ? undefined : error.stack;
       const message = error instanceof ClientError ? error.message : messageWithCauses(error);
       const text = message.includes(subject) ? message : `${subject}: ${message}`;
-      process.emitWarning(text, { code: "QUORATE_COORDINATION", detail });
+      emitWarning(text, { code: "QUORATE_COORDINATION", detail });
       this.observer?.onUnhandled(text, detail);
     }
   }

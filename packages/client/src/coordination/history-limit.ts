@@ -8,6 +8,7 @@
 import type { Caller } from "../calls/caller.ts";
 import { toClientError } from "../client-error.ts";
 import { compact, get } from "../keys/kv.ts";
+import { emitWarning } from "../warning.ts";
 
 /** About 100 MB of the primitives' writes. */
 const revisionsBeforeWarning = 1_000_000;
@@ -62,6 +63,6 @@ export class HistoryLimit {
 
   private warn(text: string): void {
     this.hasWarned = true;
-    process.emitWarning(text, { code: "QUORATE_HISTORY_GROWS" });
+    emitWarning(text, { code: "QUORATE_HISTORY_GROWS" });
   }
 }
