@@ -287,7 +287,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
       if (result.succeeded) return { revision: result.revision, value: next?.value };
       if (clock.now() >= endMs)
         throw busyError(
-          `${this.subject} is busy: other replicas have changed "${key}" ${conflicts + 1} times during one update`,
+          `${this.subject} is busy: other replicas have changed "${key}" ${conflicts + 1} times during one update; to make them take turns, run the updates of this key under a semaphore`,
         );
       current = result.results[0];
       if (conflicts === 0) continue;
