@@ -42,3 +42,13 @@ for (const [title, logs, others] of [
       ["damaged-data: c", ...others].map((finding) => `warning ${finding}`),
     );
   });
+
+test("a lost tail is not reported as a repair, and explains neither a crash nor a slow write", () => {
+  const loss = [start(30), line(30.2, "tail-lost", { level: "warn" }), follow(30.5)];
+  const report = examineLogs(cluster({ c: [stop, start(12), ...loss, slowWrite(31.5)] }));
+  assert.deepEqual(
+    found(report).toSorted(),
+    ["damaged-data", "killed", "slow-disk"].map((rule) => `warning ${rule}: c`),
+  );
+  assert.doesNotMatch(JSON.stringify(report), /repaired|damaged-N/);
+});

@@ -61,6 +61,14 @@ export const quorateProblems: Problems = {
     cause: "its disk changed or lost data. The damaged files are kept as damaged-N.* in its data directory",
     remedy: () => ["dmesg -T | tail -n 50; smartctl -a DEVICE   # on its machine"],
   },
+  "tail-lost": {
+    rule: "damaged-data",
+    severity: "warning",
+    isOutcome: true,
+    title: "lost acknowledged log entries, which the leader replicates again",
+    cause: "its disk lost writes that it had synced, or it started from an older copy of its data directory",
+    remedy: () => ["dmesg -T | tail -n 50; smartctl -a DEVICE   # on its machine"],
+  },
   "registry-full": {
     rule: "out-of-memory",
     severity: "warning",
