@@ -10,7 +10,7 @@ import { makeNodeStoreHost } from "@quorate/store-member/node";
 import { scratch } from "@quorate/testkit";
 import { DirectoryBucket } from "../src/buckets/directory-bucket.ts";
 
-for (const key of ["head", "log/1"])
+for (const key of ["head", "log/1", "parts/1"])
   test(`a write of ${key} does not recreate a volume that goes away after its check`, async (context) => {
     const volume = join(scratch(context), "volume");
     mkdirSync(join(volume, "archive/log"), { recursive: true });

@@ -2,7 +2,8 @@
  * A bucket in a directory. A conditional write holds the directory's lock between its check and its rename.
  */
 
-import { lchown, lstat } from "node:fs/promises";
+import { lchown, lstat, mkdir } from "node:fs/promises";
+import { dirname } from "node:path";
 import { type Clock, errorMessage, pause } from "@quorate/foundation";
 import type { Random } from "@quorate/raft";
 import { type Disk, DiskError, type DiskLock, joinPath, NodeDisk, nodeSha256 } from "@quorate/storage";
@@ -40,11 +41,10 @@ export class DirectoryBucket implements Bucket {
 
   put(key: string, bytes: Uint8Array, expected?: string | null): Promise<string | null> {
     return this.inTurn(async () => {
-      const { disk } = this.host;
       const names = await this.checkParent();
-      // Creating a folder also creates its parents, and so would replace a volume that has just gone away.
-      const hasFolder = names !== null && (!key.includes("/") || names.includes(parentOf(key)));
-      if (!hasFolder) await disk.createDirectory(parentOf(joinPath(this.name, key)));
+      if (names === null) await this.createFolder(this.name);
+      if (key.includes("/") && !names?.includes(parentOf(key)))
+        await this.createFolder(joinPath(this.name, parentOf(key)));
       const lock = expected === undefined ? null : await this.lock();
       try {
         if (lock !== null) {
@@ -79,6 +79,20 @@ export class DirectoryBucket implements Bucket {
       const path = joinPath(this.name, key);
       await unlessMissing(disk.remove(path).then(() => disk.syncDirectory(parentOf(path))));
     });
+  }
+
+  /** `Disk.createDirectory` also creates the parents, and so would replace a volume that has just gone away. */
+  private async createFolder(path: string): Promise<void> {
+    const { disk } = this.host;
+    if (!(disk instanceof NodeDisk)) return disk.createDirectory(path);
+    try {
+      await mkdir(path, path === this.name ? 0o777 : 0o770);
+      if (path !== this.name) await disk.makePrivate(path);
+    } catch (cause) {
+      if ((cause as NodeJS.ErrnoException).code !== "EEXIST")
+        throw new DiskError("io", path, errorMessage(cause), cause);
+    }
+    await disk.syncDirectory(dirname(path));
   }
 
   private async read(key: string): Promise<Uint8Array | null> {
