@@ -238,3 +238,27 @@ scenario("an idle archive is read every day, and at the next regular run after a
   assert.deepEqual([...hoursOfReads], [24, 48, 55, 79]);
   assert.equal(maintenance.takeError(), null);
 });
+
+for (const content of ["a user", "an instance", "nothing"])
+  scenario(
+    `an empty node ${content === "nothing" ? "ignores" : "preserves"} a first snapshot with ${content}, no key and no head`,
+    async (site) => {
+      const machine = site.add("a");
+      machine.archive = null;
+      await machine.start();
+      const registration = Registration.create({ service: "db", id: "one", address: "10.9.9.9", port: 1 });
+      if (content === "a user") await machine.client.auth.addUser("root", "secret");
+      if (content === "an instance")
+        await machine.client.rpc(registryService.methods.register, RegisterRequest.create({ registration }));
+      await machine.stop();
+      machine.archive = site.archive;
+      await machine.start();
+      await site.until(() => site.bucket.objects.has("head"));
+      machine.kill();
+      for (const key of ["head", ...site.records("segment").map(keyOf)]) site.bucket.objects.delete(key);
+      const started = site.add("b").start();
+      await (content === "nothing"
+        ? started
+        : assert.rejects(started, /has a snapshot of a cluster but no head/));
+    },
+  );

@@ -4,8 +4,15 @@
  */
 
 import { formatDuration, pause, toError } from "@quorate/foundation";
-import { type ArchiveReport, type LifeCycle, type Recovery, throwIfAborted } from "@quorate/member";
-import type { RecoveryNote } from "@quorate/storage";
+import {
+  type ArchiveReport,
+  type LifeCycle,
+  OfflineReplica,
+  type Recovery,
+  throwIfAborted,
+} from "@quorate/member";
+import { nodeSha256, type RecoveryNote } from "@quorate/storage";
+import { MemoryBackend, Store, StoreMachine } from "@quorate/store";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
 import { followsClock, type Head } from "../format/head.ts";
@@ -163,13 +170,30 @@ export class ArchiveRecovery implements Recovery {
 
 /** Founders may have crashed between their first snapshot and its head, and must then be able to begin again. */
 async function hasSnapshotWithWrites(objects: Objects): Promise<boolean> {
-  const snapshots = (await listRecords(objects)).filter(({ kind }) => kind === "snapshot");
+  const records = await listRecords(objects);
+  const snapshots = records.filter(({ kind }) => kind === "snapshot");
   const [latest] = snapshots.toSorted((one, other) => other.revision - one.revision);
   if (latest === undefined) return false;
-  if (!followsClock(latest.revision)) return latest.revision > 1;
+  // An empty registry is not uploaded.
+  if (records.some(({ kind }) => kind === "registry")) return true;
+  if (latest.revision > 1 && !followsClock(latest.revision)) return true;
+  const { header, contents } = splitBody<StreamHeader>(
+    await objects.read(keyOf(latest), new AbortController().signal),
+  );
   // Temporary founders skip as many revisions as their cluster incarnation.
-  const { header } = splitBody<StreamHeader>(await objects.read(keyOf(latest), new AbortController().signal));
-  return latest.revision !== 1 + Number(header.cluster.split("-")[1]);
+  if (header.parts > 0 || ![1, 1 + Number(header.cluster.split("-")[1])].includes(latest.revision))
+    return true;
+  // Users and roles have a revision of their own.
+  const store = new Store({
+    backend: new MemoryBackend({ isPersistent: true }),
+    sha256: nodeSha256,
+    quotaBytes: 0,
+  });
+  const chunks = (async function* () {
+    yield contents;
+  })();
+  await new OfflineReplica(new StoreMachine(store)).load(chunks, () => undefined);
+  return store.auth.revision > 1;
 }
 
 function unreadable({ message }: Error): Omit<ArchiveReport, "validMs"> {
