@@ -262,3 +262,20 @@ for (const content of ["a user", "an instance", "nothing"])
         : assert.rejects(started, /has a snapshot of a cluster but no head/));
     },
   );
+
+scenario("a late static founder joins its cluster between the first snapshot and its head", async (site) => {
+  const machines = [site.add("a"), site.add("b"), site.add("c")] as const;
+  const [first, second, late] = machines;
+  for (const machine of machines) {
+    machine.flags.set("initial-cluster", machines.map(({ name, ip }) => `${name}=http://${ip}:2380`).join());
+    machine.link = async (request, apply) => {
+      await site.sleep(request.key === "head" && request.method === "put" ? 60_000 : 200);
+      return apply();
+    };
+  }
+  await Promise.all([first.start(), second.start()]);
+  await first.client.auth.addUser("root", "secret");
+  await site.until(() => site.records("snapshot").length > 0);
+  await late.start();
+  assert.deepEqual(late.running.storeMember.store.auth.users(), ["root"]);
+});

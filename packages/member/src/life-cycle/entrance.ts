@@ -62,9 +62,11 @@ export async function untilMayFound(
     // The other founders may be running, and have begun the archive.
     const isUnknown =
       life.recovery !== null && (life.archive?.finding ?? "archive-unknown") === "archive-unknown";
-    const exists = isUnknown
-      ? await guard?.hasRunningPeer(incarnation)
-      : life.archive?.owner?.incarnation === incarnation;
+    const lacksHead = life.archive?.finding === "archive-needs-restore" && life.archive.owner === undefined;
+    const exists =
+      isUnknown || lacksHead
+        ? await guard?.hasRunningPeer(incarnation)
+        : life.archive?.owner?.incarnation === incarnation;
     life.notePeers(exists === true ? "cluster-found" : "no-cluster");
     const step = nextWhileEmpty(life);
     if (step.kind !== "wait") return;
