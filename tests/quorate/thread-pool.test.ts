@@ -15,15 +15,24 @@ import { freePorts, scratch } from "@quorate/testkit";
 const skip = process.platform !== "linux" && "needs Linux";
 const log = { write: () => undefined };
 
-async function withBlockedPool(context: TestContext, work: () => Promise<void>): Promise<void> {
+/** `advance` lets the operations through that are waiting in the pool. */
+async function withBlockedPool(
+  context: TestContext,
+  work: (advance: () => void) => Promise<void>,
+): Promise<void> {
   const path = joinPath(scratch(context), "pipe");
   execFileSync("mkfifo", [path]);
   const pipe = openSync(path, "r+");
-  const reads = Array.from({ length: 128 }, () => promisify(read)(pipe, Buffer.alloc(1), 0, 1, null));
+  const block = (): Promise<unknown>[] =>
+    Array.from({ length: 128 }, () => promisify(read)(pipe, Buffer.alloc(1), 0, 1, null));
+  const reads = block();
   try {
-    await work();
+    await work(() => {
+      reads.push(...block());
+      writeSync(pipe, Buffer.alloc(128));
+    });
   } finally {
-    writeSync(pipe, Buffer.alloc(reads.length));
+    writeSync(pipe, Buffer.alloc(128));
     await Promise.all(reads);
     closeSync(pipe);
   }
@@ -81,4 +90,20 @@ test("a log begins its next segment while the thread pool is blocked", { skip },
   const stored = reopened.storage.entries(1, 3, Infinity);
   await reopened.close();
   assert.deepEqual(stored, entries);
+});
+
+test("a log prepares its next segment with few waits for a busy thread pool", { skip }, async (context) => {
+  startWriteThread();
+  const [disk, directory] = [new NodeDisk(), scratch(context)];
+  const options = { identity: { clusterId: 1n, memberId: 1 }, segmentBytes: 8 * 1024 * 1024 };
+  await LogStore.initialize(disk, directory, options);
+  const store = await LogStore.open(disk, directory, options);
+  let waits = 0;
+  await withBlockedPool(context, async (advance) => {
+    const reserving = store.reserve();
+    for (; (await Promise.race([reserving, delay(100, null)])) === null; waits++) advance();
+    assert.ok(await reserving);
+  });
+  await store.close();
+  assert.ok(waits < 64, `${waits} waits for 64 writes`);
 });

@@ -29,6 +29,8 @@ import { WriteThread } from "./write-thread.ts";
 const fillBytes = 128 * 1024;
 /** Bytes of zeros between two syncs, so that the sync of the log next door never waits for a whole segment. */
 const fillSyncBytes = 8 * 1024 * 1024;
+/** A write of zeros that takes longer has probably waited for a thread of the pool. */
+const busyPoolMs = 20;
 
 const openFlags: Record<OpenMode, number> = {
   read: fs.constants.O_RDONLY,
@@ -312,11 +314,11 @@ class NodeFile implements DiskFile {
 
   private writeThrough(bytes: Uint8Array, position: number): Promise<void> {
     const handle = this.syncingHandle;
-    if (handle !== null && this.handle !== null) return this.writeSyncing(handle, bytes, position);
-    return this.openSyncing().then((opened) => this.writeSyncing(opened, bytes, position));
+    if (handle !== null && this.handle !== null) return this.writeInThread(handle, bytes, position);
+    return this.openSyncing().then((opened) => this.writeInThread(opened, bytes, position));
   }
 
-  private writeSyncing(handle: number, bytes: Uint8Array, position: number): Promise<void> {
+  private writeInThread(handle: number, bytes: Uint8Array, position: number): Promise<void> {
     if (writeThread === null) return this.writeTo(handle, bytes, position);
     return writeThread.write(handle, bytes, position).then(
       (isWritten) => (isWritten ? undefined : this.writeTo(handle, bytes, position)),
@@ -351,11 +353,13 @@ class NodeFile implements DiskFile {
   async preallocate(bytes: number): Promise<void> {
     const from = await this.size();
     const zeros = new Uint8Array(Math.max(0, Math.min(fillBytes, bytes - from)));
+    let isPoolBusy = false;
     for (let position = from; position < bytes; position += zeros.length) {
-      await this.write(
-        bytes - position < zeros.length ? zeros.subarray(0, bytes - position) : zeros,
-        position,
-      );
+      const part = zeros.subarray(0, bytes - position);
+      const startMs = performance.now();
+      await (isPoolBusy ? this.writeInThread(this.opened(), part, position) : this.write(part, position));
+      // The thread is for appends, but they would soon wait for a segment whose hundreds of writes each queue in the pool.
+      isPoolBusy ||= performance.now() - startMs > busyPoolMs;
       if ((position - from) % fillSyncBytes === 0 && position > from) await this.datasync();
     }
   }
