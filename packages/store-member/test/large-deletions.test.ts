@@ -20,10 +20,10 @@ const deleteAll = deleteRangeRequest({ key: bytesOf("0"), rangeEnd: bytesOf("a")
 const keys = Array.from({ length: 1200 }, (_, at) =>
   bytesOf(`${at}/`.padEnd([70_000, 9000][at % 400] ?? 1500)),
 );
-const history = [
-  { kind: "lease-grant", id: lease, ttlSeconds: 60 } as const,
+const withOneLease: readonly Command[] = [
+  { kind: "lease-grant", id: lease, ttlSeconds: 60 },
   ...keys.map((key) => putRequest({ key, lease })),
-].map((command, at) => ({ index: at + 1, term: 1, command }));
+];
 
 function commit(store: Store): Promise<Error | null> {
   return new Promise((flushEnded) => {
@@ -40,10 +40,11 @@ function look(store: Store): unknown {
 async function applied(
   context: TestContext,
   command: Command,
-  { freeBytes = 2 ** 40, bytesMax = 2 ** 40 } = {},
+  { freeBytes = 2 ** 40, bytesMax = 2 ** 40, earlier = withOneLease } = {},
 ) {
+  const history = earlier.map((one, at) => ({ index: at + 1, term: 1, command: one }));
   const folder = scratch(context);
-  const volume = { bytes: 0, files: 0, isDamaged: false };
+  const volume = { bytes: 0, readBytes: 0, files: 0, isDamaged: false };
   const backend = new LmdbBackend({
     ...{ path: join(folder, "data"), isDraft: true },
     disk: { ...diskOf(), freeBytes: () => freeBytes - volume.bytes },
@@ -56,7 +57,10 @@ async function applied(
           volume.bytes += bytes.length;
           file.append(bytes);
         },
-        read: (bytes, position) => file.read(bytes, volume.isDamaged ? position + 1 : position),
+        read: (bytes, position) => {
+          volume.readBytes += bytes.length;
+          file.read(bytes, volume.isDamaged ? position + 1 : position);
+        },
         close: () => {
           volume.files--;
           file.close();
@@ -71,7 +75,7 @@ async function applied(
   await commit(store);
   const before = look(model);
   const entry = { index: history.length + 1, term: 1, command };
-  while (store.applyPart(entry) === null) assert.equal(store.figures().keys, keys.length);
+  while (store.applyPart(entry) === null) assert.equal(store.figures().keys, model.figures().keys);
   model.applyEntry(entry);
   return { folder, volume, store, model, before, reopened: () => look(new Store({ backend })) };
 }
@@ -123,3 +127,34 @@ test(
     assert.ok([before, look(model)].some((state) => isDeepStrictEqual(state, reopened())));
   },
 );
+
+for (const prevKv of [false, true])
+  test(
+    `a large deletion of keys with many leases stays in its scratch file, with prevKv ${prevKv}`,
+    options,
+    async (context) => {
+      const ids = Array.from({ length: 600 }, (_, at) =>
+        BigInt.asIntN(64, BigInt(at + 1) * 0x9e3779b97f4a7c15n),
+      );
+      const [shared = 0n] = ids;
+      const kept = ["/", "a"].map((key) => ({ lease: shared, key: bytesOf(key) }));
+      const earlier = [
+        ...ids.map((id) => ({ kind: "lease-grant", id, ttlSeconds: 60 }) as const),
+        ...kept.map((one) => putRequest(one)),
+        // The first lease has more keys than one step takes.
+        ...Array.from({ length: 3000 }, (_, at) =>
+          putRequest({ key: bytesOf(`${at}/`.padEnd(1000)), lease: ids[at % 800] ?? shared }),
+        ),
+      ];
+      const { volume, store, model, reopened } = await applied(
+        context,
+        { ...deleteAll, prevKv },
+        { earlier },
+      );
+      assert.equal(await commit(store), null);
+      // After 16 passes, the whole file is kept in memory.
+      assert.ok(volume.readBytes < 8 * volume.bytes, `${volume.readBytes / volume.bytes} passes`);
+      assert.deepEqual(store.leases.attachedKeys(null, 10), kept);
+      assert.deepEqual(reopened(), look(model));
+    },
+  );

@@ -245,12 +245,11 @@ export class OperationExecutor {
     const find = (from: Uint8Array): SlotRun => this.keys.reader.slots({ low: from, high });
     const prevKvs: KeyValue[] = [];
     const kept = request.prevKv ? prevKvs : undefined;
-    const { keys } = this.written;
+    const { keys, lessor } = this.written;
     const run = first ?? this.firstSlots(request);
     const isMany = !request.prevKv && keys.reader.index.fillsBlock(run.slots.length);
-    const deleted = yield* isMany
-      ? keys.deleteMany({ low, high }, pace)
-      : keys.deleteRuns(run, find, pace, kept);
+    const deletion = isMany ? keys.deleteMany({ low, high }, pace) : keys.deleteRuns(run, find, pace, kept);
+    const deleted = yield* run.next === null ? deletion : lessor.detachAfter(deletion, { low, high }, pace);
     return { kind: "delete-range", revision: this.keys.visibleRevision, deleted, prevKvs };
   }
 

@@ -3,10 +3,18 @@
  * remaining time outside the log, and reads `leases()` when it is elected.
  */
 
-import { ByteWriter, joinBytes, noBytes } from "@quorate/bytes";
+import { ByteWriter, joinBytes, noBytes, successorOf } from "@quorate/bytes";
 import type { PinnedView } from "../backend/backend.ts";
 import { checkedCursor } from "../backend/checked-records.ts";
-import { type DigestJob, jobOf, portionKeys, rowOverheadBytes } from "../steps.ts";
+import {
+  type DigestJob,
+  jobOf,
+  type Pace,
+  portionKeys,
+  rowOverheadBytes,
+  type Steps,
+  writtenKeys,
+} from "../steps.ts";
 import { ByteReader } from "../store-error.ts";
 import {
   leaseKey,
@@ -18,6 +26,7 @@ import {
   tableEnd,
   tableStart,
 } from "./key-layout.ts";
+import type { KeyRange } from "./key-range.ts";
 import type { Rows } from "./row-tables.ts";
 
 /** A lease as the state knows it. */
@@ -66,6 +75,8 @@ export class Lessor {
   private readonly rows: Rows;
   private readonly generation: number;
   private readonly byId = new Map<bigint, Lease>();
+  /** During {@link detachAfter}: the leases of the keys that were deleted. */
+  private detached: Set<bigint> | null = null;
 
   /** Loads the leases of a generation. */
   constructor(rows: Rows, generation: number) {
@@ -104,11 +115,13 @@ export class Lessor {
     return this.someKeys(id, noBytes, Number.POSITIVE_INFINITY);
   }
 
-  /** The first keys of a lease that are not before `from`, up to `keysMax`. */
-  someKeys(id: bigint, from: Uint8Array, keysMax: number): Uint8Array[] {
+  /** The first keys of a lease in `[from, high)`, up to `keysMax`. */
+  someKeys(id: bigint, from: Uint8Array, keysMax: number, high: Uint8Array | null = null): Uint8Array[] {
     const keys: Uint8Array[] = [];
     const low = leaseKeyKey(this.generation, id, from);
-    const cursor = this.rows.cursor(low, prefixOfLease(this.generation, id).high);
+    const to =
+      high === null ? prefixOfLease(this.generation, id).high : leaseKeyKey(this.generation, id, high);
+    const cursor = this.rows.cursor(low, to);
     while (keys.length < keysMax && cursor.next()) keys.push(leaseKeyPart(cursor.key));
     cursor.close();
     return keys;
@@ -134,13 +147,7 @@ export class Lessor {
 
   /** Whether a key in `[low, high)` is attached to a lease; a `high` of null means unbounded. */
   hasKeyIn(id: bigint, low: Uint8Array, high: Uint8Array | null): boolean {
-    const from = leaseKeyKey(this.generation, id, low);
-    const to =
-      high === null ? prefixOfLease(this.generation, id).high : leaseKeyKey(this.generation, id, high);
-    const cursor = this.rows.cursor(from, to);
-    const found = cursor.next();
-    cursor.close();
-    return found;
+    return this.someKeys(id, low, 1, high).length > 0;
   }
 
   /** Adds a lease, or replaces its times. */
@@ -158,10 +165,36 @@ export class Lessor {
     this.rows.delete(leaseKey(this.generation, id));
   }
 
+  /**
+   * Runs the deletion of all keys in a range, and only then detaches them from their leases, in the order of the rows. Changes in any
+   * other order could not wait in a scratch file, because each would read it. @internal
+   */
+  *detachAfter(deletion: Steps<number>, { low, high }: KeyRange, pace: Pace): Steps<number> {
+    const ids = new Set<bigint>();
+    this.detached = ids;
+    let deleted: number;
+    try {
+      deleted = yield* deletion;
+    } finally {
+      this.detached = null;
+    }
+    for (const id of new BigUint64Array(ids).sort()) {
+      for (let from: Uint8Array | undefined = low; from !== undefined; ) {
+        const keys = this.someKeys(id, from, writtenKeys, high);
+        for (const key of keys) this.move(key, id, 0n);
+        const last = keys[writtenKeys - 1];
+        from = last && successorOf(last);
+        if (pace.spend(1 + keys.length)) yield;
+      }
+    }
+    return deleted;
+  }
+
   /** Moves a key from one lease to another; 0n is none. */
   move(key: Uint8Array, from: bigint, to: bigint): void {
     if (from === to) return;
-    if (from !== 0n) this.rows.delete(leaseKeyKey(this.generation, from, key));
+    if (this.detached !== null) this.detached.add(from);
+    else if (from !== 0n) this.rows.delete(leaseKeyKey(this.generation, from, key));
     if (to !== 0n) this.rows.put(leaseKeyKey(this.generation, to, key), noBytes);
   }
 }
