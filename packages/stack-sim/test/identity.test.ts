@@ -737,3 +737,20 @@ scenario("a replaced machine takes its name back only when its replacement stays
   await cluster.stop("d");
   await cluster.until(() => haveLeader(cluster, "c") && cluster.roles === "abc+");
 });
+
+scenario(
+  "a new member that is too slow to learn of a later one causes no identity conflict",
+  async (cluster) => {
+    await cluster.form("abc");
+    const [slow = assert.fail()] = cluster.machines("d");
+    cluster.publish("abcde");
+    cluster.start("d");
+    while (cluster.standbys !== "d") await cluster.sleep(1);
+    const resume = cluster.testbed.breakDisk(slow, "stalled");
+    cluster.start("e");
+    await cluster.sleep(10_000);
+    resume();
+    await cluster.until(() => haveLeader(cluster, "abcde"));
+    assert.ok(!cluster.logged(/identity-conflict/));
+  },
+);

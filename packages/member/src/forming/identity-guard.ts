@@ -91,6 +91,9 @@ const reportEveryMs = 25_000;
 /** How long a member that has received nothing waits for its cluster to elect a leader, if the archive may replace that cluster. */
 const strandedMs = 5000;
 
+/** On the wire, only this text shows that a rejection is no evidence of a conflict. */
+const uninformedText = "a new member has not received the member list yet";
+
 const replacedRemedy =
   "If the other cluster is the right one, move this member's data directory away; otherwise stop the other cluster. Then restart this member.";
 
@@ -280,8 +283,8 @@ export class IdentityGuard {
     return membersAmong(responses).some((one) => one.incarnation === incarnation);
   }
 
-  /** Whether discovery has found this member at these addresses. If not, a search follows. */
-  isExpected(peer: NodeId, addresses: readonly string[]): boolean {
+  /** Whether discovery has found this member at these addresses. If not, a search follows. A string says why it cannot tell. */
+  isExpected(peer: NodeId, addresses: readonly string[]): boolean | string {
     if (this.deps.isStatic) return true;
     const isFound = this.members.some(
       ({ node }) => node.id === peer && node.addresses.join() === addresses.join(),
@@ -291,7 +294,8 @@ export class IdentityGuard {
       this.deps.discovery.mention(addresses.filter(isAddress));
       this.isDialed = true;
     }
-    return isFound;
+    const isUninformed = this.deps.isNew && this.readState?.().roster.get(this.deps.id) === undefined;
+    return isFound || (isUninformed && uninformedText);
   }
 
   /** Whether it has restarted from a disk that lists no other member, and has had no leader since. An archive's lease protects it better. */
@@ -380,7 +384,7 @@ export class IdentityGuard {
       const who = isDialer
         ? `${event.address} rejects this process`
         : `a process at ${event.advertised?.join(", ")} is kept out`;
-      this.report(`${who}: ${text}. ${remedy}`, lastingMs);
+      if (text !== uninformedText) this.report(`${who}: ${text}. ${remedy}`, lastingMs);
       this.hasNews ||= isDialer;
     }
     this.isRefusalTaken = isMisdirected || isRejection || cause === "identity" || cause === "notNow";

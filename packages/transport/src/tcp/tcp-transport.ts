@@ -57,8 +57,8 @@ export type TcpTransportOptions = {
   readonly secret?: string | readonly string[] | null;
   /** Whether a known peer is dialed at the addresses in its latest hello. Use it only if peers are authenticated. Default false. */
   readonly followsMoves?: boolean;
-  /** Decides on a hello from an unknown ID, or from a known one at new addresses. Default: all are admitted. @internal */
-  readonly isExpected?: (peer: NodeId, addresses: readonly string[]) => boolean;
+  /** Decides on a hello from an unknown ID, or from a known one at new addresses. A string is the reason for a rejection. Default: all are admitted. @internal */
+  readonly isExpected?: (peer: NodeId, addresses: readonly string[]) => boolean | string;
   /** Takes the socket of each tunnel; see `Inquirer.tunnel`. The transport destroys it when it closes. @internal */
   readonly onTunnel?: ((socket: Socket) => void) | undefined;
   /** Members that were removed, ever. */
@@ -355,7 +355,9 @@ export class TcpTransport implements Transport {
         `another process (incarnation ${holder.incarnation}) runs as member ${from.toString(16)} at ${holder.address}`,
       );
     const isInPlace = addresses.some((address) => peer?.addresses.includes(address));
-    if (isInPlace || this.isExpected(from, addresses)) return null;
+    const verdict = isInPlace || this.isExpected(from, addresses);
+    if (typeof verdict === "string") return refuse("identity", verdict);
+    if (verdict) return null;
     return refuse("identity", `member ${from.toString(16)} is not known to be at ${addresses.join(", ")}`);
   }
 
