@@ -208,6 +208,16 @@ export class Autopilot {
     return this.deps.engine.replica.roster.get(id)?.placement?.departure;
   }
 
+  /** A leader that has joined since a departure must not begin the wait for successors again, because an exiting voter cannot stay that long. */
+  private departureAgeMs(id: NodeId): number {
+    const history = this.deps.engine.replica.roster.history();
+    const before = history.findLastIndex(({ members }) =>
+      members.every((one) => one.id !== id || one.placement?.departure === undefined),
+    );
+    const wallMs = this.deps.wallNow();
+    return Math.max(0, wallMs - (history[before + 1]?.proposedAtMs ?? wallMs));
+  }
+
   private async recordDeparture(id: NodeId, departure: Departure): Promise<void> {
     const member = this.deps.engine.replica.roster.get(id);
     if (member?.placement === undefined) return;
@@ -281,6 +291,8 @@ export class Autopilot {
       if (isFailing) this.aliveSinceMs.delete(id);
       const aliveMs = durationOf(this.aliveSinceMs, id, isAlive);
       const isDeparted = placement?.departure !== undefined;
+      if (isDeparted && !this.departedSinceMs.has(id))
+        this.departedSinceMs.set(id, nowMs - this.departureAgeMs(id));
       const isStopping = isDeparted || this.seemsToStop(id);
       const isCaughtUp = isLeader && !isStopping && (id === self || checks.lag(id) <= lagMax);
       const isVoter = node.config.voters.includes(id);
