@@ -273,6 +273,18 @@ test("a client's lock ends before replicas that start empty can grant it again",
   assert.equal(lock.signal.aborted, true);
 });
 
+test("a replica that closes together with a clientOnly process serves its last work", async (context) => {
+  const { start } = await makeDeployment(context, 1);
+  const [app, client] = [await start(0), await start(0, { clientOnly: true })];
+  const started = Promise.withResolvers<void>();
+  const work = client.semaphore("work", { limit: 1 }).run(async () => {
+    started.resolve();
+    for (const endMs = Date.now() + 1500; Date.now() < endMs; ) await client.put("step", "");
+  });
+  await started.promise;
+  await Promise.all([work, client.close(), app.close()]);
+});
+
 test("join() names the remedy for an unusable temporary folder, and for wrong options", async (context) => {
   const { start } = await makeDeployment(context, 1);
   process.env["TMPDIR"] = joinPath(import.meta.filename, "tmp");

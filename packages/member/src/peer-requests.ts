@@ -129,3 +129,5 @@ export function decodeReply(bytes: Uint8Array): Uint8Array | MemberError {
 
 /** The refusal of a probe by a member whose application still needs the cluster for its last work. Peers compare this text. */
 export const drainingText = "this member is stopping when its work has ended";
+/** The same for the work of a closing replica that acts as its client. */
+export const clientsDrainingText = "this member is stopping when the work of its clients has ended";

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { MachineDisk } from "@quorate/sim";
+import type { Deployment } from "../src/operators/orchestrator/deployment.ts";
 import { simulate } from "./simulated-deployment.ts";
 
 test("five voters that close together pass all votes on, although every disk is slow", () =>
@@ -110,3 +111,73 @@ for (const [expect, added] of [
       assert.equal((await client.get("kept"))?.text(), "yes");
       assert.deepEqual([member?.status().config.voters.length, member?.members().length], [expect, added]);
     }));
+
+test("members that exit together pass their votes to a client that is slow to become a member", () =>
+  simulate(async (deployment) => {
+    const { pods } = deployment;
+    await deployment.start(3);
+    await deployment.start(3);
+    await deployment.start(1);
+    deployment.beginOutage();
+    const survivor = pods.at(-1) ?? assert.fail();
+    assert.equal(survivor.status?.role, "client");
+    await survivor.client.put("kept", "yes");
+    (Reflect.get(survivor.application, "disk") as MachineDisk).setLatency(70_000, 72_000);
+    await Promise.all(pods.slice(0, -1).map((pod) => deployment.exit(pod)));
+    assert.deepEqual(survivor.member?.status().config.voters, [survivor.member?.id]);
+    assert.equal((await survivor.client.get("kept"))?.text(), "yes");
+  }));
+
+/** Starts six members, and a client whose job takes 45 s. */
+async function startBusyClient(deployment: Deployment) {
+  const { pods, round } = deployment;
+  for (const count of [3, 3, 1]) await deployment.start(count);
+  deployment.beginOutage();
+  const busy = pods.at(-1) ?? assert.fail();
+  assert.equal(busy.status?.role, "client");
+  const job = { isFinished: false };
+  await new Promise<void>((onStarted) => {
+    busy.client.schedule(
+      "job",
+      "* * * * * *",
+      async ({ signal }) => {
+        onStarted();
+        await round.sleep(45_000);
+        await busy.client.put("done", "", { signal });
+        job.isFinished = true;
+      },
+      { stopTimeoutMs: 60_000 },
+    );
+  });
+  return { busy, job, members: pods.slice(0, -1), beganMs: round.nowMs };
+}
+
+test("replicas that close together wait for the job of one that is a client", () =>
+  simulate(async (deployment) => {
+    const { job, beganMs } = await startBusyClient(deployment);
+    const failures = await Promise.all(deployment.pods.map((pod) => pod.close()));
+    assert.deepEqual([job.isFinished, new Set(failures)], [true, new Set([null])]);
+    assert.ok(deployment.round.nowMs - beganMs < 50_000, "they stop when the work has ended");
+  }));
+
+test("closing members do not wait for the job of a closing client if other replicas stay", () =>
+  simulate(async (deployment) => {
+    const { busy, job, members } = await startBusyClient(deployment);
+    await deployment.start(1);
+    const closed = busy.close();
+    await Promise.all(members.map((pod) => pod.close()));
+    assert.ok(!job.isFinished);
+    await closed;
+    assert.ok(job.isFinished);
+  }));
+
+test("closing members stop waiting for a closing client that falls silent", () =>
+  simulate(async (deployment) => {
+    const { busy, members, beganMs } = await startBusyClient(deployment);
+    void busy.close();
+    const closed = Promise.all(members.map((pod) => pod.close()));
+    await deployment.round.sleep(5000);
+    deployment.partition([busy]);
+    await closed;
+    assert.ok(deployment.round.nowMs - beganMs < 20_000);
+  }));

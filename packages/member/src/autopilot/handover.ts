@@ -7,8 +7,9 @@ import { errorMessage, pause } from "@quorate/foundation";
 import { majoritySize, type NodeId, none, Role } from "@quorate/raft";
 import type { ManagementDeps } from "../cluster/peer-server.ts";
 import { waitFor } from "../cluster/waiting.ts";
+import type { ReplicaRole } from "../forming/settings.ts";
 import { definiteError, MemberError } from "../member-error.ts";
-import { drainingText, requestKind } from "../peer-requests.ts";
+import { clientsDrainingText, drainingText, requestKind } from "../peer-requests.ts";
 import type { Candidate, Departure, MemberInfo } from "../replica/roster.ts";
 import { listingLagMs, listingOf, withholdsVote } from "./decide.ts";
 
@@ -24,6 +25,8 @@ const newcomerMs = 3500;
 const goneMs = 10_000;
 /** How long a voter stays for the last work of others. Jobs get 5 s by default, and only an application can give them more. */
 const drainMsMax = { server: 6000, replica: 600_000 };
+/** How long it takes until the departures of replicas that close together are on record. */
+const announceMs = 1000;
 /** At an exit: the limit of the handover, the wait for a new member, and the time within which replicas count as exiting together. */
 const exitTiming = { limitMs: 4000, newcomerMs: 1500, togetherMs: 200 };
 
@@ -33,6 +36,7 @@ export class Handover {
   /** This member's names to join. */
   private readonly names: readonly string[];
   private readonly drainMs: number;
+  private readonly role: ReplicaRole | undefined;
   private departure: Departure | null = null;
   private beganAtMs = 0;
   /** Null unless the process is exiting. */
@@ -48,8 +52,9 @@ export class Handover {
   /** Whether the cluster ends with this member. */
   private isLast = false;
 
-  constructor(deps: ManagementDeps, self: Candidate, names: readonly string[], isReplica = false) {
-    this.drainMs = isReplica ? drainMsMax.replica : drainMsMax.server;
+  constructor(deps: ManagementDeps, self: Candidate, names: readonly string[], role?: ReplicaRole) {
+    this.drainMs = role === undefined ? drainMsMax.server : drainMsMax.replica;
+    this.role = role;
     this.deps = deps;
     this.self = self;
     this.names = names;
@@ -62,6 +67,11 @@ export class Handover {
   /** Whether the application has begun to close, and is still ending its work. */
   get isDraining(): boolean {
     return this.hasBegun && this.outcome === null && this.exitAtMs === null;
+  }
+
+  /** Whether this member stops, and serves a closing replica that is still ending its work. */
+  get hasDrainingClients(): boolean {
+    return this.hasBegun && this.role?.hasClosingClients?.() === true;
   }
 
   /** Announces that this member stops, which cannot be undone. It keeps serving. A temporary member always leaves for good. */
@@ -182,6 +192,7 @@ export class Handover {
     const { clock, conditions, replica } = engine;
     if (replica.roster.autopilot?.hasClients === true) this.newcomerAtMs = clock.now();
     let endMs = Math.max(this.beganAtMs + timeoutsMs[this.departure ?? "restart"], clock.now() + stepMs);
+    const readyAtMs = clock.now();
     let version = replica.roster.history().at(-1);
     const isOver = (): true | null => {
       if (this.mayResume) this.reviseDeparture();
@@ -193,7 +204,7 @@ export class Handover {
       );
     };
     await waitFor(engine, isOver, Math.max(this.beganAtMs + busyTimeoutMs - clock.now(), stepMs));
-    if ((await this.untilOthersHaveDrained()) && this.departure === "permanent")
+    if ((await this.untilOthersHaveDrained(readyAtMs)) && this.departure === "permanent")
       await waitFor(engine, () => !this.mayProgress() || null, stepMs);
     if (!engine.isRunning || conditions.isRemoved || !this.isVoter || this.exitAtMs !== null) return null;
     this.isLast = this.departure === "permanent" && !this.others.some((other) => this.needsCluster(other));
@@ -204,19 +215,25 @@ export class Handover {
     return message;
   }
 
-  /** When all replicas close together, the idle ones keep the quorum for those whose jobs are still ending. Resolves to whether it has waited. */
-  private async untilOthersHaveDrained(): Promise<boolean> {
+  /**
+   * When all replicas close together, the idle ones keep the quorum for those whose jobs are still ending. Standbys stay only for the jobs
+   * of clients. Resolves to whether it has waited.
+   */
+  private async untilOthersHaveDrained(readyAtMs: number): Promise<boolean> {
+    let aloneSinceMs = readyAtMs;
     let hasWaited = false;
     const { engine } = this.deps;
     const { clock, node, transport } = engine;
     const isDraining = ({ id }: MemberInfo): Promise<boolean> =>
       transport.request(id, requestKind.probe, new Uint8Array(0), { timeoutMs: 1000 }).then(
         () => false,
-        (error: unknown) => errorMessage(error) === drainingText,
+        (error: unknown) =>
+          errorMessage(error) === clientsDrainingText ||
+          (this.isVoter && errorMessage(error) === drainingText),
       );
     while (
       engine.isRunning &&
-      this.isVoter &&
+      (this.isVoter || this.role !== undefined) &&
       this.exitAtMs === null &&
       clock.now() < this.beganAtMs + this.drainMs &&
       this.hasMajority()
@@ -226,8 +243,13 @@ export class Handover {
       const staying = running.filter(
         ({ id, placement }) => voters.includes(id) && placement?.departure === undefined,
       );
-      if (staying.length >= majoritySize(voters.length)) break;
-      if (!(await Promise.all(running.map(isDraining))).includes(true)) break;
+      // While a client moves to another member, nobody knows of its work.
+      const mayAllStop = this.hasDrainingClients && clock.now() - this.beganAtMs < announceMs;
+      if (staying.length >= majoritySize(voters.length) && !mayAllStop) break;
+      // The application terminates a member that is slow to stop, unless others are stopping too.
+      if (running.some(({ placement }) => placement?.departure !== undefined)) aloneSinceMs = clock.now();
+      const isServing = this.hasDrainingClients && clock.now() - aloneSinceMs < timeoutsMs.permanent;
+      if (!isServing && !(await Promise.all(running.map(isDraining))).includes(true)) break;
       hasWaited = true;
       await pause(clock, 100);
     }

@@ -67,7 +67,7 @@ export class SelfManagement implements Management {
       life.resumedAtMs = () => leftover.resumedAtMs;
       life.beforeServing = () => leftover.beforeServing(deps.engine, life.tokens);
     }
-    this.handover = new Handover(deps, self, forming.names, forming.replica !== undefined);
+    this.handover = new Handover(deps, self, forming.names, forming.replica);
     const isStopping = (): boolean => this.isStopping;
     this.parts = {
       autopilot: new Autopilot({

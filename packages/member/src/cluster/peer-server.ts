@@ -9,7 +9,13 @@ import { TransportError, type TransportHandlers } from "@quorate/transport";
 import { decodeText } from "../format.ts";
 import type { Engine } from "../loop/engine.ts";
 import { definiteError, indeterminateError, MemberError, type MemberErrorCode } from "../member-error.ts";
-import { decodeProposals, drainingText, encodePlacement, requestKind } from "../peer-requests.ts";
+import {
+  clientsDrainingText,
+  decodeProposals,
+  drainingText,
+  encodePlacement,
+  requestKind,
+} from "../peer-requests.ts";
 import type { AutopilotState, Candidate, ClientWhen, Departure } from "../replica/roster.ts";
 import { encodeTail } from "../tail-survey.ts";
 import { tickMs } from "../timing.ts";
@@ -69,6 +75,7 @@ export type Management = {
   /** This member's departure; see `Handover`. Null for a static member. */
   readonly handover: {
     readonly isDraining: boolean;
+    readonly hasDrainingClients: boolean;
     begin(isPermanent?: boolean): void;
     exit(): void;
     complete(): Promise<string | null>;
@@ -182,6 +189,8 @@ export class PeerServer {
         this.engine.progress.noteReport(peer, bytes);
         if (this.isolation.isLeaving)
           throw new TransportError("refused", "this member is being isolated", false);
+        if (this.management.handover?.hasDrainingClients === true)
+          throw new TransportError("refused", clientsDrainingText, false);
         if (this.management.handover?.isDraining === true)
           throw new TransportError("refused", drainingText, false);
         if (!this.engine.isRunning || this.management.isStopping)

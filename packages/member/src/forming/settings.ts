@@ -66,6 +66,8 @@ export type ReplicaRole = {
   readonly asClient: ClientWhen;
   /** Takes the tunnel of a replica that acts as a client. */
   serve(tunnel: Tunnel): void;
+  /** Whether the application of such a replica has begun to close, and is still ending its work. */
+  hasClosingClients?(): boolean;
   /**
    * Acts as a client of these members. Resolves to the address of one that has room, or to null if none serves it or the start is
    * aborted.

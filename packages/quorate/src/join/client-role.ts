@@ -29,6 +29,7 @@ export class ClientRole {
   private readonly onStatus: (status: ClusterStatus) => void;
   private readonly ending = new AbortController();
   private upstream: Upstream | null = null;
+  private ping: Note = {};
   /** That of the latest search for the cluster; null before the first. An attempt to restore the archive ends a search and its tunnels. */
   private openTunnel: OpenTunnel | null = null;
   private wake: (inviter: string | null) => void = () => undefined;
@@ -52,6 +53,13 @@ export class ClientRole {
   /** Passes a sample to the member that serves this replica, for its metrics. */
   sendSample(sample: ScheduleSample): void {
     this.upstream?.link.note({ sample });
+  }
+
+  /** Asks members that close at the same time to stay until {@link end}. */
+  announceClose(): void {
+    this.acceptsInvitations = false;
+    this.ping = { isClosing: true };
+    this.upstream?.link.note(this.ping);
   }
 
   end(): void {
@@ -113,10 +121,10 @@ export class ClientRole {
     const upstream: Upstream = new Upstream(socket, this.router, onNote);
     const over = new AbortController();
     this.upstream = upstream;
-    if (!this.acceptsInvitations) upstream.link.note({ declinesInvitations: true });
+    if (!this.acceptsInvitations) upstream.link.note({ ...this.ping, declinesInvitations: true });
     void upstream.ended.then(() => over.abort());
     // Pings are counted instead of time, because this process may be the one that was paused.
-    for (let badPings = 0; !over.signal.aborted; upstream.link.note({})) {
+    for (let badPings = 0; !over.signal.aborted; upstream.link.note(this.ping)) {
       if (badPings === badPingsMax) upstream.end();
       upstream.link.hasHeard = false;
       await pause(this.clock, pingEveryMs, over.signal);

@@ -131,7 +131,7 @@ export class Replica {
   depart(isPermanent: boolean): void {
     if (this.isLeaving === null) this.checkpointing = this.checkpointLeases();
     this.isLeaving ??= isPermanent;
-    if (this.client !== null) this.client.acceptsInvitations = false;
+    this.client?.announceClose();
     this.beginHandover(this.member);
   }
 
@@ -160,6 +160,7 @@ export class Replica {
     const replica: ReplicaRole = {
       ...{ isTemporary, asClient },
       serve: (tunnel) => this.links.accept(tunnel, this.isCurrent ? "client" : null),
+      hasClosingClients: () => this.links.hasClosingClients(),
       actAsClient: (members, openTunnel) => client.act(members, openTunnel),
       knownMembers: () => client.members,
       knownTerms: () => this.lapse.terms,

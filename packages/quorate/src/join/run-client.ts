@@ -32,7 +32,7 @@ export function openOutsiderDiscovery(
 
 /** Runs until the signal is aborted. */
 export async function runClient(
-  data: ThreadData,
+  data: ThreadData & { readonly departure: Promise<unknown> },
   router: CallRouter,
   outbox: Outbox<FromThread>,
   signal: AbortSignal,
@@ -59,6 +59,7 @@ export async function runClient(
     outbox.send({ kind: "ready", urls: [] });
   });
   role.acceptsInvitations = false;
+  void data.departure.then(() => role.announceClose());
   samples.send = (sample) => role.sendSample(sample);
   const search = async (): Promise<void> => {
     const { port } = parseListenAddress(listen);

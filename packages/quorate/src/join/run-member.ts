@@ -96,7 +96,7 @@ export async function runMember(): Promise<void> {
   try {
     if (data.isClientOnly)
       await (await import("./run-client.ts")).runClient(
-        data,
+        context,
         router,
         outbox,
         stopping.signal,

@@ -14,6 +14,8 @@ export type LinkKind = "guest" | "client";
 
 const guestsAnnounceMs = 500;
 const guestsLeaveMs = 10_000;
+/** Three pings. A client that is paused or partitioned does not close its link. */
+const closingValidMs = 3000;
 
 export class ServedLinks {
   /** Receives the samples of the callers. */
@@ -27,6 +29,7 @@ export class ServedLinks {
   private readonly all = new Set<CallLink>();
   private readonly declining = new WeakSet<CallLink>();
   private readonly leaving = new WeakSet<CallLink>();
+  private readonly closingUntilMs = new WeakMap<CallLink, number>();
   private state: Note = {};
   private isDismissing = false;
   private count = 0;
@@ -38,6 +41,11 @@ export class ServedLinks {
 
   has(kind: LinkKind): boolean {
     return [...this.links.values()].includes(kind);
+  }
+
+  hasClosingClients(): boolean {
+    const nowMs = this.clock.now();
+    return [...this.links.keys()].some((link) => (this.closingUntilMs.get(link) ?? nowMs) > nowMs);
   }
 
   /** Resolves to whether all guests have left for good. They get a moment to announce that they leave too, and then the time to stop their jobs. */
@@ -65,6 +73,7 @@ export class ServedLinks {
         this.links.set(link, kind);
         if (message.note.declinesInvitations === true) this.declining.add(link);
         if (message.note.isLeaving === true) this.leaving.add(link);
+        if (message.note.isClosing === true) this.closingUntilMs.set(link, this.clock.now() + closingValidMs);
         if (message.note.sample !== undefined) this.onSample(message.note.sample);
       } else if (message.kind !== "status") caller.receive(message);
     });
