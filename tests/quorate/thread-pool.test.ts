@@ -105,5 +105,5 @@ test("a log prepares its next segment with few waits for a busy thread pool", { 
     assert.ok(await reserving);
   });
   await store.close();
-  assert.ok(waits < 64, `${waits} waits for 64 writes`);
+  assert.ok(waits < 40, `${waits} waits for 64 writes`);
 });

@@ -181,3 +181,22 @@ test("closing members stop waiting for a closing client that falls silent", () =
     await closed;
     assert.ok(deployment.round.nowMs - beganMs < 20_000);
   }));
+
+test("departing voters wait for their successors although the leader's clock is behind", () =>
+  simulate(async (deployment) => {
+    const { pods, round } = deployment;
+    const start = round.startApplication.bind(round);
+    let behind: unknown = null;
+    round.startApplication = (...given) => {
+      const application = start(...given);
+      const wallNow = application.host.wallNow.bind(application.host);
+      Object.assign(application.host, { wallNow: () => wallNow() - (application === behind ? 3000 : 0) });
+      return application;
+    };
+    for (const count of [3, 3, 3]) await deployment.start(count);
+    deployment.beginOutage();
+    behind = pods.find(({ member }) => member?.isLeader)?.application;
+    const staying = pods.find(({ member }) => !member?.isLeader);
+    await deployment.stop(pods.slice(0, 6).filter((pod) => pod !== staying));
+    assert.equal(staying?.member?.status().config.voters.length, 3);
+  }));

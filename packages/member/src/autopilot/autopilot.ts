@@ -214,8 +214,11 @@ export class Autopilot {
     const before = history.findLastIndex(({ members }) =>
       members.every((one) => one.id !== id || one.placement?.departure === undefined),
     );
+    const recorded = history[before + 1];
+    // Wall clocks may differ, so a member that has seen the departure counts by itself.
+    if (recorded === undefined || recorded.members.some((one) => one.id === this.deps.engine.id)) return 0;
     const wallMs = this.deps.wallNow();
-    return Math.max(0, wallMs - (history[before + 1]?.proposedAtMs ?? wallMs));
+    return Math.max(0, wallMs - (recorded.proposedAtMs || wallMs));
   }
 
   private async recordDeparture(id: NodeId, departure: Departure): Promise<void> {

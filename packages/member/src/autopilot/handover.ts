@@ -248,7 +248,7 @@ export class Handover {
       if (staying.length >= majoritySize(voters.length) && !mayAllStop) break;
       // The application terminates a member that is slow to stop, unless others are stopping too.
       if (running.some(({ placement }) => placement?.departure !== undefined)) aloneSinceMs = clock.now();
-      const isServing = this.hasDrainingClients && clock.now() - aloneSinceMs < timeoutsMs.permanent;
+      const isServing = this.hasDrainingClients && clock.now() - aloneSinceMs < drainMsMax.server;
       if (!isServing && !(await Promise.all(running.map(isDraining))).includes(true)) break;
       hasWaited = true;
       await pause(clock, 100);
