@@ -114,7 +114,10 @@ export class KeyBackend implements Backend {
   /** Removes the key, since resolvers know of nothing else, and leaves the role where it is. */
   async drain(service: string, id: string, fence: number, limitMs: number): Promise<readonly string[]> {
     const incarnation = this.incarnations.get(fence);
-    if (incarnation !== undefined) incarnation.isDrained = true;
+    const { client, namespace } = this.context;
+    // If the key is already gone, the incarnation must not take that for its own deletion.
+    if (incarnation && (await client.get(instanceKey({ namespace, service, id })))?.createRevision === fence)
+      incarnation.isDrained = true;
     await this.remove(service, id, fence);
     await pause(this.context.clock, Math.min(spreadMs, limitMs), new AbortController().signal);
     return [
