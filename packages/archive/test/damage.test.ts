@@ -8,7 +8,7 @@ import { Objects } from "../src/format/objects.ts";
 import { keyOf, type RecordName } from "../src/format/records.ts";
 import { Ownership } from "../src/ownership.ts";
 import { Maintenance } from "../src/writer/maintenance.ts";
-import { archiveKey, automatic, type Site, scenario, unreachable } from "./site.ts";
+import { archiveKey, automatic, type Machine, type Site, scenario, unreachable } from "./site.ts";
 
 const recovering = { lagMs: 1000, ...automatic };
 
@@ -150,17 +150,22 @@ scenario("a write after a recovery does not hide a lost one from a wait without 
   await client.maintenance.waitForArchive();
 });
 
-scenario("a first snapshot with data does not count as an empty archive without its head", async (site) => {
-  const machine = site.add("a");
-  machine.archive = null;
-  await machine.start();
-  await machine.client.put("a", "v");
+/** Turns the archive on, and leaves what a crash just before the first head would. */
+async function leaveOnlySnapshot(site: Site, machine: Machine) {
   await machine.stop();
   machine.archive = site.archive;
   await machine.start();
   await site.until(() => site.bucket.objects.has("head"));
   machine.kill();
   for (const key of ["head", ...site.records("segment").map(keyOf)]) site.bucket.objects.delete(key);
+}
+
+scenario("a first snapshot with data does not count as an empty archive without its head", async (site) => {
+  const machine = site.add("a");
+  machine.archive = null;
+  await machine.start();
+  await machine.client.put("a", "v");
+  await leaveOnlySnapshot(site, machine);
   await assert.rejects(site.add("b").start(), /quorate archive restore/);
   await machine.wipe();
   await machine.restore();
@@ -250,12 +255,7 @@ for (const content of ["a user", "an instance", "nothing"])
       if (content === "a user") await machine.client.auth.addUser("root", "secret");
       if (content === "an instance")
         await machine.client.rpc(registryService.methods.register, RegisterRequest.create({ registration }));
-      await machine.stop();
-      machine.archive = site.archive;
-      await machine.start();
-      await site.until(() => site.bucket.objects.has("head"));
-      machine.kill();
-      for (const key of ["head", ...site.records("segment").map(keyOf)]) site.bucket.objects.delete(key);
+      await leaveOnlySnapshot(site, machine);
       const started = site.add("b").start();
       await (content === "nothing"
         ? started
