@@ -112,21 +112,28 @@ for (const [expect, added] of [
       assert.deepEqual([member?.status().config.voters.length, member?.members().length], [expect, added]);
     }));
 
-test("members that exit together pass their votes to a client that is slow to become a member", () =>
-  simulate(async (deployment) => {
-    const { pods } = deployment;
-    await deployment.start(3);
-    await deployment.start(3);
-    await deployment.start(1);
-    deployment.beginOutage();
-    const survivor = pods.at(-1) ?? assert.fail();
-    assert.equal(survivor.status?.role, "client");
-    await survivor.client.put("kept", "yes");
-    (Reflect.get(survivor.application, "disk") as MachineDisk).setLatency(70_000, 72_000);
-    await Promise.all(pods.slice(0, -1).map((pod) => deployment.exit(pod)));
-    assert.deepEqual(survivor.member?.status().config.voters, [survivor.member?.id]);
-    assert.equal((await survivor.client.get("kept"))?.text(), "yes");
-  }));
+// With a gap, the client is admitted before the voters' departure, and learns of both late.
+for (const gapMs of [0, 300])
+  test(`voters that exit ${gapMs} ms after the standbys pass their votes to a client that is slow to become a member`, () =>
+    simulate(async (deployment) => {
+      const { pods, round } = deployment;
+      await deployment.start(3);
+      await deployment.start(3);
+      await deployment.start(1);
+      deployment.beginOutage();
+      const survivor = pods.at(-1) ?? assert.fail();
+      assert.equal(survivor.status?.role, "client");
+      await survivor.client.put("kept", "yes");
+      (Reflect.get(survivor.application, "disk") as MachineDisk).setLatency(70_000, 72_000);
+      await Promise.all(
+        pods.slice(0, -1).map(async (pod, index) => {
+          if (index < 3 && gapMs > 0) await round.sleep(gapMs);
+          await deployment.exit(pod);
+        }),
+      );
+      assert.deepEqual(survivor.member?.status().config.voters, [survivor.member?.id]);
+      assert.equal((await survivor.client.get("kept"))?.text(), "yes");
+    }));
 
 /** Starts six members, and a client whose job takes 45 s. */
 async function startBusyClient(deployment: Deployment) {

@@ -61,6 +61,8 @@ const observeEveryMs = 500;
 const handoverMs = 2000;
 /** When no client has taken a free place for this long, there are none. */
 const clientsGoneMs = 10_000;
+/** For this long after it finds itself in the member list, a member may still be applying old records. */
+const catchUpMs = 1000;
 const probeTimeoutMs = 2000;
 /** A member that seemed to be stopping is probed again after this long: a late request may have come from its previous process. */
 const stoppingMs = 5000;
@@ -210,13 +212,15 @@ export class Autopilot {
 
   /** A leader that has joined since a departure must not begin the wait for successors again, because an exiting voter cannot stay that long. */
   private departureAgeMs(id: NodeId): number {
-    const history = this.deps.engine.replica.roster.history();
+    const { id: self, clock, replica } = this.deps.engine;
+    const history = replica.roster.history();
     const before = history.findLastIndex(({ members }) =>
       members.every((one) => one.id !== id || one.placement?.departure === undefined),
     );
     const recorded = history[before + 1];
-    // Wall clocks may differ, so a member that has seen the departure counts by itself.
-    if (recorded === undefined || recorded.members.some((one) => one.id === this.deps.engine.id)) return 0;
+    const isNew = clock.now() - (this.aliveSinceMs.get(self) ?? clock.now()) < catchUpMs;
+    // Wall clocks may differ, so only a standby that has just started relies on the record's time.
+    if (recorded === undefined || !isNew || recorded.config.voters.includes(self)) return 0;
     const wallMs = this.deps.wallNow();
     return Math.max(0, wallMs - (recorded.proposedAtMs || wallMs));
   }
