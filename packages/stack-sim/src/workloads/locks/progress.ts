@@ -3,12 +3,14 @@
  * and throws ClientError if a call fails unexpectedly, so that it can be repeated.
  */
 
-import type { Client, Hold } from "@quorate/client";
+import { type Client, ClientError, type Hold } from "@quorate/client";
 import type { Contention } from "./contention.ts";
 
 type Held = Hold & { release(): Promise<void> };
 
 const ttlSeconds = 120;
+/** How long `close()` tries to remove a waiter's key: the client's `releaseTimeoutMs`, less the error of timers. */
+const closeLimitMs = 1_950;
 
 /** A short queue is served in order, a crowded one takes turns with others, and whatever nobody holds is granted to a try. */
 export async function checkProgress(contention: Contention, name: string): Promise<void> {
@@ -85,8 +87,15 @@ export async function checkProgress(contention: Contention, name: string): Promi
   const kept = await times(limit, () => acquire(rare));
   const waits = times(limit + 33, () => round.attempt(acquire(busy)));
   await untilKeys("XL4", 2 * limit);
+  const closingMs = round.nowMs;
   await busy.close();
+  // Real members can stall without an injected fault. The remaining keys then last until their TTL ends.
+  const isLate = !round.testbed.isSimulated && round.nowMs - closingMs >= closeLimitMs;
+  if (isLate && (await rare.count({ prefix })) > limit)
+    throw new ClientError("timeout", "the close of a replica timed out", { isTransient: true });
   await waits;
   await Promise.all(kept.map((held) => held.release()));
+  // After such a stall, a release continues in the background.
+  if (!round.testbed.isSimulated) await untilKeys("XL6", 0);
   await Promise.all((await tryAll([rare], "after a replica has closed")).map((held) => held.release()));
 }
