@@ -16,6 +16,8 @@ export class Succession {
   private readonly objects: Objects;
   private readonly ownership: Ownership;
   private announced = "";
+  /** For each longer log, how much later than this node its survivor has counted one lease. A follower first has to miss its leader. */
+  private lateMs = new Map<string, number>();
 
   constructor(objects: Objects, ownership: Ownership) {
     this.objects = objects;
@@ -33,12 +35,15 @@ export class Succession {
       await this.objects.write(`notes/${Math.floor(host.wallNow())}-${claim}`, []);
       this.announced = claim;
     }
-    if (!ownership.isExpired()) return false;
     const ahead = (await bucket.list("notes")).flatMap((key) => {
       const [, kind, writeId, term, index] = key.split("-");
       const isAhead = own === null || (Number(term) - own.term || Number(index) - own.index) > 0;
-      return kind === "survivor" && writeId === head.writeId && isAhead ? [`${term}-${index}`] : [];
+      return kind === "survivor" && writeId === head.writeId && isAhead
+        ? [`${writeId}-${term}-${index}`]
+        : [];
     });
-    return ownership.isExpired((Math.min(rankMax, new Set(ahead).size) / 4) * head.leaseMs);
+    this.lateMs = new Map(ahead.map((end) => [end, this.lateMs.get(end) ?? unchangedMs - head.leaseMs]));
+    const lateMs = Math.min(head.leaseMs / 2, Math.max(0, ...this.lateMs.values()));
+    return ownership.isExpired(lateMs + (Math.min(rankMax, this.lateMs.size) / 4) * head.leaseMs);
   }
 }

@@ -1,0 +1,60 @@
+/** Which node takes an expired archive over. */
+
+import assert from "node:assert/strict";
+import { Ownership } from "../src/ownership.ts";
+import { Succession } from "../src/recovery/succession.ts";
+import { archiveKey, automatic, type Site, scenario, unreachable } from "./site.ts";
+
+/** Replaces two of three members with empty nodes. The survivor notices that late, and alone has the last write. */
+async function replaceMajority(site: Site) {
+  site.archive = automatic;
+  const [leader, other, survivor] = await site.startThree();
+  await survivor.stop();
+  survivor.flags.set("election-timeout", "3000");
+  await survivor.start();
+  await archiveKey(survivor, "archived");
+  leader.link = unreachable;
+  await survivor.client.put("last", "v");
+  for (const machine of [leader, other]) machine.kill();
+  for (const machine of [leader, other]) await machine.wipe();
+  leader.link = site.direct;
+  return { survivor, replacement: leader, started: Promise.all([leader.start(), other.start()]) };
+}
+
+scenario("empty nodes wait for a survivor that is slow to notice the loss of its leader", async (site) => {
+  const { replacement, started } = await replaceMajority(site);
+  await started;
+  assert.equal((await replacement.client.get("last"))?.text(), "v");
+});
+
+scenario("empty nodes take over within three outage limits if an announced survivor dies", async (site) => {
+  const { survivor, replacement, started } = await replaceMajority(site);
+  const endMs = site.nowMs + 3 * automatic.outageLimitMs;
+  await site.until(() => [...site.bucket.objects.keys()].some((key) => key.includes("-survivor-")));
+  survivor.kill();
+  await site.until(() => site.logged(/restored revision/) > 0, endMs - site.nowMs);
+  await started;
+  assert.deepEqual(replacement.keys, ["archived=v"]);
+});
+
+scenario(
+  "survivors go in the order of their logs, although the best began to watch the head late",
+  async (site) => {
+    site.archive = automatic;
+    (await site.startAlone()).kill();
+    const order: number[] = [];
+    const watch = async (index: number, afterMs: number) => {
+      const { objects } = site;
+      const ownership = new Ownership(objects);
+      const succession = new Succession(objects, ownership);
+      await site.sleep(afterMs);
+      do {
+        await site.sleep(automatic.outageLimitMs / 10);
+        await ownership.read();
+      } while (!(await succession.isNext({ term: 1, index })));
+      order.push(index);
+    };
+    await Promise.all([watch(6, 0), watch(7, 0), watch(8, automatic.outageLimitMs / 2)]);
+    assert.deepEqual(order, [8, 7, 6]);
+  },
+);
