@@ -67,8 +67,8 @@ async function operate(round: Round, files: KeyFiles, secrets: Secrets, client: 
   await secrets.seed(client);
   if (!files.isEnforced) {
     await round.think(random.below(round.activeMs / 4));
-    setFlags(round.testbed, drawPrefixes(random));
-    await operator.restartAll();
+    const prefixes = drawPrefixes(random);
+    await operator.restartAll(() => setFlags(round.testbed, prefixes));
     files.isEnforced = true;
     round.mark("enabled by a rolling restart");
   }

@@ -41,9 +41,13 @@ export class KeyOperator {
     this.startMs = round.testbed.isSimulated ? 2000 : 15_000;
   }
 
-  /** Restarts one server after the other, so that they use their new flags. */
-  restartAll(): Promise<void> {
+  /**
+   * Changes the flags, and restarts one server after the other. Both happen under the lock: a node that recovered the cluster in
+   * between would activate a key that the returning members have not loaded, and they would exit.
+   */
+  restartAll(changeFlags: () => void): Promise<void> {
     return this.withMembers(async (machines) => {
+      changeFlags();
       for (const machine of machines) {
         await this.restart(machine);
         await this.round.think(this.round.random.below(300));
