@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setImmediate } from "node:timers/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { allWorkloads } from "../src/all-workloads.ts";
@@ -65,9 +65,11 @@ test("the memory of a finished run can be freed", options, async () => {
     return new WeakRef(simulation.world.time);
   };
   const time = await run();
-  // A weak reference holds its target until the current task ends.
-  await setImmediate();
-  collectGarbage();
+  // A weak reference holds its target until the current task ends, and V8's background compiler may hold a closure for longer.
+  for (let tries = 0; tries < 50 && time.deref() !== undefined; tries++) {
+    await sleep(100);
+    collectGarbage();
+  }
   assert.ok(time.deref() === undefined, "something still refers to the simulated world");
 });
 
