@@ -73,3 +73,19 @@ test("an exception in a tick callback fails the run, and later runs still work",
   time.after(1, Priority.timer, () => undefined);
   assert.equal(await time.run(10, () => time.steps === 2), true);
 });
+
+test("end() silently removes the listeners of the run's composite signals, and of no others", async () => {
+  const time = new VirtualTime();
+  const source = new AbortController();
+  const aborted: string[] = [];
+  const listen = (name: string): void =>
+    AbortSignal.any([source.signal]).addEventListener("abort", () => aborted.push(name));
+  listen("before");
+  time.after(1, Priority.timer, () => listen("during"));
+  await time.run(10, never);
+  listen("after");
+  time.end();
+  source.abort();
+  assert.equal(time.steps, 1);
+  assert.deepEqual(aborted, ["before", "after"]);
+});
