@@ -15,7 +15,7 @@ import {
   WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
-import { until } from "@quorate/testkit";
+import { iterations, until } from "@quorate/testkit";
 import { answerOf, frameOf } from "@quorate/testkit/fixtures/rpc/grpc-client";
 import { serve } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { RpcCode, RpcError } from "../src/calls/rpc-error.ts";
@@ -256,10 +256,10 @@ describe("rejected calls", () => {
     const fixture = await serve({}, { refusal: new RpcError(RpcCode.unavailable, "starting") });
     const { client, front } = fixture;
     const { socket } = fixture.raw();
-    await until(() => front.connectionCount === 1 && socket.writableLength === 0);
-    // By the time that this later connection is accepted, the first one's preface has been read.
     const call = client.call(range, {});
-    await until(() => front.connectionCount === 2);
+    await until(() => front.connectionCount === 2 && socket.writableLength === 0);
+    // The server reads the preface, after which the connection waits.
+    await iterations();
     socket.resetAndDestroy();
     await until(() => front.connectionCount === 1);
     front.open();
