@@ -5,6 +5,7 @@
 
 import { appendFileSync } from "node:fs";
 import { type Profiler, Session } from "node:inspector/promises";
+import { setImmediate } from "node:timers/promises";
 import { runTestFiles } from "../../scripts/run-test-files.ts";
 import type { Coverage, Stretch } from "./covering-tests.ts";
 
@@ -29,6 +30,8 @@ function stretchesOf({ functions }: Profiler.ScriptCoverage): Stretch[] {
 }
 
 if (output !== undefined) {
+  // Child processes are not measured, and would start too slowly without the cache.
+  delete process.env["NODE_DISABLE_COMPILE_CACHE"];
   const session = new Session();
   session.connect();
   await session.post("Profiler.enable");
@@ -48,4 +51,7 @@ if (output !== undefined) {
   const emitter: NodeJS.EventEmitter = process;
   emitter.on("test-file-finished", (pending: Promise<void>[]) => pending.push(record()));
 }
-await runTestFiles(files);
+const running = runTestFiles(files);
+// Lets the reporter write. Synchronous tests would otherwise report nothing until all files have run, which looks like a hang.
+process.getBuiltinModule("node:test").beforeEach(() => setImmediate());
+await running;
