@@ -93,3 +93,16 @@ test("recovery, which reuses its buffers, writes the last batch again intact whe
   }
   await store.close();
 });
+
+test("a batch that is written in several slices is recovered intact, and so is the next batch", async () => {
+  const disk = new MemoryDisk();
+  const store = await createStore(disk, { segmentBytes, batchBytesMax: 1000 });
+  const data = new Uint8Array(Buffer.alloc(2_500_000, "no two slices are equal"));
+  const written = [makeEntry(EntryType.normal, 1, 1, data), ...entries(2, 3, 1)];
+  for (const entry of written) await store.append({ hardState: null, entries: [entry] });
+  const again = await openStore(disk.fork(), { segmentBytes });
+  assert.deepEqual(again.warnings, []);
+  assert.deepEqual(again.storage.entries(1, 3, segmentBytes), written);
+  await again.close();
+  await store.close();
+});

@@ -194,3 +194,25 @@ test("the page check rejects a leaf whose first key is below the range that its 
   }
   assert.ok(leaves > 1, `${leaves} leaves`);
 });
+
+test("the page check rejects a meta page with a wrong type, magic number, version or page size", async () => {
+  const backend = open("meta");
+  await commit(backend, [{ key: b("key"), value: b("value") }]);
+  await backend.close();
+  const file = readFileSync(join(folder, "meta"));
+  assert.equal(pageDamage(file, "write"), null);
+  const fields = [
+    { at: 18, bytes: 2, value: 2 },
+    { at: 24, bytes: 4, value: 0 },
+    { at: 28, bytes: 2, value: 99 },
+    ...[256, 4097, 131_072].map((value) => ({ at: 48, bytes: 4, value })),
+  ];
+  for (const page of [0, 1]) {
+    for (const { at, bytes, value } of fields) {
+      const damaged = Buffer.from(file);
+      damaged.writeUIntLE(value, page * 4096 + at, bytes);
+      const expected = new RegExp(`page ${page} .*is not a valid meta page`);
+      assert.match(pageDamage(damaged, "write") ?? "", expected, `${value} at byte ${at} of page ${page}`);
+    }
+  }
+});
