@@ -120,6 +120,19 @@ onBothServers("shared leases", { timeout: 120_000 }, (start) => {
     });
   }
 
+  test("the holder of a lock only watches its key between its audits", async (context) => {
+    const clock = new TestClock();
+    const client = await open(context, { clock });
+    const lock = await client.lock("quiet", { ttlSeconds: 600 });
+    const first = await calls();
+    for (let second = 0; second < 10; second++) {
+      clock.advanceSync(1_000);
+      await client.get("a round trip");
+    }
+    assert.ok((await calls()) - first <= 11);
+    await lock.release();
+  });
+
   for (const [kind, { acquire, prefixOf, refusal }] of Object.entries(kinds)) {
     const keys = (name: string) => other.getAll(prefixOf(name), { sortBy: "createRevision" });
     const untilKeys = (name: string, count: number) => until(async () => (await keys(name)).length === count);
@@ -338,6 +351,24 @@ onBothServers("shared leases", { timeout: 120_000 }, (start) => {
       assert.notEqual(await other.get("address"), null);
       assert.ok((await other.txn().if(held).commit()).succeeded);
     });
+
+  test("a lock whose lease has run out during a pause puts no key", async (context) => {
+    const time = new TestClock();
+    const setTimer = (callback: () => void, delayMs: number): (() => void) => {
+      // Only the timers of the new lease are this far away.
+      if (delayMs > 900_000) queueMicrotask(() => time.freeze(3_000_000));
+      return time.setTimer(callback, delayMs);
+    };
+    const client = await open(context, { clock: { now: () => time.now(), setTimer } });
+    const watch = (await open(context)).watch({ prefix: "paused/" });
+    await watch.started;
+    await assert.rejects(client.lock("paused", { ttlSeconds: 3_000 }), { code: "lease-lost" });
+    const { revision } = await other.put("paused/first", "");
+    assert.partialDeepStrictEqual((await watch[Symbol.asyncIterator]().next()).value, {
+      kind: "events",
+      revision,
+    });
+  });
 
   test("the lease of a released lock or a former leader is not that of the next lock", async (context) => {
     const client = await open(context, { clock: new TestClock() });

@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { chownSync, existsSync, statSync, writeFileSync } from "node:fs";
+import { chownSync, existsSync, readdirSync, realpathSync, statSync, writeFileSync } from "node:fs";
+import { readlink } from "node:fs/promises";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -261,6 +262,25 @@ test(
     await assert.rejects(lockInThread(join(directory, "missing")), { code: "io" });
   },
 );
+
+test("directory: reads and writes leave no file open", {
+  ...options,
+  skip: process.platform !== "linux" && "needs /proc",
+}, async (context) => {
+  const directory = realpathSync(scratch(context));
+  const bucket = new DirectoryBucket(host, directory);
+  const etag = await bucket.put("log/a", bytesOf("a"));
+  for (const expected of [etag, "outdated"]) await bucket.put("log/a", bytesOf("b"), expected);
+  await bucket.list("log");
+  await bucket.get("log/a");
+  const paths = await Promise.all(
+    readdirSync("/proc/self/fd").map((name) => readlink(`/proc/self/fd/${name}`).catch(() => "")),
+  );
+  assert.deepEqual(
+    paths.filter((path) => path.startsWith(directory)),
+    [],
+  );
+});
 
 test("S3: uploads carry the encryption headers that the URL asks for", options, async (context) => {
   const server = await S3StandIn.start(context);

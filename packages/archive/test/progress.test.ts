@@ -1,6 +1,7 @@
 /** What a member knows to be archived. */
 
 import assert from "node:assert/strict";
+import { test } from "node:test";
 import { Marks } from "../src/writer/marks.ts";
 import { Progress } from "../src/writer/progress.ts";
 import { scenario } from "./site.ts";
@@ -15,4 +16,18 @@ scenario("progress: a late report of an earlier state does not lower what is arc
   progress.note({ index: 19, revision: 9, atMs: 1000, skipped: [], freeKeys: [] });
   assert.deepEqual(progress.archived, latest);
   assert.ok(progress.covers({ index: 20, revision: 10 }));
+});
+
+test("marks: the lag counts from the last check before the oldest entry that is not archived", () => {
+  const marks = new Marks(0);
+  const note = (index: number, atMs: number): void =>
+    marks.note({ index, revision: index, digest: 0, atMs }, atMs, index);
+  note(0, 60_000);
+  note(1, 61_000);
+  note(2, 62_000);
+  const lags = [0, 1, 2].map((index) => {
+    marks.noteArchived(index, 62_000);
+    return marks.lagMs(62_500);
+  });
+  assert.deepEqual(lags, [2500, 1500, 0]);
 });

@@ -4,13 +4,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DataDirectory, joinRecord, MemoryDisk, NodeDisk } from "@quorate/storage";
 import { TestClock } from "@quorate/testkit/clock";
+import { noVote, type Vote } from "../src/forming/agreement.ts";
 import { Discovery } from "../src/forming/discovery.ts";
 import { anyLeader, encodeMessage, type Status } from "../src/forming/messages.ts";
 import { Newcomer } from "../src/forming/newcomer.ts";
 import { RivalWatch } from "../src/forming/rival-watch.ts";
 import { autopilotTimingDefault } from "../src/index.ts";
 import { LifeCycle } from "../src/life-cycle/life-cycle.ts";
-import { Roster } from "../src/replica/roster.ts";
+import { type Candidate, Roster } from "../src/replica/roster.ts";
 
 const ignore = (): void => undefined;
 const [own, other] = ["10.0.0.1:2380", "10.0.0.2:2380"];
@@ -21,14 +22,21 @@ const self = {
 
 /** The parts of a node whose name lists one other address, which responds with this status or not at all. */
 function nodeBeside(status: Status | null) {
+  return nodeAmong([own, other], () => status);
+}
+
+/** The same for any addresses. Null stands for no response. */
+function nodeAmong(listed: readonly string[], statusAt: (address: string) => Status | null) {
   const clock = new TestClock();
   const discovery = new Discovery({
     ...{ names: ["app"], port: 2380, self, clock, process: 1, close: ignore },
-    resolve: () => Promise.resolve([own, other]),
-    inquire: () =>
-      status === null
+    resolve: () => Promise.resolve([...listed]),
+    inquire: (address) => {
+      const status = statusAt(address);
+      return status === null
         ? Promise.resolve({ ok: false, cause: null, text: "no response" })
-        : Promise.resolve({ ok: true, bytes: encodeMessage(status) }),
+        : Promise.resolve({ ok: true, bytes: encodeMessage(status) });
+    },
     openTunnel: () => Promise.resolve(null),
   });
   const directory = new DataDirectory(new NodeDisk(), { dataDir: "unused" });
@@ -72,4 +80,100 @@ test("a member reports a second cluster under its name, unless the archive decid
     await watch.observe(() => ({ roster: new Roster(), incarnation: 7 }), poll);
     assert.equal(life.peers, autoRecover ? "no-cluster" : "second-cluster");
   }
+});
+
+const rival: Status = {
+  stage: "member",
+  ...{ node: { id: 2, addresses: [other] }, hasLeader: true, incarnation: 8 },
+  ...{ founding: null, isRemoved: false, contacts: [], scope: { names: "app", addresses: [own, other] } },
+};
+
+/** Returns the function with which a member of another cluster than the rival's polls once. */
+function watchRivals(node: ReturnType<typeof nodeAmong>): () => Promise<boolean> {
+  const watch = new RivalWatch({ ...node, id: self.id, transport: { peers: () => [], stats: () => null } });
+  return async () =>
+    watch.observe(
+      () => ({ roster: new Roster(), incarnation: 7 }),
+      await node.discovery.poll({ incarnation: 7, isForeign: () => true }),
+    );
+}
+
+test("the remedy for a second cluster depends on whether its release can raise fencing tokens", async () => {
+  const standing = { sinceUs: 1, ageMs: 1, isTemporary: false, revision: 5 };
+  for (const [status, remedy] of [
+    [rival, /That one runs an earlier release: if its revision is higher/],
+    [{ ...rival, standing }, /Keep the other running meanwhile/],
+  ] as const) {
+    const node = nodeBeside(status);
+    await watchRivals(node)();
+    assert.match(node.life.explain("second-cluster"), remedy);
+  }
+});
+
+test("a second cluster is reported for as long as it responds, although the name no longer lists it", async () => {
+  const listed = [own, other];
+  let status: Status | null = rival;
+  const node = nodeAmong(listed, () => status);
+  const poll = watchRivals(node);
+  await poll();
+  listed.pop();
+  await node.clock.advance(15_000);
+  await poll();
+  assert.equal(node.life.peers, "second-cluster");
+  status = null;
+  await poll();
+  assert.equal(node.life.peers, "no-cluster");
+});
+
+const addressOf = (id: number): string => `10.0.0.${id}:2380`;
+
+/** Starts node 1 of five new replicas, of which the name lists some. The others repeat its vote. */
+function startAmongNewcomers(listed: readonly number[]) {
+  const placement = { ...self.placement, names: "app", isTemporary: true };
+  const peers = new Map<string, Candidate>(
+    [2, 3, 4, 5].map((id) => [addressOf(id), { id, name: `n${id}`, addresses: [addressOf(id)], placement }]),
+  );
+  const status = () => newcomer.answer({ ask: "status", id: 2, at: [] });
+  const vote = (): Vote => status()?.vote ?? noVote;
+  const node = nodeAmong(listed.map(addressOf), (address) => {
+    const peer = peers.get(address);
+    if (peer === undefined) return null;
+    return {
+      stage: "newcomer",
+      node: peer,
+      expect: 3,
+      vote: vote(),
+      hasSeenCluster: false,
+      contacts: [...peers.keys()],
+    };
+  });
+  const newcomer: Newcomer = new Newcomer({
+    ...node,
+    ...{
+      self: { ...self, placement },
+      expect: 3,
+      replica: undefined,
+      timing: autopilotTimingDefault,
+      signal: undefined,
+    },
+    ...{ emit: ignore, onWaiting: ignore, random: { below: () => 0 } },
+    record: joinRecord(new MemoryDisk(), "data"),
+  });
+  const founders = () => vote().accepted?.founding.founders.map(({ id }) => id);
+  return { clock: node.clock, peers, status, founders, entered: newcomer.run() };
+}
+
+test("replicas that the name lists are preferred as founders", async () => {
+  const { clock, founders, entered } = startAmongNewcomers([1, 4, 5]);
+  await clock.run(entered);
+  assert.deepEqual(founders(), [1, 4, 5]);
+});
+
+test("when the chosen founders are replaced before they start, a node agrees on new ones", async () => {
+  const { clock, peers, status, founders } = startAmongNewcomers([3, 4, 5]);
+  assert.ok(await clock.until(() => status()?.hasSeenCluster === true, 60_000));
+  assert.deepEqual(founders(), [3, 4, 5]);
+  for (const [address, peer] of peers) peers.set(address, { ...peer, id: peer.id + 10 });
+  await clock.until(() => founders()?.[0] === 13, 60_000);
+  assert.deepEqual(founders(), [13, 14, 15]);
 });
