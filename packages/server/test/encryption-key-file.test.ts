@@ -11,7 +11,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { makeNodeClock } from "@quorate/member/node";
-import { readKeys } from "../src/encryption/key-file.ts";
+import { TestClock } from "@quorate/testkit/clock";
+import { parseKeys, readKeys } from "../src/encryption/key-file.ts";
 import { Keyring, nodeKeyStore } from "../src/encryption/keyring.ts";
 import { loggerFor } from "../src/server-log.ts";
 
@@ -77,4 +78,26 @@ test("a pipe is read once, and a reload does not wait for it", options, async (c
     keyring.cipher.names.map(({ id }) => id),
     ["New", "old"],
   );
+});
+
+test("a keyring follows the changes of its file until it is closed", options, async () => {
+  const clock = new TestClock();
+  let text = lines.slice(1).join("\n");
+  const keyring = await Keyring.open({ kind: "file", path: "keys" }, loggerFor({ write: () => undefined }), {
+    clock,
+    keyStore: {
+      read: () => Promise.resolve(parseKeys(text, "keys")),
+      fingerprint: () => Promise.resolve(text),
+      isPipe: () => Promise.resolve(false),
+    },
+    fillRandom: randomFillSync,
+  });
+  text = lines.join("\n");
+  await clock.advance(6000);
+  assert.deepEqual(
+    keyring.cipher.names.map(({ id }) => id),
+    ["New", "old"],
+  );
+  keyring.close();
+  assert.equal(clock.timers, 0);
 });

@@ -340,3 +340,35 @@ test("recovery rewrites data that is in the page cache but not on disk", async (
   disk.crash();
   await withStore(disk, (third) => assert.equal(logOf(third).length, 4, "and now it is on the disk"));
 });
+
+test("a torn write during the repair of a state file leaves the intact copy alone", async () => {
+  for (const name of ["state-a", "state-b"]) {
+    const { disk } = await makeSample(true);
+    disk.flip(`${directory}/${name}`, 30, 1);
+    disk.onOperation = ({ kind, path }) =>
+      kind === "write" && path.includes("/state-") ? { kind: "short", bytes: 16 } : null;
+    await assert.rejects(openStore(disk), StorageError);
+    disk.onOperation = undefined;
+    await withStore(disk, (again) =>
+      assert.deepEqual(again.storage.initialState().hardState, { term: 1, vote: 7, commit: 0 }),
+    );
+  }
+});
+
+test("a log that ends before the commit index of its state files is corrupt", async () => {
+  const [disk, longer] = [new MemoryDisk(), new MemoryDisk()];
+  for (const [target, commit] of [
+    [disk, 2],
+    [longer, 3],
+  ] as const) {
+    const store = await createStore(target);
+    await store.append({ hardState: { term: 1, vote: 7, commit }, entries: entries(1, commit + 1, 1) });
+    await store.close();
+  }
+  for (const path of [`${directory}/state-a`, `${directory}/state-b`])
+    disk.tamper(path, { write: longer.contents(path), position: 0 });
+  await assert.rejects(openStore(disk), {
+    code: "corrupt",
+    message: /entry 3 was committed, and the log ends at 2/,
+  });
+});

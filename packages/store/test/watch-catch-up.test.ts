@@ -366,3 +366,21 @@ test("a catch-up step ends with the revision that exceeds its limit of bytes", (
   assert.equal(seen.length, 12);
   assert.equal(loop.batchBytesMax, 30 * KiB);
 });
+
+test("a stalled consumer that holds a revision larger than the bound gives way to the next such revision", () => {
+  const loop = new Loop({ totalBytesMax: 32 * KiB });
+  const [stalled, prompt] = [loop.watch("a", {}, false), loop.watch("b")];
+  loop.driver.put("a", "v".repeat(40 * KiB));
+  // This poll joins a pass, whose events the consumer does not take.
+  loop.poll(stalled);
+  loop.settle();
+  assert.ok(loop.bufferedBytes > 40 * KiB);
+  loop.driver.put("b", "v".repeat(40 * KiB));
+  loop.settle();
+  assert.deepEqual(prompt.seen, ["3 b"]);
+  assert.equal(loop.bufferedBytes, 0);
+  stalled.isPrompt = true;
+  loop.poll(stalled);
+  loop.settle();
+  assert.deepEqual(stalled.seen, ["2 a"]);
+});
