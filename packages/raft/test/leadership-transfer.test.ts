@@ -248,3 +248,15 @@ function appendTo(leader: Member, to: number) {
   assert.ok(append !== undefined);
   return append;
 }
+
+test("§3.10: a transfer has a whole election timeout, whenever it starts", () => {
+  const cluster = new Cluster({ settings });
+  const leader = cluster.elect(1);
+  cluster.isolate(2);
+  cluster.tick(7, [1]);
+  assert.equal(leader.node.transferLeadership(2).ok, true);
+  cluster.tick(settings.electionTicks - 1, [1]);
+  assert.equal(leader.node.status().transferee, 2);
+  cluster.tick(1, [1]);
+  assert.equal(leader.node.status().transferee, 0);
+});

@@ -384,3 +384,16 @@ test("a stalled consumer that holds a revision larger than the bound gives way t
   loop.settle();
   assert.deepEqual(stalled.seen, ["2 a"]);
 });
+
+test("a stored revision ends only the watches whose size limit or free memory it exceeds", () => {
+  const loop = new Loop();
+  loop.fill(1, () => "key", MiB);
+  const limited = loop.watch("key", { startRevision: 2, revisionBytesMax: MiB }, false);
+  const short = loop.watch("key", { startRevision: 2, hasMemory: () => false }, false);
+  const other = loop.watch("key", { startRevision: 2, revisionBytesMax: 2 * MiB, hasMemory: () => true });
+  for (const consumer of [limited, short]) loop.poll(consumer);
+  loop.settle();
+  assert.throws(() => loop.poll(limited), /revision 2 exceed the .* that --memory-budget allows/);
+  assert.throws(() => loop.poll(short), /revision 2 exceed the member's free memory/);
+  assert.deepEqual(other.seen, ["2 key"]);
+});
