@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
   type Command,
+  CompareTarget,
   compare,
   deleteRangeRequest,
   MemoryBackend,
@@ -122,4 +123,38 @@ test("a transaction is a long read if either of its branches is long", () => {
   assert.equal(store.isLongRead(txnRequest({ success: short, failure: short })), false);
   assert.equal(store.isLongRead(txnRequest({ success: long, failure: short })), true);
   assert.equal(store.isLongRead(txnRequest({ success: short, failure: long })), true);
+});
+
+test("a metered read counts each row once, and fails if the meter rejects it", () => {
+  const store = new Store({ backend: new MemoryBackend() });
+  apply(store, [putRequest({ key: keyOf(0), value: new Uint8Array(10_000) })]);
+  for (const request of [rangeRequest({ key: keyOf(0) }), rangeRequest(all)]) {
+    for (const fits of [true, false]) {
+      let counted = 0;
+      const add = (bytes: number): boolean => {
+        counted += bytes;
+        return fits;
+      };
+      const [result] = finish(store, store.startMeteredRead(request, { add }));
+      assert.equal(result.ok, fits);
+      assert.ok(counted > 10_000 && counted < 11_000, `${counted} bytes`);
+    }
+  }
+});
+
+test("conditions on small values are judged in one step, and those on large values in several", () => {
+  const stepsFor = (valueBytes: number): number => {
+    const store = new Store({ backend: new MemoryBackend() });
+    apply(store, [putRequest({ key: keyOf(0), value: new Uint8Array(valueBytes) })]);
+    const job = store.startJudging(
+      Array.from({ length: 20 }, () => compare({ key: keyOf(0), target: CompareTarget.value })),
+    );
+    let steps = 1;
+    while (!job.step(0)) steps++;
+    assert.equal(job.result().size, 20);
+    job.close();
+    return steps;
+  };
+  assert.equal(stepsFor(10), 1);
+  assert.ok(stepsFor(1_000_000) > 2);
 });
