@@ -106,3 +106,16 @@ test("a batch that is written in several slices is recovered intact, and so is t
   await again.close();
   await store.close();
 });
+
+test("a long torn tail is cleared in writes of at most a mebibyte", async () => {
+  const { disk } = await makeLog(new Uint8Array(3_000_000).fill(1, 2_999_000), false);
+  const lastByte = disk.contents(path).lastIndexOf(1);
+  disk.tamper(path, { write: new Uint8Array(512), position: lastByte - (lastByte % 512) });
+  let longest = 0;
+  disk.onOperation = (operation) => {
+    if (operation.kind === "write" && operation.path === path) longest = Math.max(longest, operation.bytes);
+    return null;
+  };
+  await (await openStore(disk, { segmentBytes })).close();
+  assert.equal(longest, 1024 * 1024);
+});

@@ -397,3 +397,13 @@ test("a stored revision ends only the watches whose size limit or free memory it
   assert.throws(() => loop.poll(short), /revision 2 exceed the member's free memory/);
   assert.deepEqual(other.seen, ["2 key"]);
 });
+
+test("only watches that are behind count as lagging", () => {
+  const loop = new Loop();
+  const { watches } = loop.driver.store;
+  loop.fill(3, () => "key");
+  for (const startRevision of [0, 2, 4, 5, 100]) loop.watch("key", { startRevision });
+  assert.equal(watches.figures().lagging, 2);
+  loop.settle();
+  assert.equal(watches.figures().lagging, 0);
+});

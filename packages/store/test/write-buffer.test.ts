@@ -104,3 +104,15 @@ for (const [name, open] of Object.entries(backends)) {
     await close();
   });
 }
+
+test("the buffered bytes include only the last value of a key", () => {
+  const buffer = new WriteBuffer(new MemoryBackend());
+  const place = Uint8Array.of(1);
+  buffer.delete(place);
+  const overhead = buffer.bufferedBytes;
+  for (const length of [100, 20_000, 3, null, null, 50]) {
+    if (length === null) buffer.delete(place);
+    else buffer.put(place, new Uint8Array(length));
+    assert.equal(buffer.bufferedBytes, overhead + (length ?? 0));
+  }
+});
