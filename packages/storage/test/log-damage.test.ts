@@ -7,7 +7,17 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { MemoryDisk, StorageError } from "../src/index.ts";
-import { createStore, directory, entries, entry, isError, logOf, openStore, withStore } from "./fixture.ts";
+import {
+  createStore,
+  directory,
+  entries,
+  entry,
+  isError,
+  logOf,
+  openStore,
+  takeSnapshot,
+  withStore,
+} from "./fixture.ts";
 
 const segmentBytes = 2048;
 /** Damage is done at every so many bytes: at each by `npm run test:drills`. Five meets every place of a record, and every bit. */
@@ -371,4 +381,22 @@ test("a log that ends before the commit index of its state files is corrupt", as
     code: "corrupt",
     message: /entry 3 was committed, and the log ends at 2/,
   });
+});
+
+test("a segment before a gap that a snapshot covers is removed with a warning", async () => {
+  const disk = new MemoryDisk();
+  const store = await createStore(disk, { segmentBytes });
+  for (let index = 1; index <= 12; index++)
+    await store.append({ hardState: { term: 1, vote: 7, commit: index }, entries: [entry(index, 1)] });
+  await takeSnapshot(store, 12, 1);
+  await store.close();
+  await disk.remove(`${directory}/log-0000000000000002`);
+  await withStore(disk, (again) => {
+    assert.deepEqual(
+      again.warnings.map(({ kind, file }) => [kind, file]),
+      [["leftover", first]],
+    );
+    assert.equal(again.storage.lastIndex(), 12);
+  });
+  await withStore(disk, (again) => assert.deepEqual(again.warnings, []));
 });

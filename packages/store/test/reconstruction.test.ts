@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { allRecords } from "@quorate/testkit/fixtures/store/stored-state";
-import { changesOf } from "../src/backend/backend.ts";
+import { changesOf, listOf } from "../src/backend/backend.ts";
 import { MemoryBackend, Rebuilder, Store } from "../src/index.ts";
 import { Table } from "../src/keys/key-layout.ts";
 import { exchange, fingerprint, openCopy, rebuild } from "./damaged-cluster.ts";
@@ -117,4 +117,26 @@ test("a failed rebuild is retried in full only if a reply was lost or the peers 
   assert.deepEqual([attempt([lacking(5)]), attempt([lacking(5)]), messages], [false, false, 1]);
   assert.equal(attempt([lacking(5), lacking(9)], 2), false);
   assert.equal(attempt([lacking(5), lacking(9)]), true);
+});
+
+test("the lost list of a lease's keys is rebuilt in commits of bounded size", () => {
+  const write = (driver: Driver): void => {
+    driver.grant(1n);
+    for (let number = 0; number < 60; number++) driver.put(`${number}`.padEnd(100_000, "k"), "", 1n);
+  };
+  const { copy } = member(write, Table.leaseKeys, () => true);
+  const backend = new MemoryBackend();
+  const commitNow = backend.commitNow.bind(backend);
+  let largest = 0;
+  backend.commitNow = (changes) => {
+    const list = listOf(changes);
+    const attached = list.filter(({ key }) => key[1] === Table.leaseKeys);
+    largest = Math.max(
+      largest,
+      attached.reduce((sum, { key }) => sum + key.length, 0),
+    );
+    commitNow(changesOf(list));
+  };
+  assert.ok(rebuild([copy], 0, backend).ok);
+  assert.ok(largest > 0 && largest < 5_000_000, `${largest} bytes`);
 });
