@@ -206,3 +206,40 @@ scenario(
       assert.equal(await one.claim(head, { ...successor, cluster: `1-${at}` }), at === 0);
   },
 );
+
+scenario(
+  "claim: the restore command for another deployment has the options of the archive's URL",
+  async (site) => {
+    site.archive = recovering;
+    await (await site.startAlone()).stop();
+    const other = site.addTemporary("s");
+    other.url += "?region=eu-west-1";
+    other.flags.set("initial-cluster-token", "staging");
+    void other.start();
+    await site.until(() => site.logged(/quorate archive restore 's3:\/\/memory\?region=eu-west-1' /) > 0);
+  },
+);
+
+scenario("claim: followers leave the lease in the head while no leader reaches the bucket", async (site) => {
+  site.archive = recovering;
+  const machines = await site.startThree();
+  for (const machine of machines)
+    machine.link = (request, apply) =>
+      (machine.running.storeMember.member.isLeader ? unreachable : site.direct)(request, apply);
+  await site.sleep(leaseMs);
+  assert.equal(site.head.leaseMs, leaseMs);
+});
+
+scenario(
+  "claim: a head without a lease lets only its owner serve, and a missing head only a node that may",
+  async (site) => {
+    const serves = async (cluster: string, mayServeWithoutHead: boolean): Promise<boolean> => {
+      const ownership = new Ownership(site.objects);
+      await ownership.readAsOwner(cluster, leaseMs, mayServeWithoutHead);
+      return ownership.remainingMs > 0;
+    };
+    assert.deepEqual([await serves("any", true), await serves("any", false)], [true, false]);
+    await site.startAlone();
+    assert.deepEqual([await serves(site.head.cluster, false), await serves("other", true)], [true, false]);
+  },
+);

@@ -535,3 +535,26 @@ scenario(
     assert.deepEqual(counts(), [1, 1]);
   },
 );
+
+scenario(
+  "copy: a leader that has moved no longer reports its wait once it has stepped down",
+  async (site) => {
+    site.archive = { ...recovering, outageLimitMs: 120_000 };
+    const machines = await site.startThree();
+    for (const machine of machines) machine.kill();
+    for (const { flags, ip } of machines) flags.set("initial-advertise-peer-urls", `http://${ip}.test:2380`);
+    for (const machine of machines) void machine.start();
+    // Followers add a remedy to this line.
+    const isLeader = ({ name }: Machine): boolean =>
+      site.logged(new RegExp(`${name}: .*copy of a running one$`)) > 0;
+    await site.until(() => machines.some(isLeader));
+    const leader = machines.find(isLeader) ?? assert.fail();
+    site.testbed.disconnect(leader);
+    await site.until(() => leader.server !== null);
+    await site.sleep(500);
+    await assert.rejects(
+      leader.running.storeMember.member.propose(new Uint8Array(1)),
+      /no leader has renewed it/,
+    );
+  },
+);

@@ -88,6 +88,7 @@ scenario(
     }
     site.archive = { secret: two };
     assert.deepEqual((await site.replay()).keys, ["a=v", "b=v", "c=v"]);
+    assert.equal((await site.open()).status().isEncrypted, true);
   },
 );
 

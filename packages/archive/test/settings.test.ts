@@ -54,6 +54,7 @@ const invalid: readonly (readonly [unknown, RegExp])[] = [
   [s3("s3://bucket?addressing=host"), /needs addressing=path or addressing=virtual/],
   [s3("s3://bucket?addressing=virtual&endpoint=http://127.0.0.1:1"), /needs a host name/],
   [s3("s3://bucket?sse=yes"), /needs sse=AES256/],
+  [s3("s3://bucket?sse=aws:kms&sse-key=a%20b"), /the ID, alias or ARN of a key/],
   [s3("s3://bucket?sse=AES256&sse-key=a"), /sse-key only with sse=aws:kms/],
   [s3("s3://bucket?region=a/b"), /needs a region/],
   [s3("s3://bucket?endpoint=127.0.0.1:1"), /needs an endpoint/],

@@ -205,6 +205,7 @@ export class Machine {
   readonly flags: Map<string, string>;
   /** Null turns the archive off. */
   archive: Omit<ArchiveSettings, "url"> | null;
+  url = url;
   isTemporary = false;
   /** Whether it has reported at a stop that its data must be kept. */
   hasLastCopy = false;
@@ -432,7 +433,7 @@ export class Machine {
       start: (options) =>
         startSimulatedServer(
           host,
-          archive === null ? settings : { ...settings, archive: { url, ...archive } },
+          archive === null ? settings : { ...settings, archive: { url: this.url, ...archive } },
           {
             ...options,
             ...(this.isTemporary && { replica: temporaryRole }),

@@ -403,3 +403,28 @@ scenario(
     assert.deepEqual((await site.replay()).keys, machine.keys);
   },
 );
+
+scenario(
+  "upload: without automatic recovery, a stop also waits for a bucket that fails for 5 s",
+  async (site) => {
+    const machine = await site.startAlone();
+    await site.sleep(3000);
+    const endMs = site.nowMs + 5000;
+    machine.link = (request, apply) => (site.nowMs < endMs ? unreachable : site.direct)(request, apply);
+    await machine.client.put("last", "v");
+    await machine.stop();
+    assert.deepEqual((await site.replay()).keys, ["last=v"]);
+  },
+);
+
+scenario("upload: a leader does not upload early when a member joins", async (site) => {
+  site.archive = { lagMs: 60_000 };
+  const [first, second] = [site.addTemporary("a"), site.addTemporary("b")];
+  await first.start();
+  await archiveKey(first, "a");
+  const { index } = site.head.tip;
+  second.flags.set("join", "a");
+  await second.start();
+  await site.sleep(3000);
+  assert.equal(site.head.tip.index, index);
+});

@@ -29,6 +29,8 @@ test("a new node joins the older of two temporary clusters under its name, and n
   const [older, younger] = [memberOf("old", 1e6), memberOf("young", 9e7)];
   const self = { name: "new", addresses: ["new"], scope, mayBootstrap: true };
   assert.deepEqual(chooseCluster(self, [younger, older]), [older]);
+  const scaledUp = { ...scope, addresses: [...scope.addresses, "a", "b", "c"] };
+  assert.deepEqual(chooseCluster({ ...self, scope: scaledUp }, [younger, older]), [older]);
   const durable = [younger, older].map((member) => {
     const { standing: _, ...rest } = member;
     return rest;
@@ -49,4 +51,15 @@ test("a new node joins an unlisted member only if its own list has most of that 
   };
   assert.equal(choose("abcde", "abm"), "m");
   assert.match(choose("abc", "abklm"), /the member at m may belong to another cluster/);
+});
+
+test("a new node joins a member at a minority of its addresses, unless their lists are unrelated", () => {
+  const scopeOf = (letters: string) => ({ names: letters, addresses: letters.split("") });
+  const self = { name: "new", addresses: ["a"], scope: scopeOf("abcm"), mayBootstrap: true };
+  const memberOf = (letters: string): FoundMember => ({
+    ...{ stage: "member", address: "m", node: { id: 1, addresses: ["m"] }, scope: scopeOf(letters) },
+    ...{ contacts: [], founding: null, isRemoved: false, hasLeader: true, incarnation: 1 },
+  });
+  assert.deepEqual(chooseCluster(self, [memberOf("cmxy")]), [memberOf("cmxy")]);
+  assert.match(chooseCluster(self, [memberOf("mxyz")]) as string, /may belong to another cluster/);
 });

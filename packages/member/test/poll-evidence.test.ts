@@ -4,9 +4,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DataDirectory, joinRecord, MemoryDisk, NodeDisk } from "@quorate/storage";
 import { TestClock } from "@quorate/testkit/clock";
+import { datedIncarnation } from "../src/cluster/bootstrap.ts";
 import { noVote, type Vote } from "../src/forming/agreement.ts";
 import { Discovery } from "../src/forming/discovery.ts";
-import { anyLeader, encodeMessage, type Status } from "../src/forming/messages.ts";
+import { Leftover } from "../src/forming/leftover.ts";
+import { anyLeader, encodeMessage, type MemberStatusResponse, type Status } from "../src/forming/messages.ts";
 import { Newcomer } from "../src/forming/newcomer.ts";
 import { RivalWatch } from "../src/forming/rival-watch.ts";
 import { autopilotTimingDefault } from "../src/index.ts";
@@ -82,7 +84,7 @@ test("a member reports a second cluster under its name, unless the archive decid
   }
 });
 
-const rival: Status = {
+const rival: MemberStatusResponse = {
   stage: "member",
   ...{ node: { id: 2, addresses: [other] }, hasLeader: true, incarnation: 8 },
   ...{ founding: null, isRemoved: false, contacts: [], scope: { names: "app", addresses: [own, other] } },
@@ -127,6 +129,21 @@ test("a second cluster is reported for as long as it responds, although the name
 
 const addressOf = (id: number): string => `10.0.0.${id}:2380`;
 
+function newcomerOn(node: ReturnType<typeof nodeAmong>, placement: Candidate["placement"]): Newcomer {
+  return new Newcomer({
+    ...node,
+    ...{
+      self: { ...self, placement },
+      expect: 3,
+      replica: undefined,
+      timing: autopilotTimingDefault,
+      signal: undefined,
+    },
+    ...{ emit: ignore, onWaiting: ignore, random: { below: () => 0 } },
+    record: joinRecord(new MemoryDisk(), "data"),
+  });
+}
+
 /** Starts node 1 of five new replicas, of which the name lists some. The others repeat its vote. */
 function startAmongNewcomers(listed: readonly number[]) {
   const placement = { ...self.placement, names: "app", isTemporary: true };
@@ -147,18 +164,7 @@ function startAmongNewcomers(listed: readonly number[]) {
       contacts: [...peers.keys()],
     };
   });
-  const newcomer: Newcomer = new Newcomer({
-    ...node,
-    ...{
-      self: { ...self, placement },
-      expect: 3,
-      replica: undefined,
-      timing: autopilotTimingDefault,
-      signal: undefined,
-    },
-    ...{ emit: ignore, onWaiting: ignore, random: { below: () => 0 } },
-    record: joinRecord(new MemoryDisk(), "data"),
-  });
+  const newcomer: Newcomer = newcomerOn(node, placement);
   const founders = () => vote().accepted?.founding.founders.map(({ id }) => id);
   return { clock: node.clock, peers, status, founders, entered: newcomer.run() };
 }
@@ -176,4 +182,78 @@ test("when the chosen founders are replaced before they start, a node agrees on 
   for (const [address, peer] of peers) peers.set(address, { ...peer, id: peer.id + 10 });
   await clock.until(() => founders()?.[0] === 13, 60_000);
   assert.deepEqual(founders(), [13, 14, 15]);
+});
+
+test("a resumed directory that can recover gives way only as the sole seed on loopback", async () => {
+  for (const [address, placement, givesWay] of [
+    ["127.0.0.1:2380", { expect: 1 }, true],
+    ["127.0.0.1:2380", { expect: 1, trustsName: true }, false],
+    [own, { expect: 1 }, false],
+  ] as const) {
+    const poll = {
+      ...(await nodeAmong([own], () => null).discovery.poll()),
+      scope: { names: "app", addresses: [address] },
+    };
+    const forming = { names: ["app"], expect: 1, timing: autopilotTimingDefault, replica: undefined };
+    const leftover = new Leftover(
+      { ...forming, placement: { ...self.placement, ...placement } },
+      false,
+      () => 0,
+    );
+    assert.deepEqual(
+      [0, 30_000].map((atMs) => leftover.isInTheWay({ ...poll, atMs }, true, null)),
+      [false, givesWay],
+    );
+  }
+});
+
+test("fewer replicas than expected wait the whole grace period after a member has last responded", async () => {
+  const placement = { ...self.placement, isTemporary: true, isBound: true, trustsName: true };
+  const peer = { id: 2, name: "b", addresses: [other], placement };
+  let member: Status | null = null;
+  const vote = (): Vote => newcomer.answer({ ask: "status", id: 2, at: [] })?.vote ?? noVote;
+  const node = nodeAmong(
+    [own, other],
+    () =>
+      member ?? {
+        stage: "newcomer",
+        node: peer,
+        expect: 3,
+        vote: vote(),
+        hasSeenCluster: false,
+        contacts: [],
+      },
+  );
+  const newcomer: Newcomer = newcomerOn(node, placement);
+  const entered = newcomer.run();
+  await node.clock.advance(20_000);
+  member = { ...rival, hasLeader: false, isLeftover: true };
+  await node.clock.advance(5000);
+  member = null;
+  await node.clock.advance(placement.recoverAfterMs - 1000);
+  assert.equal(vote().accepted, null);
+  await node.clock.run(entered);
+});
+
+test("a member gives way to an older cluster only if that one's name lists nodes of both", async () => {
+  const theirs = [2, 3, 4].map(addressOf);
+  const incarnation = datedIncarnation({ below: () => 0 }, Date.UTC(2026, 11));
+  const roster = new Roster();
+  roster.beginAnew(incarnation, null);
+  const standing = { sinceUs: 1, ageMs: 60_000, isTemporary: true, revision: 10_000_000 };
+  for (const [addresses, finding] of [
+    [theirs, "second-cluster"],
+    [[...theirs, addressOf(5)], "older-cluster"],
+  ] as const) {
+    const statuses = new Map<string, Status>([
+      [other, { ...rival, standing, scope: { names: "app", addresses } }],
+      [addressOf(5), { ...rival, node: { id: 5, addresses: [addressOf(5)] }, incarnation }],
+    ]);
+    const node = nodeAmong([1, 2, 3, 5].map(addressOf), (address) => statuses.get(address) ?? null);
+    node.life.tokens = { latest: () => 1, raise: () => Promise.resolve() };
+    const watch = new RivalWatch({ ...node, id: self.id, transport: { peers: () => [], stats: () => null } });
+    const poll = await node.discovery.poll({ incarnation, isForeign: (_, status) => status.node.id === 2 });
+    await watch.observe(() => ({ roster, incarnation }), poll);
+    assert.equal(node.life.peers, finding);
+  }
 });
