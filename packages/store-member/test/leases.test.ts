@@ -403,3 +403,13 @@ test("a lease that reuses the ID of an expired one can be renewed, and expires",
   await all.cluster.advance(2000 + slackMs);
   assert.equal(await all.get(all.follower(), "key"), null);
 });
+
+test("a leader that has stopped forgets its deadlines, and lists leases by ID", async () => {
+  const all = await StoreCluster.started({ names: ["a"] });
+  const leader = await all.leader();
+  for (const ttlSeconds of [60, 90, 30]) await all.grant(leader, ttlSeconds);
+  const byId = leader.store.leases.leases().map(({ id }) => id);
+  assert.notDeepEqual(leader.leaseIds(), byId);
+  await all.run(leader.stop());
+  assert.deepEqual(leader.leaseIds(), byId);
+});

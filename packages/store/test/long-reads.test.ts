@@ -158,3 +158,16 @@ test("conditions on small values are judged in one step, and those on large valu
   assert.equal(stepsFor(10), 1);
   assert.ok(stepsFor(1_000_000) > 2);
 });
+
+test("the estimate of a response counts a row's key and value, whichever operation returns it", () => {
+  const store = new Store({ backend: new MemoryBackend() });
+  const key = new Uint8Array(1000).fill(1);
+  apply(store, [putRequest({ key, value: new Uint8Array(5000) })]);
+  const fields = { key, prevKv: true };
+  for (const operation of [putRequest(fields), deleteRangeRequest(fields), rangeRequest({ key })]) {
+    const steps = store.responseBytesInSteps(txnRequest({ success: [operation] }));
+    let step = steps.next();
+    while (step.done !== true) step = steps.next();
+    assert.ok(step.value >= 6000 && step.value < 6500, `${operation.kind}: ${step.value} bytes`);
+  }
+});

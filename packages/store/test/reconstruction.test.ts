@@ -120,11 +120,13 @@ test("a failed rebuild is retried in full only if a reply was lost or the peers 
 });
 
 test("the lost list of a lease's keys is rebuilt in commits of bounded size", () => {
-  const write = (driver: Driver): void => {
-    driver.grant(1n);
-    for (let number = 0; number < 60; number++) driver.put(`${number}`.padEnd(100_000, "k"), "", 1n);
-  };
-  const { copy } = member(write, Table.leaseKeys, () => true);
+  const damaged = new MemoryBackend();
+  const driver = new Driver({ backend: damaged });
+  driver.grant(1n);
+  for (let number = 0; number < 45; number++) driver.put(`${number}`.padEnd(100_000, "k"), "", 1n);
+  driver.store.flush();
+  const lost = allRecords(damaged).filter(({ key }) => key[1] === Table.leaseKeys);
+  damaged.commitNow(changesOf(lost.map(({ key }) => ({ key, value: null }))));
   const backend = new MemoryBackend();
   const commitNow = backend.commitNow.bind(backend);
   let largest = 0;
@@ -137,6 +139,6 @@ test("the lost list of a lease's keys is rebuilt in commits of bounded size", ()
     );
     commitNow(changesOf(list));
   };
-  assert.ok(rebuild([copy], 0, backend).ok);
-  assert.ok(largest > 0 && largest < 5_000_000, `${largest} bytes`);
+  assert.ok(rebuild([openCopy(damaged)], 0, backend).ok);
+  assert.ok(largest > 0 && largest < 4_400_000, `${largest} bytes`);
 });
