@@ -172,3 +172,16 @@ test("a transaction is applied in several steps only if the branch that runs is 
   assert.equal(isLong("missing", list, null), false);
   assert.equal(isLong("missing", clear, null), true);
 });
+
+test("compaction merges recent changes into the index in short steps", () => {
+  const watch = watched(new MemoryBackend({ isPersistent: true }));
+  const store = new Store({ backend: watch.backend, tuning: { blockBytes: 1, cachedBlocks: 8 } });
+  const apply = (command: Command) => store.apply([{ index: store.appliedIndex + 1, term: 1, command }]);
+  // The second round leaves one change waiting for each block of the index.
+  for (let at = 0; at < 600; at++) apply(put(`k${at % 300}`));
+  apply({ kind: "compaction", revision: store.revision });
+  store.flush();
+  watch.passed = 0;
+  assert.equal(store.compactStep(50), false);
+  assert.ok(watch.passed < 50, `one step read ${watch.passed} records`);
+});
