@@ -177,7 +177,7 @@ test("compaction merges recent changes into the index in short steps", () => {
   const watch = watched(new MemoryBackend({ isPersistent: true }));
   const store = new Store({ backend: watch.backend, tuning: { blockBytes: 1, cachedBlocks: 8 } });
   const apply = (command: Command) => store.apply([{ index: store.appliedIndex + 1, term: 1, command }]);
-  // The second round leaves one change waiting for each block of the index.
+  // The second round leaves changes waiting for many blocks of the index.
   for (let at = 0; at < 600; at++) apply(put(`k${at % 300}`));
   apply({ kind: "compaction", revision: store.revision });
   store.flush();
