@@ -366,3 +366,24 @@ test("a write that cannot be encrypted yet is retried at intervals, then fails",
   assert.ok(polls >= 2 && polls <= 15, `${polls} polls`);
   assert.equal(await all.get(writer, "s/1"), null);
 });
+
+test(
+  "a member that lacks the encryption state learns from the leader that a key is missing",
+  options,
+  async () => {
+    const rotation = await Rotation.started(["a", "b", "c"], []);
+    const { all } = rotation;
+    const [behind, other] = all.cluster.followers() as [VirtualHost, VirtualHost];
+    behind.stallDisk();
+    await rotation.restart(["k1"], [other]);
+    await rotation.reach(() => all.on(other).store.encryption !== null);
+    const { store, encryption } = all.on(behind);
+    assert.equal(store.encryption, null);
+    await all.run(encryption.checkAgainstLeader());
+    rotation.give(["k2"], [behind]);
+    await assert.rejects(all.run(encryption.checkAgainstLeader()), {
+      code: "encryption-key",
+      message: /"k1"/,
+    });
+  },
+);

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, realpathSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -12,6 +12,7 @@ import { responseOf } from "@quorate/testkit/fixtures/member/virtual-store";
 import { bytesOf, textOf } from "@quorate/testkit/text";
 import type { StoreMember } from "../src/index.ts";
 import { startStoreMember } from "../src/node.ts";
+import { forceNewCluster } from "../src/rescue.ts";
 
 test("a store member restarts with its keys, leases and revision", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "quorate-store-member-"));
@@ -71,4 +72,22 @@ test("startup syncs the state's directory", {
     (call) => call.includes("fsync(") && call.includes(`<${dataDir}/state>`),
   );
   assert.ok(made >= 0 && synced > made, `made by call ${made}, synced by ${synced}`);
+});
+
+test("forcing a new cluster clears the marks about the member's former cluster", async (t) => {
+  const dataDir = mkdtempSync(join(tmpdir(), "quorate-store-member-"));
+  t.after(() => rmSync(dataDir, { recursive: true, force: true }));
+  const member = await startStoreMember({
+    name: "a",
+    dataDir,
+    peers: { a: `127.0.0.1:${await freePort()}` },
+  });
+  await member.stop();
+  const marks = ["outdated", "copy", "replaced", "survivor"].map((name) => join(dataDir, "log", name));
+  for (const mark of marks) writeFileSync(mark, "");
+  assert.notEqual(await forceNewCluster({ dataDir }), null);
+  assert.deepEqual(
+    marks.filter((mark) => existsSync(mark)),
+    [],
+  );
 });

@@ -407,3 +407,22 @@ test("only watches that are behind count as lagging", () => {
   loop.settle();
   assert.equal(watches.figures().lagging, 0);
 });
+
+test("the size limit of a watch applies to the sum of the events of each revision", () => {
+  const loop = new Loop();
+  loop.fill(3, (at) => `key/${at}`, 10 * KiB);
+  loop.driver.delete("key/", "key0");
+  const fields = { startRevision: 2, revisionBytesMax: 25 * KiB, ...everything };
+  const [small, large] = [loop.watch("key/", fields), loop.watch("key/", { ...fields, prevKv: true }, false)];
+  loop.settle();
+  assert.equal(small.seen.length, 6);
+  assert.throws(
+    () =>
+      loop.until(
+        () => false,
+        10,
+        () => loop.poll(large),
+      ),
+    /revision 5 exceed/,
+  );
+});
