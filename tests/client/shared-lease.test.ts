@@ -120,6 +120,24 @@ onBothServers("shared leases", { timeout: 120_000 }, (start) => {
     });
   }
 
+  test("a try is refused without a wait after its client has lost and regained the lock", async (context) => {
+    const clock = new TestClock();
+    const client = await open(context, { clock });
+    const lost = await client.lock("regained");
+    const waiting = client.lock("regained");
+    await until(async () => (await other.getAll("regained/")).length === 2);
+    clock.advanceSync(1_000);
+    await other.delete(lost.key);
+    await until(() => lost.signal.aborted);
+    await lost.release();
+    const held = await waiting;
+    const attempt = client
+      .lock("regained", { waitMs: 0 })
+      .catch((error: unknown) => (error as ClientError).code);
+    assert.equal(await Promise.race([attempt, other.get("a round trip")]), "lock-timeout");
+    await held.release();
+  });
+
   test("the holder of a lock only watches its key between its audits", async (context) => {
     const clock = new TestClock();
     const client = await open(context, { clock });

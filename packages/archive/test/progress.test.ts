@@ -31,3 +31,15 @@ test("marks: the lag counts from the last check before the oldest entry that is 
   });
   assert.deepEqual(lags, [2500, 1500, 0]);
 });
+
+test("marks: a long outage thins them, and those that stay cover all times", () => {
+  const marks = new Marks(0);
+  for (let index = 1; index <= 10_000; index++) {
+    marks.note({ index, revision: index, digest: 0, atMs: index }, index, index);
+    assert.equal(marks.lagMs(index), index);
+  }
+  const kept = marks.between(1, 10_000);
+  assert.ok(kept.length < 10_000);
+  for (const [at, { atMs, fromMs = atMs }] of kept.entries())
+    assert.equal(fromMs, (kept[at - 1]?.atMs ?? 0) + 1);
+});

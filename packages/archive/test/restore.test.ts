@@ -1,6 +1,7 @@
 /** What a restore brings back, and what it does about damage. */
 
 import assert from "node:assert/strict";
+import { getEventListeners } from "node:events";
 import { crc32 } from "@quorate/bytes";
 import { RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
 import { bytesOf } from "@quorate/testkit/text";
@@ -571,4 +572,36 @@ scenario("restore: warns of a change of a role that was uploaded after a restart
   const warnings: string[] = [];
   await site.replay({ atMs }, (text) => warnings.push(text));
   assert.match(warnings.join(), /may lack writes/);
+});
+
+scenario("restore: a snapshot whose contents differ from its digest is rejected", async (site) => {
+  (await site.startAlone()).kill();
+  const key = keyOf(site.records("snapshot")[0] ?? assert.fail());
+  const body = Buffer.from(await site.objects.read(key, signal));
+  const lastDigit = body.indexOf("}", body.indexOf('"digest":')) - 1;
+  body.writeUInt8(body.readUInt8(lastDigit) ^ 1, lastDigit);
+  await site.bucket.client().put(key, site.objects.encode(key, [body]));
+  await assertRestoreFails(site, /snapshot.* does not lead to the cluster's state/);
+});
+
+scenario("restore: a revision excludes later entries that change no revision", async (site) => {
+  const { client, running } = await site.startAlone();
+  const { revision } = await client.put("a", "v");
+  const { appliedIndex } = running.storeMember.member;
+  await client.auth.addRole("later");
+  await client.maintenance.waitForArchive();
+  const options = { target: { revision }, signal };
+  const reader = await site.open();
+  assert.equal(
+    await reader.withStore("scratch", options, async ({ replica }) => replica.applied),
+    appliedIndex,
+  );
+});
+
+scenario("restore: a handover leaves no listener on the caller's signal", async (site) => {
+  site.archive = { autoRecover: true };
+  await (await site.startAlone()).stop();
+  const caller = new AbortController();
+  await site.add("b").handOver({ signal: caller.signal });
+  assert.equal(getEventListeners(caller.signal, "abort").length, 0);
 });

@@ -349,7 +349,7 @@ export class Machine {
   }
 
   /** Restores the archive for nodes without disks. */
-  handOver(options: Pick<RestoreArchiveOptions, "to" | "ignoreResponding"> = {}) {
+  handOver(options: Pick<RestoreArchiveOptions, "to" | "ignoreResponding" | "signal"> = {}) {
     return restoreArchive(url, { ...options, dataDir: null, host: this.toolHost() });
   }
 

@@ -417,7 +417,7 @@ scenario(
   },
 );
 
-scenario("upload: a leader does not upload early when a member joins", async (site) => {
+scenario("upload: a leader uploads early when it hands over, and not when a member joins", async (site) => {
   site.archive = { lagMs: 60_000 };
   const [first, second] = [site.addTemporary("a"), site.addTemporary("b")];
   await first.start();
@@ -427,4 +427,38 @@ scenario("upload: a leader does not upload early when a member joins", async (si
   await second.start();
   await site.sleep(3000);
   assert.equal(site.head.tip.index, index);
+  const { revision } = await first.client.put("b", "v");
+  second.link = unreachable;
+  await first.stop();
+  assert.equal(site.head.tip.revision, revision);
 });
+
+scenario("upload: a member that finds a head does not wait for its probe of the bucket", async (site) => {
+  const machine = await site.startAlone();
+  await machine.stop();
+  machine.link = (request, apply) => (request.key.includes("probe") ? hanging : site.direct)(request, apply);
+  await machine.start();
+  await archiveKey(machine, "a");
+});
+
+scenario(
+  "upload: a member that leads again does not wait for a snapshot of its earlier term",
+  async (site) => {
+    const [first, second] = await site.startThree();
+    const [one, other] = [first.running.storeMember.member, second.running.storeMember.member];
+    let parts = 0;
+    first.link = (request, apply) =>
+      (request.method === "put" && request.key.startsWith("parts/") && ++parts === 1 ? hanging : site.direct)(
+        request,
+        apply,
+      );
+    for (const key of "abc") await first.client.put(key, key.repeat(720_000));
+    site.bucket.objects.delete(keyOf(site.records("snapshot")[0] ?? assert.fail()));
+    await site.until(() => parts > 0);
+    second.link = unreachable;
+    await one.transferLeadership(other.id);
+    await site.sleep(500);
+    await other.transferLeadership(one.id);
+    await site.until(() => site.records("snapshot").length > 0, 3000);
+  },
+);

@@ -6,6 +6,7 @@ import { DataDirectory, joinRecord, MemoryDisk, NodeDisk } from "@quorate/storag
 import { TestClock } from "@quorate/testkit/clock";
 import { datedIncarnation } from "../src/cluster/bootstrap.ts";
 import { noVote, type Vote } from "../src/forming/agreement.ts";
+import { Census } from "../src/forming/census.ts";
 import { Discovery } from "../src/forming/discovery.ts";
 import { Leftover } from "../src/forming/leftover.ts";
 import { anyLeader, encodeMessage, type MemberStatusResponse, type Status } from "../src/forming/messages.ts";
@@ -256,4 +257,29 @@ test("a member gives way to an older cluster only if that one's name lists nodes
     await watch.observe(() => ({ roster, incarnation }), poll);
     assert.equal(node.life.peers, finding);
   }
+});
+
+test("a listed node of another deployment counts as foreign, unless it is a client", async () => {
+  for (const isClient of [false, true]) {
+    const { discovery } = nodeBeside({
+      stage: "newcomer",
+      ...{
+        node: { ...self, id: 2, addresses: [other] },
+        expect: 3,
+        vote: noVote,
+        hasSeenCluster: false,
+        contacts: [],
+        isClient,
+      },
+    });
+    const { foreign, statuses } = await discovery.poll({ isForeign: () => true });
+    assert.deepEqual([foreign.has(other), statuses.has(other)], [!isClient, isClient]);
+  }
+});
+
+test("a member that has a leader is named as the obstacle to a recovery", async () => {
+  const poll = await nodeBeside({ ...rival, heard: [] }).discovery.poll();
+  const census = new Census();
+  assert.equal(census.observe({ ...poll, nowMs: 0, graceMs: 35_000, self, members: [] }), false);
+  assert.equal(census.obstacle, `the member at ${other} has a leader`);
 });

@@ -74,3 +74,18 @@ for (const [own, theirs] of [
       member.addresses[0],
     );
   });
+
+test("a closed search opens no connection", { timeout: 30_000 }, async (t) => {
+  let connections = 0;
+  const server = createServer((socket) => {
+    connections++;
+    socket.destroy();
+  });
+  t.after(() => void server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const discovery = openDiscovery(makeNodeHost(), access, [address], identity);
+  discovery.close();
+  const { failures } = await discovery.poll();
+  assert.deepEqual([connections, failures.map(({ text }) => text)], [0, ["the search has ended"]]);
+});

@@ -34,6 +34,20 @@ test("until a lost quorum returns, requests fail fast with a definite error and 
   assert.equal(cluster.events.of("quorum-regained", survivor.name).length, 1);
 });
 
+test("a member names missing voters only while those that respond are no majority", async () => {
+  const cluster = await VirtualCluster.started();
+  const { running } = cluster.host("a");
+  for (const name of "bc") cluster.host(name).crash();
+  await cluster.advance(10_000);
+  const outages = new Set<string | undefined>();
+  cluster.host("b").start();
+  await cluster.clock.until(() => {
+    outages.add(running.describeOutage()?.split(".")[0]);
+    return running.lead !== 0;
+  }, 10_000);
+  assert.deepEqual([...outages], ["the cluster has no quorum, and needs 1 of b, c", undefined]);
+});
+
 test("pending requests fail when quorum loss is detected", async () => {
   const cluster = await VirtualCluster.started();
   const [survivor, ...dead] = cluster.up();
