@@ -462,3 +462,26 @@ scenario(
     await site.until(() => site.records("snapshot").length > 0, 3000);
   },
 );
+
+scenario("upload: a member that has stopped does not repeat the parts of a snapshot", async (site) => {
+  const machine = site.add("a");
+  machine.archive = null;
+  await machine.start();
+  for (const key of "abc") await machine.client.put(key, key.repeat(720_000));
+  await machine.stop();
+  machine.archive = site.archive;
+  const stopped = Promise.withResolvers<void>();
+  let parts = 0;
+  machine.link = (request, apply) => {
+    if (request.method !== "put" || !request.key.startsWith("parts/")) return site.direct(request, apply);
+    parts++;
+    return stopped.promise.then(() => unreachable(request, apply));
+  };
+  await machine.start();
+  await site.until(() => parts > 0);
+  // The process continues, as an application does.
+  await machine.running.stop();
+  stopped.resolve();
+  await site.sleep(5000);
+  assert.equal(parts, 1);
+});

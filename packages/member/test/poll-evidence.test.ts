@@ -283,3 +283,16 @@ test("a member that has a leader is named as the obstacle to a recovery", async 
   assert.equal(census.observe({ ...poll, nowMs: 0, graceMs: 35_000, self, members: [] }), false);
   assert.equal(census.obstacle, `the member at ${other} has a leader`);
 });
+
+test("among many addresses, the member of the last poll is asked first", async () => {
+  const listed = Array.from({ length: 30 }, (_, at) => addressOf(30 - at));
+  const asked: string[] = [];
+  const { discovery } = nodeAmong(listed, (address) => {
+    asked.push(address);
+    return address === other ? { ...rival, hasLeader: false } : null;
+  });
+  await discovery.poll();
+  asked.length = 0;
+  await discovery.poll();
+  assert.equal(asked[0], other);
+});
