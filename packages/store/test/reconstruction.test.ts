@@ -4,11 +4,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { allRecords } from "@quorate/testkit/fixtures/store/stored-state";
-import { changesOf, listOf } from "../src/backend/backend.ts";
+import { type Changes, changesOf, listOf } from "../src/backend/backend.ts";
 import { MemoryBackend, Rebuilder, Store } from "../src/index.ts";
 import { Table } from "../src/keys/key-layout.ts";
 import { exchange, fingerprint, openCopy, rebuild } from "./damaged-cluster.ts";
 import { Driver } from "./driver.ts";
+import { watched } from "./watched-backend.ts";
 
 /** A member's state, without the records of a table that `isLost` selects by their position. */
 function member(write: (driver: Driver) => void, table: Table, isLost: (at: number) => boolean) {
@@ -127,18 +128,17 @@ test("the lost list of a lease's keys is rebuilt in commits of bounded size", ()
   driver.store.flush();
   const lost = allRecords(damaged).filter(({ key }) => key[1] === Table.leaseKeys);
   damaged.commitNow(changesOf(lost.map(({ key }) => ({ key, value: null }))));
-  const backend = new MemoryBackend();
-  const commitNow = backend.commitNow.bind(backend);
   let largest = 0;
-  backend.commitNow = (changes) => {
-    const list = listOf(changes);
-    const attached = list.filter(({ key }) => key[1] === Table.leaseKeys);
-    largest = Math.max(
-      largest,
-      attached.reduce((sum, { key }) => sum + key.length, 0),
-    );
-    commitNow(changesOf(list));
+  const { backend } = watched(new MemoryBackend());
+  const measured = {
+    ...backend,
+    commitNow(changes: Changes): void {
+      const list = listOf(changes);
+      const bytes = list.reduce((sum, { key }) => sum + (key[1] === Table.leaseKeys ? key.length : 0), 0);
+      largest = Math.max(largest, bytes);
+      backend.commitNow(changesOf(list));
+    },
   };
-  assert.ok(rebuild([openCopy(damaged)], 0, backend).ok);
+  assert.ok(rebuild([openCopy(damaged)], 0, measured).ok);
   assert.ok(largest > 0 && largest < 4_400_000, `${largest} bytes`);
 });
