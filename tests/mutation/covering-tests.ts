@@ -42,8 +42,8 @@ type Failure = { readonly index: number; readonly name: string };
 /** The other integration tests run the product in child processes, which load no mutant. */
 const foldersDefault = ["packages", "tests/archive", "tests/client", "tests/member", "tests/server"];
 const cacheFolder = join(root, "node_modules/.cache/quorate/coverage");
-/** The files that cover most of a source are usually its own tests, so this many of them run first. */
-const widestFiles = 3;
+/** The number of test files in one process. */
+const batchFiles = 12;
 /** A process that reports no test for this long hangs. It is the default timeout of a test. */
 const silenceMsMax = 180_000;
 
@@ -115,16 +115,16 @@ export class CoveringTests {
         env,
       );
     };
-    for (let count = widestFiles; queue.length > 0; count = 12) {
-      const failure = await run(queue.slice(0, count));
-      const suspect = queue.splice(0, failure === null ? count : failure.index + 1).slice(-1);
+    while (queue.length > 0) {
+      const failure = await run(queue.slice(0, batchFiles));
+      const suspect = queue.splice(0, failure === null ? batchFiles : failure.index + 1).slice(-1);
       if (failure !== null && (await run(suspect)) !== null)
         return { killedBy: `${suspect[0]?.path}: ${failure.name}`, files: covering.length };
     }
     return { killedBy: null, files: covering.length };
   }
 
-  /** In running order: the widest and the cheapest files of the mutant's package, the widest of all, and then the rest. */
+  /** In running order: a file comes early if it is cheap, covers much of the source, and is in the mutant's package. */
   private covering({ file, search, replace }: Mutant): TestFile[] {
     let common = 0;
     while (common < search.length - 1 && search[common] === replace[common]) common++;
@@ -133,17 +133,16 @@ export class CoveringTests {
     const isConstant = /^(?:export )?const /.test(source.slice(source.lastIndexOf("\n", place) + 1));
     const width = ({ touched }: TestFile): number =>
       (touched[file] ?? []).reduce((sum, [start, end]) => sum + end - start, 0);
-    const all = this.files
+    const isOwn = ({ path }: TestFile): boolean => path.split("/")[1] === file.split("/")[1];
+    const cost = (one: TestFile): number => one.cpuMs / width(one) ** 2 / (isOwn(one) ? 10 : 1);
+    return this.files
       .filter(({ touched, hashes }) =>
         touched[file]?.some(
-          ([start, end]) => isConstant || hashes[file] !== hash || (start <= place && place < end),
+          // The end counts, because a range ends at an operator whose right side is skipped.
+          ([start, end]) => isConstant || hashes[file] !== hash || (start <= place && place <= end),
         ),
       )
-      .toSorted((one, other) => one.cpuMs - other.cpuMs);
-    const own = all.filter(({ path }) => path.split("/")[1] === file.split("/")[1]);
-    const widest = (files: TestFile[]) =>
-      files.toSorted((one, other) => width(other) - width(one)).slice(0, widestFiles);
-    return [...new Set([...widest(own), ...own.slice(0, 24), ...widest(all), ...own, ...all])];
+      .toSorted((one, other) => cost(one) - cost(other));
   }
 }
 

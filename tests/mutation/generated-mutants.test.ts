@@ -28,6 +28,12 @@ test("covering tests: report the test that kills a mutant, and the number of cov
   assert.deepEqual(missed, { killedBy: null, files: 0 });
 });
 
+test("covering tests: a test that skips an operator's right side covers the operator", async () => {
+  const tests = await CoveringTests.measured(1, ["packages/bytes/test/records.test.ts"]);
+  const bug = bugIn("byte-writer.ts", "> capacityKept &&", "> capacityKept ||");
+  assert.equal((await tests.judge(bug, 0)).files, 1);
+});
+
 test("covering tests: another package's test kills a mutant", async () => {
   const path = "packages/transport/test/rate-limit.test.ts";
   const tests = await CoveringTests.measured(1, [path]);
