@@ -348,15 +348,21 @@ scenario("upload: a member keeps an entry in its log only until it is archived",
   await site.until(() => logAccess.committedEntries(appliedIndex, 0).length === 0);
 });
 
+/** A member whose next start uploads its first snapshot, which has several parts. */
+async function stoppedWithLargeState(site: Site): Promise<Machine> {
+  const machine = site.add("a");
+  machine.archive = null;
+  await machine.start();
+  for (const key of "abc") await machine.client.put(key, key.repeat(720_000));
+  await machine.stop();
+  machine.archive = site.archive;
+  return machine;
+}
+
 scenario(
   "upload: a snapshot is repeated if it has taken so long that its parts may be deleted",
   async (site) => {
-    const machine = site.add("a");
-    machine.archive = null;
-    await machine.start();
-    for (const key of "abc") await machine.client.put(key, key.repeat(720_000));
-    await machine.stop();
-    machine.archive = site.archive;
+    const machine = await stoppedWithLargeState(site);
     let attempts = 0;
     machine.link = (request, apply) => {
       if (request.method === "put" && request.key.startsWith("parts/") && ++attempts === 1)
@@ -464,12 +470,7 @@ scenario(
 );
 
 scenario("upload: a member that has stopped does not repeat the parts of a snapshot", async (site) => {
-  const machine = site.add("a");
-  machine.archive = null;
-  await machine.start();
-  for (const key of "abc") await machine.client.put(key, key.repeat(720_000));
-  await machine.stop();
-  machine.archive = site.archive;
+  const machine = await stoppedWithLargeState(site);
   const stopped = Promise.withResolvers<void>();
   let parts = 0;
   machine.link = (request, apply) => {
