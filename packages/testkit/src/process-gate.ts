@@ -4,6 +4,7 @@
  */
 
 import { toError } from "@quorate/foundation";
+import { Priority, type VirtualTime } from "./time/virtual-time.ts";
 
 /** A resumed process handles its queued input in this order, like an event loop: timers, sockets, then the rest. */
 type EventSource = "timers" | "arrivals" | "turns";
@@ -72,4 +73,9 @@ export class ProcessGate {
     for (const listener of [...deathListeners.values()]) listener();
     deathListeners.clear();
   }
+}
+
+/** Resumes a process in virtual time. Each queued callback runs in an entry of its own, unless the process has stopped again. */
+export function resumeProcess(gate: ProcessGate, time: VirtualTime): void {
+  for (const callback of gate.resume()) time.after(0, Priority.timer, () => gate.enter("timers", callback));
 }

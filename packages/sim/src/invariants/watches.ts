@@ -4,7 +4,7 @@
  */
 
 import type { EventSeen, GroupSeen, RowSeen } from "@quorate/testkit/models";
-import { isInRange } from "@quorate/testkit/models";
+import { isInRange, isSameRow } from "@quorate/testkit/models";
 import type { Ghost } from "../observe/ghost.ts";
 import type { Observation } from "../observe/observation.ts";
 import { type Checker, onePerRun, type SharedMemory } from "./checker.ts";
@@ -354,18 +354,6 @@ export function makeW8(): Checker {
     }
     return null;
   });
-}
-
-function isSameRow(one: RowSeen | null, other: RowSeen | null): boolean {
-  if (one === null || other === null) return one === other;
-  return (
-    one.key === other.key &&
-    one.value === other.value &&
-    one.modRevision === other.modRevision &&
-    one.createRevision === other.createRevision &&
-    one.version === other.version &&
-    one.lease === other.lease
-  );
 }
 
 function showRow(row: RowSeen | null): string {

@@ -8,8 +8,7 @@ import { openRegistry, type Registry, type RegistryOptions } from "@quorate/disc
 import type { Clock } from "@quorate/foundation";
 import type { RegistryApi, RegistryCaller } from "@quorate/registry-server";
 import { MachineClock } from "@quorate/testkit/machine";
-import { ProcessGate } from "@quorate/testkit/process-gate";
-import { Priority } from "@quorate/testkit/virtual-time";
+import { ProcessGate, resumeProcess } from "@quorate/testkit/process-gate";
 import { Client, NotConnected } from "../clients/client.ts";
 import { addressOfProcess, cpNamespace, type ProcessKind } from "../observe/registry-names.ts";
 import type { Machine } from "../world/machine.ts";
@@ -116,9 +115,7 @@ export class ClientProcess implements Dialer {
 
   /** SIGCONT. */
   resume(): void {
-    const { gate } = this;
-    for (const callback of gate.resume())
-      this.client.world.time.after(0, Priority.timer, () => gate.enter("timers", callback));
+    resumeProcess(this.gate, this.client.world.time);
   }
 
   /** Closes all sockets, as a proxy does that restarts, or the kernel after the process has died. */

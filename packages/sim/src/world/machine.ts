@@ -16,7 +16,7 @@ import type { CoreView, NodeId, Random } from "@quorate/raft";
 import { LogStore, StorageError } from "@quorate/storage";
 import type { SimNetwork } from "@quorate/testkit/machine";
 import { MachineClock, StateDisk } from "@quorate/testkit/machine";
-import { ProcessGate } from "@quorate/testkit/process-gate";
+import { ProcessGate, resumeProcess } from "@quorate/testkit/process-gate";
 import type { RandomStream, RandomStreams } from "@quorate/testkit/random";
 import { Priority, type VirtualTime } from "@quorate/testkit/virtual-time";
 import type { MemoryTransport } from "@quorate/transport";
@@ -449,9 +449,7 @@ export class Machine {
     const { process } = this;
     if (process === null || !process.gate.isPaused) return;
     this.seeLife("resumed");
-    for (const callback of process.gate.resume()) {
-      this.world.time.after(0, Priority.timer, () => process.gate.enter("timers", callback));
-    }
+    resumeProcess(process.gate, this.world.time);
   }
 
   /** Hands something that comes from outside to the process; false if there is none. */

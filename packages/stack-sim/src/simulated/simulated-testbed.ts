@@ -32,6 +32,7 @@ import {
 } from "@quorate/sim";
 import { DataPaths, DiskError, MemoryDisk } from "@quorate/storage";
 import type { StoreHost } from "@quorate/store-member/node";
+import { resumeProcess } from "@quorate/testkit/process-gate";
 import {
   type Application,
   founderFlags,
@@ -155,10 +156,7 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
       }),
       pause() {
         gate.pause();
-        return () => {
-          for (const callback of gate.resume())
-            time.after(0, Priority.timer, () => gate.enter("timers", callback));
-        };
+        return () => resumeProcess(gate, time);
       },
       kill: () => {
         if (this.applications.delete(application)) gate.die();

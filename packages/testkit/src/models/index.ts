@@ -3,7 +3,14 @@
  */
 
 export { differenceOf, differenceOfAll } from "./difference.ts";
-export { type Change, type EventSeen, type GroupSeen, isInRange, type RowSeen } from "./key-history.ts";
+export {
+  type Change,
+  type EventSeen,
+  type GroupSeen,
+  isInRange,
+  isSameRow,
+  type RowSeen,
+} from "./key-history.ts";
 export {
   type AccessRequest,
   denials,

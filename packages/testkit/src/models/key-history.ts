@@ -95,3 +95,16 @@ export function isInRange(key: string, from: string, end: string): boolean {
   if (end === "") return key === from;
   return key >= from && (end === "\0" || key < end);
 }
+
+/** Whether two versions of a key are equal, or both are missing. */
+export function isSameRow(one: RowSeen | null, other: RowSeen | null): boolean {
+  if (one === null || other === null) return one === other;
+  return (
+    one.key === other.key &&
+    one.value === other.value &&
+    one.modRevision === other.modRevision &&
+    one.createRevision === other.createRevision &&
+    one.version === other.version &&
+    one.lease === other.lease
+  );
+}

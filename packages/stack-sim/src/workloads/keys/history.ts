@@ -5,6 +5,7 @@
 
 import type { KeyValue } from "@quorate/client";
 import { type Change, StoreModel } from "@quorate/sim";
+import { isSameRow } from "@quorate/testkit/models";
 
 /** The changes of one revision. */
 export type Group = { readonly revision: number; readonly changes: readonly Change[] };
@@ -87,15 +88,7 @@ export function toChange({ type, keyValue }: Reported, before: Change | null): C
 
 /** Whether two changes are equal, apart from what they replaced. */
 export function isSameChange(one: Change, other: Change): boolean {
-  return (
-    one.type === other.type &&
-    one.key === other.key &&
-    one.value === other.value &&
-    one.createRevision === other.createRevision &&
-    one.modRevision === other.modRevision &&
-    one.version === other.version &&
-    one.lease === other.lease
-  );
+  return one.type === other.type && isSameRow(one, other);
 }
 
 export function describeChange(change: Change | null | undefined): string {
