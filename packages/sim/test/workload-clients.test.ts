@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { runPlan } from "../src/campaign/campaign.ts";
 import { LeaseClient, LeaseRemovals } from "../src/clients/lease-client.ts";
 import { storeSubject } from "../src/clients/store-subject.ts";
+import type { CustomFault } from "../src/faults/fault-driver.ts";
 import { allCheckers } from "../src/invariants/all-checkers.ts";
 import type { Fault, Plan } from "../src/plan/plan.ts";
 import { swarmPlan } from "../src/plan/swarm.ts";
@@ -85,4 +86,39 @@ test("a lease that expires early is reported", async () => {
   void member.execute({ kind: "lease-revoke", id: id.id });
   await world.time.run(world.time.nowUs + 50_000, () => false);
   assert.equal(holder.check(removals)?.invariant, "L1");
+});
+
+test("a run that leaves out the checkers of leases passes although a custom fault revokes leases", async () => {
+  let revoked = 0;
+  const revoke: CustomFault = ({ machines }) => {
+    const leader = machines.find(({ member }) => member?.isLeader)?.process?.running?.storeMember;
+    for (const { id } of leader?.store.leases.leases() ?? [])
+      void leader?.execute({ kind: "lease-revoke", id }).then(({ ok }) => (revoked += Number(ok)));
+    return () => undefined;
+  };
+  const when = { id: "f1", atMs: 6000, durationMs: 100, selector: { mode: "all" } } as const;
+  const { verdict } = await runPlan(
+    {
+      ...plan,
+      workload: { ...plan.workload, clients: 6, parameters: { grammar: 3 } },
+      faults: [{ ...when, kind: "x-custom", name: "revoke", parameters: null }],
+    },
+    { checkers: [], customFaults: { revoke } },
+  );
+  assert.ok(revoked > 0);
+  assert.deepEqual(verdict, { kind: "pass" });
+});
+
+test("followers of a service stay connected with a delay of 300 ms in each direction", async () => {
+  const when = { id: "f1", atMs: 0, durationMs: plan.safetyMs, selector: { mode: "all" } } as const;
+  const { verdict, coverage } = await runPlan(
+    {
+      ...plan,
+      workload: { ...plan.workload, kind: "registry", parameters: {} },
+      faults: [{ ...when, kind: "x-client-delay", latencyMs: 300 }],
+    },
+    { checkers: allCheckers },
+  );
+  assert.deepEqual(verdict, { kind: "pass" });
+  assert.deepEqual([coverage.has("service-told"), coverage.has("follower-lost")], [true, false]);
 });

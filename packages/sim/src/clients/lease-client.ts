@@ -125,7 +125,10 @@ export class LeaseClient {
       );
   }
 
-  /** L1: no lease was removed before its holder had to expect it. */
+  /**
+   * L1: no lease was removed before its holder had to expect it. Unlike the checker L1, this runs whatever checkers a run has, so it
+   * covers only this holder's leases and allows for drift that the plan does not name.
+   */
   check(removals: LeaseRemovals): ResultProblem | null {
     for (const { id, promisedUntilUs } of this.held) {
       const removedUs = removals.firstUs.get(id);

@@ -149,7 +149,7 @@ export class WatchClient {
     this.client.world.witness.see(this.client.place.id, seen);
   }
 
-  /** What it saw against what happened. */
+  /** Compares what it saw with the committed order. Unlike W1 to W8, this runs whatever checkers a run has. */
   check(order: CommittedOrder): ResultProblem | null {
     if (this.problem !== null) return this.problem;
     const isMissed = (revision: number): boolean =>
