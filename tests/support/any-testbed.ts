@@ -1,12 +1,10 @@
 /** Gives a test a running cluster of any kind behind the `Testbed` contract. */
 
 import assert from "node:assert/strict";
-import { stackPlan } from "@quorate/stack-sim";
 import { type ServerKind, startTestbed } from "@quorate/testkit/fixtures/processes";
+import { VirtualScenario } from "@quorate/testkit/fixtures/virtual-scenario";
 import type { Testbed } from "@quorate/testkit/testbed";
-import { SimulatedTestbed } from "../../packages/stack-sim/src/simulated/simulated-testbed.ts";
 
-const virtualUsMax = 600_000_000;
 const ignore = (): void => undefined;
 
 /**
@@ -18,23 +16,15 @@ export async function withTestbed(
   members: number,
   body: (testbed: Testbed) => Promise<void>,
 ): Promise<void> {
+  if (kind === "simulated") {
+    const virtual = new VirtualScenario(1, { members });
+    for (const machine of virtual.testbed.machines.slice(0, members)) machine.start();
+    return virtual.run(body(virtual.testbed));
+  }
   const violations: string[] = [];
   const violation = (_invariant: string, text: string): void => void violations.push(text);
   const recorder = { violation, note: ignore, mark: ignore, call: ignore };
-  if (kind === "simulated") {
-    const plan = { ...stackPlan(1, { members, workloads: [], hasFaults: false }), settings: {} };
-    const testbed = new SimulatedTestbed(plan, recorder, null, null);
-    const { time } = testbed.world;
-    for (const machine of testbed.machines.slice(0, members)) machine.start();
-    let isOver = false;
-    const done = body(testbed).finally(() => (isOver = true));
-    done.catch(ignore);
-    await time.run(virtualUsMax, () => isOver);
-    time.end();
-    testbed.tcp.end();
-    assert.ok(isOver, `the test did not finish in simulated time. ${violations.join("; ")}`);
-    await done;
-  } else {
+  {
     await using testbed = await startTestbed(kind, {
       members,
       recorder,

@@ -11,11 +11,13 @@ import type { ReplicaRole, SourcedEvent } from "@quorate/member";
 import { exportArchive, type RestoreArchiveOptions, restoreArchive } from "@quorate/operations";
 import { operationHostOn } from "@quorate/operations/on-host";
 import { MachineClock, MachineDisk, ProcessGate } from "@quorate/sim";
-import { SimulatedTestbed, stackPlan } from "@quorate/stack-sim";
+import type { SimulatedTestbed } from "@quorate/stack-sim";
 import { rangeRequest, type Store } from "@quorate/store";
 import type { StoreHost } from "@quorate/store-member/node";
-import { runScript, seededTest } from "@quorate/testkit/fixtures/virtual-scenario";
+import { seededTest, VirtualScenario } from "@quorate/testkit/fixtures/virtual-scenario";
 import { type BucketLink, lostRequest, MemoryBucket } from "@quorate/testkit/memory-bucket";
+import { resumeProcess } from "@quorate/testkit/process-gate";
+import { founderFlags } from "@quorate/testkit/testbed";
 import { bytesOf, textOf } from "@quorate/testkit/text";
 import type { Head } from "../src/format/head.ts";
 import { Objects } from "../src/format/objects.ts";
@@ -65,7 +67,10 @@ export class Site {
   readonly seed: number;
   readonly testbed: SimulatedTestbed;
   readonly bucket = new MemoryBucket();
-  readonly lines: string[] = [];
+  readonly virtual: VirtualScenario;
+  readonly lines: string[];
+  readonly sleep: VirtualScenario["sleep"];
+  readonly until: VirtualScenario["until"];
   /** The operator's machine. */
   readonly host: StoreHost;
   /** The settings of machines that are added from now on. */
@@ -74,12 +79,10 @@ export class Site {
   private scratchDirs = 0;
 
   constructor(seed: number) {
-    const plan = stackPlan(seed, { members: 1, workloads: [], hasFaults: false });
-    const ignore = (): undefined => undefined;
-    const recorder = { violation: ignore, note: ignore, mark: ignore, call: ignore };
     const speeds = { latency: { minUs: 200, meanUs: 500 }, diskUs: { minUs: 100, meanUs: 500 } };
     this.seed = seed;
-    this.testbed = new SimulatedTestbed({ ...plan, ...speeds, settings: {} }, recorder, null, null);
+    this.virtual = new VirtualScenario(seed, { plan: () => speeds });
+    ({ testbed: this.testbed, lines: this.lines, sleep: this.sleep, until: this.until } = this.virtual);
     this.host = this.testbed.startApplication("operator").host;
   }
 
@@ -178,15 +181,6 @@ export class Site {
     return value;
   };
 
-  sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve) => void this.testbed.clock.setTimer(resolve, delayMs));
-  }
-
-  async until(holds: () => boolean, limitMs = 30_000): Promise<void> {
-    for (const endMs = this.nowMs + limitMs; !holds(); await this.sleep(20))
-      assert.ok(this.nowMs < endMs, `not within ${limitMs} ms: ${holds.toString()}`);
-  }
-
   /** The number of log lines that match. */
   logged(pattern: RegExp): number {
     return this.lines.filter((line) => pattern.test(line)).length;
@@ -194,7 +188,7 @@ export class Site {
 
   run(scenario: (site: Site) => Promise<void>): Promise<void> {
     const script = this.sleep(0).then(() => scenario(this));
-    return runScript(this.testbed, script, { limitMs: 1_800_000, lines: this.lines });
+    return this.virtual.run(script, 1_800_000);
   }
 }
 
@@ -232,14 +226,9 @@ export class Machine {
     this.link = site.direct;
     this.clock = new MachineClock(time, random, random.below(1_000_000));
     this.disk = new MachineDisk(time, random, plan.diskUs);
-    const [peerUrl, clientUrl] = [`http://${ip}:2380`, `http://${ip}:2379`];
-    this.flags = new Map(
-      Object.entries({
-        ...{ name, "data-dir": `/${ip}/data`, "bcrypt-cost": "4", "initial-cluster": `${name}=${peerUrl}` },
-        ...{ "listen-peer-urls": peerUrl, "initial-advertise-peer-urls": peerUrl },
-        ...{ "listen-client-urls": clientUrl, "advertise-client-urls": clientUrl },
-      }),
-    );
+    const urls = { peerUrl: `http://${ip}:2380`, clientUrl: `http://${ip}:2379`, consulUrl: "" };
+    this.flags = founderFlags({ name, directory: `/${ip}`, ...urls }, [{ name, ...urls }]);
+    this.flags.delete("listen-consul-urls");
   }
 
   get dataDir(): string {
@@ -332,10 +321,7 @@ export class Machine {
   pause(): () => void {
     const { gate } = this;
     gate.pause();
-    return () => {
-      for (const callback of gate.resume())
-        this.site.testbed.clock.setTimer(() => gate.enter("timers", callback), 0);
-    };
+    return () => resumeProcess(gate, this.site.testbed.world.time);
   }
 
   /** Restores the archive into this machine's data directory. */
@@ -422,8 +408,7 @@ export class Machine {
     const { server: settings } = readSettings({ assignments, notices: [] }, () => this.hasData, readFile);
     const write = (level: string, text: string, fields: Record<string, unknown> = {}): void => {
       this.hasLastCopy ||= fields["lastCopy"] === true;
-      if (gate.isAlive && level !== "debug")
-        site.lines.push(`${(site.nowMs / 1000).toFixed(3)} ${name}: ${text}`);
+      if (gate.isAlive && level !== "debug") site.virtual.log(name, text);
     };
     const started = Promise.withResolvers<void>();
     const onEvent = ({ event }: SourcedEvent): void => {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { runScript, seededTest } from "@quorate/testkit/fixtures/virtual-scenario";
+import { seededTest, VirtualScenario, withoutFeatures } from "@quorate/testkit/fixtures/virtual-scenario";
 import { infrastructureOf } from "@quorate/testkit/testbed";
 import { ArchiveCopy } from "../src/operators/archive/archive-copy.ts";
 import { setArchiveFlags, weekMs } from "../src/operators/archive/archive-flags.ts";
@@ -11,10 +11,10 @@ import { leaveCopyAlone, leaveIsolatedAlone } from "../src/operators/archive/exc
 import { type DisasterName, RecoveringCluster } from "../src/operators/archive/recovering-cluster.ts";
 import { Deployment } from "../src/operators/orchestrator/deployment.ts";
 import { steps } from "../src/operators/orchestrator/orchestrator.ts";
-import { featuresOf, stackPlan } from "../src/plan.ts";
+import { stackPlan } from "../src/plan.ts";
 import { ClusterRun } from "../src/run/cluster-run.ts";
-import type { Recorder, Round, Workload } from "../src/run/round.ts";
-import { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
+import type { Round, Workload } from "../src/run/round.ts";
+import type { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
 import { StackSimulation } from "../src/simulated/stack-simulation.ts";
 
 const options = { timeout: 60_000 };
@@ -28,22 +28,8 @@ function scenario(title: string, { members, ...setup }: Setup, run: Scenario): v
   seededTest(
     title,
     async (seed) => {
-      const drawn = stackPlan(seed, { members, workloads: [], hasFaults: false });
-      const plan = { ...drawn, settings: {}, workload: { ...drawn.workload, parameters: {} } };
-      const log: string[] = [];
-      const violations: string[] = [];
-      const recorder: Recorder = {
-        violation: (invariant, text) => void violations.push(`${invariant}: ${text}`),
-        ...{ note: ignore, mark: ignore, call: ignore },
-      };
-      const testbed = new SimulatedTestbed(
-        plan,
-        recorder,
-        (name, text) => log.push(`${name}: ${text}`),
-        null,
-      );
-      const { streams } = testbed.world;
-      const context = { testbed, recorder, features: featuresOf(plan), streams, memory: new Map() };
+      const virtual = new VirtualScenario(seed, { members, plan: withoutFeatures });
+      const { testbed, context, lines: log } = virtual;
       const work = (round: Round): Promise<void> =>
         round.operate(() => round.think(1).then(() => run(round, log)));
       const cluster = new ClusterRun(context, [
@@ -52,7 +38,7 @@ function scenario(title: string, { members, ...setup }: Setup, run: Scenario): v
       const done = cluster
         .start(testbed.machines.slice(0, members))
         .then(() => cluster.round(0, { begin: ignore, end: ignore }));
-      await runScript(testbed, done, { violations, lines: log });
+      await virtual.run(done);
     },
     options,
   );

@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { runScript } from "@quorate/testkit/fixtures/virtual-scenario";
+import { VirtualScenario, withoutFeatures } from "@quorate/testkit/fixtures/virtual-scenario";
 import type { Application } from "@quorate/testkit/testbed";
-import { featuresOf, stackPlan } from "../src/plan.ts";
 import { ClusterRun } from "../src/run/cluster-run.ts";
-import type { Recorder, Round } from "../src/run/round.ts";
-import { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
+import type { Round } from "../src/run/round.ts";
+import type { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
 
 const ignore = (): void => undefined;
 
@@ -13,15 +12,12 @@ const ignore = (): void => undefined;
 async function roundWithWaiter(
   harm: (waiter: Application, testbed: SimulatedTestbed) => void,
 ): Promise<string[]> {
-  const drawn = stackPlan(1, { members: 1, hasFaults: false });
-  const plan = { ...drawn, settings: {}, workload: { ...drawn.workload, parameters: {} } };
+  const virtual = new VirtualScenario(1, { plan: withoutFeatures });
+  const { testbed } = virtual;
+  // These violations do not end the script, so the round must end by itself.
   const violations: string[] = [];
-  const recorder: Recorder = {
-    violation: (invariant, text) => void violations.push(`${invariant}: ${text}`),
-    ...{ note: ignore, mark: ignore, call: ignore },
-  };
-  const testbed = new SimulatedTestbed(plan, recorder, null, null);
-  const { streams } = testbed.world;
+  const violation = (invariant: string, text: string): void => void violations.push(`${invariant}: ${text}`);
+  const context = { ...virtual.context, recorder: { ...testbed.recorder, violation } };
   const contend = async (round: Round): Promise<void> => {
     const holder = round.client(round.startApplication("holder"));
     await holder.lock("job");
@@ -31,13 +27,11 @@ async function roundWithWaiter(
     while ((await holder.getAll("job")).length < 2) await round.sleep(10);
     harm(waiter, testbed);
   };
-  const run = new ClusterRun({ testbed, recorder, features: featuresOf(plan), streams, memory: new Map() }, [
-    { name: "waiter", percent: 100, invariants: {}, run: contend },
-  ]);
+  const run = new ClusterRun(context, [{ name: "waiter", percent: 100, invariants: {}, run: contend }]);
   const done = run
     .start(testbed.machines.slice(0, 1))
     .then(() => run.round(100, { begin: ignore, end: ignore }));
-  await runScript(testbed, done.catch(ignore), { limitMs: 200_000 });
+  await virtual.run(done.catch(ignore), 200_000);
   if (violations.length === 0) await done;
   return violations;
 }

@@ -5,9 +5,8 @@ import { type Client, ClientError, createClient } from "@quorate/client";
 import type { Member, SourcedEvent } from "@quorate/member";
 import type { ListenToProcess } from "@quorate/sim";
 import { rangeRequest } from "@quorate/store";
-import { runScript, seededTest } from "@quorate/testkit/fixtures/virtual-scenario";
-import { stackPlan } from "../src/plan.ts";
-import { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
+import { seededTest, VirtualScenario } from "@quorate/testkit/fixtures/virtual-scenario";
+import type { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
 
 type Machine = SimulatedTestbed["machines"][number];
 
@@ -22,27 +21,25 @@ export function scenario(title: string, run: (cluster: SelfFormingCluster) => Pr
 
 export class SelfFormingCluster {
   readonly testbed: SimulatedTestbed;
-  readonly lines: string[] = [];
-  private readonly problems: string[] = [];
+  readonly lines: string[];
+  readonly sleep: VirtualScenario["sleep"];
+  private readonly virtual: VirtualScenario;
   private readonly acknowledged: string[] = [];
   private readonly writers = new AbortController();
   private writing: Promise<void> = Promise.resolve();
 
   /** Six machines, `a` to `f`. */
   constructor(seed: number) {
-    const plan = stackPlan(seed, { members: 3, workloads: [], hasFaults: false });
-    const violation = (_invariant: string, text: string): void => void this.problems.push(text);
-    const recorder = { violation, note: () => undefined, mark: () => undefined, call: () => undefined };
-    const log = (source: string, text: string): void =>
-      void this.lines.push(`${(this.nowMs / 1000).toFixed(3)} ${source}: ${text}`);
     const listen: ListenToProcess = ({ name }) => ({
-      event(logged) {
+      event: (logged) => {
         const { source, event } = logged as SourcedEvent;
-        if (source === "member" && shownEvents.has(event.kind)) log(name, Object.values(event).join(": "));
+        if (source === "member" && shownEvents.has(event.kind))
+          this.virtual.log(name, Object.values(event).join(": "));
       },
       ended: () => undefined,
     });
-    this.testbed = new SimulatedTestbed({ ...plan, settings: {} }, recorder, log, listen);
+    this.virtual = new VirtualScenario(seed, { members: 3, listen, pollMs: 50 });
+    ({ testbed: this.testbed, lines: this.lines, sleep: this.sleep } = this.virtual);
     for (const { flags } of this.testbed.machines) {
       for (const flag of ["initial-cluster", "initial-advertise-peer-urls", "listen-consul-urls"])
         flags.delete(flag);
@@ -139,13 +136,8 @@ export class SelfFormingCluster {
     await this.until(() => this.acknowledged.length > 0);
   }
 
-  sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve) => void this.testbed.clock.setTimer(resolve, delayMs));
-  }
-
-  async until(holds: () => boolean, limitMs = 30_000): Promise<void> {
-    for (const endMs = this.nowMs + limitMs; !holds(); await this.sleep(50))
-      assert.ok(this.nowMs < endMs, `not within ${limitMs} ms, with ${this.roles}: ${holds.toString()}`);
+  until(holds: () => boolean, limitMs?: number): Promise<void> {
+    return this.virtual.until(holds, limitMs, () => `the members are ${this.roles}`);
   }
 
   logged(pattern: RegExp): boolean {
@@ -157,7 +149,7 @@ export class SelfFormingCluster {
     const script = this.sleep(0)
       .then(() => scenario(this))
       .then(() => this.check());
-    return runScript(this.testbed, script, { lines: this.lines, violations: this.problems });
+    return this.virtual.run(script);
   }
 
   private client(): Client {

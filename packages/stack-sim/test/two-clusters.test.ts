@@ -2,20 +2,18 @@
 
 import assert from "node:assert/strict";
 import type { Hold } from "@quorate/client";
-import { runScript, seededTest } from "@quorate/testkit/fixtures/virtual-scenario";
+import { seededTest, VirtualScenario } from "@quorate/testkit/fixtures/virtual-scenario";
 import { protocolVersions } from "@quorate/transport";
 import { Pod } from "../src/operators/orchestrator/pod.ts";
-import { featuresOf, stackPlan } from "../src/plan.ts";
-import { type Recorder, Round, RoundState } from "../src/run/round.ts";
-import { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
+import { Round, RoundState } from "../src/run/round.ts";
+import type { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
 
 const skipLong = process.env["QUORATE_LONG_TESTS"] === undefined && "expensive: npm run test:drills";
-const ignore = (): void => undefined;
 
 /** Pods that each get their own response from the name server. */
 class Platform {
   readonly pods: Pod[] = [];
-  readonly violations: string[] = [];
+  readonly virtual: VirtualScenario;
   readonly testbed: SimulatedTestbed;
   readonly round: Round;
   /** The pods that the name stands for, given those that were deployed with the one that asks. */
@@ -23,12 +21,8 @@ class Platform {
   private next = { group: [] as Pod[], lagMs: (): number => 0 };
 
   constructor(seed: number) {
-    const plan = { ...stackPlan(seed, { members: 1, workloads: [], hasFaults: false }), settings: {} };
-    const recorder: Recorder = {
-      violation: (_, text) => void this.violations.push(text),
-      ...{ note: ignore, mark: ignore, call: ignore },
-    };
-    const testbed = new SimulatedTestbed(plan, recorder, null, null);
+    this.virtual = new VirtualScenario(seed, { pollMs: 10 });
+    const { testbed, context } = this.virtual;
     const makeHost = testbed.makeHost.bind(testbed);
     testbed.makeHost = (...args) => {
       const { group, lagMs } = this.next;
@@ -41,8 +35,6 @@ class Platform {
         resolveName: async () => this.answer(group).map(({ address }) => address),
       };
     };
-    const { streams } = testbed.world;
-    const context = { testbed, recorder, features: featuresOf(plan), streams, memory: new Map() };
     this.testbed = testbed;
     this.round = new Round(context, new RoundState(), "orchestrator", 1, 0);
   }
@@ -62,18 +54,10 @@ class Platform {
     return group as [Pod, ...Pod[]];
   }
 
-  async until(holds: () => boolean, limitMs = 90_000): Promise<void> {
-    const { round, pods } = this;
-    for (const endMs = round.nowMs + limitMs; !holds(); await round.sleep(10))
-      if (round.nowMs > endMs)
-        assert.fail(
-          [
-            holds.toString(),
-            ...pods.map(
-              ({ name, status }) => `${name}: ${status?.role} of ${status?.leader}, ${status?.message}`,
-            ),
-          ].join("\n"),
-        );
+  until(holds: () => boolean, limitMs = 90_000): Promise<void> {
+    const describe = ({ name, status }: Pod): string =>
+      `${name}: ${status?.role} of ${status?.leader}, ${status?.message}`;
+    return this.virtual.until(holds, limitMs, () => this.pods.map(describe).join("\n"));
   }
 
   async always(holds: () => boolean, forMs: number): Promise<void> {
@@ -90,7 +74,7 @@ function scenario(
 ): void {
   const onPlatform = (seed: number): Promise<void> => {
     const platform = new Platform(seed);
-    return runScript(platform.testbed, run(platform), { violations: platform.violations });
+    return platform.virtual.run(run(platform));
   };
   seededTest(title, onPlatform, { skip });
 }
@@ -273,7 +257,7 @@ scenario("holders of low tokens are told, and their successors get high ones", a
     client.lock("working"),
     other.semaphore("working", one).acquire(),
   ])
-    waiter.then(note, (error: unknown) => platform.violations.push(String(error)));
+    waiter.then(note, (error: unknown) => platform.virtual.violations.push(String(error)));
   const { revision } = await young.client.put("dropped", "");
   const expectGrants = async (count: number, afterMs: number): Promise<void> => {
     await round.sleep(afterMs);
