@@ -61,7 +61,8 @@ export class CoveringTests {
 
   /** Runs the test files whose coverage is not cached. One that fails on the unchanged code is reported and left out. */
   static async measured(jobs: number, folders: readonly string[] = foldersDefault): Promise<CoveringTests> {
-    const cacheOf = (path: string): string => join(cacheFolder, hashOf(path));
+    const method = hashOf("tests/mutation/test-process.ts");
+    const cacheOf = (path: string): string => join(cacheFolder, `${method}-${hashOf(path)}`);
     const paths = folders.flatMap(testsAt);
     const batches = batchesOf(paths.filter((path) => !existsSync(cacheOf(path)))).values();
     mkdirSync(cacheFolder, { recursive: true });

@@ -35,7 +35,8 @@ if (output !== undefined) {
   const session = new Session();
   session.connect();
   await session.post("Profiler.enable");
-  await session.post("Profiler.startPreciseCoverage", { callCount: true, detailed: true });
+  const start = () => session.post("Profiler.startPreciseCoverage", { callCount: true, detailed: true });
+  await start();
   let usage = process.cpuUsage();
   const record = async (): Promise<void> => {
     const { user, system } = process.cpuUsage(usage);
@@ -46,6 +47,8 @@ if (output !== undefined) {
       .filter(([, stretches]) => stretches.length > 0);
     const coverage: Coverage = { cpuMs: (user + system) / 1000, touched: Object.fromEntries(touched) };
     appendFileSync(output, `${JSON.stringify(coverage)}\n`);
+    // Starting again discards optimized code. It counts no calls, so the next file's coverage would lack the busiest functions.
+    await start();
     usage = process.cpuUsage();
   };
   const emitter: NodeJS.EventEmitter = process;
