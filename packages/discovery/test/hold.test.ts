@@ -10,7 +10,7 @@ const web = { service: "web", address: "127.0.0.1", port: 1, ttlMs: 60_000 };
 async function openConsistent(context: TestContext, clock = systemClock) {
   const members = await startMembers(1);
   await makeConsistent(members, "core");
-  return open(context, urlsOf(members), { namespace: "core", clock }).registry;
+  return open(context, urlsOf(members), { namespace: "core", clock, random: () => 0.5 }).registry;
 }
 
 /** Asserts that every part of the hold is valid before `lose` and lost after it. */
@@ -47,6 +47,20 @@ test("Hold: a role's throwIfLost throws after a process pause, before any timer 
   const registry = await openConsistent(context, { ...systemClock, now: () => systemClock.now() + pausedMs });
   const hold = (await registry.register({ ...web, role: "primary" })).hold();
   pausedMs = web.ttlMs;
+  assert.throws(hold.throwIfLost, { code: "lease-lost" });
+});
+
+test("Hold: a role's TTL counts from when a heartbeat was sent, however late the response is", async (context) => {
+  let passedMs = 0;
+  const registry = await openConsistent(context, { ...systemClock, now: () => systemClock.now() + passedMs });
+  const registration = await registry.register({ ...web, role: "primary", ttlMs: 600_000 });
+  const hold = registration.hold();
+  passedMs = 100_000;
+  registration.report("passing");
+  passedMs += 20_000;
+  await until(() => registration.expiresInMs > 500_000);
+  assert.ok(registration.expiresInMs <= 580_000, `expires in ${registration.expiresInMs} ms`);
+  passedMs += 580_000;
   assert.throws(hold.throwIfLost, { code: "lease-lost" });
 });
 

@@ -200,6 +200,26 @@ describe("a deregistered instance", () => {
     assert.equal(cluster.seen(1), "");
   });
 
+  test("is not revived at a member that missed both its registration and its removal", async () => {
+    const cluster = new RegistryCluster(3);
+    await cluster.clock.advance(1000);
+    cluster.isolate(3);
+    await cluster.clock.advance(10_000);
+    cluster.node(1).register(reporting("a", 600_000));
+    await cluster.clock.advance(100);
+    cluster.isolate(2);
+    assert.ok(cluster.node(1).deregister("default", "a", "client", "a test"));
+    await cluster.clock.advance(10_000);
+    assert.equal(cluster.seen(2), "a");
+    // Members 1 and 2 never meet, so member 3 must carry the removal.
+    for (const apart of [2, 1]) {
+      cluster.heal();
+      cluster.isolate(apart);
+      await cluster.clock.advance(10_000);
+    }
+    for (const id of [2, 3]) assert.equal(cluster.seen(id), "");
+  });
+
   test("is not revived when its member restarts from disk", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);

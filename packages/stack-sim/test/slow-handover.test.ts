@@ -112,6 +112,25 @@ for (const [expect, added] of [
       assert.deepEqual([member?.status().config.voters.length, member?.members().length], [expect, added]);
     }));
 
+test("a paused autopilot adopts the number of voters that a new release expects only when it resumes", () =>
+  simulate(async (deployment) => {
+    const { pods, round } = deployment;
+    deployment.expect = 1;
+    await deployment.start(1);
+    await pods[0]?.member?.setAutopilot({ isPaused: true });
+    deployment.expect = 3;
+    await deployment.start(3);
+    deployment.beginOutage();
+    assert.equal(await pods[0]?.close(), null);
+    const member = pods.at(-1)?.member ?? assert.fail();
+    const wantedAndPresent = () => [member.status().autopilot?.voters, member.status().config.voters.length];
+    await round.sleep(20_000);
+    assert.deepEqual(wantedAndPresent(), [1, 1]);
+    await member.setAutopilot({ isPaused: false });
+    await round.sleep(20_000);
+    assert.deepEqual(wantedAndPresent(), [3, 3]);
+  }));
+
 // With a gap, the client is admitted before the voters' departure, and learns of both late.
 for (const gapMs of [0, 300])
   test(`voters that exit ${gapMs} ms after the standbys pass their votes to a client that is slow to become a member`, () =>
