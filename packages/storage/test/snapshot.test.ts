@@ -561,3 +561,16 @@ test("a durable snapshot is reported with its size, its origin and its duration"
   ]);
   await Promise.all([store.close(), sender.close()]);
 });
+
+test("one read of a snapshot returns as many whole blocks as fit its limit", async () => {
+  const store = await withLog(new MemoryDisk(), 10);
+  const bytes = new TextEncoder().encode(large);
+  const draft = await store.beginSnapshot(metadata(10, 1));
+  await draft.write(bytes);
+  const reader = await store.openSnapshot(await draft.commit());
+  const part = await reader.read(0, 2 * 65_536 + 100);
+  assert.equal(part.length, 2 * 65_536);
+  assert.deepEqual(part, bytes.slice(0, part.length));
+  await reader.close();
+  await store.close();
+});

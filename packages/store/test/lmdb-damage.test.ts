@@ -216,3 +216,16 @@ test("the page check rejects a meta page with a wrong type, magic number, versio
     }
   }
 });
+
+test("the page check rejects a zeroed leaf whose offsets reach beyond the page", async () => {
+  const backend = open("offsets");
+  await commit(backend, [{ key: b("only-key"), value: b("value") }]);
+  await backend.close();
+  const file = readFileSync(join(folder, "offsets"));
+  const page = Math.floor(file.indexOf("only-key") / 4096) * 4096;
+  file.fill(0, page + 24, page + 4096).writeUInt16LE(5000, page + 20);
+  for (const nodesStart of [4000, 6000]) {
+    file.writeUInt16LE(nodesStart, page + 22);
+    assert.match(pageDamage(file, "write") ?? "", /has invalid offsets/);
+  }
+});

@@ -3,8 +3,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
+import { PinnedViews } from "../src/backend/pinned-views.ts";
 import { WriteBuffer } from "../src/backend/write-buffer.ts";
 import { rangeRequest, SortTarget, type Store } from "../src/index.ts";
 import { runJob } from "../src/steps.ts";
@@ -112,4 +115,28 @@ test("a closed cursor of a pinned view returns no more entries", () => {
   cursor.close();
   assert.equal(cursor.next(), false);
   view.close();
+});
+
+test("a view frees a cursor that has reached its end, and all cursors when it is revoked", async () => {
+  setFlagsFromString("--expose-gc");
+  const collectGarbage = runInNewContext("gc") as () => void;
+  const isFreed = async (reference: WeakRef<object>): Promise<boolean> => {
+    // A weak reference keeps its target alive until the current task ends.
+    await sleep(0);
+    collectGarbage();
+    return reference.deref() === undefined;
+  };
+  const views = new PinnedViews();
+  views.fileBytesMax = mebibyte;
+  const view = views.add(new MemoryBackend(), []);
+  const openCursor = (isRead: boolean): WeakRef<object> => {
+    const cursor = view.cursor(b("a"), null, false);
+    if (isRead) assert.equal(cursor.next(), false);
+    return new WeakRef(cursor);
+  };
+  assert.ok(await isFreed(openCursor(true)), "at its end");
+  const unread = openCursor(false);
+  views.beforeCommit(10 * mebibyte);
+  assert.ok(await isFreed(unread), "after the revocation");
+  assert.throws(() => view.get(b("a")), { code: "busy" });
 });

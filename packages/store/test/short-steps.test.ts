@@ -185,3 +185,19 @@ test("compaction merges recent changes into the index in short steps", () => {
   assert.equal(store.compactStep(50), false);
   assert.ok(watch.passed < 50, `one step read ${watch.passed} records`);
 });
+
+test("compaction removes deleted keys from the index in short steps", () => {
+  const watch = watched(new MemoryBackend({ isPersistent: true }));
+  const store = new Store({ backend: watch.backend, tuning: { blockBytes: 1, cachedBlocks: 8 } });
+  const apply = (command: Command) => store.apply([{ index: store.appliedIndex + 1, term: 1, command }]);
+  for (let at = 0; at < 600; at++) apply(put(`k${at}`));
+  apply(deleteRangeRequest(everything));
+  apply(put("z"));
+  apply({ kind: "compaction", revision: store.revision });
+  for (let isDone = false; !isDone; ) {
+    store.flush();
+    watch.passed = 0;
+    isDone = store.compactStep(50);
+    assert.ok(watch.passed < 300, `one step read ${watch.passed} records`);
+  }
+});

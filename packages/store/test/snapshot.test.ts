@@ -387,3 +387,22 @@ test("a paced restore pauses after each portion of the versions that it replays"
   };
   assert.equal(pauses(30) - pauses(1000), 3);
 });
+
+test("the cleanup of an earlier state does not remove the records of a restore in progress", async () => {
+  const { store } = new Driver();
+  // The second restore leaves the records of the first to be cleaned up.
+  for (let round = 0; round < 2; round++) feed(store, snapshotBytes(sample().store), 1000);
+  const source = new Driver();
+  for (let at = 0; at < 12; at++) source.put(`k${at}`, "x".repeat(100_000));
+  const writer = store.restore();
+  writer.write(snapshotBytes(source.store, true));
+  for (let step = 0; step < 20; step++) store.compactStep();
+  assert.equal(
+    await new Promise((resolve) => {
+      writer.settle(true, resolve);
+    }),
+    null,
+  );
+  writer.finish();
+  assert.deepEqual(store.hashKv(0), source.store.hashKv(0));
+});

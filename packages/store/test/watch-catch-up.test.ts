@@ -426,3 +426,27 @@ test("the size limit of a watch applies to the sum of the events of each revisio
     /revision 5 exceed/,
   );
 });
+
+test("a watch that catches up without any event becomes ready, so that its progress can be reported", () => {
+  const driver = new Driver();
+  const { watches } = driver.store;
+  driver.put("other");
+  const watcher = driver.watch("quiet", { startRevision: 2 });
+  watches.takeReady();
+  assert.equal(watches.pollShared(watcher), null);
+  assert.equal(watches.progress(watcher), null);
+  watches.catchUp();
+  assert.ok(watches.takeReady().includes(watcher));
+  assert.equal(watches.progress(watcher), 2);
+});
+
+test("each watch's references to shared events count as buffered memory", () => {
+  const bufferedFor = (watches: number): number => {
+    const loop = new Loop();
+    for (let left = watches; left > 0; left--) loop.watch("k", everything);
+    loop.driver.txn({ success: Array.from({ length: 100 }, (_, at) => put(`k${at}`)) });
+    return loop.bufferedBytes;
+  };
+  const addedBytes = bufferedFor(2) - bufferedFor(1);
+  assert.ok(addedBytes >= 100 * 8, `${addedBytes} bytes`);
+});
