@@ -43,3 +43,11 @@ test("marks: a long outage thins them, and those that stay cover all times", () 
   for (const [at, { atMs, fromMs = atMs }] of kept.entries())
     assert.equal(fromMs, (kept[at - 1]?.atMs ?? 0) + 1);
 });
+
+test("marks: a member with a slow clock dates no entry before the latest archived one", () => {
+  const marks = new Marks(0);
+  marks.noteArchived(5, 30_000);
+  marks.noteArchived(4, 20_000);
+  marks.note({ index: 6, revision: 6, digest: 0, atMs: 10_000 }, 0, 6);
+  assert.equal(marks.latest.atMs, 30_000);
+});

@@ -558,3 +558,26 @@ scenario(
     );
   },
 );
+
+scenario(
+  "rolling restart: a follower that has only known a leader with another bucket removes the lease as it stops",
+  async (site) => {
+    site.archive = recovering;
+    const machines = await site.startThree();
+    const [last, ...others] = machines;
+    for (const machine of machines) machine.kill();
+    const otherBucket = new MemoryBucket();
+    const connect = otherBucket.client.bind(otherBucket);
+    otherBucket.client = (link) => ({ ...connect(link), name: "s3://other" });
+    for (const machine of others) machine.otherBucket = otherBucket;
+    await Promise.all(others.map((machine) => machine.start()));
+    last.link = unreachable;
+    await last.start();
+    // Between two periodic reads of the head.
+    await site.sleep(leaseMs / 8);
+    assert.equal(site.head.leaseMs, leaseMs);
+    last.link = site.direct;
+    await last.stop();
+    assert.equal(site.head.leaseMs, 0);
+  },
+);

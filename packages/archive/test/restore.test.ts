@@ -605,3 +605,12 @@ scenario("restore: a handover leaves no listener on the caller's signal", async 
   await site.add("b").handOver({ signal: caller.signal });
   assert.equal(getEventListeners(caller.signal, "abort").length, 0);
 });
+
+scenario("wait: a follower confirms a write once the bucket responds to it again", async (site) => {
+  const [, follower] = await site.startThree();
+  const { revision } = await follower.client.put("a", "v");
+  const endMs = site.nowMs + 6000;
+  follower.link = (request, apply) => (site.nowMs < endMs ? unreachable : site.direct)(request, apply);
+  await follower.client.maintenance.waitForArchive(revision, { once: true, timeoutMs: 20_000 });
+  assert.ok(site.nowMs >= endMs);
+});

@@ -486,3 +486,39 @@ scenario("upload: a member that has stopped does not repeat the parts of a snaps
   await site.sleep(5000);
   assert.equal(parts, 1);
 });
+
+scenario("upload: a leader with nothing to save stops without waiting for the bucket", async (site) => {
+  const machine = await site.startAlone();
+  await archiveKey(machine, "key");
+  machine.link = unreachable;
+  const startMs = site.nowMs;
+  await machine.stop();
+  assert.ok(site.nowMs - startMs < 2000, `${site.nowMs - startMs} ms`);
+});
+
+scenario(
+  "upload: a member that leads again records no copy of the registry from its earlier term",
+  async (site) => {
+    const [first, second] = await site.startThree();
+    const [one, other] = [first.running.storeMember.member, second.running.storeMember.member];
+    const register = async (id: string): Promise<void> => {
+      const registration = Registration.create({ service: "db", id, address: "10.9.9.9", port: 1 });
+      await first.client.rpc(registryService.methods.register, RegisterRequest.create({ registration }));
+      await site.sleep(3000);
+    };
+    first.link = (request, apply) =>
+      (request.key.includes("registry") ? unreachable : site.direct)(request, apply);
+    await register("early");
+    await one.transferLeadership(other.id);
+    await register("late");
+    const count = site.records("registry").length;
+    first.link = site.direct;
+    await other.transferLeadership(one.id);
+    await site.until(() => site.records("registry").length > count);
+    const indexes = site.records("registry").map(({ index }) => index);
+    assert.deepEqual(
+      indexes,
+      indexes.toSorted((low, high) => low - high),
+    );
+  },
+);

@@ -63,3 +63,18 @@ test("a new node joins a member at a minority of its addresses, unless their lis
   assert.deepEqual(chooseCluster(self, [memberOf("cmxy")]), [memberOf("cmxy")]);
   assert.match(chooseCluster(self, [memberOf("mxyz")]) as string, /may belong to another cluster/);
 });
+
+test("a new node joins an unlisted member of an earlier release only if that one knows most of its list", () => {
+  const joins = (own: string, contacts: string): boolean => {
+    const member: FoundMember = {
+      ...{ stage: "member", address: "m", node: { id: 1, addresses: ["m"] } },
+      ...{ contacts: contacts.split(""), founding: null, isRemoved: false },
+    };
+    const scope = { names: own, addresses: own.split("") };
+    return (
+      chooseCluster({ name: "new", addresses: ["a"], scope, mayBootstrap: true }, [member])[0] === member
+    );
+  };
+  assert.equal(joins("abc", "bxyz"), true);
+  assert.equal(joins("abcde", "b"), false);
+});

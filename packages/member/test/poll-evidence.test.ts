@@ -3,15 +3,19 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DataDirectory, joinRecord, MemoryDisk, NodeDisk } from "@quorate/storage";
+import { freePort } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
+import { TcpTransport } from "@quorate/transport";
 import { datedIncarnation } from "../src/cluster/bootstrap.ts";
 import { noVote, type Vote } from "../src/forming/agreement.ts";
 import { Census } from "../src/forming/census.ts";
 import { Discovery } from "../src/forming/discovery.ts";
+import { IdentityGuard } from "../src/forming/identity-guard.ts";
 import { Leftover } from "../src/forming/leftover.ts";
 import { anyLeader, encodeMessage, type MemberStatusResponse, type Status } from "../src/forming/messages.ts";
 import { Newcomer } from "../src/forming/newcomer.ts";
 import { RivalWatch } from "../src/forming/rival-watch.ts";
+import { describeShortage } from "../src/forming/shortage.ts";
 import { autopilotTimingDefault } from "../src/index.ts";
 import { LifeCycle } from "../src/life-cycle/life-cycle.ts";
 import { type Candidate, Roster } from "../src/replica/roster.ts";
@@ -295,4 +299,45 @@ test("among many addresses, the member of the last poll is asked first", async (
   asked.length = 0;
   await discovery.poll();
   assert.equal(asked[0], other);
+});
+
+test("the remedy for lost temporary voters is an empty store only if no member has a disk", () => {
+  const remedy = (withDisk: string): string =>
+    describeShortage({ needed: 1, names: ["b", "c"], areTemporary: true, withDisk });
+  assert.match(remedy(""), /with an empty store/);
+  assert.match(remedy("keeper"), /keeper.*continues from its data$/);
+});
+
+test("a static member does not lead alone if any configured peer has committed more than it has", async (context) => {
+  for (const commit of [10, 11]) {
+    const node = nodeAmong([], (address) => ({
+      ...rival,
+      node: { id: address === other ? 2 : 3, addresses: [address] },
+      commit: address === other ? 10 : commit,
+    }));
+    const { life, clock, wallNow } = node;
+    life.settings = { ...life.settings, isStatic: true, isTemporary: false };
+    const transport = await TcpTransport.listen({
+      ...{ clusterId: 1n, self: self.id, incarnation: 1, clock, wallNow, random: { below: () => 0 } },
+      listen: { host: "127.0.0.1", port: await freePort() },
+    });
+    context.after(() => transport.close());
+    const guard = new IdentityGuard({
+      ...node,
+      ...{ id: self.id, isStatic: true, isNew: false, expectsOthers: false, transport },
+      ...{ configuredPeers: [other, addressOf(3)], emit: ignore, onRemoved: ignore },
+    });
+    const roster = new Roster();
+    roster.learn(self);
+    guard.start(() => ({
+      roster,
+      incarnation: 8,
+      applied: 10,
+      lastIndex: 10,
+      hasLeader: false,
+      hasLostQuorum: false,
+    }));
+    await guard.poll();
+    assert.equal(guard.mayLeadAlone(10), commit === 10);
+  }
 });

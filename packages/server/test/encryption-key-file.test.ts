@@ -101,3 +101,18 @@ test("a keyring follows the changes of its file until it is closed", options, as
   keyring.close();
   assert.equal(clock.timers, 0);
 });
+
+test(
+  "a key file's fingerprint changes with it, and is empty while it is missing",
+  options,
+  async (context) => {
+    const path = join(scratch(context), "keys");
+    const fingerprint = () => nodeKeyStore.fingerprint({ kind: "file", path });
+    assert.equal(await fingerprint(), "");
+    writeFileSync(path, lines.slice(1).join("\n"));
+    const first = await fingerprint();
+    assert.equal(await fingerprint(), first);
+    writeFileSync(path, lines.join("\n"));
+    assert.notEqual(await fingerprint(), first);
+  },
+);
