@@ -179,3 +179,13 @@ describe("the log: stored and unstable entries as one (Raft §5.3)", () => {
     });
   });
 });
+
+test("stored entries beyond a pending replacement have no term", () => {
+  const overwritten = log([1, 1, 1, 1]);
+  overwritten.append([makeEntry(0, 2, 3, noData)]);
+  const restored = log([1, 1, 1, 1]);
+  const { metadata } = restored.snapshot() as Exclude<ReturnType<RaftLog["snapshot"]>, string>;
+  restored.restore({ metadata: { ...metadata, index: 3, term: 2 }, data: noData });
+  for (const own of [overwritten, restored])
+    assert.deepEqual([own.term(3), own.term(4), own.matches(5, 1)], [2, "unavailable", false]);
+});

@@ -195,3 +195,15 @@ test("re-encryption keeps values of every size, and searches many versions in se
   const read = driver.store.range(rangeRequest({ key: b("s/"), rangeEnd: b("s0") }));
   assert.deepEqual(read.ok && read.response.kvs.map(({ value }) => text(value)), texts);
 });
+
+test("members that re-encrypt a value differently have different apply digests", () => {
+  const digestAfter = (plaintext: string): number => {
+    const driver = new Driver({ valueKeys: keys });
+    for (const command of [agree(0, "k1"), sealed("s/a", "one"), agree(1, "k1", "k2")]) driver.apply(command);
+    const { key, value } = sealed("s/a", plaintext, "k2");
+    driver.apply({ kind: "reseal", values: [{ key, modRevision: 2, value }] });
+    return driver.store.applyDigest;
+  };
+  assert.equal(digestAfter("one"), digestAfter("one"));
+  assert.notEqual(digestAfter("one"), digestAfter("two"));
+});

@@ -226,3 +226,13 @@ test("quota: a proposal that would exceed it is rejected, and compaction frees s
   assert.equal(driver.store.quotaRefusal(big), null);
   assert.equal(new Driver({ quotaBytes: 0 }).store.quotaRefusal(big), null);
 });
+
+test("alarms are listed by member and then by type, in whatever order they were raised", () => {
+  const driver = new Driver();
+  const alarms = [1n, 2n].flatMap((memberId) =>
+    [AlarmType.noSpace, AlarmType.corrupt].map((alarm) => ({ memberId, alarm })),
+  );
+  for (const alarm of alarms.toReversed())
+    driver.apply({ kind: "alarm", action: AlarmAction.activate, ...alarm });
+  assert.deepEqual(driver.store.alarms, alarms);
+});
