@@ -70,3 +70,13 @@ describe("the window of unacknowledged appends (thesis §10.2.1)", () => {
     );
   });
 });
+
+test("a window that has wrapped and grown frees only the acknowledged messages", () => {
+  const window = new Inflights(256, 0);
+  for (let index = 1; index <= 200; index++) {
+    window.add(index, 1);
+    const acknowledged = Math.floor(index / 3);
+    window.freeUpTo(acknowledged);
+    assert.equal(window.count, index - acknowledged);
+  }
+});

@@ -251,3 +251,21 @@ test("entries that are damaged after the salvage are never copied into the repai
   await log.close();
   assert.deepEqual((await salvaged(disk.attach())).last, last);
 });
+
+test("salvage takes the commit index of a damaged last batch from the state files", async () => {
+  const disk = new MemoryDisk();
+  const store = await createStore(disk);
+  await store.append({ hardState: { term: 1, vote: 7, commit: 0 }, entries: entries(1, 5, 1) });
+  const path = `${directory}/${(await disk.list(directory)).find((name) => /^log-\d/.test(name))}`;
+  const before = disk.contents(path).slice();
+  const hardState = { term: 2, vote: 7, commit: 4 };
+  await store.append({ hardState, entries: entries(5, 6, 2) });
+  await store.confirm();
+  const lastBatchAt = disk.contents(path).findIndex((byte, at) => byte !== (before[at] ?? 0));
+  const damaged = disk.fork();
+  damaged.flip(path, lastBatchAt, 1);
+  const log = await DamagedLog.open(damaged.attach(), directory, identity);
+  assert.deepEqual(log.hardState, hardState);
+  await log.close();
+  await store.close();
+});

@@ -116,3 +116,12 @@ test("the buffered bytes include only the last value of a key", () => {
     assert.equal(buffer.bufferedBytes, overhead + (length ?? 0));
   }
 });
+
+test("write buffer: entries written before a draft still count as pending after it", () => {
+  const buffer = new WriteBuffer(new MemoryBackend());
+  buffer.put(Uint8Array.of(1), Uint8Array.of(1));
+  buffer.openDraft();
+  buffer.put(Uint8Array.of(2), Uint8Array.of(2));
+  buffer.takeDraft();
+  assert.deepEqual([buffer.openEntries, buffer.pendingEntries], [2, 2]);
+});
