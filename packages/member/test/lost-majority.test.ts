@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { Census } from "../src/forming/census.ts";
 import type { Status } from "../src/forming/messages.ts";
 import { Tenure } from "../src/forming/tenure.ts";
+import { Processes } from "./exploration/processes.ts";
 import { type Bounds, explore } from "./exploration/search.ts";
 
 const more = process.env["QUORATE_LONG_TESTS"] === undefined ? 0 : 1;
@@ -184,4 +185,24 @@ test("a census that is restarted does not count the time before a missing member
     times.find((nowMs) => observe(second, nowMs)),
     35_000,
   );
+});
+
+test("an omitted voter grants nothing once a later, listed cluster has a leader, even before that one serves", () => {
+  for (const hasLeader of [false, true]) {
+    const processes = new Processes(true, false);
+    const cluster = processes.table.constant({
+      incarnation: 1,
+      members: [0],
+      voters: [0],
+      predecessor: null,
+    });
+    const sight = { hasLeader: true, linked: [], ended: [], listed: [1], isComplete: true };
+    const [polling] = processes.check(processes.start(0, cluster), sight);
+    const later = processes.table.constant<Status>({
+      ...{ stage: "member", node: { id: 1, addresses: ["1"] }, founding: null, contacts: [] },
+      ...{ incarnation: 2, hasLeader, tenureMs: 0, isRemoved: false },
+    });
+    const [informed] = processes.observe(polling, [1], [later]);
+    assert.equal(processes.isOpen(informed), !hasLeader);
+  }
 });

@@ -2,10 +2,14 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { test } from "node:test";
+import { freePort } from "@quorate/testkit";
+import { TestClock } from "@quorate/testkit/clock";
+import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import { findRunningMember, openDiscovery } from "../src/forming/node-forming.ts";
 import { makeNodeHost } from "../src/host.ts";
 import { defineMachine } from "../src/machine/define-machine.ts";
@@ -88,4 +92,28 @@ test("a closed search opens no connection", { timeout: 30_000 }, async (t) => {
   discovery.close();
   const { failures } = await discovery.poll();
   assert.deepEqual([connections, failures.map(({ text }) => text)], [0, ["the search has ended"]]);
+});
+
+test("a closed discovery no longer polls its certificate files", { timeout: 30_000 }, async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "quorate-discovery-"));
+  const server = createServer((socket) => socket.destroy());
+  t.after(() => {
+    server.close();
+    rmSync(folder, { recursive: true });
+  });
+  const port = await freePort();
+  await once(server.listen(port, "127.0.0.1"), "listening");
+  const authority = new TestAuthority("members");
+  const { cert, key } = authority.issue({ commonName: "member", dnsNames: ["localhost"] });
+  const tls = { certFile: join(folder, "cert"), keyFile: join(folder, "key"), caFile: join(folder, "ca") };
+  writeFileSync(tls.certFile, cert);
+  writeFileSync(tls.keyFile, key);
+  writeFileSync(tls.caFile, authority.cert);
+  const clock = new TestClock();
+  const discovery = openDiscovery({ ...makeNodeHost(), clock }, { tls }, [], identity);
+  await discovery.probe([`127.0.0.1:${port}`], null);
+  assert.equal(clock.timers, 1);
+  discovery.close();
+  await clock.advance(0);
+  assert.equal(clock.timers, 0);
 });

@@ -622,6 +622,7 @@ scenario(
     deployment.dns.respond = () => "failure";
     await deployment.round.sleep(graceMs);
     assert.match(a.status?.message ?? "", /grants nothing until/);
+    assert.match(a.status?.message ?? "", /resumes when it reaches [\d.]+:\d+, or/);
     deployment.dns.respond = (_, records) => records;
     await assertWork(deployment, [a, b], "empty");
   },
