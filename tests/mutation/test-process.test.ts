@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
+import type { Coverage } from "./covering-tests.ts";
 import { root } from "./mutant.ts";
 
 test("coverage includes a function that was optimized during an earlier file", (context) => {
@@ -17,7 +18,7 @@ test("coverage includes a function that was optimized during an earlier file", (
     const file = join(folder, `${calls}.mjs`);
     writeFileSync(
       file,
-      `import { bucketOf } from "${pathToFileURL(join(root, source))}";
+      `import { bucketOf } from "${pathToFileURL(join(root, source)).href}";
       for (let at = 0; at < ${calls}; at++) bucketOf("key");`,
     );
     return file;
@@ -29,7 +30,7 @@ test("coverage includes a function that was optimized during an earlier file", (
     timeout: 60_000,
   });
   const lines = readFileSync(output, "utf8").trim().split("\n");
-  const [first, second] = lines.map((line) => JSON.parse(line).touched[source]);
-  assert.ok(first.length > 0);
+  const [first, second] = lines.map((line) => (JSON.parse(line) as Coverage).touched[source]);
+  assert.ok(first !== undefined && first.length > 0);
   assert.deepEqual(second, first);
 });
