@@ -74,6 +74,17 @@ export class Ownership {
     return head !== null && head.leaseMs > 0 && this.unchangedMs >= expiryMs(head) + delayMs;
   }
 
+  /**
+   * Continues the count of another node, which has reported before this call that it has seen the version `writeId` for `unchangedMs`. The
+   * count stops at the expiry, so that the delays for better survivors still apply.
+   */
+  noteUnchanged(writeId: string, unchangedMs: number): void {
+    const { head } = this;
+    if (head?.writeId !== writeId) return;
+    const sinceMs = this.objects.host.clock.now() - Math.min(unchangedMs, expiryMs(head));
+    this.sameSinceMs = Math.min(this.sameSinceMs, sinceMs);
+  }
+
   /** `hadHead` tells from the records whether a missing head was lost. @throws ArchiveError */
   async read(
     hadHead = (listed: readonly RecordName[]) =>

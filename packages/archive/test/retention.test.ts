@@ -132,6 +132,7 @@ scenario(
       `parts/${oldMs}-${id}-0`,
       `notes/${oldMs}-probe-${id}`,
       `notes/${oldMs}-survivor-${id}-2-9`,
+      `notes/${oldMs}-silence-${id}-30000`,
     ])
       await site.objects.write(key, []);
     const listing = { listed: site.records(), parts: await site.objects.bucket.list("parts") };

@@ -5,6 +5,12 @@ import { Ownership } from "../src/ownership.ts";
 import { Succession } from "../src/recovery/succession.ts";
 import { archiveKey, automatic, type Site, scenario, unreachable } from "./site.ts";
 
+const { outageLimitMs } = automatic;
+
+function hasNote(site: Site, kind: string): boolean {
+  return [...site.bucket.objects.keys()].some((key) => key.includes(`-${kind}-`));
+}
+
 /** Replaces two of three members with empty nodes. The survivor notices that late, and alone has the last write. */
 async function replaceMajority(site: Site) {
   site.archive = automatic;
@@ -27,10 +33,56 @@ scenario("empty nodes wait for a survivor that is slow to notice the loss of its
   assert.equal((await replacement.client.get("last"))?.text(), "v");
 });
 
+for (const [fromShare, toShare] of [
+  [0, 0.9],
+  [0, 1.7],
+  [0.9, 1],
+  [1.6, 1.7],
+] as const)
+  scenario(
+    `empty nodes wait for a survivor that is down from ${fromShare} to ${toShare} outage limits after their start`,
+    async (site) => {
+      const { survivor, replacement, started } = await replaceMajority(site);
+      await site.sleep(fromShare * outageLimitMs);
+      survivor.kill();
+      await site.sleep((toShare - fromShare) * outageLimitMs);
+      await Promise.all([survivor.start(), started]);
+      assert.equal((await replacement.client.get("last"))?.text(), "v");
+    },
+  );
+
+scenario("a restarted member does not continue the count of nodes that have stopped", async (site) => {
+  site.archive = automatic;
+  const [leader, other, first] = await site.startThree();
+  for (const machine of [leader, other]) machine.kill();
+  const empty = site.addTemporary("s");
+  empty.flags.set("join", "abc");
+  void empty.start();
+  await site.sleep(1.8 * outageLimitMs);
+  assert.ok(hasNote(site, "silence"));
+  for (const machine of [first, empty]) machine.kill();
+  const starting = first.start();
+  await site.sleep(1.5 * outageLimitMs);
+  await Promise.all([starting, leader.start(), other.start()]);
+  await archiveKey(first, "a");
+  assert.equal(site.head.generation, 1);
+});
+
+scenario("members that hear their leader share no count, although it cannot write the head", async (site) => {
+  site.archive = automatic;
+  const machines = await site.startThree();
+  for (const machine of machines)
+    machine.link = (request, apply) =>
+      (request.method === "put" && request.key === "head" ? unreachable : site.direct)(request, apply);
+  await site.until(() => hasNote(site, "survivor"));
+  await site.sleep(outageLimitMs);
+  assert.equal(hasNote(site, "silence"), false);
+});
+
 scenario("empty nodes take over within three outage limits if an announced survivor dies", async (site) => {
   const { survivor, replacement, started } = await replaceMajority(site);
-  const endMs = site.nowMs + 3 * automatic.outageLimitMs;
-  await site.until(() => [...site.bucket.objects.keys()].some((key) => key.includes("-survivor-")));
+  const endMs = site.nowMs + 3 * outageLimitMs;
+  await site.until(() => hasNote(site, "survivor"));
   survivor.kill();
   await site.until(() => site.logged(/restored revision/) > 0, endMs - site.nowMs);
   await started;
@@ -49,12 +101,12 @@ scenario(
       const succession = new Succession(objects, ownership);
       await site.sleep(afterMs);
       do {
-        await site.sleep(automatic.outageLimitMs / 10);
+        await site.sleep(outageLimitMs / 10);
         await ownership.read();
       } while (!(await succession.isNext({ term: 1, index })));
       order.push(index);
     };
-    await Promise.all([watch(6, 0), watch(7, 0), watch(8, automatic.outageLimitMs / 2)]);
+    await Promise.all([watch(6, 0), watch(7, 0), watch(8, outageLimitMs / 2)]);
     assert.deepEqual(order, [8, 7, 6]);
   },
 );

@@ -98,6 +98,7 @@ describe("automatic recovery", () => {
   const cases: readonly [DisasterName, members: number, readonly RegExp[], RegExp][] = [
     ["all disks are lost", 3, [restored], continued],
     ["the majority's disks are lost", 3, [continued], restored],
+    ["the majority's disks are lost, and the rest restart", 3, [continued], restored],
     ["the majority is down, and returns", 3, [continued, renamed], restored],
     ["the majority is partitioned from the bucket and the rest", 3, [continued, renamed], restored],
     ["the cluster is paused", 3, [restored, renamed], continued],

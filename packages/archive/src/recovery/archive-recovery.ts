@@ -47,11 +47,12 @@ export class ArchiveRecovery implements Recovery {
     const { clock } = host;
     const ownership = new Ownership(objects);
     const succession = new Succession(objects, ownership);
+    const isNext = (head: Head): Promise<boolean> => succession.isNext(null, !life.hasHeard(ownerOf(head)));
     const tickMs = Math.min(readEveryMsMax, settings.leaseMs / 10 || readEveryMsMax);
     // Without automatic recovery a cluster keeps running over a damaged archive, so that fails the start only if no cluster is found.
     let mayFail = true;
     const read = async (isFirst: boolean): Promise<void> => {
-      let report = await this.examine(ownership, succession, mayFail);
+      let report = await this.examine(ownership, isNext, mayFail);
       mayFail = isFirst && !this.isAutomatic && hasCode(report.error, "damaged");
       if (mayFail) report = unreadable(toError(report.error));
       if (!signal.aborted) life.noteArchive({ ...report, validMs: reportValidMs });
@@ -119,7 +120,7 @@ export class ArchiveRecovery implements Recovery {
   /** Never rejects. Only the first read fails the start, because a replica may be serving as a client afterwards. */
   private async examine(
     ownership: Ownership,
-    succession: Succession,
+    isNext: (head: Head) => Promise<boolean>,
     isFirst: boolean,
   ): Promise<Omit<ArchiveReport, "validMs">> {
     try {
@@ -127,7 +128,7 @@ export class ArchiveRecovery implements Recovery {
       // A deploy of members that cannot renew the lease would stop the cluster.
       if (isFirst && this.isAutomatic && head !== null && otherDeployment(this.context, head) === null)
         await this.context.objects.checkWriteAccess();
-      if (head !== null) return { ...(await this.describe(head, succession)), owner: ownerOf(head) };
+      if (head !== null) return { ...(await this.describe(head, isNext)), owner: ownerOf(head) };
       const { objects } = this.context;
       if (await hasSnapshotWithWrites(objects))
         return {
@@ -145,7 +146,7 @@ export class ArchiveRecovery implements Recovery {
 
   private async describe(
     head: Head,
-    succession: Succession,
+    isNext: (head: Head) => Promise<boolean>,
   ): Promise<Pick<ArchiveReport, "finding" | "text">> {
     const { name } = this.context.objects.bucket;
     if (!this.isAutomatic || head.leaseMs === 0)
@@ -155,7 +156,7 @@ export class ArchiveRecovery implements Recovery {
       };
     const foreign = otherDeployment(this.context, head);
     if (foreign !== null) return { finding: "archive-of-other-deployment", text: foreign };
-    const isExpired = head.writeId === this.expiredId || (await succession.isNext(null));
+    const isExpired = head.writeId === this.expiredId || (await isNext(head));
     if (isExpired) this.expiredId = head.writeId;
     if (isExpired || head.isReleased) {
       this.latestId = head.writeId;

@@ -3,7 +3,7 @@
  * up, the member leaves a note and restarts.
  */
 
-import { type ArchiveReport, RestartRequest } from "@quorate/member";
+import { type ArchiveReport, type LifeCycle, RestartRequest } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
 import { ArchiveError } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
@@ -39,7 +39,7 @@ export class SurvivorWatch {
     const { member, store } = this.storeMember;
     const { life } = member;
     if (!head || life === null) return;
-    const report = await this.describe(head, cluster);
+    const report = await this.describe(head, cluster, life);
     if (!member.isRunning) return;
     // A leader gets here only if it cannot continue the archive, so it is not the owner.
     const isOutdatedLeader = member.isLeader && report.finding === "archive-ahead";
@@ -63,7 +63,11 @@ export class SurvivorWatch {
     );
   }
 
-  private async describe(head: Head, cluster: string): Promise<Pick<ArchiveReport, "finding" | "text">> {
+  private async describe(
+    head: Head,
+    cluster: string,
+    life: LifeCycle,
+  ): Promise<Pick<ArchiveReport, "finding" | "text">> {
     const { name } = this.context.objects.bucket;
     const { tip } = head;
     const log = this.storeMember.member.logAccess;
@@ -88,7 +92,10 @@ export class SurvivorWatch {
     // A cluster that has archived nothing yet continues from everything in the archive.
     const isCurrent = tip.cluster === cluster ? reachesTip(log, tip) : true;
     const end = isCurrent ? { term: log.termAt(log.lastIndex()), index: log.lastIndex() } : null;
-    if (!(await this.succession.isNext(this.isSidelined ? null : end))) return { finding: "archive-leased" };
+    const { isSidelined } = this;
+    const mayClaim = !isSidelined && !life.isExcluded && !life.hasHeard(ownerOf(head));
+    if (!(await this.succession.isNext(isSidelined ? null : end, mayClaim)))
+      return { finding: "archive-leased" };
     const text = `no leader has renewed the lease on ${name}`;
     return isCurrent
       ? { finding: "archive-expired", text }

@@ -10,7 +10,7 @@ import { uploadMsMax } from "../format/stream-upload.ts";
 import { chainOf } from "../reader/catalog.ts";
 
 /** The whole name of a part or a note. The archive may share its folder with other files. */
-const ownKey = /^\w+\/(\d+)-(?:[\da-f]{16}-\d+|probe-[\da-f]{16}|survivor-[\da-f]{16}-\d+-\d+)$/;
+const ownKey = /^\w+\/(\d+)-(?:(?:silence-)?[\da-f]{16}-\d+|probe-[\da-f]{16}|survivor-[\da-f]{16}-\d+-\d+)$/;
 
 /** Keeps the last snapshot that is not later than `keptFromMs`, and all that follows it. Returns the time of the oldest that remains. */
 export async function deleteExpired(

@@ -164,9 +164,16 @@ export class LifeCycle {
     return exclusion({ directory: this.contents, doubt: this.doubt }) !== null;
   }
 
+  /** Whether a leader of the cluster that owns the archive was heard within one lease. */
+  hasHeard(owner: ArchiveReport["owner"]): boolean {
+    const { leader } = this;
+    if (leader === null || owner === undefined) return false;
+    return leader.incarnation === owner.incarnation && this.clock.now() - leader.atMs < owner.leaseMs;
+  }
+
   next(): Decision {
-    const { running, settings, peers, isRemovalProven, doubt, archive, leader } = this;
-    const { incarnation, leaseMs = 0, isClaimUnfinished = false } = archive?.owner ?? {};
+    const { running, settings, peers, isRemovalProven, doubt, archive } = this;
+    const isClaimUnfinished = archive?.owner?.isClaimUnfinished ?? false;
     const step = decide({
       ...{ settings, peers, isRemovalProven, doubt, isClaimUnfinished, isRunning: running !== null },
       directory: {
@@ -174,8 +181,7 @@ export class LifeCycle {
         ...(running && { data: "member", isIsolated: running.isIsolated(), isDamaged: running.isDamaged() }),
       },
       archive: this.recovery === null ? "archive-empty" : (archive?.finding ?? "archive-unknown"),
-      isOwnerAlive:
-        leader !== null && leader.incarnation === incarnation && this.clock.now() - leader.atMs < leaseMs,
+      isOwnerAlive: this.hasHeard(archive?.owner),
     });
     return { ...step, text: this.explain(step.reason) };
   }

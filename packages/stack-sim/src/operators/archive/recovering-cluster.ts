@@ -35,6 +35,16 @@ export const disasters = {
     cluster.start(majority);
     return mayLose;
   },
+  async "the majority's disks are lost, and the rest restart"(cluster, { majority, rest }) {
+    const { round, limitMs } = cluster;
+    const mayLose = cluster.unsaved(rest);
+    await cluster.destroy(majority);
+    cluster.start(majority);
+    await round.sleep(round.random.between(limitMs, 1.5 * limitMs));
+    await cluster.crash(rest);
+    for (const machine of rest) machine.start();
+    return mayLose;
+  },
   async "the majority is down, and returns"(cluster, { majority, rest }) {
     const mayLose = cluster.unsaved(rest);
     await cluster.crash(majority);
