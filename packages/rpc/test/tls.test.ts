@@ -3,10 +3,12 @@ import { rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { before, describe, test } from "node:test";
 import { type ConnectionOptions, connect as tlsConnect } from "node:tls";
-import { kvService, RangeResponse } from "@quorate/etcd-api";
+import { KeyValue, kvService, RangeResponse } from "@quorate/etcd-api";
 import { scratch } from "@quorate/testkit";
+import { testBudget } from "@quorate/testkit/fixtures/budget";
 import { TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
 import { closeLater, serve } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { toyRouter } from "@quorate/testkit/fixtures/rpc/toy-router";
 import {
   type CertificateFields,
   type Issued,
@@ -321,4 +323,25 @@ describe("reloading", () => {
       });
     }
   });
+});
+
+test("clients that read lose no message if more of them get a large one than the budget holds at once", async () => {
+  const { rangeStream } = kvService.methods;
+  const count = 100;
+  const rangeResponse = RangeResponse.create({ kvs: [KeyValue.create({ value: new Uint8Array(100_000) })] });
+  const allArrived = Promise.withResolvers<void>();
+  let arrived = 0;
+  const router = toyRouter();
+  router.serverStream(rangeStream, async (_request, { account }, sink) => {
+    if (++arrived === count) allArrived.resolve();
+    await allArrived.promise;
+    if (!account.hasRoom) await account.nextStep();
+    sink.write({ rangeResponse });
+  });
+  const options = { router, budget: testBudget(), urls: ["https://127.0.0.1:0"], tls: await files() };
+  const { url } = await serve({}, options);
+  const clients = Array.from({ length: count }, () => new TestClient(url, { ca: authority.cert }));
+  for (const client of clients) closeLater(() => client.close());
+  const endings = await Promise.all(clients.map((client) => client.call(rangeStream, {})));
+  assert.equal(endings.filter(({ code, messages }) => code === 0 && messages.length === 1).length, count);
 });

@@ -109,6 +109,9 @@ export class Sender implements StreamSender {
     if (length === 0) return;
     if (this.canSend(stream, length)) this.put(stream, bytes, 0, length, false);
     else this.enqueue(stream, bytes);
+    // Writes the part that fits at once, so that the socket's copy is charged before other streams are admitted. A later charge would
+    // overflow the share of responses, and drop clients that are reading.
+    if (stream.queue.bytes > 0 && this.writer.gatheredBytes > framePayloadBytesMax) this.spill();
     this.scheduleFlush();
   }
 
