@@ -85,6 +85,11 @@ export class Ownership {
     this.sameSinceMs = Math.min(this.sameSinceMs, sinceMs);
   }
 
+  /** Sets the count back to `unchangedMs` as of now, unless it is lower. */
+  limitUnchanged(unchangedMs: number): void {
+    this.sameSinceMs = Math.max(this.sameSinceMs, this.objects.host.clock.now() - unchangedMs);
+  }
+
   /** `hadHead` tells from the records whether a missing head was lost. @throws ArchiveError */
   async read(
     hadHead = (listed: readonly RecordName[]) =>

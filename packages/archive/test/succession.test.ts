@@ -24,7 +24,8 @@ async function replaceMajority(site: Site) {
   for (const machine of [leader, other]) machine.kill();
   for (const machine of [leader, other]) await machine.wipe();
   leader.link = site.direct;
-  return { survivor, replacement: leader, started: Promise.all([leader.start(), other.start()]) };
+  const started = Promise.all([leader.start(), other.start()]);
+  return { machines: [leader, other, survivor], survivor, replacement: leader, started };
 }
 
 scenario("empty nodes wait for a survivor that is slow to notice the loss of its leader", async (site) => {
@@ -51,6 +52,68 @@ for (const [fromShare, toShare] of [
     },
   );
 
+for (const method of ["put", "list"] as const)
+  for (const fromShare of [0, 1.5])
+    scenario(
+      `empty nodes wait for a survivor if every ${method} fails from ${fromShare} to 4 outage limits after their start`,
+      async (site) => {
+        const { machines, survivor, replacement, started } = await replaceMajority(site);
+        await site.sleep(fromShare * outageLimitMs);
+        for (const machine of machines)
+          machine.link = (request, apply) =>
+            (request.method === method ? unreachable : site.direct)(request, apply);
+        await site.sleep((4 - fromShare) * outageLimitMs);
+        for (const machine of machines) {
+          if (machine === survivor) await site.sleep(outageLimitMs / 5);
+          machine.link = site.direct;
+        }
+        await started;
+        assert.equal((await replacement.client.get("last"))?.text(), "v");
+      },
+    );
+
+for (const method of ["get", "put"] as const)
+  scenario(`empty nodes wait for a survivor whose last ${method} of the head times out`, async (site) => {
+    const { survivor, replacement, started } = await replaceMajority(site);
+    await site.sleep(1.9 * outageLimitMs);
+    survivor.link = async (request, apply) => {
+      if (request.method !== method || request.key !== "head") return site.direct(request, apply);
+      survivor.link = site.direct;
+      await site.sleep(outageLimitMs / 2);
+      return unreachable(request, apply);
+    };
+    await started;
+    assert.equal((await replacement.client.get("last"))?.text(), "v");
+  });
+
+scenario("an empty node waits for a late second survivor after the best one has died", async (site) => {
+  site.archive = automatic;
+  const [leader, best, second] = await site.startThree();
+  leader.link = unreachable;
+  await second.client.put("last", "v");
+  await site.sleep(50);
+  second.kill();
+  await leader.client.put("later", "v");
+  leader.kill();
+  await leader.wipe();
+  leader.link = site.direct;
+  const started = leader.start();
+  await site.sleep(1.5 * outageLimitMs);
+  best.kill();
+  await site.sleep(0.6 * outageLimitMs);
+  await Promise.all([started, second.start()]);
+  assert.equal((await leader.client.get("last"))?.text(), "v");
+});
+
+scenario("empty nodes pass over a survivor that keeps announcing itself and cannot claim", async (site) => {
+  const { survivor, replacement, started } = await replaceMajority(site);
+  survivor.link = (request, apply) =>
+    (request.method === "put" && request.key === "head" ? unreachable : site.direct)(request, apply);
+  await site.until(() => site.logged(/restored revision/) > 0, 3.5 * outageLimitMs);
+  await started;
+  assert.deepEqual(replacement.keys, ["archived=v"]);
+});
+
 scenario("a restarted member does not continue the count of nodes that have stopped", async (site) => {
   site.archive = automatic;
   const [leader, other, first] = await site.startThree();
@@ -74,9 +137,11 @@ scenario("members that hear their leader share no count, although it cannot writ
   for (const machine of machines)
     machine.link = (request, apply) =>
       (request.method === "put" && request.key === "head" ? unreachable : site.direct)(request, apply);
-  await site.until(() => hasNote(site, "survivor"));
+  await site.objects.write(`notes/0-survivor-${site.head.writeId}-99-99`, []);
+  await site.until(() => hasNote(site, "silence"));
   await site.sleep(outageLimitMs);
-  assert.equal(hasNote(site, "silence"), false);
+  const counts = [...site.bucket.objects.keys()].flatMap((key) => /-silence-\w+-(\d+)$/.exec(key)?.[1] ?? []);
+  assert.deepEqual(new Set(counts), new Set(["0"]));
 });
 
 scenario("empty nodes take over within three outage limits if an announced survivor dies", async (site) => {

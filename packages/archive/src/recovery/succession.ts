@@ -1,17 +1,24 @@
 /**
- * Orders the nodes that could take an expired archive over, so that the one with the most data goes first. They exchange empty objects
- * about the head with the write ID `WRITE`:
+ * Orders the nodes that could take an expired archive over, so that the one with the most data goes first. While they wait, they write
+ * empty objects about the head with the write ID `WRITE`, about ten times per lease:
  *
  * - `notes/TIME-survivor-WRITE-TERM-INDEX`: a survivor announces the end of its log. This only limits the loss: the claim decides.
  * - `notes/TIME-silence-WRITE-MS`: a node has seen the head unchanged for this long. A survivor that has started later continues that
  *   count, so that the others need not wait until its own is complete.
+ *
+ * All times here are values of that count.
  */
 
+import type { Head } from "../format/head.ts";
 import type { Objects } from "../format/objects.ts";
 import type { Ownership } from "../ownership.ts";
 
 /** A node waits a quarter of the lease for each survivor with a longer log, but for no more than this many. */
 const rankMax = 3;
+/** The leases for which such a survivor must have been silent. That outlasts the timeout of one of its requests, or its restart. */
+const quietLeases = 0.75;
+/** The leases after the expiry at which a survivor that keeps announcing itself is passed over. */
+const delayLeasesMax = 1.25;
 
 /** The end of a log. */
 export type LogEnd = { readonly term: number; readonly index: number };
@@ -19,13 +26,12 @@ export type LogEnd = { readonly term: number; readonly index: number };
 export class Succession {
   private readonly objects: Objects;
   private readonly ownership: Ownership;
-  private announced = "";
-  /** The announcements to which this node has responded with its count. */
-  private responded = "";
-  /** For each announcement of a longer log, how long after one lease this node has found it. */
-  private lateMs = new Map<string, number>();
   /** The previous listing of the notes, if the count has not begun again since. */
   private listed: readonly string[] | null = null;
+  private heardAtMs = 0;
+  private wroteAtMs = Number.NEGATIVE_INFINITY;
+  /** When the notes could last be listed and written. */
+  private exchangedAtMs = 0;
 
   constructor(objects: Objects, ownership: Ownership) {
     this.objects = objects;
@@ -33,45 +39,58 @@ export class Succession {
   }
 
   /**
-   * Call after each read of the head. `own` is null for a node that would restore from the archive. Only a node that `mayClaim` shares its
-   * count, so that the recovery never begins earlier for it.
+   * Call after each read of the head. `own` is null for a node that would restore from the archive. Unless it `mayClaim`, it reports
+   * a count of 0, so that no survivor goes earlier than this node could.
    */
   async isNext(own: LogEnd | null, mayClaim = true): Promise<boolean> {
-    const { ownership, listed } = this;
-    const { head } = ownership;
-    if (!head || head.leaseMs === 0 || ownership.unchangedMs === 0) {
+    const { ownership } = this;
+    const { head, unchangedMs } = ownership;
+    if (!head || head.leaseMs === 0 || unchangedMs === 0) {
       this.listed = null;
-      this.announced = "";
+      this.wroteAtMs = Number.NEGATIVE_INFINITY;
+      this.exchangedAtMs = 0;
       return false;
     }
-    const { writeId, leaseMs } = head;
-    if (own === null && ownership.unchangedMs < leaseMs) return false;
+    if (own === null && unchangedMs < head.leaseMs) return false;
+    try {
+      const isNext = await this.exchangeNotes(head, own, mayClaim);
+      this.exchangedAtMs = ownership.unchangedMs;
+      return isNext;
+    } catch (error) {
+      // The survivors may be unable to announce themselves or to claim, so their time must not run out.
+      ownership.limitUnchanged(Math.max(this.exchangedAtMs, head.leaseMs));
+      throw error;
+    }
+  }
+
+  private async exchangeNotes(
+    { writeId, leaseMs }: Head,
+    own: LogEnd | null,
+    mayClaim: boolean,
+  ): Promise<boolean> {
+    const { ownership, listed } = this;
     const keys = (await this.objects.bucket.list("notes")).filter((key) => key.split("-")[2] === writeId);
+    const added = keys.filter((key) => listed?.includes(key) !== true);
     this.listed = keys;
-    if (own !== null) {
-      // Only a new note counts, because its writer is still running. After a full stop, the members need the whole time to start.
-      for (const key of keys.filter((one) => listed?.includes(one) === false)) {
-        const silentMs = /-silence-\w+-(\d+)$/.exec(key)?.[1];
-        if (silentMs !== undefined) ownership.noteUnchanged(writeId, Number(silentMs));
-      }
-      const claim = `survivor-${writeId}-${own.term}-${own.index}`;
-      if (claim !== this.announced && (ownership.unchangedMs >= leaseMs || keys.length > 0)) {
-        await this.write(claim);
-        this.announced = claim;
-      }
+    const ownMs = ownership.unchangedMs;
+    // Only a new count has a writer that still runs. After a full stop, the members need the whole time to start.
+    for (const key of own === null || listed === null ? [] : added) {
+      const silentMs = /-silence-\w+-(\d+)$/.exec(key)?.[1];
+      if (silentMs !== undefined) ownership.noteUnchanged(writeId, Number(silentMs));
     }
     const { unchangedMs } = ownership;
-    if (unchangedMs < leaseMs) return false;
-    const ahead = keys.filter((key) => isAhead(key, own));
-    this.lateMs = new Map(ahead.map((key) => [key, this.lateMs.get(key) ?? unchangedMs - leaseMs]));
-    const lateMs = Math.min(leaseMs / 2, Math.max(0, ...this.lateMs.values()));
-    const ends = new Set(ahead.map((key) => key.split("-").slice(3).join()));
-    if (ownership.isExpired(lateMs + (Math.min(rankMax, ends.size) / 4) * leaseMs)) return true;
-    const announcements = [writeId, ...ahead].join();
-    if (mayClaim && announcements !== this.responded) {
-      await this.write(`silence-${writeId}-${Math.floor(unchangedMs)}`);
-      this.responded = announcements;
-    }
+    if (unchangedMs < leaseMs && keys.length === 0) return false;
+    if (unchangedMs > ownMs || added.some((key) => isAhead(key, own))) this.heardAtMs = unchangedMs;
+    const rank = new Set(keys.filter((key) => isAhead(key, own)).map((key) => key.split("-").slice(3).join()))
+      .size;
+    const isQuiet = rank === 0 || unchangedMs - this.heardAtMs >= quietLeases * leaseMs;
+    const delayLeases = isQuiet ? Math.min(rankMax, rank) / 4 : delayLeasesMax;
+    if (unchangedMs >= leaseMs && ownership.isExpired(delayLeases * leaseMs)) return true;
+    if (unchangedMs - this.wroteAtMs < leaseMs / 12) return false;
+    if (own !== null) await this.write(`survivor-${writeId}-${own.term}-${own.index}`);
+    if (unchangedMs >= leaseMs && (own === null || rank > 0))
+      await this.write(`silence-${writeId}-${mayClaim ? Math.floor(unchangedMs) : 0}`);
+    this.wroteAtMs = unchangedMs;
     return false;
   }
 

@@ -92,9 +92,8 @@ export class SurvivorWatch {
     // A cluster that has archived nothing yet continues from everything in the archive.
     const isCurrent = tip.cluster === cluster ? reachesTip(log, tip) : true;
     const end = isCurrent ? { term: log.termAt(log.lastIndex()), index: log.lastIndex() } : null;
-    const { isSidelined } = this;
-    const mayClaim = !isSidelined && !life.isExcluded && !life.hasHeard(ownerOf(head));
-    if (!(await this.succession.isNext(isSidelined ? null : end, mayClaim)))
+    const mayClaim = !life.isExcluded && !life.hasHeard(ownerOf(head));
+    if (this.isSidelined || !(await this.succession.isNext(end, mayClaim)))
       return { finding: "archive-leased" };
     const text = `no leader has renewed the lease on ${name}`;
     return isCurrent

@@ -93,7 +93,8 @@ export async function continueFromOwnData(
       leaseMs: settings.leaseMs,
       keptRevision: note.revision,
     };
-    if (!(await ownership.claim(head, successor))) return;
+    const expired = head;
+    if (!(await objects.retrying(() => ownership.claim(expired, successor), signal))) return;
   } catch (error) {
     throwIfAborted(signal, "it was claiming the archive");
     if (error instanceof ArchiveError) return;
