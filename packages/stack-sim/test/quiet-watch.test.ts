@@ -16,6 +16,8 @@ scenario("a watch of a quiet key resumes after a compaction of the writes to oth
   await cluster.stop("a");
   cluster.start("a");
   await cluster.until(() => cluster.roles === "a+");
+  // A write on the connection from before the loss of power would have an unknown outcome.
+  await client.get("quiet");
   const { revision } = await client.put("quiet", "");
   assert.partialDeepStrictEqual((await watch[Symbol.asyncIterator]().next()).value, {
     kind: "events",

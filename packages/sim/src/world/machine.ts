@@ -148,6 +148,8 @@ export class Machine {
   process: Process | null = null;
   /** An offline tool that uses the disk while no member runs. A power failure ends it. */
   tool: ProcessGate | null = null;
+  /** False from a loss of power until a process starts. @internal */
+  hasPower = true;
   /** Why it will never run again; null: it may. */
   brokenBy: string | null = null;
   /** Whether it has taken part: a new member does so only when enough others say that they never heard of it. */
@@ -228,6 +230,7 @@ export class Machine {
     if (this.isUp || this.holds > 0 || this.brokenBy !== null) return;
     const { world } = this;
     this.life++;
+    this.hasPower = true;
     this.errorsAtStart = this.disk.errors;
     const gate = new ProcessGate();
     const { subject } = world;
@@ -403,6 +406,7 @@ export class Machine {
   /** The power fails; so many percent of what was not synced stays, or parts of it. */
   losePower(keepsPercent: number): void {
     const wasUp = this.isUp;
+    this.hasPower = false;
     this.end(() => this.disk.losePower(keepsPercent, (loss) => this.world.atlas.judge(this.id, loss)));
     if (wasUp) this.seeLife("crashed");
   }

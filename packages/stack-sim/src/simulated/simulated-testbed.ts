@@ -340,6 +340,7 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     for (const side of this.separatedIps) if (side.has(fromIp) !== side.has(toIp)) return null;
     const from = this.byIp.get(fromIp);
     const to = this.byIp.get(toIp);
+    if (from?.hasPower === false || to?.hasPower === false) return null;
     if (from !== undefined && to !== undefined && from !== to) {
       const direction = world.network.way(from.id, to.id);
       return direction.isCut || direction.isClogged ? null : direction.tcpDelayUs(random, retransmitUs);
@@ -456,6 +457,7 @@ class SimulatedMachine implements ServerMachine {
       throw new Error(`stop the server on ${this.name} before running a tool there`);
     const gate = new ProcessGate();
     machine.tool = gate;
+    machine.hasPower = true;
     const killed = new Promise<null>((resolve) => {
       gate.onDeath(() => resolve(null));
       if (killAfterMs !== undefined) testbed.clock.setTimer(() => resolve(null), killAfterMs);

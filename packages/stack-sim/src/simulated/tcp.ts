@@ -3,7 +3,7 @@
  *
  * Bytes arrive in order or not at all. A lost packet costs a retransmission, and during a partition bytes wait, so a request can arrive
  * long after its caller gave up. The kernel of a paused process still accepts connections and buffers a window of bytes. A killed
- * process resets its connections, or falls silent like a machine without power until something is sent to it.
+ * process resets its connections, or does so only when something is sent to it. A machine without power has no route.
  */
 
 import { EventEmitter } from "node:events";
