@@ -175,3 +175,25 @@ scenario(
     assert.deepEqual(order, [8, 7, 6]);
   },
 );
+
+scenario(
+  "a former leader announces itself in time, although it has waited for an earlier head",
+  async (site) => {
+    site.archive = automatic;
+    (await site.startAlone()).kill();
+    const { objects } = site;
+    const ownership = new Ownership(objects);
+    const succession = new Succession(objects, ownership);
+    const watchFor = async (leases: number): Promise<void> => {
+      do {
+        await site.sleep(outageLimitMs / 10);
+        await ownership.read();
+        await succession.isNext({ term: 1, index: 9 });
+      } while (ownership.unchangedMs < leases * outageLimitMs);
+    };
+    await watchFor(1.9);
+    await ownership.write(site.head);
+    await watchFor(1);
+    assert.ok(hasNote(site, `survivor-${site.head.writeId}`));
+  },
+);

@@ -26,8 +26,10 @@ export type LogEnd = { readonly term: number; readonly index: number };
 export class Succession {
   private readonly objects: Objects;
   private readonly ownership: Ownership;
-  /** The previous listing of the notes, if the count has not begun again since. */
-  private listed: readonly string[] | null = null;
+  /** The head to which the following fields refer. They are reset when the count begins again. */
+  private writeId = "";
+  /** The previous listing of the notes. */
+  private listed: ReadonlySet<string> | null = null;
   private heardAtMs = 0;
   private wroteAtMs = Number.NEGATIVE_INFINITY;
   /** When the notes could last be listed and written. */
@@ -45,13 +47,15 @@ export class Succession {
   async isNext(own: LogEnd | null, mayClaim = true): Promise<boolean> {
     const { ownership } = this;
     const { head, unchangedMs } = ownership;
-    if (!head || head.leaseMs === 0 || unchangedMs === 0) {
+    if (!head || head.leaseMs === 0) return false;
+    if (head.writeId !== this.writeId || unchangedMs <= this.exchangedAtMs) {
+      this.writeId = head.writeId;
       this.listed = null;
       this.wroteAtMs = Number.NEGATIVE_INFINITY;
       this.exchangedAtMs = 0;
-      return false;
     }
-    if (own === null && unchangedMs < head.leaseMs) return false;
+    // A survivor lists the notes from its second read on, so an ordinary election causes no further request.
+    if (own === null ? unchangedMs < head.leaseMs : unchangedMs === 0) return false;
     try {
       const isNext = await this.exchangeNotes(head, own, mayClaim);
       this.exchangedAtMs = ownership.unchangedMs;
@@ -70,8 +74,8 @@ export class Succession {
   ): Promise<boolean> {
     const { ownership, listed } = this;
     const keys = (await this.objects.bucket.list("notes")).filter((key) => key.split("-")[2] === writeId);
-    const added = keys.filter((key) => listed?.includes(key) !== true);
-    this.listed = keys;
+    this.listed = new Set(keys);
+    const added = keys.filter((key) => listed?.has(key) !== true);
     const ownMs = ownership.unchangedMs;
     // Only a new count has a writer that still runs. After a full stop, the members need the whole time to start.
     for (const key of own === null || listed === null ? [] : added) {
@@ -80,9 +84,9 @@ export class Succession {
     }
     const { unchangedMs } = ownership;
     if (unchangedMs < leaseMs && keys.length === 0) return false;
+    const ahead = keys.filter((key) => isAhead(key, own));
     if (unchangedMs > ownMs || added.some((key) => isAhead(key, own))) this.heardAtMs = unchangedMs;
-    const rank = new Set(keys.filter((key) => isAhead(key, own)).map((key) => key.split("-").slice(3).join()))
-      .size;
+    const rank = new Set(ahead.map((key) => key.split("-").slice(3).join())).size;
     const isQuiet = rank === 0 || unchangedMs - this.heardAtMs >= quietLeases * leaseMs;
     const delayLeases = isQuiet ? Math.min(rankMax, rank) / 4 : delayLeasesMax;
     if (unchangedMs >= leaseMs && ownership.isExpired(delayLeases * leaseMs)) return true;
