@@ -335,7 +335,7 @@ test("clients that read lose no message if more of them get a large one than the
   router.serverStream(rangeStream, async (_request, { account }, sink) => {
     if (++arrived === count) allArrived.resolve();
     await allArrived.promise;
-    if (!account.hasRoom) await account.nextStep();
+    if (account?.hasRoom === false) await account.nextStep();
     sink.write({ rangeResponse });
   });
   const options = { router, budget: testBudget(), urls: ["https://127.0.0.1:0"], tls: await files() };

@@ -10,7 +10,8 @@ for (const [how, expected] of [
   seededTest(`after a ${how}, a connection gets ${expected} until the server starts again`, (seed) => {
     const virtual = new VirtualScenario(seed);
     const [machine = assert.fail()] = virtual.testbed.machines;
-    const sockets = virtual.testbed.tcp.attach(virtual.testbed.startApplication("caller"));
+    const { ip, gate, host } = virtual.testbed.startApplication("caller");
+    const sockets = virtual.testbed.tcp.attach({ ip, gate, clock: host.clock });
     const dial = (): Promise<string | undefined> => {
       const { hostname, port } = new URL(machine.clientUrl);
       const socket = sockets.connect({ host: hostname, port: Number(port) });
