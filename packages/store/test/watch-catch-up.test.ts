@@ -450,14 +450,3 @@ test("each watch's references to shared events count as buffered memory", () => 
   const addedBytes = bufferedFor(2) - bufferedFor(1);
   assert.ok(addedBytes >= 100 * 8, `${addedBytes} bytes`);
 });
-
-test("a large event for many synced watches is handed out in portions of about 8 MiB", () => {
-  const loop = new Loop();
-  const consumers = Array.from({ length: 100 }, () => loop.watch("k"));
-  loop.settle();
-  loop.fill(1, () => "k", 300 * KiB);
-  loop.turn();
-  assert.ok(loop.polledBytes > 7 * MiB && loop.polledBytes < 9 * MiB, `${loop.polledBytes} bytes`);
-  loop.settle();
-  assert.deepEqual(new Set(consumers.map(({ seen }) => seen.join())), new Set(["2 k"]));
-});

@@ -42,8 +42,6 @@ export type WatchRejection = { readonly ok: false; readonly code: "range-empty" 
 const stepVersionsMax = 1024;
 /** Bytes that one step puts into buffers, with a shared event counted for each of its watchers. */
 const stepHandedBytesMax = 16 * 1024 * 1024;
-/** The events of the synced watchers that are taken at once. Their copies in send buffers are freed only after the iteration. */
-const takenBytesMax = 8 * 1024 * 1024;
 /** The memory is checked each time that the events of one revision have grown by this much. */
 const measuredEveryBytes = 1024 * 1024;
 
@@ -144,20 +142,18 @@ export class WatchHub {
 
   /**
    * Takes the watchers that have something to hand out. One that is not polled to `null` must be remembered by the taker.
-   * With `countMax`, takes at most so many synced watchers with about 8 MiB of events, and as many lagging ones with about
-   * `catchUpBytesMax`.
+   * With `countMax`, takes at most so many synced watchers, and as many lagging ones with about `catchUpBytesMax` of events.
    */
   takeReady(countMax: number = Number.POSITIVE_INFINITY): readonly Watcher[] {
-    const take = (watchers: Watcher[], bytesMax: number): Watcher[] => {
-      let leftBytes = Number.isFinite(countMax) ? bytesMax : countMax;
-      let count = 0;
-      for (const { waitingBytes } of watchers)
-        if (++count >= countMax || (leftBytes -= waitingBytes) <= 0) break;
-      return watchers.splice(0, count);
-    };
-    const lagging = take(this.readyLagging, this.limits.catchUpBytesMax);
-    this.owed -= lagging.length;
-    const taken = take(this.ready, takenBytesMax).concat(lagging);
+    const bytesMax = Number.isFinite(countMax) ? this.limits.catchUpBytesMax : countMax;
+    let count = 0;
+    let bytes = 0;
+    for (const watcher of this.readyLagging) {
+      bytes += watcher.waitingBytes;
+      if (++count >= countMax || bytes >= bytesMax) break;
+    }
+    this.owed -= count;
+    const taken = this.ready.splice(0, countMax).concat(this.readyLagging.splice(0, count));
     for (const watcher of taken) {
       watcher.listed = false;
       if (watcher.buffered > 0) this.memory.stalled.add(watcher);
