@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:http2";
+import { type AddressInfo, connect as connectTcp, createServer, type Socket } from "node:net";
 import { PassThrough } from "node:stream";
+import { buffer } from "node:stream/consumers";
 import { describe, test } from "node:test";
 import { kvService } from "@quorate/etcd-api";
 import { frameOf } from "@quorate/testkit/fixtures/rpc/grpc-client";
@@ -181,4 +183,39 @@ describe("windows and sockets", () => {
     assert.equal(fixture.service.open, 0);
     fixture.close();
   });
+});
+
+test("send buffers that the kernel has taken are reused within one task, and those that wait are not", async (context) => {
+  const server = createServer();
+  context.after(() => server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const socket = connectTcp((server.address() as AddressInfo).port, "127.0.0.1");
+  const [[accepted]] = await Promise.all([
+    once(server, "connection") as Promise<[Socket]>,
+    once(socket, "connect"),
+  ]);
+  context.after(() => [socket, accepted].map((one) => one.destroy()));
+  const pool = new BufferPool();
+  const first = pool.take();
+  pool.give(first);
+  const writer = new FrameWriter(socket, pool);
+  const expected: Buffer[] = [];
+  const send = (frames: number): void => {
+    for (let count = 0; count < frames; count++) {
+      const bytes = Buffer.alloc(16_000, expected.length);
+      writer.data(1, bytes, 0, bytes.length, false);
+      expected.push(data(1, bytes));
+    }
+    writer.flush();
+  };
+  send(5);
+  assert.ok([pool.take(), pool.take()].includes(first));
+  // The other end reads only after this task, so the kernel's buffers fill up.
+  while (socket.writableLength < 1_000_000) send(1 + (expected.length % 9));
+  const received = buffer(accepted);
+  await once(socket, "drain");
+  send(9);
+  send(9);
+  socket.end();
+  assert.ok((await received).equals(Buffer.concat(expected)));
 });

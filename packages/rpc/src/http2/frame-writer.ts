@@ -2,6 +2,7 @@
  * Batches frames into one socket `write` per event-loop iteration.
  */
 
+import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { FrameFlag, FrameType, frameHeaderBytes } from "./frame.ts";
 import type { ErrorCode } from "./http2-error.ts";
@@ -43,12 +44,18 @@ export class FrameWriter {
   private fullBytes: number[] = [];
   /** Buffers that the socket reads, in order. */
   private readonly written: Buffer[] = [];
+  /** Writes whose buffers were returned before their callbacks. */
+  private returned = 0;
   private readonly onWritten: (error?: Error | null) => void;
 
   constructor(socket: Duplex, pool: BufferPool) {
     this.socket = socket;
     this.pool = pool;
     this.onWritten = (error?: Error | null) => {
+      if (this.returned > 0) {
+        this.returned--;
+        return;
+      }
       const buffer = this.written.shift();
       // After a failed write the buffer may still be in use.
       if (buffer !== undefined && (error ?? null) === null) pool.give(buffer);
@@ -76,6 +83,11 @@ export class FrameWriter {
     for (const [position, one] of full.entries()) this.write(one, fullBytes[position] as number);
     this.write(buffer, used);
     socket.uncork();
+    // Returns the buffers if the kernel has taken everything. Their callbacks run after this task, which may write to hundreds of connections.
+    if (socket instanceof Socket && socket.writableLength === 0 && socket.writable) {
+      this.returned += this.written.length;
+      for (const one of this.written.splice(0)) this.pool.give(one);
+    }
   }
 
   /** A header block, in as many frames as it needs. */
