@@ -10,6 +10,8 @@ import { parseKey, type RecordName } from "./format/records.ts";
 
 /** The number of former owners and of skipped ranges that the head remembers. */
 const rememberedMax = 32;
+/** This many failed reads in a row count as an outage of the bucket, if they take a third of the lease. */
+const outageReads = 3;
 /** A restore starts no higher, which leaves half of the safe integers for the writes that follow. */
 const revisionMax = 2 ** 52;
 /** The first write of the head follows a snapshot and a copy of the registry. */
@@ -53,6 +55,10 @@ export class Ownership {
   private sameSinceMs = 0;
   private readAtMs = Number.NEGATIVE_INFINITY;
   private lastWriteId: string | undefined;
+  /** When the bucket last responded, to a read or to a request between two reads. */
+  private respondedAtMs = Number.NEGATIVE_INFINITY;
+  /** The reads that have begun since the last successful one. */
+  private attempts = 0;
 
   constructor(objects: Objects) {
     this.objects = objects;
@@ -87,7 +93,14 @@ export class Ownership {
 
   /** Sets the count back to `unchangedMs` as of now, unless it is lower. */
   limitUnchanged(unchangedMs: number): void {
-    this.sameSinceMs = Math.max(this.sameSinceMs, this.objects.host.clock.now() - unchangedMs);
+    this.respondedAtMs = this.objects.host.clock.now();
+    this.sameSinceMs = Math.max(this.sameSinceMs, this.respondedAtMs - unchangedMs);
+  }
+
+  /** Call after another request, so that its duration is not taken for a pause of this process, unless it exceeds the lease. */
+  noteResponse(): void {
+    const nowMs = this.objects.host.clock.now();
+    if (nowMs - this.respondedAtMs <= (this.head?.leaseMs ?? 0)) this.respondedAtMs = nowMs;
   }
 
   /** `hadHead` tells from the records whether a missing head was lost. @throws ArchiveError */
@@ -96,6 +109,7 @@ export class Ownership {
       listed.some((one) => one.kind === "segment" || isAfterHead(one)),
   ): Promise<Head | null> {
     const { objects, head: before } = this;
+    const failures = this.attempts++;
     this.head = undefined;
     let stored = await objects.bucket.get(headKey);
     const listed =
@@ -114,11 +128,14 @@ export class Ownership {
     const head = stored && (JSON.parse(decodeText(objects.decode(headKey, stored.bytes)) ?? "") as Head);
     const nowMs = objects.host.clock.now();
     // After a pause of this process, the owner may have been unable to write for most of the time.
-    const gapMs = nowMs - this.readAtMs;
+    const gapMs = nowMs - this.respondedAtMs;
     const hadError = before === undefined;
-    if (head === null || head.writeId !== this.lastWriteId || gapMs > head.leaseMs / (hadError ? 3 : 1))
-      this.sameSinceMs = nowMs;
+    const leaseMs = head?.leaseMs ?? 0;
+    const isInterrupted = hadError ? failures >= outageReads && gapMs > leaseMs / 3 : gapMs > leaseMs;
+    if (head === null || head.writeId !== this.lastWriteId || isInterrupted) this.sameSinceMs = nowMs;
     else if (hadError) this.sameSinceMs += gapMs;
+    this.attempts = 0;
+    this.respondedAtMs = nowMs;
     this.lastWriteId = head?.writeId;
     this.readAtMs = nowMs;
     this.head = head;
@@ -162,6 +179,7 @@ export class Ownership {
     this.head = head;
     this.readAtMs = objects.host.clock.now();
     this.sameSinceMs = this.readAtMs;
+    this.respondedAtMs = this.readAtMs;
     return true;
   }
 

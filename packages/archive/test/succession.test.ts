@@ -1,6 +1,8 @@
 /** Which node takes an expired archive over. */
 
 import assert from "node:assert/strict";
+import type { BucketRequest } from "@quorate/testkit/memory-bucket";
+import { Objects } from "../src/format/objects.ts";
 import { Ownership } from "../src/ownership.ts";
 import { Succession } from "../src/recovery/succession.ts";
 import { archiveKey, automatic, type Site, scenario, unreachable } from "./site.ts";
@@ -197,3 +199,27 @@ scenario(
     assert.ok(hasNote(site, `survivor-${site.head.writeId}`));
   },
 );
+
+for (const [title, isLost, delayMs] of [
+  ["every eighth read times out", ({ method }, count) => method === "get" && count % 8 === 0, 0],
+  ["every fifth listing times out", ({ method }, count) => method === "list" && count % 5 === 0, 0],
+  ["every request takes a third of the outage limit", () => false, outageLimitMs / 3],
+] satisfies [string, (request: BucketRequest, count: number) => boolean, number][])
+  scenario(`a node takes the archive over although ${title}`, async (site) => {
+    site.archive = automatic;
+    (await site.startAlone()).kill();
+    const counts = { get: 0, put: 0, list: 0, delete: 0 };
+    const bucket = site.bucket.client(async (request, apply) => {
+      const timesOut = isLost(request, ++counts[request.method]);
+      await site.sleep(timesOut ? outageLimitMs : delayMs);
+      return (timesOut ? unreachable : site.direct)(request, apply);
+    });
+    const objects = new Objects(site.host, bucket, []);
+    const ownership = new Ownership(objects);
+    const succession = new Succession(objects, ownership);
+    const poll = () => ownership.read().then(() => succession.isNext({ term: 1, index: 9 }));
+    for (const endMs = site.nowMs + 12 * outageLimitMs; !(await poll().catch(() => false)); ) {
+      assert.ok(site.nowMs < endMs, "the count does not reach the expiry");
+      await site.sleep(outageLimitMs / 10);
+    }
+  });

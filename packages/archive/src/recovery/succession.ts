@@ -5,8 +5,6 @@
  * - `notes/TIME-survivor-WRITE-TERM-INDEX`: a survivor announces the end of its log. This only limits the loss: the claim decides.
  * - `notes/TIME-silence-WRITE-MS`: a node has seen the head unchanged for this long. A survivor that has started later continues that
  *   count, so that the others need not wait until its own is complete.
- *
- * All times here are values of that count.
  */
 
 import type { Head } from "../format/head.ts";
@@ -15,8 +13,8 @@ import type { Ownership } from "../ownership.ts";
 
 /** A node waits a quarter of the lease for each survivor with a longer log, but for no more than this many. */
 const rankMax = 3;
-/** The leases for which such a survivor must have been silent. That outlasts the timeout of one of its requests, or its restart. */
-const quietLeases = 0.75;
+/** For how long such a survivor must have been silent. That outlasts one timeout of a request to S3, which is half a lease, or 2 s. */
+const quietMs = (leaseMs: number): number => Math.max(leaseMs / 2, 2000) + leaseMs / 4;
 /** The leases after the expiry at which a survivor that keeps announcing itself is passed over. */
 const delayLeasesMax = 1.25;
 
@@ -30,10 +28,11 @@ export class Succession {
   private writeId = "";
   /** The previous listing of the notes. */
   private listed: ReadonlySet<string> | null = null;
+  /** The count when a better survivor last announced itself, and when the notes could last be listed and written. */
   private heardAtMs = 0;
-  private wroteAtMs = Number.NEGATIVE_INFINITY;
-  /** When the notes could last be listed and written. */
   private exchangedAtMs = 0;
+  /** When that was last tried, on the monotonic clock. */
+  private triedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(objects: Objects, ownership: Ownership) {
     this.objects = objects;
@@ -48,14 +47,16 @@ export class Succession {
     const { ownership } = this;
     const { head, unchangedMs } = ownership;
     if (!head || head.leaseMs === 0) return false;
-    if (head.writeId !== this.writeId || unchangedMs <= this.exchangedAtMs) {
+    if (head.writeId !== this.writeId || unchangedMs === 0) {
       this.writeId = head.writeId;
       this.listed = null;
-      this.wroteAtMs = Number.NEGATIVE_INFINITY;
       this.exchangedAtMs = 0;
     }
     // A survivor lists the notes from its second read on, so an ordinary election causes no further request.
     if (own === null ? unchangedMs < head.leaseMs : unchangedMs === 0) return false;
+    const nowMs = this.objects.host.clock.now();
+    if (nowMs - this.triedAtMs < head.leaseMs / 12) return false;
+    this.triedAtMs = nowMs;
     try {
       const isNext = await this.exchangeNotes(head, own, mayClaim);
       this.exchangedAtMs = ownership.unchangedMs;
@@ -74,6 +75,7 @@ export class Succession {
   ): Promise<boolean> {
     const { ownership, listed } = this;
     const keys = (await this.objects.bucket.list("notes")).filter((key) => key.split("-")[2] === writeId);
+    ownership.noteResponse();
     this.listed = new Set(keys);
     const added = keys.filter((key) => listed?.has(key) !== true);
     const ownMs = ownership.unchangedMs;
@@ -87,19 +89,18 @@ export class Succession {
     const ahead = keys.filter((key) => isAhead(key, own));
     if (unchangedMs > ownMs || added.some((key) => isAhead(key, own))) this.heardAtMs = unchangedMs;
     const rank = new Set(ahead.map((key) => key.split("-").slice(3).join())).size;
-    const isQuiet = rank === 0 || unchangedMs - this.heardAtMs >= quietLeases * leaseMs;
+    const isQuiet = rank === 0 || unchangedMs - this.heardAtMs >= quietMs(leaseMs);
     const delayLeases = isQuiet ? Math.min(rankMax, rank) / 4 : delayLeasesMax;
     if (unchangedMs >= leaseMs && ownership.isExpired(delayLeases * leaseMs)) return true;
-    if (unchangedMs - this.wroteAtMs < leaseMs / 12) return false;
     if (own !== null) await this.write(`survivor-${writeId}-${own.term}-${own.index}`);
     if (unchangedMs >= leaseMs && (own === null || rank > 0))
       await this.write(`silence-${writeId}-${mayClaim ? Math.floor(unchangedMs) : 0}`);
-    this.wroteAtMs = unchangedMs;
     return false;
   }
 
-  private write(note: string): Promise<void> {
-    return this.objects.write(`notes/${Math.floor(this.objects.host.wallNow())}-${note}`, []);
+  private async write(note: string): Promise<void> {
+    await this.objects.write(`notes/${Math.floor(this.objects.host.wallNow())}-${note}`, []);
+    this.ownership.noteResponse();
   }
 }
 
