@@ -49,6 +49,8 @@ export type LedgerProcess = {
   ttlUs: number;
   /** Its last heartbeat that a member accepted, and where. */
   sign: Sign | null;
+  /** The highest fence in its heartbeats. */
+  reportedFence: number;
 };
 
 /** A member's own decision: a record that no member had before. */
@@ -272,7 +274,7 @@ export class RegistryLedger {
   }: Observation & { readonly kind: "instance" }): void {
     if (what === "started") {
       const began = { key, number, home, isAlive: true, isStopped: false, isCut: false, sinceUs: atUs };
-      this.processes.set(key, { ...began, ttlUs: 0, sign: null });
+      this.processes.set(key, { ...began, ttlUs: 0, sign: null, reportedFence: 0 });
       return;
     }
     const process = this.processes.get(key);
@@ -289,6 +291,11 @@ export class RegistryLedger {
     const { key, process: number, fence, calledAtUs, atUs: answeredAtUs, node: at } = observation;
     const process = this.processes.get(key);
     if (process?.number !== number) return;
+    if (observation.kind === "instance-reported" && fence !== null) {
+      // A member that resumes reads heartbeats from before the process's next registration, which say nothing about the present.
+      if (fence < process.reportedFence) return;
+      process.reportedFence = fence;
+    }
     const isTaken = observation.kind === "instance-registered" || observation.verdict === "taken";
     process.sign = isTaken ? { at, fence: fence ?? 0, calledAtUs, answeredAtUs } : null;
   }

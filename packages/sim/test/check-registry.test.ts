@@ -1,0 +1,43 @@
+/** Checker G3 reports an instance that is missing where it sends its heartbeats, and only that. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { keyOf } from "@quorate/registry";
+import { makeG3 } from "../src/invariants/registry-health.ts";
+import { Stage } from "./check-stage.ts";
+
+const name = { namespace: "default", service: "db", id: "db-1" };
+const key = keyOf(name);
+
+/** Member 1 takes heartbeats with these fences, and then shows for 1.1 s that the incarnation with fence 2 has expired. */
+function expireAfter(...fences: readonly number[]): string | null {
+  const stage = new Stage(makeG3);
+  const version = { fence: 2, seq: 1, owner: 2, changedUs: 1 };
+  const instance = {
+    ...{ kind: "instance", ...name, ...version, checks: [{ probe: { kind: "ttl", ttlMs: 3000 } }] },
+  } as never;
+  stage.see(1, { kind: "registry-began", records: [] });
+  stage.see(0, { kind: "instance", what: "started", key, process: 1, home: 1 });
+  stage.see(1, { kind: "registry-kept", record: instance });
+  for (const fence of fences) {
+    stage.nowUs += 5_000_000;
+    const calledAtUs = stage.nowUs;
+    stage.see(1, { kind: "instance-reported", key, process: 1, fence, verdict: "taken", calledAtUs });
+  }
+  const record = { kind: "removal", ...name, ...version, seq: 2, reason: "expired", by: "" } as const;
+  stage.see(1, { kind: "registry-kept", record });
+  stage.nowUs += 1_100_000;
+  return stage.see(1, { kind: "registry-shown", instances: [] } as never);
+}
+
+test("G3 reports an instance that has expired just after a heartbeat", () => {
+  assert.match(expireAfter(1, 2) ?? "", /db-1 sent a heartbeat to 1 at 10\.000 s, but is removed/);
+});
+
+test("G3 reports that also if the process has never learned its later fence", () => {
+  assert.match(expireAfter(1, 1) ?? "", /but is removed/);
+});
+
+test("G3 ignores a heartbeat that was sent before one with a later fence", () => {
+  assert.equal(expireAfter(2, 1), null);
+});
