@@ -223,3 +223,16 @@ for (const [title, isLost, delayMs] of [
       await site.sleep(outageLimitMs / 10);
     }
   });
+
+scenario("a new node joins the successor although the former leader had begun to add it", async (site) => {
+  site.archive = automatic;
+  const [survivor, ...followers] = await site.startThree();
+  await archiveKey(survivor, "archived");
+  const [added = assert.fail()] = site.addGroup("d");
+  added.flags.set("join", "abc");
+  for (const machine of followers) machine.kill();
+  // The leader appends the new ID without a quorum, and its recovery then removes all other members.
+  await added.start();
+  assert.match(site.virtual.lines.join("\n"), /d: .*removed before it had any data/);
+  assert.equal((await added.client.get("archived"))?.text(), "v");
+});

@@ -241,6 +241,7 @@ async function assemble<Result>(
           settings,
           new Newcomer({
             ...forming,
+            isIdGiven: settings.id !== undefined,
             life,
             clock,
             random,

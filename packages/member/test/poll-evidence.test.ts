@@ -57,7 +57,7 @@ test("a node without data passes on the poll of a member as a sign of life, but 
   const newcomer = new Newcomer({
     ...node,
     ...{ self, expect: 3, replica: undefined, timing: autopilotTimingDefault, signal: start.signal },
-    ...{ emit: ignore, onWaiting: ignore, random: { below: () => 0 } },
+    ...{ emit: ignore, onWaiting: ignore, random: { below: () => 0 }, isIdGiven: false },
     record: joinRecord(new MemoryDisk(), "data"),
   });
   const ended = assert.rejects(newcomer.run(), { code: "aborted" });
@@ -140,11 +140,12 @@ function newcomerOn(node: ReturnType<typeof nodeAmong>, placement: Candidate["pl
     ...{
       self: { ...self, placement },
       expect: 3,
+      isIdGiven: false,
       replica: undefined,
       timing: autopilotTimingDefault,
       signal: undefined,
     },
-    ...{ emit: ignore, onWaiting: ignore, random: { below: () => 0 } },
+    ...{ emit: ignore, onWaiting: ignore, random: { below: () => 0 }, isIdGiven: false },
     record: joinRecord(new MemoryDisk(), "data"),
   });
 }

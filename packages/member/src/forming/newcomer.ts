@@ -13,6 +13,7 @@ import type { MemberEvent } from "../event.ts";
 import type { PeerFinding } from "../life-cycle/decide.ts";
 import { nextWhileEmpty } from "../life-cycle/entrance.ts";
 import type { Decision, LifeCycle } from "../life-cycle/life-cycle.ts";
+import { RestartRequest } from "../life-cycle/outcome.ts";
 import { definiteError } from "../member-error.ts";
 import type { Candidate } from "../replica/roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
@@ -38,6 +39,8 @@ export type Entrance = Founding | Admitted;
 
 export type NewcomerDeps = {
   readonly self: Candidate;
+  /** Whether the settings name this node's ID. */
+  readonly isIdGiven: boolean;
   /** The number of founders; 0 to join only; `all` for one per address that the names stand for. */
   readonly expect: number | "all";
   readonly replica: ReplicaRole | undefined;
@@ -130,7 +133,7 @@ export class Newcomer {
 
   /**
    * Resolves when this node is a founder or was admitted.
-   * @throws MemberError `aborted`, `timeout`, `removed`, `refused`; DiskError, StorageError
+   * @throws MemberError `aborted`, `timeout`, `removed`, `refused`; RestartRequest, DiskError, StorageError
    */
   async run(): Promise<Entrance> {
     const { life, discovery, record, clock, random, signal } = this.deps;
@@ -344,14 +347,8 @@ export class Newcomer {
 
   /** Returns the entrance, or the reason for waiting. */
   private async join(members: readonly FoundMember[]): Promise<Entrance | string> {
-    const { record, random, clock, timing, life, self } = this.deps;
-    if (members.some(({ isRemoved }) => isRemoved)) {
-      await record.remove();
-      throw definiteError(
-        "removed",
-        "this node was removed before it had any data; start it again to join with a new ID",
-      );
-    }
+    const { random, clock, timing, life, self } = this.deps;
+    if (members.some(({ isRemoved }) => isRemoved)) await this.giveUpId();
     const founding = members.find((member) => member.founding !== null)?.founding;
     if (founding) return founding;
     const { replacement } = this;
@@ -371,6 +368,16 @@ export class Newcomer {
     if (namesake !== undefined && (await life.directory.hasSetAside()))
       this.replacement = { id: namesake.node.id, heardAtMs: clock.now() };
     return outcome;
+  }
+
+  /** Begins the start again, which draws another ID. A recovery removes the nodes that the former leader had only begun to add. */
+  private async giveUpId(): Promise<never> {
+    const { record, isIdGiven, emit } = this.deps;
+    const text = "this node was removed before it had any data";
+    await record.remove();
+    if (isIdGiven) throw definiteError("removed", `${text}; start it without an ID, or with a new one`);
+    emit({ kind: "join-waiting", reason: `${text}, so it joins with a new ID`, cause: "removed" });
+    throw new RestartRequest("removed", text);
   }
 
   /** A replica that is not needed as a member stays here, until a member reports room or none serves it. */
