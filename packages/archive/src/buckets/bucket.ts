@@ -2,6 +2,9 @@
  * The Bucket seam: named objects with conditional writes. The testkit has the contract of every implementation.
  */
 
+/** The shortest time without traffic after which a request fails. */
+export const silenceMsMin = 2000;
+
 /** An object, and the tag that identifies its content in a condition. */
 export type StoredObject = { readonly bytes: Uint8Array; readonly etag: string };
 

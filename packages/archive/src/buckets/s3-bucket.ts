@@ -10,11 +10,10 @@ import { request as httpsRequest } from "node:https";
 import { errorMessage } from "@quorate/foundation";
 import { AwsV4Signer } from "aws4fetch";
 import { ArchiveError } from "../archive-error.ts";
-import type { Bucket, StoredObject } from "./bucket.ts";
+import { type Bucket, type StoredObject, silenceMsMin } from "./bucket.ts";
 import type { CredentialSource, Environment } from "./s3-credentials.ts";
 
 const parameters = new Set(["endpoint", "region", "addressing", "sse", "sse-key"]);
-const silenceMsMin = 2000;
 const silenceMsMax = 10_000;
 const smallBodyBytes = 64 * 1024;
 const requestMsMax = 120_000;

@@ -7,6 +7,7 @@
  *   count, so that the others need not wait until its own is complete.
  */
 
+import { silenceMsMin } from "../buckets/bucket.ts";
 import type { Head } from "../format/head.ts";
 import type { Objects } from "../format/objects.ts";
 import type { Ownership } from "../ownership.ts";
@@ -14,7 +15,7 @@ import type { Ownership } from "../ownership.ts";
 /** A node waits a quarter of the lease for each survivor with a longer log, but for no more than this many. */
 const rankMax = 3;
 /** For how long such a survivor must have been silent. That outlasts one timeout of a request to S3, which is half a lease, or 2 s. */
-const quietMs = (leaseMs: number): number => Math.max(leaseMs / 2, 2000) + leaseMs / 4;
+const quietMs = (leaseMs: number): number => Math.max(leaseMs / 2, silenceMsMin) + leaseMs / 4;
 /** The leases after the expiry at which a survivor that keeps announcing itself is passed over. */
 const delayLeasesMax = 1.25;
 
