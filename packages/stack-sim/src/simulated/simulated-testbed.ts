@@ -373,11 +373,12 @@ class SimulatedMachine implements ServerMachine {
   isEnabled = false;
   lastExit: string | null = null;
   server: Server | null = null;
+  /** The thresholds of the next start. */
+  readonly thresholds: ReturnType<typeof drawThresholds>;
   private readonly testbed: SimulatedTestbed;
   /** Configuration files are on a disk of their own, which faults spare. Each version has its own name there. */
   private readonly provisioned = new MemoryDisk();
   private readonly files = new Map<string, string>();
-  private readonly thresholds: ReturnType<typeof drawThresholds>;
   private filesWritten = 0;
   private listener: ProcessListener | null = null;
   private readonly auditReaders = new Set<(line: string) => void>();
