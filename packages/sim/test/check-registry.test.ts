@@ -9,8 +9,8 @@ import { Stage } from "./check-stage.ts";
 const name = { namespace: "default", service: "db", id: "db-1" };
 const key = keyOf(name);
 
-/** Member 1 takes heartbeats with these fences, and then shows for 1.1 s that the incarnation with fence 2 has expired. */
-function expireAfter(...fences: readonly number[]): string | null {
+/** Member 1 takes heartbeats and registrations with these fences, and then shows for 1.1 s that the incarnation with fence 2 has expired. */
+function expireAfter(...fences: readonly (number | { registered: number })[]): string | null {
   const stage = new Stage(makeG3);
   const version = { fence: 2, seq: 1, owner: 2, changedUs: 1 };
   const instance = {
@@ -22,7 +22,10 @@ function expireAfter(...fences: readonly number[]): string | null {
   for (const fence of fences) {
     stage.nowUs += 5_000_000;
     const calledAtUs = stage.nowUs;
-    stage.see(1, { kind: "instance-reported", key, process: 1, fence, verdict: "taken", calledAtUs });
+    const call = { key, process: 1, calledAtUs };
+    if (typeof fence === "number")
+      stage.see(1, { kind: "instance-reported", ...call, fence, verdict: "taken" });
+    else stage.see(1, { kind: "instance-registered", ...call, fence: fence.registered });
   }
   const record = { kind: "removal", ...name, ...version, seq: 2, reason: "expired", by: "" } as const;
   stage.see(1, { kind: "registry-kept", record });
@@ -40,4 +43,8 @@ test("G3 reports that also if the process has never learned its later fence", ()
 
 test("G3 ignores a heartbeat that was sent before one with a later fence", () => {
   assert.equal(expireAfter(2, 1), null);
+});
+
+test("G3 follows a process whose registration has returned a lower fence", () => {
+  assert.match(expireAfter(2, { registered: 1 }, 1) ?? "", /to 1 at 15\.000 s, but is removed/);
 });

@@ -49,7 +49,7 @@ export type LedgerProcess = {
   ttlUs: number;
   /** Its last heartbeat that a member accepted, and where. */
   sign: Sign | null;
-  /** The highest fence in its heartbeats. */
+  /** Heartbeats with a lower fence are outdated. */
   reportedFence: number;
 };
 
@@ -291,7 +291,10 @@ export class RegistryLedger {
     const { key, process: number, fence, calledAtUs, atUs: answeredAtUs, node: at } = observation;
     const process = this.processes.get(key);
     if (process?.number !== number) return;
-    if (observation.kind === "instance-reported" && fence !== null) {
+    if (observation.kind === "instance-registered") {
+      // A bug that lowers the fence must not hide the following heartbeats.
+      process.reportedFence = Math.min(process.reportedFence, observation.fence);
+    } else if (fence !== null) {
       // A member that resumes reads heartbeats from before the process's next registration, which say nothing about the present.
       if (fence < process.reportedFence) return;
       process.reportedFence = fence;
