@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { kvService } from "@quorate/etcd-api";
 import { testBudget } from "@quorate/testkit/fixtures/budget";
 import { TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
-import { FrameType } from "@quorate/testkit/fixtures/rpc/raw-connection";
+import { Flag, FrameType, frame } from "@quorate/testkit/fixtures/rpc/raw-connection";
 import { closeLater, serve } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { SettingId } from "../src/http2/frame.ts";
 
@@ -14,9 +14,14 @@ test("what many connections may send unasked fits the budget, and the last one's
   const fixture = await serve({}, { budget });
   let windowBytes = 0;
   for (let count = 0; count < 100; count++) {
-    const settings = await fixture.raw().frame(({ type }) => type === FrameType.settings);
-    assert.equal(settings?.payload.readUInt16BE(6), SettingId.initialWindowSize);
-    windowBytes += settings.payload.readUInt32BE(8);
+    const connection = fixture.raw();
+    connection.write(frame(FrameType.settings, Flag.ack, 0, new Uint8Array()));
+    // The window is adjusted in SETTINGS of its own.
+    const settings = await connection.frame(
+      ({ type, payload }) => type === FrameType.settings && payload.length === 6,
+    );
+    assert.equal(settings?.payload.readUInt16BE(0), SettingId.initialWindowSize);
+    windowBytes += settings.payload.readUInt32BE(2);
   }
   assert.ok(windowBytes < budget.shares.totalBytes / 2, `${windowBytes} bytes`);
   const client = new TestClient(fixture.url);

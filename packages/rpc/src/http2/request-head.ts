@@ -29,6 +29,13 @@ const connectionHeaders: ReadonlySet<string> = new Set([
   "upgrade",
 ]);
 
+/** `application/grpc`, with a subtype (`+proto`) or parameters or without; not `application/grpc-web`. */
+export function isGrpc(contentType: string): boolean {
+  if (!contentType.startsWith("application/grpc")) return false;
+  const next = contentType.charAt("application/grpc".length);
+  return next === "" || next === "+" || next === ";";
+}
+
 /** Returns the request head, or a description of why the fields are invalid. */
 export function makeRequestHead(fields: readonly HeaderField[]): RequestHead | string {
   const found = new Map<string, string>();

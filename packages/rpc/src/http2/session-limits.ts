@@ -28,7 +28,7 @@ export type SessionShare = {
   readonly pool: BufferPool;
   readonly usual: CommonResponse;
   /** What a new connection may send on a stream before the server admits more. Default: the stream's whole window. */
-  readonly firstWindowBytes?: () => number;
+  readonly usualWindowBytes?: () => number;
 };
 
 /** Frames without effect: SETTINGS, PRIORITY, unknown ones, empty DATA. */

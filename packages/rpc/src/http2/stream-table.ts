@@ -16,7 +16,7 @@ import { HpackDecoder } from "./hpack-decoder.ts";
 import { encodeBlock } from "./hpack-encoder.ts";
 import { ErrorCode, Http2Error } from "./http2-error.ts";
 import { Http2Stream, type StreamHost } from "./http2-stream.ts";
-import { HeadCache, makeRequestHead, problemOfTrailers, type RequestHead } from "./request-head.ts";
+import { HeadCache, isGrpc, makeRequestHead, problemOfTrailers, type RequestHead } from "./request-head.ts";
 import { Sender, type SenderOwner } from "./sender.ts";
 import { narrowWindowBytes, type SessionLimits, type SessionShare } from "./session-limits.ts";
 
@@ -60,8 +60,15 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
    * be on its way; the memory budget charges whatever arrives.
    */
   private withheldBytes: number;
-  /** The window of a new stream while none is held back. */
+  /** The window in the first SETTINGS. It is the protocol's default, which a client may use up before it reads them. */
   readonly firstWindowBytes: number;
+  /** What is withheld while no stream is held back, once the window is adjustable. */
+  private readonly usualWithheldBytes: number;
+  /**
+   * Whether SETTINGS may change the window. That can make it negative, which RFC 9113 §6.9.2 permits and gRPC's libraries accept, but
+   * Python's httpx does not. A client that waits for SETTINGS before its first request is taken for one of the former.
+   */
+  private isAdjustable = false;
   private heldBackStreams = 0;
   private heldBackAtMs = 0;
   /** The stream of the DATA frame that is being received. */
@@ -73,8 +80,9 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
     const { limits } = share;
     this.limits = limits;
     this.clock = share.clock;
-    const allowedBytes = Math.max(narrowWindowBytes, share.firstWindowBytes?.() ?? limits.streamWindowBytes);
-    this.firstWindowBytes = Math.min(limits.streamWindowBytes, allowedBytes);
+    const allowedBytes = Math.max(narrowWindowBytes, share.usualWindowBytes?.() ?? limits.streamWindowBytes);
+    this.usualWithheldBytes = Math.max(0, limits.streamWindowBytes - allowedBytes);
+    this.firstWindowBytes = Math.min(limits.streamWindowBytes, windowBytesDefault);
     this.withheldBytes = limits.streamWindowBytes - this.firstWindowBytes;
     this.sender = new Sender(socket, share, this);
     this.owner = owner;
@@ -101,6 +109,7 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
     const difference = this.limits.streamWindowBytes - this.streamWindow;
     this.streamWindow += difference;
     for (const stream of this.streams.values()) stream.receiveWindow += difference;
+    if (this.lastStreamId === 0) this.makeAdjustable();
   }
 
   /** Rejects new streams from now on. Returns the ID of the last accepted one. */
@@ -235,8 +244,13 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
     else this.credit(stream, 0);
   }
 
+  private makeAdjustable(): void {
+    this.isAdjustable = true;
+    this.withhold(this.usualWithheldBytes);
+  }
+
   private withhold(bytes: number): void {
-    if (bytes === this.withheldBytes) return;
+    if (!this.isAdjustable || bytes === this.withheldBytes) return;
     this.withheldBytes = bytes;
     this.sender.writer.settings([SettingId.initialWindowSize, this.limits.streamWindowBytes - bytes]);
     for (const stream of this.streams.values()) if (stream.uncreditedBytes !== 0) this.credit(stream, 0);
@@ -261,13 +275,13 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
     }
     this.lastStreamId = streamId;
     if (streamId > this.servedIdMax) return;
-    const usualBytes = this.limits.streamWindowBytes - this.firstWindowBytes;
+    if (!this.isAdjustable && isGrpc(head.contentType ?? "")) this.makeAdjustable();
     if (
-      this.withheldBytes > usualBytes &&
+      this.withheldBytes > this.usualWithheldBytes &&
       this.heldBackStreams === 0 &&
       this.clock.now() - this.heldBackAtMs > narrowMs
     )
-      this.withhold(usualBytes);
+      this.withhold(this.usualWithheldBytes);
     const stream = new Http2Stream(
       streamId,
       this,

@@ -12,7 +12,7 @@ import type { Router } from "../calls/router.ts";
 import { encodeBlock } from "../http2/hpack-encoder.ts";
 import { Http2Session, type SessionOwner } from "../http2/http2-session.ts";
 import type { Http2Stream } from "../http2/http2-stream.ts";
-import type { RequestHead } from "../http2/request-head.ts";
+import { isGrpc, type RequestHead } from "../http2/request-head.ts";
 import type { SessionShare } from "../http2/session-limits.ts";
 import type { RpcLimits } from "../rpc-limits.ts";
 import type { RpcEventSink } from "./rpc-event.ts";
@@ -159,13 +159,6 @@ export class Http2Connection implements SessionOwner {
     }, this.target.limits.keepaliveTimeoutMs);
     this.session.ping();
   }
-}
-
-/** `application/grpc`, with a subtype (`+proto`) or parameters or without; not `application/grpc-web`. */
-function isGrpc(contentType: string): boolean {
-  if (!contentType.startsWith("application/grpc")) return false;
-  const next = contentType.charAt("application/grpc".length);
-  return next === "" || next === "+" || next === ";";
 }
 
 /**

@@ -137,12 +137,12 @@ export class RpcServer {
     this.http = options.http?.({ environment, router, limits }) ?? { client: notFound, metrics: notFound };
     // A window cannot be taken back from a client that is already sending. Those of 10,000 connections add up to about half the budget.
     const { pool, shares } = environment.budget;
-    const firstWindowBytes = (): number => Math.floor(shares.totalBytes / 16 / pool.connections);
+    const usualWindowBytes = (): number => Math.floor(shares.totalBytes / 16 / pool.connections);
     this.target = {
       environment: this.environment,
       router,
       limits: this.limits,
-      share: { clock, limits, pool: new BufferPool(), usual: commonResponse, firstWindowBytes },
+      share: { clock, limits, pool: new BufferPool(), usual: commonResponse, usualWindowBytes },
       emit: this.emit,
       onPlainStream: servePlainWith(this.http.client, limits, environment),
     };

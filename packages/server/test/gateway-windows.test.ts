@@ -1,0 +1,49 @@
+/** The gateway over HTTP/2, with clients such as Python's httpx, which fail if SETTINGS makes a stream's window negative. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { testBudget } from "@quorate/testkit/fixtures/budget";
+import { Flag, FrameType, frame, headerBlock } from "@quorate/testkit/fixtures/rpc/raw-connection";
+import { serveHttp } from "@quorate/testkit/fixtures/server/http-fixture";
+
+const body = Buffer.from(JSON.stringify({ key: "A".repeat(60_000) }));
+const head = headerBlock({
+  ...{ ":method": "POST", ":scheme": "http", ":path": "/v3/kv/range", ":authority": "test" },
+  "content-length": String(body.length),
+});
+
+for (const [title, idleConnections, requests] of [
+  ["a request beside many idle connections", 40, 1],
+  ["a burst that has to wait for its turn", 0, 40],
+] as const)
+  test(`${title} never gets less than HTTP/2's default window`, { timeout: 30_000 }, async () => {
+    const fixture = await serveHttp({}, { front: { budget: testBudget() } });
+    for (let count = 0; count < idleConnections; count++)
+      await fixture.raw().frame(({ type }) => type === FrameType.settings);
+    const client = fixture.raw();
+    const ids = Array.from({ length: requests }, (_, at) => 1 + 2 * at);
+    // Such a client begins its requests before it reads the server's SETTINGS.
+    for (const id of ids)
+      client.write(
+        frame(FrameType.headers, Flag.endHeaders, id, head),
+        frame(FrameType.data, 0, id, body.subarray(0, 1000)),
+      );
+    await client.frame(({ type }) => type === FrameType.settings);
+    client.write(frame(FrameType.settings, Flag.ack, 0, new Uint8Array()));
+    for (const id of ids) {
+      for (let at = 1000; at < body.length; at += 16_384) {
+        const flags = at + 16_384 < body.length ? 0 : Flag.endStream;
+        client.write(frame(FrameType.data, flags, id, body.subarray(at, at + 16_384)));
+      }
+      const response = await client.frame(({ type, stream }) => type === FrameType.data && stream === id);
+      assert.equal(String(response?.payload), "{}");
+    }
+    const windows = client.frames
+      .filter(({ type, flags }) => type === FrameType.settings && flags === 0)
+      .flatMap(({ payload }) =>
+        Array.from({ length: payload.length / 6 }, (_, at) => 6 * at)
+          .filter((at) => payload.readUInt16BE(at) === 4)
+          .map((at) => payload.readUInt32BE(at + 2)),
+      );
+    assert.deepEqual(windows, [65_535]);
+  });
