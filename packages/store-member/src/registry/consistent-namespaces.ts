@@ -12,7 +12,7 @@
  * automatic re-registration gets the drain and the maintenance.
  */
 
-import { definiteError, type MemberClock } from "@quorate/member";
+import { definiteError, indeterminateError, type MemberClock } from "@quorate/member";
 import {
   type Beat,
   type BeatVerdict,
@@ -217,7 +217,9 @@ export class ConsistentNamespaces {
     const changed = await this.change([sameIncarnation(kv)], [deleteRangeRequest({ key: kv.key })], caller);
     if (!changed.succeeded) return false;
     await this.release(stored, roles, caller);
-    if (isOutOfService(instance)) await this.revoke((await this.findNote(instance))?.lease ?? 0n, asServer);
+    // If this fails, the note expires.
+    const note = isOutOfService(instance) ? await this.findNote(instance).catch(() => null) : null;
+    await this.revoke(note?.lease ?? 0n, asServer);
     return true;
   }
 
@@ -251,7 +253,7 @@ export class ConsistentNamespaces {
       const put = putRequest({ key: kv.key, value: Buffer.from(encodeEndpoint(changed)), lease: kv.lease });
       if (!(await this.change([unchanged(kv)], [put], caller)).succeeded) continue;
       // A change with a fence is the process's own, and a process that drains itself does not register again.
-      if (fence === null) await this.writeNote(changed);
+      if (fence === null) await this.writeNote(changed).catch(failHalfway);
       return true;
     }
   }
@@ -319,7 +321,7 @@ export class ConsistentNamespaces {
     if (order === null) return null;
     const instance = { ...write.draft, ...order, owner: 0, changedUs: 0 };
     const wasOut = former !== null && isOutOfService(former.instance);
-    if (!isUpdate && (wasOut || isOutOfService(instance))) await this.writeNote(instance);
+    if (!isUpdate && (wasOut || isOutOfService(instance))) await this.writeNote(instance).catch(failHalfway);
     return instance;
   }
 
@@ -400,6 +402,9 @@ export class ConsistentNamespaces {
       hasEnded = true;
       fence = changed.revision;
       return { fence, seq: 1 };
+    } catch (error) {
+      if (hasEnded) failHalfway(error);
+      throw error;
     } finally {
       if (fence === 0) await this.revoke(lease, caller);
       await this.revoke(reservation, caller);
@@ -605,6 +610,11 @@ export const asServer: StoreCaller = async (call) => {
   }
   return result.response;
 };
+
+/** Reports the failure of a step that follows a write. Its own error would tell the client that the request has changed nothing. */
+function failHalfway(cause: unknown): never {
+  throw indeterminateError("timeout", "the change has taken effect only in part; repeat it", { cause });
+}
 
 /** A placeholder for a key that was just written, until the watch reports it. */
 const noKey: KeyValue = {

@@ -1,0 +1,54 @@
+/** What a caller learns when a change of a consistent namespace takes several writes, and only the first succeeds. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { readRegistration } from "@quorate/registry";
+import type { RegistryApi, RegistryCaller } from "@quorate/registry-server";
+import { AlarmAction, AlarmType } from "@quorate/store";
+import { asServer } from "@quorate/store-member";
+import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
+
+const plain: RegistryCaller = { address: "127.0.0.1", ask: asServer, demand: () => undefined };
+const one = readRegistration({
+  ...{ namespace: "core", service: "web", id: "one", address: "127.0.0.1", port: 80, zone: "", node: "" },
+  ...{ tags: [], meta: {}, attributes: {}, taggedAddresses: {}, checks: [] },
+});
+
+/** An instance in maintenance, and a caller whose transactions are followed by the CORRUPT alarm. */
+async function withAlarmAfterWrite() {
+  const { registry: api, storeMember } = await startTestServer(await singleSettings());
+  await storeMember.member.ready();
+  await api.setMode("core", "cp", plain);
+  await api.register(one, {}, plain);
+  await api.setMaintenance("core", "one", "repair", plain);
+  const setAlarm = (action: number) =>
+    asServer((options) =>
+      storeMember.execute({ kind: "alarm", action, memberId: 1n, alarm: AlarmType.corrupt }, options),
+    );
+  const ask: RegistryCaller["ask"] = async (call) => {
+    const response = await asServer(call);
+    if ("succeeded" in Object(response)) await setAlarm(AlarmAction.activate);
+    return response;
+  };
+  return { api, caller: { ...plain, ask }, disarm: () => setAlarm(AlarmAction.deactivate) };
+}
+
+const changes: Record<string, (api: RegistryApi, caller: RegistryCaller) => Promise<unknown>> = {
+  maintenance: (api, caller) => api.setMaintenance("core", "one", "again", caller),
+  "a drain": (api, caller) => api.drain("core", "one", 0, caller),
+  "a repeated registration": (api, caller) => api.register(one, {}, caller),
+  "a new incarnation": (api, caller) => api.register(one, { isNewLife: true }, caller),
+};
+
+for (const [name, change] of Object.entries(changes))
+  test(`${name} has an unknown outcome if an alarm follows its first write, and can be repeated`, async () => {
+    const { api, caller, disarm } = await withAlarmAfterWrite();
+    await assert.rejects(change(api, caller), { name: "MemberError", definite: false });
+    await disarm();
+    assert.ok(await change(api, plain));
+  });
+
+test("a deregistration is acknowledged if an alarm follows its write", async () => {
+  const { api, caller } = await withAlarmAfterWrite();
+  assert.ok(await api.deregister("core", "one", { by: "test" }, caller));
+});
