@@ -75,3 +75,33 @@ for (const [form, authority, commonName, untrusted] of forms)
       await Promise.all(servers.map((server) => server.stop()));
     }
   });
+
+test("TLS settings need only the files", { timeout: 60_000 }, async (context) => {
+  const folder = mkdtempSync(join(tmpdir(), "certificate-forms-"));
+  context.after(() => rmSync(folder, { recursive: true }));
+  const { cert, key } = root.issue({ commonName: "a", addresses: ["127.0.0.1"] });
+  const files: Record<string, string> = {};
+  for (const [name, text] of Object.entries({ certFile: cert, keyFile: key, caFile: root.cert })) {
+    files[name] = join(folder, name);
+    writeFileSync(join(folder, name), text);
+  }
+  const urls = (await freePorts(2)).map((port) => `https://127.0.0.1:${port}`);
+  const server = await startServer({
+    dataDir: join(folder, "data"),
+    listenPeerUrls: urls.slice(0, 1),
+    advertisePeerUrls: urls.slice(0, 1),
+    listenClientUrls: urls.slice(1),
+    // The types require every field, but a JavaScript program does not know that.
+    clientTls: files as never,
+    peerTls: files as never,
+  });
+  try {
+    await using client = await connect({
+      endpoints: urls.slice(1),
+      tls: { ca: root.cert, certificate: cert, key },
+    });
+    assert.equal((await client.put("key", "v")).revision, 2);
+  } finally {
+    await server.stop();
+  }
+});

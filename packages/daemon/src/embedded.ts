@@ -76,8 +76,16 @@ export function completeSettings(all: StartServerSettings): ServerSettings {
     ...chosen,
     auth: { ...server.auth, ...given.auth },
     registry: { checkNetworks: [], ...given.registry },
+    ...(given.clientTls && { clientTls: { ...tlsDefaults, ...given.clientTls } }),
+    ...(given.peerTls && { peerTls: { ...tlsDefaults, ...given.peerTls } }),
   };
 }
+
+/** The defaults of the TLS flags. */
+const tlsDefaults = {
+  ...{ caFile: null, clientCertAuth: false, crlFile: null, allowedCn: [], allowedHostnames: [] },
+  ...{ minVersion: "TLSv1.2", maxVersion: "TLSv1.3", cipherSuites: [] },
+} as const;
 
 function fromJoin(given: StartServerSettings): Partial<ServerSettings> {
   if (given.join === undefined) return {};
