@@ -203,6 +203,8 @@ export class Machine {
   isTemporary = false;
   /** Whether it has reported at a stop that its data must be kept. */
   hasLastCopy = false;
+  /** Whether its latest process has ended by itself. */
+  hasEnded = false;
   tuning: Parameters<typeof startSimulatedServer>[3] = {};
   /** Carries this machine's requests to the bucket. */
   link: BucketLink;
@@ -271,6 +273,7 @@ export class Machine {
   async start(): Promise<void> {
     this.gate = new ProcessGate();
     this.ownClient = null;
+    this.hasEnded = false;
     await this.serve(this.gate);
   }
 
@@ -429,13 +432,14 @@ export class Machine {
           this.tuning,
           this.bucketOf(gate),
         ),
-      serve: async (server) => {
+      serve: async (server, ending) => {
         this.server = server;
         started.resolve();
-        await server.failed;
+        await Promise.race([server.failed, ending]);
         if (gate.isAlive) this.server = null;
       },
     }).then(async (result) => {
+      this.hasEnded ||= gate.isAlive;
       if (!("error" in result)) return;
       if (result.kind === "failed") await result.server.stop().catch(() => undefined);
       write("error", `exited: ${toError(result.error).message}`);

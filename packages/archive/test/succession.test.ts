@@ -236,3 +236,19 @@ scenario("a new node joins the successor although the former leader had begun to
   assert.match(site.virtual.lines.join("\n"), /d: .*removed before it had any data/);
   assert.equal((await added.client.get("archived"))?.text(), "v");
 });
+
+scenario("a removed member joins a restored cluster, which does not know of its removal", async (site) => {
+  site.archive = automatic;
+  const [leader, other, removed] = await site.startThree();
+  await leader.client.cluster.remove(BigInt(removed.running.storeMember.member.id));
+  await site.until(() => removed.hasEnded);
+  await archiveKey(leader, "archived");
+  for (const machine of [leader, other, removed]) machine.kill();
+  for (const machine of [leader, other]) await machine.wipe();
+  await Promise.all([leader.start(), other.start()]);
+  // The head would show the successor too, if it arrived before the member stops as a removed one.
+  removed.link = async (request, apply) => site.sleep(600).then(() => site.direct(request, apply));
+  void removed.start();
+  await site.until(() => removed.server?.storeMember.member.health().isRemoved === false);
+  assert.equal((await removed.client.get("archived"))?.text(), "v");
+});

@@ -594,7 +594,10 @@ export class Member<Result> {
   private async stopOnce(): Promise<void> {
     const { handover } = this.deps.server.management;
     await handover?.complete();
-    await handover?.leave();
+    const isRemoved = (await handover?.leave()) === true || this.isRemovedMember(this.id);
+    // The next start may find no peer that knows of the removal. Without the mark, it learns of it again from the log.
+    if (isRemoved && this.life?.settings.isStatic === false)
+      await this.life.noteVerdict("removed").catch(() => undefined);
     if (this.isLeader && this.engine.isRunning && this.engine.conditions.bestSuccessor() !== none) {
       // Best effort: without it, the other members notice after an election timeout.
       await this.stepDown({ force: true }).catch(() => undefined);

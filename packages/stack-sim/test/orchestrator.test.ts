@@ -68,6 +68,20 @@ test("a pod that is removed before it learns of its admission joins with a new I
     await deployment.untilWorking();
   }));
 
+test("a pod that has left the cluster, and has kept its directory, does not hold up an empty start", () =>
+  simulate(async (deployment) => {
+    await deployment.start(3);
+    await deployment.settle();
+    const [left = assert.fail(), ...others] = deployment.pods;
+    // Its process ends before `close()` has deleted the directory.
+    await left.close();
+    deployment.crash(left);
+    for (const pod of others) await deployment.stop([pod]);
+    deployment.forgetWrites();
+    const restarted = [deployment.restart(left, true), deployment.launch(), deployment.launch()];
+    await deployment.untilReady(restarted, 10_000);
+  }));
+
 function sendsSnapshot({ member }: Pod): boolean {
   const progress = [...(member?.["engine"].status().progress.values() ?? [])];
   return progress.some(({ pendingSnapshot }) => pendingSnapshot > 0);

@@ -105,8 +105,11 @@ export class Handover {
     return this.outcome;
   }
 
-  /** Removes a standby that leaves for good. If that fails, a leader does it once the member is silent. Never rejects. */
-  async leave(): Promise<void> {
+  /**
+   * Removes a standby that leaves for good, and resolves to whether the leader has confirmed that. Otherwise a leader does it once the
+   * member is silent. Never rejects.
+   */
+  async leave(): Promise<boolean> {
     const { engine, admin } = this.deps;
     const { id, node, clock, conditions, replica } = engine;
     const request = { kind: "remove", id } as const;
@@ -128,12 +131,13 @@ export class Handover {
           { kind: "membership", request, by: `${this.self.name}, which leaves`, timeoutMs: stepMs },
           stepMs,
         );
-        return;
+        return true;
       } catch (error) {
-        if (!(error instanceof MemberError) || error.code === "member-not-found") return;
+        if (!(error instanceof MemberError) || error.code === "member-not-found") break;
         await pause(engine.clock, 50);
       }
     }
+    return false;
   }
 
   /** Asks the leader to record the departure, unless it has. Called ten times per second. */

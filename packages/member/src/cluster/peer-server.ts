@@ -79,7 +79,7 @@ export type Management = {
     begin(isPermanent?: boolean): void;
     exit(): void;
     complete(): Promise<string | null>;
-    leave(): Promise<void>;
+    leave(): Promise<boolean>;
   } | null;
   /** Whether a replica that acts as a client would be admitted now. */
   hasRoom(): boolean;

@@ -192,13 +192,14 @@ export async function askBeforeStart(
   for (const { hasLeader, incarnation } of members)
     if (hasLeader === true && incarnation !== undefined) life.noteLeader(incarnation);
   try {
-    life.isRemovalProven =
-      members.some(({ isRemoved }) => isRemoved) &&
-      (isMarked ||
+    // A marked member with a disk keeps its data until there is a cluster to join. That may be a successor, which does not know its ID.
+    life.isRemovalProven = isMarked
+      ? life.settings.isTemporary || members.some(({ isRemoved, hasLeader }) => isRemoved || hasLeader)
+      : members.some(({ isRemoved }) => isRemoved) &&
         isRemovalProven(
           (await storedRoster(host, life.directory.paths.logDir, identity))?.incarnation ?? null,
           members,
-        ));
+        );
   } catch (error) {
     // The start repairs or reports it.
     if (!(error instanceof StorageError)) throw error;

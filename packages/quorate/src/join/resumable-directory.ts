@@ -127,7 +127,7 @@ export class ResumableDirectory {
     this.isResumed = !isUseless && contents.hasLog;
     if (isUseless) warn(`the data in ${path} cannot be resumed, so this replica starts without them`);
     const { shareDir } = new DataPaths({ dataDir: path });
-    this.hasLeftCopy = fs.existsSync(join(path, leftName));
+    this.hasLeftCopy = fs.existsSync(join(path, leftName)) || contents?.verdict === "removed";
     for (const name of this.isResumed ? [vacantName] : namesIn(path))
       if (join(path, name) !== shareDir && name !== recordName && name !== leftName)
         removeTree(join(path, name));
