@@ -7,7 +7,7 @@ import { Flag, FrameType, frame } from "@quorate/testkit/fixtures/rpc/raw-connec
 import { closeLater, serve } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { SettingId } from "../src/http2/frame.ts";
 
-test("what many connections may send unasked fits the budget, and the last one's large requests are served", {
+test("what many connections may send unasked fits the budget once their windows are adjusted, and the last one's large requests are served", {
   timeout: 60_000,
 }, async () => {
   const budget = testBudget();
@@ -15,13 +15,19 @@ test("what many connections may send unasked fits the budget, and the last one's
   let windowBytes = 0;
   for (let count = 0; count < 100; count++) {
     const connection = fixture.raw();
-    connection.write(frame(FrameType.settings, Flag.ack, 0, new Uint8Array()));
-    // The window is adjusted in SETTINGS of its own.
-    const settings = await connection.frame(
+    const first = await connection.frame(({ type }) => type === FrameType.settings);
+    assert.equal(first?.payload.readUInt16BE(6), SettingId.initialWindowSize);
+    connection.write(
+      frame(FrameType.settings, Flag.ack, 0, new Uint8Array()),
+      frame(FrameType.ping, 0, 0, new Uint8Array(8)),
+    );
+    await connection.frame(({ type }) => type === FrameType.ping);
+    const second = connection.frames.find(
       ({ type, payload }) => type === FrameType.settings && payload.length === 6,
     );
-    assert.equal(settings?.payload.readUInt16BE(0), SettingId.initialWindowSize);
-    windowBytes += settings.payload.readUInt32BE(2);
+    const adjustedBytes = second?.payload.readUInt32BE(2) ?? first.payload.readUInt32BE(8);
+    assert.equal(first.payload.readUInt32BE(8), Math.max(adjustedBytes, 65_535));
+    windowBytes += adjustedBytes;
   }
   assert.ok(windowBytes < budget.shares.totalBytes / 2, `${windowBytes} bytes`);
   const client = new TestClient(fixture.url);

@@ -1,4 +1,4 @@
-/** The gateway over HTTP/2, with clients such as Python's httpx, which fail if SETTINGS makes a stream's window negative. */
+/** The gateway over HTTP/2, with clients such as Python's httpx, which fail if a stream's window becomes negative, and may hang if it runs out. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -16,7 +16,7 @@ for (const [title, idleConnections, requests] of [
   ["a request beside many idle connections", 40, 1],
   ["a burst that has to wait for its turn", 0, 40],
 ] as const)
-  test(`${title} never gets less than HTTP/2's default window`, { timeout: 30_000 }, async () => {
+  test(`${title} gets the whole window, and never loses any`, { timeout: 30_000 }, async () => {
     const fixture = await serveHttp({}, { front: { budget: testBudget() } });
     for (let count = 0; count < idleConnections; count++)
       await fixture.raw().frame(({ type }) => type === FrameType.settings);
@@ -45,5 +45,6 @@ for (const [title, idleConnections, requests] of [
           .filter((at) => payload.readUInt16BE(at) === 4)
           .map((at) => payload.readUInt32BE(at + 2)),
       );
-    assert.deepEqual(windows, [65_535]);
+    assert.deepEqual(windows, [65_535, ...windows].toSorted((one, other) => one - other).slice(1));
+    assert.equal(windows.at(-1), 1024 * 1024);
   });

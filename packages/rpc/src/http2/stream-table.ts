@@ -60,13 +60,13 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
    * be on its way; the memory budget charges whatever arrives.
    */
   private withheldBytes: number;
-  /** The window in the first SETTINGS. It is the protocol's default, which a client may use up before it reads them. */
+  /** The window in the first SETTINGS. It is at least the protocol's default, which a client may use up before it reads them. */
   readonly firstWindowBytes: number;
   /** What is withheld while no stream is held back, once the window is adjustable. */
   private readonly usualWithheldBytes: number;
   /**
-   * Whether SETTINGS may change the window. That can make it negative, which RFC 9113 §6.9.2 permits and gRPC's libraries accept, but
-   * Python's httpx does not. A client that waits for SETTINGS before its first request is taken for one of the former.
+   * Whether the window may be narrow, as it may for gRPC, and for a client that waits for SETTINGS before its first request. Others get
+   * the whole window. Python's httpx fails if one becomes negative (RFC 9113 §6.9.2), and misses a WINDOW_UPDATE beside a watch.
    */
   private isAdjustable = false;
   private heldBackStreams = 0;
@@ -82,7 +82,7 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
     this.clock = share.clock;
     const allowedBytes = Math.max(narrowWindowBytes, share.usualWindowBytes?.() ?? limits.streamWindowBytes);
     this.usualWithheldBytes = Math.max(0, limits.streamWindowBytes - allowedBytes);
-    this.firstWindowBytes = Math.min(limits.streamWindowBytes, windowBytesDefault);
+    this.firstWindowBytes = Math.min(limits.streamWindowBytes, Math.max(allowedBytes, windowBytesDefault));
     this.withheldBytes = limits.streamWindowBytes - this.firstWindowBytes;
     this.sender = new Sender(socket, share, this);
     this.owner = owner;
@@ -250,7 +250,7 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
   }
 
   private withhold(bytes: number): void {
-    if (!this.isAdjustable || bytes === this.withheldBytes) return;
+    if (bytes === this.withheldBytes || (bytes > 0 && !this.isAdjustable)) return;
     this.withheldBytes = bytes;
     this.sender.writer.settings([SettingId.initialWindowSize, this.limits.streamWindowBytes - bytes]);
     for (const stream of this.streams.values()) if (stream.uncreditedBytes !== 0) this.credit(stream, 0);
@@ -275,7 +275,10 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
     }
     this.lastStreamId = streamId;
     if (streamId > this.servedIdMax) return;
-    if (!this.isAdjustable && isGrpc(head.contentType ?? "")) this.makeAdjustable();
+    if (!this.isAdjustable) {
+      if (isGrpc(head.contentType ?? "")) this.makeAdjustable();
+      else this.withhold(0);
+    }
     if (
       this.withheldBytes > this.usualWithheldBytes &&
       this.heldBackStreams === 0 &&

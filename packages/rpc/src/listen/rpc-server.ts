@@ -135,7 +135,7 @@ export class RpcServer {
     const { router } = options;
     const { environment, limits } = this;
     this.http = options.http?.({ environment, router, limits }) ?? { client: notFound, metrics: notFound };
-    // A window cannot be taken back from a client that is already sending. Those of 10,000 connections add up to about half the budget.
+    // A window cannot be taken back from a client that is already sending. Once adjusted, those of 10,000 connections add up to about half the budget.
     const { pool, shares } = environment.budget;
     const usualWindowBytes = (): number => Math.floor(shares.totalBytes / 16 / pool.connections);
     this.target = {
