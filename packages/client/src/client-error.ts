@@ -149,7 +149,7 @@ export function toClientError(cause: unknown): ClientError {
   return new ClientError("internal", text, { outcome: "unknown", cause });
 }
 
-/** The same error, for a call that was sent before with an unknown outcome. */
+/** The same error, for a call that was sent before with an unknown outcome. @internal */
 export function asUnknown(error: ClientError): ClientError {
   if (error.outcome === "unknown") return error;
   const { code, message, grpcCode, serverText, endpoint, compactRevision, isTransient } = error;

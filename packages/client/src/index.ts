@@ -24,6 +24,7 @@ export type {
 } from "./calls/stream-session.ts";
 export { Client } from "./client.ts";
 export {
+  asUnknown,
   ClientError,
   type ClientErrorCode,
   type ClientErrorDetails,

@@ -25,12 +25,13 @@ async function withAlarmAfterWrite() {
     asServer((options) =>
       storeMember.execute({ kind: "alarm", action, memberId: 1n, alarm: AlarmType.corrupt }, options),
     );
+  const raise = () => setAlarm(AlarmAction.activate);
   const ask: RegistryCaller["ask"] = async (call) => {
     const response = await asServer(call);
-    if ("succeeded" in Object(response)) await setAlarm(AlarmAction.activate);
+    if ("succeeded" in Object(response)) await raise();
     return response;
   };
-  return { api, caller: { ...plain, ask }, disarm: () => setAlarm(AlarmAction.deactivate) };
+  return { api, caller: { ...plain, ask }, raise, disarm: () => setAlarm(AlarmAction.deactivate) };
 }
 
 const changes: Record<string, (api: RegistryApi, caller: RegistryCaller) => Promise<unknown>> = {
@@ -51,4 +52,17 @@ for (const [name, change] of Object.entries(changes))
 test("a deregistration is acknowledged if an alarm follows its write", async () => {
   const { api, caller } = await withAlarmAfterWrite();
   assert.ok(await api.deregister("core", "one", { by: "test" }, caller));
+});
+
+test("an operator's removal has an unknown outcome if an alarm follows its ban", async () => {
+  const { api, raise } = await withAlarmAfterWrite();
+  let calls = 0;
+  // The caller reads the instance, and then deletes it. The server writes the ban in between.
+  const ask: RegistryCaller["ask"] = async (call) => {
+    if (++calls === 2) await raise();
+    return asServer(call);
+  };
+  await assert.rejects(api.deregister("core", "one", { reason: "operator", by: "test" }, { ...plain, ask }), {
+    definite: false,
+  });
 });

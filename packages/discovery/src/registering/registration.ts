@@ -5,7 +5,7 @@
  * possible with a higher fence, indefinitely. `onLost` runs between the two so that exclusive work can stop.
  */
 
-import { backOffMs, ClientError, compare, type Hold } from "@quorate/client";
+import { asUnknown, backOffMs, ClientError, compare, type Hold } from "@quorate/client";
 import { checkOptions, type Rules, rule, toNumber, warnOnce } from "@quorate/client/arguments";
 import {
   type RegisteredInstance,
@@ -241,15 +241,18 @@ export class Registration implements AsyncDisposable {
       return;
     }
     const endMs = this.context.clock.now() + toNumber(this.options.timeoutMs ?? firstMs);
-    for (let failures = 1; ; failures += 1) {
+    for (let failures = 1, wasUnknown = false; ; failures += 1) {
       try {
         const incarnation = await this.claim();
         void this.persist(incarnation);
         return;
       } catch (error) {
-        const isWorthIt = error instanceof ClientError && (error.isTransient || error.code === "timeout");
+        if (!(error instanceof ClientError)) throw error;
+        wasUnknown ||= error.outcome === "unknown";
+        const isWorthIt = error.isTransient || error.code === "timeout";
         const waitMs = backOffMs(failures, this.context.random);
-        if (!isWorthIt || this.context.clock.now() + waitMs > endMs) throw error;
+        if (!isWorthIt || this.context.clock.now() + waitMs > endMs)
+          throw wasUnknown ? asUnknown(error) : error;
         await pause(this.context.clock, waitMs, this.ending.signal);
       }
       if (this.ending.signal.aborted) throw new ClientError("closed", "the registry was closed");

@@ -213,9 +213,9 @@ export class ConsistentNamespaces {
     if (stored === null) return false;
     const { instance, kv } = stored;
     const roles = await this.rolesOf(instance);
-    if (byHand !== null) await this.noteRemoval(namespace, id, byHand);
-    const changed = await this.change([sameIncarnation(kv)], [deleteRangeRequest({ key: kv.key })], caller);
-    if (!changed.succeeded) return false;
+    const isBanned = byHand !== null && (await this.noteRemoval(namespace, id, byHand));
+    const removal = this.change([sameIncarnation(kv)], [deleteRangeRequest({ key: kv.key })], caller);
+    if (!(await (isBanned ? removal.catch(failHalfway) : removal)).succeeded) return false;
     await this.release(stored, roles, caller);
     // If this fails, the note expires.
     const note = isOutOfService(instance) ? await this.findNote(instance).catch(() => null) : null;
@@ -553,18 +553,19 @@ export class ConsistentNamespaces {
 
   /**
    * Runs before the removal, because the client may re-register immediately. A caller that may remove an instance need
-   * not have write permission here.
+   * not have write permission here. Returns whether the ban was written.
    */
-  private async noteRemoval(namespace: string, id: string, by: string): Promise<void> {
+  private async noteRemoval(namespace: string, id: string, by: string): Promise<boolean> {
     const { storeMember } = this.deps;
     const outcome = await storeMember.grantLease(0n, banSeconds, { principal: systemPrincipal });
     // Under NOSPACE the removal must still work, and nothing can register anyway.
-    if (!outcome.ok) return;
+    if (!outcome.ok) return false;
     const granted = outcome.response;
     if (granted.kind !== "lease-grant")
       throw new Error(`unexpected response to a lease grant: ${granted.kind}`);
     const note = { key: Buffer.from(removalKey(namespace, id)), value: Buffer.from(by), lease: granted.id };
     await asServer((options) => storeMember.execute(putRequest(note), options));
+    return true;
   }
 
   private async refuseRemoved(namespace: string, id: string): Promise<void> {
@@ -613,7 +614,7 @@ export const asServer: StoreCaller = async (call) => {
 
 /** Reports the failure of a step that follows a write. Its own error would tell the client that the request has changed nothing. */
 function failHalfway(cause: unknown): never {
-  throw indeterminateError("timeout", "the change has taken effect only in part; repeat it", { cause });
+  throw indeterminateError("failed", "the change may have taken effect only in part; repeat it", { cause });
 }
 
 /** A placeholder for a key that was just written, until the watch reports it. */
