@@ -14,7 +14,7 @@ const head = headerBlock({
 
 for (const [title, idleConnections, requests] of [
   ["a request beside many idle connections", 40, 1],
-  ["a burst that has to wait for its turn", 0, 40],
+  ["a burst of large requests", 0, 40],
 ] as const)
   test(`${title} gets the whole window, and never loses any`, { timeout: 30_000 }, async () => {
     const fixture = await serveHttp({}, { front: { budget: testBudget() } });

@@ -66,7 +66,8 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
   private readonly usualWithheldBytes: number;
   /**
    * Whether the window may be narrow, as it may for gRPC, and for a client that waits for SETTINGS before its first request. Others get
-   * the whole window. Python's httpx fails if one becomes negative (RFC 9113 §6.9.2), and misses a WINDOW_UPDATE beside a watch.
+   * the whole window, and are never held back. Python's httpx fails if a window becomes negative (RFC 9113 §6.9.2), and may miss a late
+   * WINDOW_UPDATE.
    */
   private isAdjustable = false;
   private heldBackStreams = 0;
@@ -237,6 +238,7 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
    * small requests and lease renewals pass those that are held back.
    */
   holdBack(stream: Http2Stream, isHeld: boolean): void {
+    if (!this.isAdjustable) return;
     stream.isHeldBack = isHeld;
     this.heldBackStreams += isHeld ? 1 : -1;
     this.heldBackAtMs = this.clock.now();
@@ -250,7 +252,7 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
   }
 
   private withhold(bytes: number): void {
-    if (bytes === this.withheldBytes || (bytes > 0 && !this.isAdjustable)) return;
+    if (bytes === this.withheldBytes) return;
     this.withheldBytes = bytes;
     this.sender.writer.settings([SettingId.initialWindowSize, this.limits.streamWindowBytes - bytes]);
     for (const stream of this.streams.values()) if (stream.uncreditedBytes !== 0) this.credit(stream, 0);
