@@ -222,3 +222,14 @@ test("the files in use are kept young for cleaners of the temporary folder", asy
     [true, true, true, true, false],
   );
 });
+
+test("a replica that has left the cluster keeps that mark after its data are set aside", async (context) => {
+  const folder = scratch(context);
+  const logDir = join((await start(folder)).path, "log");
+  fs.writeFileSync(join(logDir, "removed"), "");
+  await choose(folder).adopt("next", () => undefined);
+  fs.rmSync(logDir, { recursive: true });
+  const later = choose(folder);
+  await later.adopt("next", () => undefined);
+  assert.ok(later.hasLeftCopy);
+});

@@ -127,7 +127,11 @@ export class ResumableDirectory {
     this.isResumed = !isUseless && contents.hasLog;
     if (isUseless) warn(`the data in ${path} cannot be resumed, so this replica starts without them`);
     const { shareDir } = new DataPaths({ dataDir: path });
-    this.hasLeftCopy = fs.existsSync(join(path, leftName)) || contents?.verdict === "removed";
+    // The start sets such data aside, together with the verdict.
+    const isRemoved = contents?.verdict === "removed";
+    if (isRemoved)
+      await fs.promises.writeFile(join(path, leftName), "", { mode: 0o600 }).catch(() => undefined);
+    this.hasLeftCopy = isRemoved || fs.existsSync(join(path, leftName));
     for (const name of this.isResumed ? [vacantName] : namesIn(path))
       if (join(path, name) !== shareDir && name !== recordName && name !== leftName)
         removeTree(join(path, name));
