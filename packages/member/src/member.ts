@@ -594,8 +594,9 @@ export class Member<Result> {
   private async stopOnce(): Promise<void> {
     const { handover } = this.deps.server.management;
     await handover?.complete();
-    const isRemoved = (await handover?.leave()) === true || this.isRemovedMember(this.id);
-    // The next start may find no peer that knows of the removal. Without the mark, it learns of it again from the log.
+    const hasLeft = (await handover?.leave()) === true;
+    // The next start may find no peer that knows of the removal. A leaver with a disk stops at once, so that its data can still be forced.
+    const isRemoved = (hasLeft && this.life?.settings.isTemporary === true) || this.isRemovedMember(this.id);
     if (isRemoved && this.life?.settings.isStatic === false)
       await this.life.noteVerdict("removed").catch(() => undefined);
     if (this.isLeader && this.engine.isRunning && this.engine.conditions.bestSuccessor() !== none) {
