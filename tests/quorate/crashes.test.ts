@@ -25,14 +25,16 @@ async function makeDeployment(context: TestContext, expect: number) {
     TMPDIR === undefined ? delete process.env["TMPDIR"] : (process.env["TMPDIR"] = TMPDIR),
   );
   process.env["TMPDIR"] = folder;
+  const peers = ports.map((port) => `127.0.0.1:${port}`);
   const optionsOf = (at: number): JoinOptions => ({
-    ...{ peers: ports.map((port) => `127.0.0.1:${port}`), expect, secret: "a secret of some length" },
+    ...{ peers, expect, secret: "a secret of some length" },
     ...{ host: "127.0.0.1", port: ports[at] },
     // No election on a busy machine: a write that meets one has an unknown outcome.
     server: { electionMinMs: 1000, electionMaxMs: 2000 },
   });
   return {
     folder,
+    peers,
     directories: () => readdirSync(folder).filter((name) => name.startsWith("quorate-replica-")),
     start: async (at: number, options: JoinOptions = {}): Promise<JoinedCluster> => {
       const cluster = await join({ ...optionsOf(at), log, ...options });
@@ -103,6 +105,16 @@ for (const [how, ending, recoverAfterMs, isKept] of [
     );
     assert.equal((await (await start(0)).get("kept"))?.text(), isKept ? "yes" : undefined);
   });
+
+test("the only replica that peers lists joins the others again after close()", async (context) => {
+  const { start, peers } = await makeDeployment(context, 3);
+  const options = { peers: peers.slice(0, 1) };
+  const [seed] = await Promise.all([start(0, options), start(1, options), start(2, options)]);
+  await seed.put("kept", "yes");
+  await seed.close();
+  const next = await start(0, { ...options, startTimeoutMs: 60_000 });
+  assert.equal((await next.get("kept"))?.text(), "yes");
+});
 
 test("after a full stop, a restart frees the locks of the crashed process, and keeps its other keys", async (context) => {
   const { start, spawn } = await makeDeployment(context, 1);

@@ -25,10 +25,14 @@ export function isUnrelated(own: Scope, { scope, contacts, node }: Status): bool
   return shareOf(own.addresses, known) < 0.5 && shareOf(scope.addresses, own.addresses) < 0.5;
 }
 
-/** A list that still names the members that have left for good would make a cluster that has shrunk look unrelated to its next members. */
-export function withoutLeavers(scope: Scope, roster: Roster | undefined): Scope {
+/**
+ * A list that still names the members that have left for good would make a cluster that has shrunk look unrelated to its next members.
+ * If it names no others, a node that returns to one of its addresses (`askerAt`) needs it to recognize the cluster.
+ */
+export function withoutLeavers(scope: Scope, roster: Roster | undefined, askerAt: readonly string[]): Scope {
   const left = leaversOf(roster);
-  return { ...scope, addresses: scope.addresses.filter((address) => !left.has(address)) };
+  const addresses = scope.addresses.filter((address) => !left.has(address));
+  return addresses.length === 0 && shareOf(askerAt, scope.addresses) > 0 ? scope : { ...scope, addresses };
 }
 
 /** The addresses of the former members that have left in order. */

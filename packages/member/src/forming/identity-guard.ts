@@ -345,7 +345,7 @@ export class IdentityGuard {
       ...(incarnation !== null && { incarnation }),
       ...(standing && { standing }),
       ...(state && { lineage: lineageAt(state.applied, state.roster) }),
-      ...(!isStatic && { scope: withoutLeavers(discovery.refreshedScope(), state?.roster) }),
+      ...(!isStatic && { scope: withoutLeavers(discovery.refreshedScope(), state?.roster, question.at) }),
       // Peers of any release dial the addresses in a status.
       node: claim === "held" ? status.node : { id, addresses: [] },
     };
