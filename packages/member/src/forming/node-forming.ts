@@ -192,9 +192,10 @@ export async function askBeforeStart(
   for (const { hasLeader, incarnation } of members)
     if (hasLeader === true && incarnation !== undefined) life.noteLeader(incarnation);
   try {
-    // A marked member with a disk keeps its data until there is a cluster to join. That may be a successor, which does not know its ID.
+    // A marked member with a disk keeps its data until there is an archive, or a cluster to join. A successor may not know its ID.
+    const { isTemporary, autoRecover } = life.settings;
     life.isRemovalProven = isMarked
-      ? life.settings.isTemporary || members.some(({ isRemoved, hasLeader }) => isRemoved || hasLeader)
+      ? isTemporary || autoRecover || members.some(({ isRemoved, hasLeader }) => isRemoved || hasLeader)
       : members.some(({ isRemoved }) => isRemoved) &&
         isRemovalProven(
           (await storedRoster(host, life.directory.paths.logDir, identity))?.incarnation ?? null,
