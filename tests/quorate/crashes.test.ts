@@ -116,6 +116,16 @@ test("the only replica that peers lists joins the others again after close()", a
   assert.equal((await next.get("kept"))?.text(), "yes");
 });
 
+test("the only replica that peers lists joins the others again after it has left with its disk", async (context) => {
+  const { start, peers, folder } = await makeDeployment(context, 3);
+  const startOnDisk = (at: number) =>
+    start(at, { peers: peers.slice(0, 1), dataDir: joinPath(folder, `${at}`), startTimeoutMs: 60_000 });
+  const [seed, other] = await Promise.all([startOnDisk(0), startOnDisk(1), startOnDisk(2)]);
+  await seed.close({ leave: true });
+  await other.put("kept", "yes");
+  assert.equal((await (await startOnDisk(0)).get("kept"))?.text(), "yes");
+});
+
 test("after a full stop, a restart frees the locks of the crashed process, and keeps its other keys", async (context) => {
   const { start, spawn } = await makeDeployment(context, 1);
   const ending = `cluster.put("expiring", "", { ttlSeconds: 600 })

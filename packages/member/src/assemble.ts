@@ -450,8 +450,8 @@ function starting(): TransportError {
   return new TransportError("refused", "this member is starting", false);
 }
 
-/** Serves only bootstrap requests until the engine runs. */
-class Gate {
+/** Serves only bootstrap requests until the engine runs. @internal */
+export class Gate {
   private inner: ReturnType<PeerServer["handlers"]> | null = null;
   private log: MemberLog | null = null;
   private bootstrap: Bootstrap | null = null;

@@ -252,6 +252,7 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
     clusterId,
     memberId,
   });
+  discovery.mention(life.pollers);
   guard = new IdentityGuard({
     ...{ id: memberId, isStatic: forming === null, life, transport, discovery, clock, wallNow },
     isNew: isNew || settings.origin !== undefined,

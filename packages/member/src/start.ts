@@ -14,6 +14,7 @@ import { type Decision, LifeCycle, type Recovery } from "./life-cycle/life-cycle
 import { RestartRequest } from "./life-cycle/outcome.ts";
 import { definiteError } from "./member-error.ts";
 import type { NodeSettings } from "./node-settings.ts";
+import { awaitPollers } from "./removed-seed.ts";
 import type { RepairSeams } from "./repair/damage-watch.ts";
 import { repairData } from "./repair/node-repair.ts";
 import { type PendingRepair, RepairHistory } from "./repair/repair-history.ts";
@@ -186,10 +187,19 @@ export class Start<Settings extends NodeSettings, Started> {
   }
 
   private async ask({ reason }: Decision): Promise<void> {
-    const { host, life, note, identity } = this;
+    const { life, note, identity } = this;
     if (reason === "archive-unknown" && note !== null) await life.recovery?.confirm(life, note, this.signal);
     else if (identity === null) life.notePeers("no-cluster");
-    else await askBeforeStart(host, this.given, identity, life);
+    else await this.askPeers(identity);
+  }
+
+  private async askPeers(identity: Identity): Promise<void> {
+    const { host, life } = this;
+    await askBeforeStart(host, this.given, identity, life);
+    if (life.contents.verdict !== "removed" || life.isRemovalProven) return;
+    const seams = await this.openSeams({ ...(await this.settings()), id: identity.memberId }, life);
+    life.pollers = await awaitPollers(seams, this.signal);
+    life.isRemovalProven = life.pollers.length > 0;
   }
 
   private async setAside({ reason }: Decision): Promise<void> {

@@ -152,6 +152,50 @@ scenario(
   },
 );
 
+/** Forms a cluster whose name stands only for `a`, and replaces every member that `a` has known. */
+async function removeSeed(cluster: SelfFormingCluster): Promise<void> {
+  await cluster.form("abc");
+  await cluster.stop("a");
+  cluster.publish("bcdef");
+  cluster.start("def");
+  await cluster.until(() => cluster.running.length === 5);
+  await cluster.sleep(deadVoterMs + 2000);
+  for (const name of "bc") await cluster.stop(name, "gracefully");
+  await cluster.until(() => cluster.roles === "def+", 3 * deadStandbyMs);
+  cluster.publish("a");
+  // The members resolve the name every 30 s.
+  await cluster.sleep(35_000);
+}
+
+/** Restarts `a` whenever it exits, as a service manager does. */
+function restartSeedUntil(cluster: SelfFormingCluster, holds: () => boolean): Promise<void> {
+  return cluster.until(() => {
+    cluster.start("a");
+    return holds();
+  }, 60_000);
+}
+
+scenario("a removed member that is the only seed joins members that it has never known", async (cluster) => {
+  await removeSeed(cluster);
+  cluster.machines("a")[0]?.flags.set("bootstrap-expect", "1");
+  await restartSeedUntil(cluster, () => cluster.roles === "def+a" && cluster.running.length === 4);
+  assert.ok(cluster.logged(/a: data-set-aside/));
+});
+
+scenario(
+  "a removed member keeps its data if only members with other names to join poll it",
+  async (cluster) => {
+    await removeSeed(cluster);
+    for (const { flags, peerUrl } of cluster.machines("a"))
+      flags.set("bootstrap-expect", "1").set("join", new URL(peerUrl).host);
+    const endMs = cluster.nowMs + 30_000;
+    await restartSeedUntil(cluster, () => cluster.nowMs > endMs);
+    await cluster.stop("a");
+    assert.ok(cluster.logged(/a: membership: removed/));
+    assert.ok(!cluster.logged(/a: data-set-aside/));
+  },
+);
+
 scenario("members that stop gracefully hand their votes over, and can come back", async (cluster) => {
   await cluster.form("abcde");
   await cluster.sleep(2000);

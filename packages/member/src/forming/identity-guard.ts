@@ -78,7 +78,7 @@ const watchEveryMs = 750;
 /** With a leader, a search only serves to notice a second cluster. */
 const routineSearchMs = 30_000;
 /** Shorter than the time that a founder waits for an existing cluster. */
-const seedSearchMs = 1500;
+export const seedSearchMs = 1500;
 /** How long a sole voter waits for its first search, which a name server may delay. */
 const firstSearchMsMax = 10_000;
 /** Restarts and moves cause brief rejections. One that lasts this long is a conflict. */

@@ -83,6 +83,8 @@ export class LifeCycle {
   /** Set while the member's log is open. */
   running: { readonly isIsolated: () => boolean; readonly isDamaged: () => boolean } | null = null;
   isRemovalProven = false;
+  /** Members that have polled this node before it set its data aside. It joins through them. */
+  pollers: readonly string[] = [];
   doubt: Evidence["doubt"] = null;
   /** Null for a member without a store. */
   tokens: Tokens | null = null;
