@@ -7,10 +7,8 @@ import { Flag, FrameType, frame, headerBlock } from "@quorate/testkit/fixtures/r
 import { serveHttp } from "@quorate/testkit/fixtures/server/http-fixture";
 
 const body = Buffer.from(JSON.stringify({ key: "A".repeat(60_000) }));
-const head = headerBlock({
-  ...{ ":method": "POST", ":scheme": "http", ":path": "/v3/kv/range", ":authority": "test" },
-  "content-length": String(body.length),
-});
+const request = { ":method": "POST", ":scheme": "http", ":path": "/v3/kv/range", ":authority": "test" };
+const head = headerBlock({ ...request, "content-length": String(body.length) });
 
 for (const [title, idleConnections, requests] of [
   ["a request beside many idle connections", 40, 1],
@@ -48,3 +46,19 @@ for (const [title, idleConnections, requests] of [
     assert.deepEqual(windows, [65_535, ...windows].toSorted((one, other) => one - other).slice(1));
     assert.equal(windows.at(-1), 1024 * 1024);
   });
+
+test("a request that has used up its first window gets a WINDOW_UPDATE, for which Java's client waits", {
+  timeout: 10_000,
+}, async () => {
+  const fixture = await serveHttp({}, { front: { budget: testBudget() } });
+  for (let count = 0; count < 40; count++)
+    await fixture.raw().frame(({ type }) => type === FrameType.settings);
+  const client = fixture.raw();
+  client.write(
+    frame(FrameType.headers, Flag.endHeaders, 1, headerBlock(request)),
+    ...Array.from({ length: 5 }, () => frame(FrameType.data, 0, 1, Buffer.alloc(65_535 / 5, " "))),
+  );
+  assert.ok(await client.frame(({ type, stream }) => type === FrameType.windowUpdate && stream === 1));
+  client.write(frame(FrameType.data, Flag.endStream, 1, Buffer.from('{"key":"AA=="}')));
+  assert.equal(String((await client.frame(({ type }) => type === FrameType.data))?.payload), "{}");
+});

@@ -238,7 +238,10 @@ export class Http2Session implements FrameSink {
     mustBeOfConnection(streamId);
     if ((flags & FrameFlag.ack) !== 0) {
       mustHaveLength(end - start, 0);
-      if (this.isAcknowledged) return;
+      if (this.isAcknowledged) {
+        this.streams.noteWindowAcknowledged();
+        return;
+      }
       this.isAcknowledged = true;
       this.streams.applySettings();
       if (this.hasSettings) this.cancelSettingsTimeout();

@@ -49,6 +49,8 @@ export class Http2Stream {
   uncreditedBytes = 0;
   /** Whether it gets no further window. */
   isHeldBack = false;
+  /** Whether its next credit is sent however small it is. Java's client does not resume a request when SETTINGS widens its window. */
+  needsUpdate = false;
   /** The bytes still expected by the request's content-length, or −1 without one. */
   expectedBytes: number;
 

@@ -70,6 +70,9 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
    * WINDOW_UPDATE.
    */
   private isAdjustable = false;
+  /** The changes of the window that the client has not acknowledged, and whether one of them may have widened it. */
+  private pendingChanges = 0;
+  private isWidening = false;
   private heldBackStreams = 0;
   private heldBackAtMs = 0;
   /** The stream of the DATA frame that is being received. */
@@ -111,6 +114,12 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
     this.streamWindow += difference;
     for (const stream of this.streams.values()) stream.receiveWindow += difference;
     if (this.lastStreamId === 0) this.makeAdjustable();
+  }
+
+  /** The client has acknowledged a later SETTINGS. */
+  noteWindowAcknowledged(): void {
+    this.pendingChanges = Math.max(0, this.pendingChanges - 1);
+    this.isWidening &&= this.pendingChanges > 0;
   }
 
   /** Rejects new streams from now on. Returns the ID of the last accepted one. */
@@ -226,7 +235,8 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
     if (stream.isHeldBack) return;
     // A stream that may send gets back what SETTINGS took from it. Afterwards it uses up that surplus first.
     const dueBytes = stream.uncreditedBytes + this.withheldBytes;
-    if (dueBytes * 2 < this.limits.streamWindowBytes) return;
+    if (dueBytes < (stream.needsUpdate ? 1 : this.limits.streamWindowBytes / 2)) return;
+    stream.needsUpdate = false;
     stream.receiveWindow += dueBytes;
     this.sender.writer.windowUpdate(stream.id, dueBytes);
     stream.uncreditedBytes -= dueBytes;
@@ -253,9 +263,14 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
 
   private withhold(bytes: number): void {
     if (bytes === this.withheldBytes) return;
+    this.pendingChanges += 1;
+    this.isWidening ||= bytes < this.withheldBytes;
     this.withheldBytes = bytes;
     this.sender.writer.settings([SettingId.initialWindowSize, this.limits.streamWindowBytes - bytes]);
-    for (const stream of this.streams.values()) if (stream.uncreditedBytes !== 0) this.credit(stream, 0);
+    for (const stream of this.streams.values()) {
+      stream.needsUpdate ||= this.isWidening;
+      if (stream.uncreditedBytes !== 0) this.credit(stream, 0);
+    }
     this.sender.scheduleFlush();
   }
 
@@ -295,6 +310,7 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
       head.contentLength,
     );
     stream.isRemoteEnded = isEnd;
+    stream.needsUpdate = this.isWidening;
     this.streams.set(streamId, stream);
     this.owner.onRequest(stream, head);
     if (isEnd) this.endRemote(stream);
