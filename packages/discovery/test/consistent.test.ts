@@ -167,33 +167,32 @@ describe("a consistent namespace", { concurrency: true, timeout: 60_000 }, () =>
     });
   }
 
-  test("does not call a registration refused if an earlier attempt had an unknown outcome", async (context) => {
-    const members = await startMembers(1);
-    await makeConsistent(members, "core");
-    await using client = await connect({ endpoints: urlsOf(members) });
-    await raise(client, AlarmType.NOSPACE);
-    let hasBroken = false;
-    const relay = createServer((socket) => {
-      const upstream = createConnection(Number(new URL(urlsOf(members).join()).port), "127.0.0.1");
-      pipeline(socket, upstream, socket, () => undefined);
-      socket.on("data", (bytes) => {
-        if (hasBroken || !bytes.includes("its-own-id")) return;
-        hasBroken = true;
-        socket.destroy();
+  for (const code of ["no-space", "closed"])
+    test(`does not call a registration refused if an earlier attempt had an unknown outcome: ${code}`, async (context) => {
+      const members = await startMembers(1);
+      await makeConsistent(members, "core");
+      await using client = await connect({ endpoints: urlsOf(members) });
+      await raise(client, AlarmType.NOSPACE);
+      let hasBroken = false;
+      const relay = createServer((socket) => {
+        const upstream = createConnection(Number(new URL(urlsOf(members).join()).port), "127.0.0.1");
+        pipeline(socket, upstream, socket, () => undefined);
+        socket.on("data", (bytes) => {
+          if (hasBroken || !bytes.includes("its-own-id")) return;
+          hasBroken = true;
+          socket.destroy();
+          if (code === "closed") void registry[Symbol.asyncDispose]();
+        });
       });
+      context.after(() => void relay.close());
+      await once(relay.listen(0, "127.0.0.1"), "listening");
+      const url = `http://127.0.0.1:${(relay.address() as AddressInfo).port}`;
+      const { registry } = open(context, [url], { namespace: "core" });
+      await assert.rejects(
+        registry.register({ service: "web", id: "its-own-id", address: "127.0.0.1", port: 0 }),
+        { code, outcome: "unknown" },
+      );
     });
-    context.after(() => void relay.close());
-    await once(relay.listen(0, "127.0.0.1"), "listening");
-    const url = `http://127.0.0.1:${(relay.address() as AddressInfo).port}`;
-    const { registry } = open(context, [url], { namespace: "core" });
-    await assert.rejects(
-      registry.register({ service: "web", id: "its-own-id", address: "127.0.0.1", port: 0 }),
-      {
-        code: "no-space",
-        outcome: "unknown",
-      },
-    );
-  });
 
   test("is complete at a member that gets a compacted snapshot under an alarm", async () => {
     const members = await startMembers(3, { snapshotEntries: 10, catchUpEntries: 2 });

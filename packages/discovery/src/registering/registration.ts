@@ -243,6 +243,7 @@ export class Registration implements AsyncDisposable {
     const endMs = this.context.clock.now() + toNumber(this.options.timeoutMs ?? firstMs);
     for (let failures = 1, wasUnknown = false; ; failures += 1) {
       try {
+        if (this.ending.signal.aborted) throw new ClientError("closed", "the registry was closed");
         const incarnation = await this.claim();
         void this.persist(incarnation);
         return;
@@ -255,7 +256,6 @@ export class Registration implements AsyncDisposable {
           throw wasUnknown ? asUnknown(error) : error;
         await pause(this.context.clock, waitMs, this.ending.signal);
       }
-      if (this.ending.signal.aborted) throw new ClientError("closed", "the registry was closed");
     }
   }
 
