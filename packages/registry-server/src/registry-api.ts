@@ -179,7 +179,9 @@ export class RegistryApi {
     if (this.modeOf(namespace) === "cp") {
       const byHand = reason === "operator" ? by : null;
       const isStray = await this.removeStray(namespace, id, { fence, reason, by }, caller);
-      return (await this.deps.consistent.deregister(namespace, id, fence, byHand, caller.ask)) || isStray;
+      const { consistent } = this.deps;
+      const authorize = this.authorizer(caller);
+      return (await consistent.deregister(namespace, id, fence, byHand, caller.ask, authorize)) || isStray;
     }
     const isKnown = known !== null && this.node.deregister(namespace, id, reason, by, fence);
     // A retry finds nothing to remove, and must not return before the first attempt's removal is durable.
@@ -194,11 +196,12 @@ export class RegistryApi {
     const modes = beats.map(({ namespace, id }) => this.modeOfInstance(namespace, id));
     const available: Beat[] = [];
     const consistent: Promise<BeatVerdict>[] = [];
+    const authorize = this.authorizer(caller);
     for (const [place, { namespace, id, ...beat }] of beats.entries()) {
       this.demandKnown("write", namespace, id, caller);
       const complete = { ...withinLimits(beat), key: keyOf({ namespace, id }) };
       if (modes[place] === "ap") available.push(complete);
-      else consistent.push(this.deps.consistent.report(complete, namespace, id, caller.ask));
+      else consistent.push(this.deps.consistent.report(complete, namespace, id, caller.ask, authorize));
     }
     const [ofAvailable, ofConsistent] = await Promise.all([
       this.node.report(available),
@@ -304,6 +307,11 @@ export class RegistryApi {
     const isRemoved = this.node.deregister(namespace, id, reason, by, fence);
     await durably(this.node.commit(namespace, id));
     return isRemoved;
+  }
+
+  /** Checks the instance that a consistent namespace finds, which this member may not have shown when the request arrived. */
+  private authorizer(caller: RegistryCaller): (instance: Instance) => void {
+    return ({ namespace, service, id }) => this.demandInstance("write", namespace, service, id, caller);
   }
 
   private demandKnown(

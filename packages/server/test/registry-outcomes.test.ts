@@ -1,8 +1,8 @@
-/** What a caller learns when a change of a consistent namespace takes several writes, and only the first succeeds. */
+/** Changes of a consistent namespace that meet an alarm, or another caller, between their steps. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { readRegistration } from "@quorate/registry";
+import { keyOf, readRegistration } from "@quorate/registry";
 import type { RegistryApi, RegistryCaller } from "@quorate/registry-server";
 import { AlarmAction, AlarmType } from "@quorate/store";
 import { asServer } from "@quorate/store-member";
@@ -66,3 +66,31 @@ test("an operator's removal has an unknown outcome if an alarm follows its ban",
     definite: false,
   });
 });
+
+const attempts: typeof changes = {
+  "an operator's removal": (api, caller) =>
+    api.deregister("core", "one", { reason: "operator", by: "test" }, caller),
+  "a heartbeat": (api, caller) =>
+    api.report(
+      [{ namespace: "core", id: "one", fence: null, check: null, status: "passing", output: null }],
+      caller,
+    ),
+};
+
+for (const [name, attempt] of Object.entries(attempts))
+  test(`${name} needs write permission also if the member does not show the instance yet`, async () => {
+    const { registry: api, storeMember } = await startTestServer(await singleSettings());
+    await storeMember.member.ready();
+    await api.setMode("core", "cp", plain);
+    const reader: RegistryCaller = { ...plain, demand: (access) => assert.equal(access, "read", "denied") };
+    const ask: RegistryCaller["ask"] = async (call) => {
+      const response = await asServer(call);
+      if ("succeeded" in Object(response)) {
+        assert.equal(api.directory.instance(keyOf(one)), null);
+        await assert.rejects(attempt(api, reader), /denied/);
+      }
+      return response;
+    };
+    await api.register(one, {}, { ...plain, ask });
+    assert.ok(await api.register(one, { isAutomatic: true }, plain), "it is not banned");
+  });

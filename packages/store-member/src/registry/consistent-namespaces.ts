@@ -75,6 +75,9 @@ export type StoreCaller = <Response>(
   ask: (options: StoreCallOptions) => Promise<Result<Response>>,
 ) => Promise<Response>;
 
+/** Throws if the caller may not change this instance. The store cannot check a ban or a renewal, which the server makes itself. */
+type Authorize = (instance: Instance) => void;
+
 /** `ap`: always available; `cp`: consistent. */
 export type NamespaceMode = "ap" | "cp";
 
@@ -208,10 +211,12 @@ export class ConsistentNamespaces {
     fence: number | null,
     byHand: string | null,
     caller: StoreCaller,
+    authorize?: Authorize,
   ): Promise<boolean> {
     const stored = await this.locate(namespace, id, fence, caller);
     if (stored === null) return false;
     const { instance, kv } = stored;
+    authorize?.(instance);
     const roles = await this.rolesOf(instance);
     const isBanned = byHand !== null && (await this.noteRemoval(namespace, id, byHand));
     const removal = this.change([sameIncarnation(kv)], [deleteRangeRequest({ key: kv.key })], caller);
@@ -224,9 +229,15 @@ export class ConsistentNamespaces {
   }
 
   /** Renews the lease of an instance, and writes its status if that has changed. The reports of an instance take effect in order. */
-  report(beat: Beat, namespace: string, id: string, caller: StoreCaller): Promise<BeatVerdict> {
+  report(
+    beat: Beat,
+    namespace: string,
+    id: string,
+    caller: StoreCaller,
+    authorize?: Authorize,
+  ): Promise<BeatVerdict> {
     const previous = this.reports.get(beat.key);
-    const verdict = this.renew(beat, namespace, id).then(async (renewed) => {
+    const verdict = this.renew(beat, namespace, id, authorize).then(async (renewed) => {
       await previous;
       return typeof renewed === "string" ? renewed : this.writeStatus(beat, renewed, caller);
     });
@@ -458,12 +469,18 @@ export class ConsistentNamespaces {
   }
 
   /** Renews the lease of the incarnation that a report is for. Returns that incarnation, or why there is none. */
-  private async renew(beat: Beat, namespace: string, id: string): Promise<Instance | BeatVerdict> {
+  private async renew(
+    beat: Beat,
+    namespace: string,
+    id: string,
+    authorize?: Authorize,
+  ): Promise<Instance | BeatVerdict> {
     // A lease that has ended may have been replaced by an update of the TTL.
     for (let ended = 0n; ; ) {
       const leased = await this.current(namespace, id);
       if (leased === null) return beat.fence === null ? "unknown-instance" : "gone";
       const { instance, lease } = leased;
+      authorize?.(instance);
       if ((beat.fence ?? instance.fence) !== instance.fence || (lease !== 0n && lease === ended))
         return "gone";
       if (beat.check !== null && !instance.checks.some((check) => check.id === beat.check))
