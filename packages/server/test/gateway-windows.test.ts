@@ -1,6 +1,9 @@
 /** The gateway over HTTP/2, with clients such as Python's httpx, which fail if a stream's window becomes negative, and may hang if it runs out. */
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { connect } from "node:http2";
+import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { testBudget } from "@quorate/testkit/fixtures/budget";
 import { Flag, FrameType, frame, headerBlock } from "@quorate/testkit/fixtures/rpc/raw-connection";
@@ -61,4 +64,14 @@ test("a request that has used up its first window gets a WINDOW_UPDATE, for whic
   assert.ok(await client.frame(({ type, stream }) => type === FrameType.windowUpdate && stream === 1));
   client.write(frame(FrameType.data, Flag.endStream, 1, Buffer.from('{"key":"AA=="}')));
   assert.equal(String((await client.frame(({ type }) => type === FrameType.data))?.payload), "{}");
+});
+
+test("a request that expects 100-Continue, as Java spells it, is told to send its body", {
+  timeout: 10_000,
+}, async (context) => {
+  const session = connect((await serveHttp({})).url);
+  context.after(() => session.destroy());
+  const stream = session.request({ ...request, expect: "100-Continue" });
+  await once(stream, "continue");
+  assert.equal(await text(stream.end(body)), "{}");
 });

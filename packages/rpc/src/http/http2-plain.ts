@@ -48,7 +48,8 @@ export function servePlainWith(http: HttpHandler, limits: RpcLimits, { budget, c
         request.destroy();
       },
     });
-    if (head.rawHeaders.includes("100-continue")) stream.respond(continueHeaders, false);
+    if (String(request.headers.expect).toLowerCase() === "100-continue")
+      stream.respond(continueHeaders, false);
     // From its first read on, a Readable delivers synchronously, so a handler can hold the client back before it gets more window.
     request.read(0);
     http(request, response.asHttp());
