@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createConnection, createServer } from "node:net";
 import { pipeline } from "node:stream";
-import { describe, test } from "node:test";
+import { describe, type TestContext, test } from "node:test";
 import { type Client, connect, op } from "@quorate/client";
 import {
   AlarmAction,
@@ -37,6 +37,24 @@ async function register(client: Client, id: string, more: Partial<RegisterReques
 async function deregister(client: Client, id: string): Promise<boolean> {
   const request = DeregisterRequest.create({ namespace: "core", id, byOperator: true });
   return (await client.rpc(methods.deregister, request)).known;
+}
+
+/** Returns the URL of a relay that breaks the first connection on which it has passed on the ID `its-own-id`. */
+async function breakingRelay(context: TestContext, url: string, onBreak: () => void): Promise<string> {
+  let hasBroken = false;
+  const relay = createServer((socket) => {
+    const upstream = createConnection(Number(new URL(url).port), "127.0.0.1");
+    pipeline(socket, upstream, socket, () => undefined);
+    socket.on("data", (bytes) => {
+      if (hasBroken || !bytes.includes("its-own-id")) return;
+      hasBroken = true;
+      socket.destroy();
+      onBreak();
+    });
+  });
+  context.after(() => void relay.close());
+  await once(relay.listen(0, "127.0.0.1"), "listening");
+  return `http://127.0.0.1:${(relay.address() as AddressInfo).port}`;
 }
 
 async function raise(client: Client, alarm: AlarmType): Promise<void> {
@@ -173,25 +191,40 @@ describe("a consistent namespace", { concurrency: true, timeout: 60_000 }, () =>
       await makeConsistent(members, "core");
       await using client = await connect({ endpoints: urlsOf(members) });
       await raise(client, AlarmType.NOSPACE);
-      let hasBroken = false;
-      const relay = createServer((socket) => {
-        const upstream = createConnection(Number(new URL(urlsOf(members).join()).port), "127.0.0.1");
-        pipeline(socket, upstream, socket, () => undefined);
-        socket.on("data", (bytes) => {
-          if (hasBroken || !bytes.includes("its-own-id")) return;
-          hasBroken = true;
-          socket.destroy();
-          if (code === "closed") void registry[Symbol.asyncDispose]();
-        });
+      const url = await breakingRelay(context, urlsOf(members).join(), () => {
+        if (code === "closed") void registry[Symbol.asyncDispose]();
       });
-      context.after(() => void relay.close());
-      await once(relay.listen(0, "127.0.0.1"), "listening");
-      const url = `http://127.0.0.1:${(relay.address() as AddressInfo).port}`;
       const { registry } = open(context, [url], { namespace: "core" });
       await assert.rejects(
         registry.register({ service: "web", id: "its-own-id", address: "127.0.0.1", port: 0 }),
         { code, outcome: "unknown" },
       );
+    });
+
+  for (const retry of ["has not begun", "has succeeded", "has found the role taken"])
+    test(`confirms a deregistration after a lost response only if it can know: the retry ${retry}`, async (context) => {
+      const members = await startMembers(1);
+      await makeConsistent(members, "core");
+      await using client = await connect({ endpoints: urlsOf(members) });
+      if (retry === "has found the role taken") await register(client, "other", { role: "primary" });
+      const broken = Promise.withResolvers<void>();
+      const url = await breakingRelay(context, urlsOf(members).join(), broken.resolve);
+      const { registry, events } = open(context, [url], { namespace: "core" });
+      const instance = { service: "web", id: "its-own-id", address: "127.0.0.1", port: 0 };
+      const registration = await registry.register({ ...instance, role: "primary", inBackground: true });
+      await broken.promise;
+      if (retry === "has not begun")
+        return await assert.rejects(registration.deregister(), { outcome: "unknown" });
+      await until(
+        () =>
+          registration.isRegistered ||
+          events.some(
+            (event) =>
+              event.type === "registration-refused" && event.error.message.includes("other is primary"),
+          ),
+      );
+      await registration.deregister();
+      assert.equal(await client.get("core/web/its-own-id"), null);
     });
 
   test("is complete at a member that gets a compacted snapshot under an alarm", async () => {

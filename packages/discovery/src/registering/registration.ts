@@ -142,6 +142,8 @@ export class Registration implements AsyncDisposable {
   private isLeaving = false;
   /** Whether a client may have the instance in its list. Expiry does not end that: clients keep their lists in an outage. */
   private mayBeListed = false;
+  /** Until when an attempt with an unknown outcome may keep an incarnation alive, whose fence this process does not have. */
+  private uncertainUntilMs = Number.NEGATIVE_INFINITY;
   /** The registration call in progress, which a deregistration waits for. */
   private claiming: Promise<unknown> = Promise.resolve();
   /** The latest update. Updates are sent one at a time, so that the last one wins. */
@@ -317,12 +319,19 @@ export class Registration implements AsyncDisposable {
     // It could succeed after the removal otherwise.
     await this.claiming;
     const { incarnation } = this;
-    if (incarnation === null) return;
     try {
-      await (await this.backend()).deregister(this.service, this.id, incarnation.fence);
+      if (incarnation !== null)
+        await (await this.backend()).deregister(this.service, this.id, incarnation.fence);
     } finally {
-      incarnation.end();
+      incarnation?.end();
     }
+    // A removal without a fence could end another process's incarnation of this ID.
+    if (this.context.clock.now() < this.uncertainUntilMs)
+      throw new ClientError(
+        "unavailable",
+        `a registration of ${this.id} got no response, so it may stay registered until its TTL ends`,
+        { outcome: "unknown" },
+      );
   }
 
   /** Deregisters the instance, or lets it expire if that fails. */
@@ -385,11 +394,15 @@ export class Registration implements AsyncDisposable {
       return backend.register(sent);
     });
     this.claiming = claiming.catch((error: unknown) => {
-      if (sent !== undefined && error instanceof ClientError && error.outcome === "unknown")
+      if (sent === undefined || !(error instanceof ClientError)) return;
+      if (error.outcome === "unknown") {
         this.mayBeListed = true;
+        this.uncertainUntilMs = this.context.clock.now() + this.ttlMs;
+      } else if (error.code === "already-exists") this.uncertainUntilMs = Number.NEGATIVE_INFINITY;
     });
     const incarnation = await claiming;
     this.mayBeListed = true;
+    this.uncertainUntilMs = Number.NEGATIVE_INFINITY;
     this.incarnation = incarnation;
     this.lastFence = incarnation.fence;
     this.refusal = "";
