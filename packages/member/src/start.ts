@@ -198,7 +198,9 @@ export class Start<Settings extends NodeSettings, Started> {
     await askBeforeStart(host, this.given, identity, life);
     if (life.contents.verdict !== "removed" || life.isRemovalProven) return;
     const seams = await this.openSeams({ ...(await this.settings()), id: identity.memberId }, life);
-    life.pollers = await awaitPollers(seams, this.signal);
+    life.pollers = await awaitPollers(seams, this.signal, (event) =>
+      this.given.onEvent?.({ source: "member", event }),
+    );
     life.isRemovalProven = life.pollers.length > 0;
   }
 

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { untilCurrent } from "@quorate/daemon";
 import { failureTolerance } from "@quorate/member";
+import { DataDirectory } from "@quorate/storage";
 import { deadStandbyMs, deadVoterMs, type SelfFormingCluster, scenario } from "./self-forming-cluster.ts";
 
 function toleranceOf({ leader }: SelfFormingCluster): number | null {
@@ -167,6 +168,14 @@ async function removeSeed(cluster: SelfFormingCluster): Promise<void> {
   await cluster.sleep(35_000);
 }
 
+/** Leaves the directories as a crash does just after a start has set their data aside. */
+async function setDataAside(cluster: SelfFormingCluster, names: string): Promise<void> {
+  for (const machine of cluster.machines(names))
+    await machine.runTool(({ disk }) =>
+      new DataDirectory(disk, { dataDir: `${machine.directory}/data` }).setAside(1),
+    );
+}
+
 /** Restarts `a` whenever it exits, as a service manager does. */
 function restartSeedUntil(cluster: SelfFormingCluster, holds: () => boolean): Promise<void> {
   return cluster.until(() => {
@@ -182,19 +191,47 @@ scenario("a removed member that is the only seed joins members that it has never
   assert.ok(cluster.logged(/a: data-set-aside/));
 });
 
+scenario("a removed seed joins members that have another name for its address", async (cluster) => {
+  await removeSeed(cluster);
+  for (const { flags, peerUrl } of cluster.machines("a")) flags.set("join", new URL(peerUrl).host);
+  await restartSeedUntil(cluster, () => cluster.roles === "def+a" && cluster.running.length === 4);
+});
+
+scenario("a removed member keeps its data if it would not join the members that poll it", async (cluster) => {
+  await removeSeed(cluster);
+  const unused = cluster.machines("bc").map(({ peerUrl }) => new URL(peerUrl).host);
+  cluster.machines("a")[0]?.flags.set("bootstrap-expect", "1").set("join", unused.join());
+  const endMs = cluster.nowMs + 30_000;
+  await restartSeedUntil(cluster, () => cluster.nowMs > endMs);
+  await cluster.stop("a");
+  assert.ok(cluster.logged(/a: join-waiting: this member was removed, and keeps its data/));
+  assert.ok(!cluster.logged(/a: data-set-aside/));
+});
+
 scenario(
-  "a removed member keeps its data if only members with other names to join poll it",
+  "a node that has set its data aside does not bootstrap while its cluster is unreachable",
   async (cluster) => {
     await removeSeed(cluster);
-    for (const { flags, peerUrl } of cluster.machines("a"))
-      flags.set("bootstrap-expect", "1").set("join", new URL(peerUrl).host);
-    const endMs = cluster.nowMs + 30_000;
-    await restartSeedUntil(cluster, () => cluster.nowMs > endMs);
-    await cluster.stop("a");
-    assert.ok(cluster.logged(/a: membership: removed/));
-    assert.ok(!cluster.logged(/a: data-set-aside/));
+    await setDataAside(cluster, "a");
+    const heal = cluster.partition("a");
+    cluster.machines("a")[0]?.flags.set("bootstrap-expect", "1");
+    cluster.start("a");
+    await cluster.sleep(10_000);
+    assert.equal(cluster.running.length, 3);
+    heal();
+    await cluster.until(() => cluster.roles === "def+a" && cluster.running.length === 4);
   },
 );
+
+scenario("nodes that have set their data aside bootstrap together with an empty one", async (cluster) => {
+  cluster.publish("abc");
+  cluster.start("abc");
+  await cluster.until(() => cluster.running.length === 3);
+  await cluster.stop("abc");
+  await cluster.wipe("c");
+  await setDataAside(cluster, "ab");
+  await cluster.form("abc");
+});
 
 scenario("members that stop gracefully hand their votes over, and can come back", async (cluster) => {
   await cluster.form("abcde");
