@@ -94,3 +94,15 @@ for (const [name, attempt] of Object.entries(attempts))
     await api.register(one, {}, { ...plain, ask });
     assert.ok(await api.register(one, { isAutomatic: true }, plain), "it is not banned");
   });
+
+test("a member shows a change when it acknowledges it, because Consul's next request looks the instance up", async () => {
+  const { registry: api, storeMember } = await startTestServer(await singleSettings());
+  await storeMember.member.ready();
+  await api.setMode("core", "cp", plain);
+  await api.register(one, {}, plain);
+  assert.equal(api.directory.instance(keyOf(one))?.maintenance, null);
+  await api.setMaintenance("core", "one", "repair", plain);
+  assert.equal(api.directory.instance(keyOf(one))?.maintenance, "repair");
+  await api.deregister("core", "one", { by: "test" }, plain);
+  assert.equal(api.directory.instance(keyOf(one)), null);
+});

@@ -557,6 +557,8 @@ export class ConsistentNamespaces {
     const command = txnRequest({ compare: conditions, success, failure: [] });
     const response = await caller((options) => this.deps.storeMember.execute(command, options));
     if (response.kind !== "txn") throw new Error(`unexpected response to a transaction: ${response.kind}`);
+    // The client's next request may look the instance up in the directory.
+    for (const { keys } of this.mirrors.values()) keys.poll();
     return response;
   }
 

@@ -100,7 +100,8 @@ export class KeyMirror {
     return true;
   }
 
-  private poll(): void {
+  /** Passes the pending changes to the listener now, instead of in the next event-loop iteration. */
+  poll(): void {
     for (let batch = this.watch?.poll() ?? null; batch !== null; batch = this.watch?.poll() ?? null) {
       if (batch.kind === "canceled") {
         this.watch = null;
