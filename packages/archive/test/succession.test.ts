@@ -265,3 +265,19 @@ scenario("a removed member restores the archive if no other node is left", async
   await site.until(() => removed.server?.storeMember.member.isLeader === true);
   assert.equal((await removed.client.get("archived"))?.text(), "v");
 });
+
+scenario(
+  "a removed member keeps its data if automatic recovery is turned on with an empty archive",
+  async (site) => {
+    site.archive = automatic;
+    const machines = await site.startThree();
+    const [leader, , removed] = machines;
+    await leader.client.cluster.remove(BigInt(removed.running.storeMember.member.id));
+    await site.until(() => removed.hasEnded);
+    for (const machine of machines) machine.kill();
+    site.bucket.objects.clear();
+    void removed.start();
+    await site.sleep(10_000);
+    assert.ok(removed.hasData);
+  },
+);

@@ -196,12 +196,26 @@ export class Start<Settings extends NodeSettings, Started> {
   private async askPeers(identity: Identity): Promise<void> {
     const { host, life } = this;
     await askBeforeStart(host, this.given, identity, life);
-    if (life.contents.verdict !== "removed" || life.isRemovalProven) return;
+    if (life.contents.verdict !== "removed") return;
+    life.isRemovalProven ||= life.settings.autoRecover && (await this.hasArchivedCluster());
+    if (life.isRemovalProven) return;
     const seams = await this.openSeams({ ...(await this.settings()), id: identity.memberId }, life);
     life.pollers = await awaitPollers(seams, this.signal, (event) =>
       this.given.onEvent?.({ source: "member", event }),
     );
     life.isRemovalProven = life.pollers.length > 0;
+  }
+
+  /** Whether the archive has a head, which keeps nodes without data from founding a cluster. False if it cannot be read. */
+  private async hasArchivedCluster(): Promise<boolean> {
+    const { life } = this;
+    const { archive: confirmed } = life;
+    const reading = new AbortController();
+    await life.recovery?.watch(life, AbortSignal.any([this.signal, reading.signal]));
+    reading.abort();
+    const hasHead = life.archive?.owner !== undefined;
+    life.noteArchive(confirmed);
+    return hasHead;
   }
 
   private async setAside({ reason }: Decision): Promise<void> {

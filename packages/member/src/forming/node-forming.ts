@@ -192,10 +192,9 @@ export async function askBeforeStart(
   for (const { hasLeader, incarnation } of members)
     if (hasLeader === true && incarnation !== undefined) life.noteLeader(incarnation);
   try {
-    // A marked member with a disk keeps its data until there is an archive, or a cluster to join. A successor may not know its ID.
-    const { isTemporary, autoRecover } = life.settings;
+    // A marked member with a disk keeps its data until there is a cluster to join. A successor may not know its ID.
     life.isRemovalProven = isMarked
-      ? isTemporary || autoRecover || members.some(({ isRemoved, hasLeader }) => isRemoved || hasLeader)
+      ? life.settings.isTemporary || members.some(({ isRemoved, hasLeader }) => isRemoved || hasLeader)
       : members.some(({ isRemoved }) => isRemoved) &&
         isRemovalProven(
           (await storedRoster(host, life.directory.paths.logDir, identity))?.incarnation ?? null,
