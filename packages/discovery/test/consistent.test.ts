@@ -39,15 +39,19 @@ async function deregister(client: Client, id: string): Promise<boolean> {
   return (await client.rpc(methods.deregister, request)).known;
 }
 
-/** Returns the URL of a relay that breaks the first connection on which it has passed on the ID `its-own-id`. */
-async function breakingRelay(context: TestContext, url: string, onBreak: () => void): Promise<string> {
-  let hasBroken = false;
+/** Returns the URL of a relay that breaks its connection when it passes on the ID `its-own-id` for the `nth` time. */
+async function breakingRelay(
+  context: TestContext,
+  url: string,
+  onBreak: () => void,
+  nth = 1,
+): Promise<string> {
+  let count = 0;
   const relay = createServer((socket) => {
     const upstream = createConnection(Number(new URL(url).port), "127.0.0.1");
     pipeline(socket, upstream, socket, () => undefined);
     socket.on("data", (bytes) => {
-      if (hasBroken || !bytes.includes("its-own-id")) return;
-      hasBroken = true;
+      if (!bytes.includes("its-own-id") || ++count !== nth) return;
       socket.destroy();
       onBreak();
     });
@@ -226,6 +230,20 @@ describe("a consistent namespace", { concurrency: true, timeout: 60_000 }, () =>
       await registration.deregister();
       assert.equal(await client.get("core/web/its-own-id"), null);
     });
+
+  test("deregisters a candidate that waits for a role although its last attempt got no response", async (context) => {
+    const members = await startMembers(1);
+    await makeConsistent(members, "core");
+    await using client = await connect({ endpoints: urlsOf(members) });
+    await register(client, "other", { role: "primary" });
+    const broken = Promise.withResolvers<void>();
+    const url = await breakingRelay(context, urlsOf(members).join(), broken.resolve, 2);
+    const { registry } = open(context, [url], { namespace: "core" });
+    const instance = { service: "web", id: "its-own-id", address: "127.0.0.1", port: 0, ttlMs: 3000 };
+    const registration = await registry.register({ ...instance, role: "primary", inBackground: true });
+    await broken.promise;
+    await assert.doesNotReject(registration.deregister());
+  });
 
   test("is complete at a member that gets a compacted snapshot under an alarm", async () => {
     const members = await startMembers(3, { snapshotEntries: 10, catchUpEntries: 2 });

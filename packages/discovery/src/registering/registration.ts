@@ -145,6 +145,8 @@ export class Registration implements AsyncDisposable {
   /** Until when an attempt with an unknown outcome may keep an incarnation alive, whose fence this process does not have. */
   private uncertainUntilMs = Number.NEGATIVE_INFINITY;
   /** The registration call in progress, which a deregistration waits for. */
+  /** Whether the last response showed that another process has the role or the ID. A lost response most likely says the same. */
+  private isTaken = false;
   private claiming: Promise<unknown> = Promise.resolve();
   /** The latest update. Updates are sent one at a time, so that the last one wins. */
   private updating: Promise<unknown> = Promise.resolve();
@@ -326,7 +328,7 @@ export class Registration implements AsyncDisposable {
       incarnation?.end();
     }
     // A removal without a fence could end another process's incarnation of this ID.
-    if (this.context.clock.now() < this.uncertainUntilMs)
+    if (!this.isTaken && this.context.clock.now() < this.uncertainUntilMs)
       throw new ClientError(
         "unavailable",
         `a registration of ${this.id} got no response, so it may stay registered until its TTL ends`,
@@ -398,11 +400,12 @@ export class Registration implements AsyncDisposable {
       if (error.outcome === "unknown") {
         this.mayBeListed = true;
         this.uncertainUntilMs = this.context.clock.now() + this.ttlMs;
-      } else if (error.code === "already-exists") this.uncertainUntilMs = Number.NEGATIVE_INFINITY;
+      } else if (error.code === "already-exists") this.isTaken = true;
     });
     const incarnation = await claiming;
     this.mayBeListed = true;
     this.uncertainUntilMs = Number.NEGATIVE_INFINITY;
+    this.isTaken = false;
     this.incarnation = incarnation;
     this.lastFence = incarnation.fence;
     this.refusal = "";
