@@ -281,3 +281,24 @@ scenario(
     assert.ok(removed.hasData);
   },
 );
+
+scenario(
+  "a removed seed joins the member that polls it instead of restoring an archive that it has left",
+  async (site) => {
+    site.archive = automatic;
+    const [seed = assert.fail(), other = assert.fail()] = site.addGroup("ab");
+    site.testbed.publish("ab", [`${seed.ip}:2380`]);
+    for (const { flags } of [seed, other]) flags.set("bootstrap-expect", "2");
+    await Promise.all([seed.start(), other.start()]);
+    await archiveKey(other, "archived");
+    await other.client.cluster.remove(BigInt(seed.running.storeMember.member.id));
+    await site.until(() => seed.hasEnded);
+    await other.stop();
+    other.archive = null;
+    await other.start();
+    await site.leaderOf([other]);
+    await other.client.put("later", "v");
+    await seed.start();
+    assert.equal((await seed.client.get("later"))?.text(), "v");
+  },
+);

@@ -196,14 +196,14 @@ export class Start<Settings extends NodeSettings, Started> {
   private async askPeers(identity: Identity): Promise<void> {
     const { host, life } = this;
     await askBeforeStart(host, this.given, identity, life);
-    if (life.contents.verdict !== "removed") return;
-    life.isRemovalProven ||= life.settings.autoRecover && (await this.hasArchivedCluster());
-    if (life.isRemovalProven) return;
+    if (life.contents.verdict !== "removed" || life.isRemovalProven) return;
     const seams = await this.openSeams({ ...(await this.settings()), id: identity.memberId }, life);
     life.pollers = await awaitPollers(seams, this.signal, (event) =>
       this.given.onEvent?.({ source: "member", event }),
     );
-    life.isRemovalProven = life.pollers.length > 0;
+    // A running cluster comes first, because it may have left the archive.
+    life.isRemovalProven =
+      life.pollers.length > 0 || (life.settings.autoRecover && (await this.hasArchivedCluster()));
   }
 
   /** Whether the archive has a head, which keeps nodes without data from founding a cluster. False if it cannot be read. */

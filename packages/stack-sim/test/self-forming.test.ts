@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { untilCurrent } from "@quorate/daemon";
 import { failureTolerance } from "@quorate/member";
-import { DataDirectory } from "@quorate/storage";
+import { DataDirectory, type Verdict } from "@quorate/storage";
 import { deadStandbyMs, deadVoterMs, type SelfFormingCluster, scenario } from "./self-forming-cluster.ts";
 
 function toleranceOf({ leader }: SelfFormingCluster): number | null {
@@ -169,11 +169,17 @@ async function removeSeed(cluster: SelfFormingCluster): Promise<void> {
 }
 
 /** Leaves the directories as a crash does just after a start has set their data aside. */
-async function setDataAside(cluster: SelfFormingCluster, names: string): Promise<void> {
+async function setDataAside(
+  cluster: SelfFormingCluster,
+  names: string,
+  verdict: Verdict = "removed",
+): Promise<void> {
   for (const machine of cluster.machines(names))
-    await machine.runTool(({ disk }) =>
-      new DataDirectory(disk, { dataDir: `${machine.directory}/data` }).setAside(1),
-    );
+    await machine.runTool(async ({ disk }) => {
+      const directory = new DataDirectory(disk, { dataDir: `${machine.directory}/data` });
+      await directory.setVerdict(verdict, "");
+      await directory.setAside(1);
+    });
 }
 
 /** Restarts `a` whenever it exits, as a service manager does. */
@@ -209,7 +215,7 @@ scenario("a removed member keeps its data if it would not join the members that 
 });
 
 scenario(
-  "a node that has set its data aside does not bootstrap while its cluster is unreachable",
+  "a removed seed that has set its data aside does not bootstrap while its cluster is unreachable",
   async (cluster) => {
     await removeSeed(cluster);
     await setDataAside(cluster, "a");
@@ -231,6 +237,17 @@ scenario("nodes that have set their data aside bootstrap together with an empty 
   await cluster.wipe("c");
   await setDataAside(cluster, "ab");
   await cluster.form("abc");
+});
+
+scenario("a single node that has set outdated data aside starts afresh", async (cluster) => {
+  cluster.machines("a")[0]?.flags.set("bootstrap-expect", "1");
+  cluster.publish("a");
+  cluster.start("a");
+  await cluster.until(() => cluster.roles === "a+");
+  await cluster.stop("a");
+  await setDataAside(cluster, "a", "outdated");
+  cluster.start("a");
+  await cluster.until(() => cluster.roles === "a+");
 });
 
 scenario("members that stop gracefully hand their votes over, and can come back", async (cluster) => {

@@ -91,8 +91,8 @@ export class Newcomer {
   /** The cluster incarnation of an agreement whose founders are gone. */
   private voided: number | null = null;
   private isClient = false;
-  /** Whether the directory has the data of a former member, which show that there has been a cluster. */
-  private hasSetAside = false;
+  /** Whether its disk has the data of a member that a cluster has removed. */
+  private wasRemoved = false;
   /** The member that has replaced this machine under its name, and when it last responded. */
   private replacement: { readonly id: NodeId; heardAtMs: number } | null = null;
   /** For how long the responders have been a quorum; null while they are none. */
@@ -178,7 +178,7 @@ export class Newcomer {
 
   private async load(): Promise<void> {
     const { record, self, life } = this.deps;
-    this.hasSetAside = await life.directory.hasSetAside();
+    this.wasRemoved = !life.settings.isTemporary && (await life.directory.hasSetAside("removed"));
     const bytes = await record.read();
     const stored = bytes === null ? null : decodePromises(bytes);
     if (stored !== null && stored.id !== self.id)
@@ -307,14 +307,9 @@ export class Newcomer {
     );
   }
 
-  /** A temporary replica does not count, because nobody can be told to empty its directory. */
-  private get isFormerMember(): boolean {
-    return this.hasSetAside && !this.deps.life.settings.isTemporary;
-  }
-
   /** Looks for signs of a cluster, none of whose members has responded. */
   private findHiddenCluster(poll: Poll): [PeerFinding, string] {
-    const { discovery, clock, life } = this.deps;
+    const { discovery, clock, life, self } = this.deps;
     const { failures, mayBeTruncated } = poll;
     void discovery.examineUnlessCongested(poll);
     const refusal = failures.find((failure) => failure.cause !== null && !discovery.isMute(failure));
@@ -330,10 +325,11 @@ export class Newcomer {
         "cluster-seen",
         `${this.seen.exists ? "this node" : witness} has seen a cluster, whose members do not respond now. Start them, or restart all waiting nodes to bootstrap a new cluster${this.seen.describeOutlook()}`,
       ];
-    if (this.isFormerMember)
+    // Nothing else keeps a seed that is a quorum by itself from beginning a second cluster.
+    if (this.wasRemoved && this.expect === 1 && poll.named.every((id) => id === self.id))
       return [
         "cluster-seen",
-        `this node has been a member of a cluster, whose members do not respond now. Start them, or move ${life.directory.paths.logDir}/removed-* away and restart this node to bootstrap a new cluster`,
+        `this node was removed from a cluster, whose members do not respond now. Start them, or move ${life.directory.paths.logDir}/removed-* away and restart this node to bootstrap a new cluster`,
       ];
     // Without a quorum, nothing is proposed.
     if (this.quorumForMs === null) return ["no-cluster", ""];
@@ -360,7 +356,7 @@ export class Newcomer {
 
   /** Returns the entrance, or the reason for waiting. */
   private async join(members: readonly FoundMember[]): Promise<Entrance | string> {
-    const { random, clock, timing, self } = this.deps;
+    const { random, clock, timing, life, self } = this.deps;
     if (members.some(({ isRemoved }) => isRemoved)) await this.giveUpId();
     const founding = members.find((member) => member.founding !== null)?.founding;
     if (founding) return founding;
@@ -378,7 +374,7 @@ export class Newcomer {
     if (typeof outcome !== "string") return outcome;
     // On the wire, the cause is only in the refusal's text.
     const namesake = members.find(({ node }) => outcome.includes(namesakeText(node.addresses, self.name)));
-    if (namesake !== undefined && this.hasSetAside)
+    if (namesake !== undefined && (await life.directory.hasSetAside()))
       this.replacement = { id: namesake.node.id, heardAtMs: clock.now() };
     return outcome;
   }
@@ -434,9 +430,6 @@ export class Newcomer {
         : step.text + (step.reason === "unidentified-peer" ? "" : describeFailures(poll.failures));
     const isFirst = [...peers].every(([id, { expect }]) => expect === 0 || self.id < id);
     const own = this.vote ?? noVote;
-    // A ballot without a value would only interrupt that of an empty node.
-    const hasValue =
-      !this.isFormerMember || [{ vote: own }, ...peers.values()].some(({ vote }) => vote.accepted !== null);
     const { vote, chosen } = advance({
       self: self.id,
       own,
@@ -448,9 +441,7 @@ export class Newcomer {
       ),
       isQuorum: (ids) => this.isQuorum(poll, ids),
       wantsToLead:
-        hasValue &&
-        this.quorumForMs !== null &&
-        ((isFirst && own.promised.round === 0) || nowMs >= this.leadAtMs),
+        this.quorumForMs !== null && ((isFirst && own.promised.round === 0) || nowMs >= this.leadAtMs),
       propose: (ids) => {
         if (objection !== null) return null;
         const founders = this.chooseFounders(this.foundersAmong(ids, peers), poll);

@@ -199,9 +199,10 @@ export class DataDirectory {
       await unless("full", mark(this.disk, stateDir, own).set("This member owns the database."));
   }
 
-  /** Whether the data of any former member are kept here. */
-  async hasSetAside(): Promise<boolean> {
-    return (await this.list(this.paths.logDir)).some((name) => /^removed-[0-9a-f]+\./.test(name));
+  /** Whether the data of any former member are kept here, or of one that had this verdict. */
+  async hasSetAside(verdict: Verdict | "" = ""): Promise<boolean> {
+    const kept = (await this.list(this.paths.logDir)).filter((name) => /^removed-[0-9a-f]+\./.test(name));
+    return kept.some((name) => name.endsWith(verdict));
   }
 
   /** Whether {@link setAside} has begun for this member. It must then be repeated, because the rest of the data is useless. */
