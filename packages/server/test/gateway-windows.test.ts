@@ -75,3 +75,23 @@ test("a request that expects 100-Continue, as Java spells it, is told to send it
   await once(stream, "continue");
   assert.equal(await text(stream.end(body)), "{}");
 });
+
+test("a burst that cannot be held back is rejected beyond a quarter of a small budget", {
+  timeout: 30_000,
+}, async () => {
+  const budget = testBudget();
+  const client = (await serveHttp({}, { front: { budget } })).raw();
+  for (let id = 1; id < 200; id += 2) {
+    client.write(frame(FrameType.headers, Flag.endHeaders, id, head));
+    for (let at = 0; at < 60_000; at += 15_000)
+      client.write(frame(FrameType.data, 0, id, body.subarray(at, at + 15_000)));
+  }
+  client.write(frame(FrameType.ping, 0, 0, new Uint8Array(8)));
+  await client.frame(({ type }) => type === FrameType.ping);
+  const share = budget.pool.requestBytes / budget.shares.totalBytes;
+  assert.ok(share > 0.24 && share < 0.26, `${share} of the budget`);
+  assert.match(
+    String((await client.frame(({ type }) => type === FrameType.data))?.payload),
+    /send fewer at once/,
+  );
+});

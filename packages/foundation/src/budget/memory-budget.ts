@@ -39,6 +39,8 @@ export type BudgetStatistics = {
 const stepUnits = 500;
 /** A connection whose requests hold no more than this is light. */
 const lightRequestBytes = 16 * 1024;
+/** The part of the budget that one client's JSON text leaves, unless that text takes only a quarter. */
+const textReserveBytes = 96 * 1024 * 1024;
 /** The messages that an open stream may hold however full the pool is. */
 const streamMessageBytes = 2048;
 /** About a dozen watches. */
@@ -235,6 +237,14 @@ export class CallAccount implements ResponseHolder {
       return false;
     this.changeRequest(bytes);
     return true;
+  }
+
+  /** Like {@link take}, for JSON text, which takes about twice its size. A small container has no room for that beside Node itself. */
+  takeText(bytes: number): boolean {
+    const { totalBytes } = this.shared.shares;
+    const limitBytes = Math.max(totalBytes / 4, totalBytes - textReserveBytes);
+    const isExempt = this.isEssential || this.requestBytes + bytes <= this.assuredBytes;
+    return (isExempt || this.client.requestBytes + bytes <= limitBytes) && this.take(bytes);
   }
 
   private hasRoomFor(bytes: number): boolean {

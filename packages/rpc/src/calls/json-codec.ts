@@ -126,7 +126,7 @@ export class JsonSource implements MessageSource {
   }
 
   push(bytes: Uint8Array): void {
-    if (!this.account.take(bytes.length)) throw this.account.requestError();
+    if (!this.account.takeText(bytes.length)) throw this.account.requestError();
     this.chargedBytes += bytes.length;
     this.unread.push(bytes);
     this.unreadBytes += bytes.length;
