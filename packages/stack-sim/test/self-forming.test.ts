@@ -199,7 +199,8 @@ scenario("a removed member that is the only seed joins members that it has never
 
 scenario("a removed seed joins members that have another name for its address", async (cluster) => {
   await removeSeed(cluster);
-  for (const { flags, peerUrl } of cluster.machines("a")) flags.set("join", new URL(peerUrl).host);
+  for (const { flags, peerUrl } of cluster.machines("a"))
+    flags.set("bootstrap-expect", "1").set("join", new URL(peerUrl).host);
   await restartSeedUntil(cluster, () => cluster.roles === "def+a" && cluster.running.length === 4);
 });
 
