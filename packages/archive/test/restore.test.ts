@@ -6,7 +6,9 @@ import { crc32 } from "@quorate/bytes";
 import { RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
 import { bytesOf } from "@quorate/testkit/text";
 import { keyOf, type RecordName } from "../src/format/records.ts";
+import { StreamUpload } from "../src/format/stream-upload.ts";
 import { ArchiveReader } from "../src/index.ts";
+import { Ownership } from "../src/ownership.ts";
 import { type Machine, type Site, scenario, signal, unreachable, url } from "./site.ts";
 
 const secret = "the first secret of the tests";
@@ -613,4 +615,26 @@ scenario("wait: a follower confirms a write once the bucket responds to it again
   follower.link = (request, apply) => (site.nowMs < endMs ? unreachable : site.direct)(request, apply);
   await follower.client.maintenance.waitForArchive(revision, { once: true, timeoutMs: 20_000 });
   assert.ok(site.nowMs >= endMs);
+});
+
+scenario("an empty copy of the registry yields nothing to import", async (site) => {
+  const machine = await site.startAlone();
+  await archiveKeys(machine, "key");
+  machine.kill();
+  const { objects, head } = site;
+  async function* noChunks(): AsyncGenerator<Uint8Array> {
+    yield* [];
+  }
+  const mark = { ...head.tip, digest: 0 };
+  const upload = new StreamUpload(objects, async () => ({ mark, term: mark.term, chunks: noChunks() }));
+  await upload.ended;
+  const ownership = new Ownership(objects);
+  await ownership.read();
+  await ownership.write(await upload.record(head, "registry", upload.uploaded ?? assert.fail()));
+  const archive = await site.open();
+  const chunks: Uint8Array[] = [];
+  await archive.withStore("latest", { target: null, signal }, async ({ registry }) => {
+    for await (const chunk of registry()) chunks.push(chunk);
+  });
+  assert.deepEqual(chunks, []);
 });

@@ -10,6 +10,7 @@ import {
 } from "@quorate/etcd-api";
 import { bytesOf } from "@quorate/testkit/text";
 import { keyOf } from "../src/format/records.ts";
+import { Maintenance } from "../src/writer/maintenance.ts";
 import { deleteExpired } from "../src/writer/retention.ts";
 import { type Machine, type Site, scenario, signal, unreachable } from "./site.ts";
 
@@ -311,3 +312,18 @@ for (const when of ["before", "after"])
       );
     },
   );
+
+scenario("maintenance: the end of a run is reported, with whether objects are missing", async (site) => {
+  const machine = await site.startAlone();
+  await writeFor(site, machine, 200);
+  machine.kill();
+  const losses: boolean[] = [];
+  const run = async (): Promise<void> => {
+    new Maintenance(site.objects, 3_600_000, (hasLoss) => losses.push(hasLoss)).startIfDue(site.head);
+    await site.sleep(5000);
+  };
+  await run();
+  for (const record of site.records("snapshot")) site.bucket.objects.delete(keyOf(record));
+  await run();
+  assert.deepEqual(losses, [false, true]);
+});

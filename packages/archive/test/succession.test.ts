@@ -302,3 +302,26 @@ scenario(
     assert.equal((await seed.client.get("later"))?.text(), "v");
   },
 );
+
+scenario("a survivor does not continue a count that was written while it was paused", async (site) => {
+  site.archive = automatic;
+  (await site.startAlone()).kill();
+  const { objects } = site;
+  const ownership = new Ownership(objects);
+  const succession = new Succession(objects, ownership);
+  const watch = async (): Promise<number> => {
+    for (let reads = 0; reads < 3; reads++) {
+      await site.sleep(outageLimitMs / 10);
+      await ownership.read();
+      await succession.isNext({ term: 1, index: 9 });
+    }
+    return ownership.unchangedMs;
+  };
+  const note = `silence-${site.head.writeId}-${outageLimitMs}`;
+  await watch();
+  await objects.write(`notes/1-${note}`, []);
+  await site.sleep(2 * outageLimitMs);
+  assert.ok((await watch()) < outageLimitMs, "the writer of an old note may have stopped");
+  await objects.write(`notes/2-${note}`, []);
+  assert.ok((await watch()) >= outageLimitMs, "the writer of a new note is running");
+});

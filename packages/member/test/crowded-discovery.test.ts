@@ -1,6 +1,7 @@
 /** The connections that a node opens while many others start with it. */
 
 import assert from "node:assert/strict";
+import { getEventListeners } from "node:events";
 import { test } from "node:test";
 import { pause } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
@@ -155,4 +156,10 @@ test("every search for an unlisted member also asks listed nodes, which show tha
   await search();
   const { statuses } = await search();
   assert.deepEqual([statuses.has(unlisted), crowd.some((one) => statuses.has(one))], [true, true]);
+});
+
+test("a search leaves no listener on its signal", async () => {
+  const { signal } = new AbortController();
+  await searcher(() => member).search({ needsOneMember: true, signal });
+  assert.deepEqual(getEventListeners(signal, "abort"), []);
 });

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Census } from "../src/forming/census.ts";
-import type { Status } from "../src/forming/messages.ts";
+import { Census, type Counted } from "../src/forming/census.ts";
+import { addressesPolledMax, type Status } from "../src/forming/messages.ts";
 import { Tenure } from "../src/forming/tenure.ts";
 import { Processes } from "./exploration/processes.ts";
 import { type Bounds, explore } from "./exploration/search.ts";
@@ -205,4 +205,80 @@ test("an omitted voter grants nothing once a later, listed cluster has a leader,
     const [informed] = processes.observe(polling, [1], [later]);
     assert.equal(processes.isOpen(informed), !hasLeader);
   }
+});
+
+/** When the only listed node, at the address `b`, gives a missing member up; otherwise what prevents that. */
+function givenUpAt(missing: Counted): number | string | null {
+  const census = new Census();
+  for (let nowMs = 0; nowMs <= 70_000; nowMs += 1000) {
+    const isGone = census.observe({
+      ...{ atMs: nowMs, nowMs, graceMs: 35_000, self: { id: 2, addresses: ["b"] } },
+      ...{ responses: new Map(), members: [missing] },
+      listing: { atMs: nowMs, addresses: ["b"], isComplete: true },
+    });
+    if (isGone) return nowMs;
+  }
+  return census.obstacle;
+}
+
+test("a member with a data directory is never given up, even by the node that has its address", () => {
+  assert.equal(givenUpAt({ id: 1, addresses: ["a"], loss: "name" }), 35_000);
+  for (const address of ["a", "b"])
+    assert.match(String(givenUpAt({ id: 1, addresses: [address], loss: "never" })), /has a dataDir/);
+});
+
+test("a temporary member at a fixed address is given up by the node that has replaced it there", () => {
+  assert.equal(givenUpAt({ id: 1, addresses: ["b"], loss: "address" }), 35_000);
+  assert.match(
+    String(givenUpAt({ id: 1, addresses: ["a"], loss: "address" })),
+    /no replica has started at a/,
+  );
+});
+
+test("a census reports a bounded number of members, and drops the one that has been silent longest", () => {
+  const census = new Census();
+  const ids = Array.from({ length: addressesPolledMax + 1 }, (_, at) => at + 1);
+  for (const id of ids) census.hear(id, false, id);
+  assert.deepEqual(
+    census.report(ids.length).map(({ id }) => id),
+    ids.slice(1),
+  );
+});
+
+test("without a name server, a restarted voter grants nothing beside a later cluster with the same names", () => {
+  for (const names of ["app", "another app"]) {
+    const processes = new Processes(true, false);
+    const cluster = processes.table.constant({
+      incarnation: 1,
+      members: [0],
+      voters: [0],
+      predecessor: null,
+    });
+    const sight = { hasLeader: true, linked: [], ended: [], listed: [], isComplete: false };
+    const [polling] = processes.check(processes.start(0, cluster), sight);
+    const later = processes.table.constant<Status>({
+      ...{ stage: "member", node: { id: 1, addresses: ["1"] }, founding: null, contacts: [] },
+      ...{ incarnation: 2, hasLeader: false, isRemoved: false, scope: { names, addresses: [] } },
+    });
+    const [informed] = processes.observe(polling, [1], [later]);
+    assert.equal(processes.isOpen(informed), names !== "app");
+  }
+});
+
+test("the name can show that a standby is gone before it has listed it, but not that a voter is", () => {
+  const losses = [[1], [1, 2]].map((voters) => {
+    const processes = new Processes(true, false);
+    const { table } = processes;
+    const cluster = table.constant({
+      incarnation: 1,
+      members: [1, 2],
+      voters,
+      unlisted: [2],
+      predecessor: null,
+    });
+    const question = table.constant({ ask: "status", id: 3, at: [] } as const);
+    const [, status] = processes.answer(processes.start(1, cluster), question);
+    return status.stage === "member" && status.terms?.loss;
+  });
+  assert.deepEqual(losses, ["name", "address"]);
 });

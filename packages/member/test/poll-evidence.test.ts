@@ -1,7 +1,7 @@
 /** What a node concludes from its own polls, and from those of others. */
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { DataDirectory, joinRecord, MemoryDisk, NodeDisk } from "@quorate/storage";
 import { freePort } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
@@ -32,14 +32,16 @@ function nodeBeside(status: Status | null) {
   return nodeAmong([own, other], () => status);
 }
 
-/** The same for any addresses. Null stands for no response. */
-function nodeAmong(listed: readonly string[], statusAt: (address: string) => Status | null) {
+/** The same for any addresses. Null stands for no response, and `absent` for a refused connection. */
+function nodeAmong(listed: readonly string[], statusAt: (address: string) => Status | "absent" | null) {
   const clock = new TestClock();
   const discovery = new Discovery({
     ...{ names: ["app"], port: 2380, self, clock, process: 1, close: ignore },
     resolve: () => Promise.resolve([...listed]),
     inquire: (address) => {
       const status = statusAt(address);
+      if (status === "absent")
+        return Promise.resolve({ ok: false, cause: null, text: "refused", sign: status });
       return status === null
         ? Promise.resolve({ ok: false, cause: null, text: "no response" })
         : Promise.resolve({ ok: true, bytes: encodeMessage(status) });
@@ -340,5 +342,52 @@ test("a static member does not lead alone if any configured peer has committed m
     }));
     await guard.poll();
     assert.equal(guard.mayLeadAlone(10), commit === 10);
+  }
+});
+
+/** The guard of a replica that has restarted from its temporary directory. It has no link to its peer. */
+async function resumedOn(context: TestContext, node: ReturnType<typeof nodeAmong>, hasLeader: boolean) {
+  const { clock, wallNow } = node;
+  const transport = await TcpTransport.listen({
+    ...{ clusterId: 1n, self: self.id, incarnation: 1, clock, wallNow, random: { below: () => 0 } },
+    listen: { host: "127.0.0.1", port: await freePort() },
+  });
+  context.after(() => transport.close());
+  transport.setPeers(new Map([[3, [`127.0.0.1:${await freePort()}`]]]));
+  const guard = new IdentityGuard({
+    ...node,
+    ...{ id: self.id, isStatic: false, isNew: false, expectsOthers: true, transport },
+    ...{ configuredPeers: [], emit: ignore, onRemoved: ignore },
+  });
+  const forming = { names: ["app"], expect: 3, timing: autopilotTimingDefault, replica: undefined };
+  guard.leftover = new Leftover({ ...forming, placement: self.placement }, false, wallNow);
+  const roster = new Roster();
+  roster.learn(self);
+  guard.start(() => ({ roster, incarnation: 8, applied: 1, lastIndex: 1, hasLeader, hasLostQuorum: false }));
+  return guard;
+}
+
+test("a resumed directory rejects only the polls of empty nodes of earlier releases", async (context) => {
+  const guard = await resumedOn(context, nodeBeside(null), false);
+  const question = { ask: "status", id: 2, at: [other] } as const;
+  assert.throws(() => guard.answer(question, rival), { code: "refused" });
+  for (const difference of [{ hasLeader: false }, { incarnation: 8 }, { at: [] }])
+    assert.equal(guard.answer({ ...question, ...difference }, rival).isLeftover, true);
+});
+
+test("a resumed directory may lead if most addresses refuse connections, but not if they are silent", async (context) => {
+  for (const response of ["absent", null] as const) {
+    const node = nodeAmong([own, other, addressOf(3)], () => response);
+    const guard = await resumedOn(context, node, false);
+    await guard.poll();
+    assert.equal(guard.mayResume(), response === "absent");
+  }
+});
+
+test("a full stop is detected once there is a leader, although a peer has not returned", async (context) => {
+  for (const hasLeader of [false, true]) {
+    const guard = await resumedOn(context, nodeBeside(null), hasLeader);
+    await guard.poll();
+    assert.equal(guard.leftover?.hadFullStop, hasLeader ? true : null);
   }
 });

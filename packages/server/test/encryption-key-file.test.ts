@@ -12,6 +12,8 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { makeNodeClock } from "@quorate/member/node";
 import { TestClock } from "@quorate/testkit/clock";
+import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { bytesOf } from "@quorate/testkit/text";
 import { parseKeys, readKeys } from "../src/encryption/key-file.ts";
 import { Keyring, nodeKeyStore } from "../src/encryption/keyring.ts";
 import { loggerFor } from "../src/server-log.ts";
@@ -116,3 +118,29 @@ test(
     assert.notEqual(await fingerprint(), first);
   },
 );
+
+test("a key command that fails is distinguished from one that cannot start", options, async (context) => {
+  await assert.rejects(readKeys({ kind: "command", words: ["false"] }), /failed with exit code 1;/);
+  const words = [join(scratch(context), "missing")];
+  await assert.rejects(readKeys({ kind: "command", words }), /could not be started \(ENOENT\)/);
+});
+
+test("a reload logs the removal of a key that values still need", options, async (context) => {
+  const path = join(scratch(context), "keys");
+  writeFileSync(path, lines.join("\n"), { mode: 0o600 });
+  const logged: string[] = [];
+  const log = loggerFor({ write: (_level, message) => void logged.push(message) });
+  const seams = { clock: new TestClock(), keyStore: nodeKeyStore, fillRandom: randomFillSync };
+  const keyring = await Keyring.open({ kind: "file", path }, log, seams);
+  context.after(() => keyring.close());
+  const encryptionOf = { a: { keys: keyring.cipher, prefixes: [bytesOf("s/")] } };
+  const all = await StoreCluster.started({ names: ["a"], encryptionOf });
+  const leader = await all.leader();
+  keyring.attach(leader);
+  await all.put(leader, "s/1", "secret");
+  await keyring.reload();
+  assert.doesNotMatch(logged.join(), /still need/);
+  writeFileSync(path, lines.slice(1).join("\n"));
+  await keyring.reload();
+  assert.match(logged.join(), /values still need the encryption key "New"/);
+});

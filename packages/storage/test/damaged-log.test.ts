@@ -269,3 +269,11 @@ test("salvage takes the commit index of a damaged last batch from the state file
   await log.close();
   await store.close();
 });
+
+test("an empty directory still counts as wiped after an abandoned repair", async () => {
+  const disk = new MemoryDisk();
+  const log = await DamagedLog.open(disk, directory, identity);
+  await log.promise(3, 7);
+  await log.close();
+  await assert.rejects(openStore(disk), isError("wiped"));
+});

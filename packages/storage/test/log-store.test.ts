@@ -414,3 +414,21 @@ test("a batch encoded in slices equals the batch encoded at once", () => {
     assert.deepEqual(new Uint8Array(Buffer.concat(slices)), bytes);
   }
 });
+
+test("confirm writes no mark while an append is in flight", async () => {
+  let marks = 0;
+  const store = await createStore(new MemoryDisk(), {
+    events: ({ kind }) => {
+      if (kind === "marked") marks++;
+    },
+  });
+  await store.append({ hardState: { term: 1, vote: 0, commit: 0 }, entries: entries(1, 3, 1) });
+  await store.confirm();
+  marks = 0;
+  const appended = store.append({ hardState: { term: 1, vote: 0, commit: 4 }, entries: entries(3, 5, 1) });
+  await Promise.all([store.confirm(), appended]);
+  assert.equal(marks, 0);
+  await store.confirm();
+  assert.equal(marks, 1);
+  await store.close();
+});

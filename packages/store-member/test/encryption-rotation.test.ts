@@ -7,6 +7,7 @@ import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host"
 import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import { storedVersions } from "@quorate/testkit/fixtures/store/stored-state";
 import { bytesOf } from "@quorate/testkit/text";
+import { Reencryption } from "../src/encryption/reencryption.ts";
 import type { EncryptionSettings, EncryptionStatus } from "../src/index.ts";
 import { decodeEncryptionAnswer, encodeEncryptionAnswer } from "../src/peer-requests.ts";
 import { ToyKeys, toyName } from "./toy-keys.ts";
@@ -387,3 +388,21 @@ test(
     });
   },
 );
+
+test("a scan for stale versions does not count if a snapshot is restored meanwhile", options, async () => {
+  const { all } = await Rotation.started(["a"]);
+  const { member, store } = await all.leader();
+  const reencryption = new Reencryption({
+    ...{ member, store, prefixes, clock: all.cluster.clock, keys: new ToyKeys("k1") },
+    propose: (command) => member.propose(encodeCommand(command)),
+    read: () => assert.fail("no client reads"),
+    compacted: () => Promise.resolve(),
+    onNotice: (text) => assert.fail(text),
+  });
+  const interrupted = reencryption.run();
+  reencryption.noteRestore();
+  await all.run(interrupted);
+  assert.equal(reencryption.isClean, false);
+  await all.run(reencryption.run());
+  assert.equal(reencryption.isClean, true);
+});

@@ -7,6 +7,7 @@ import { electionTimeoutMs } from "@quorate/testkit/fixtures/member/virtual-clus
 import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import { responseOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import type { StoreMember } from "../src/index.ts";
+import { decodeRenewals, encodeStoreRequest } from "../src/peer-requests.ts";
 
 /** How late a revocation may come at most while all is well: one look, and the log. */
 const slackMs = 700;
@@ -412,4 +413,16 @@ test("a leader that has stopped forgets its deadlines, and lists leases by ID", 
   assert.notDeepEqual(leader.leaseIds(), byId);
   await all.run(leader.stop());
   assert.deepEqual(leader.leaseIds(), byId);
+});
+
+test("a follower does not acknowledge a keep-alive that another member forwards to it", async () => {
+  const all = await StoreCluster.started();
+  const leader = await all.leader();
+  const id = await all.grant(leader, 10);
+  await all.cluster.advance(500);
+  const request = encodeStoreRequest({ kind: "renew", ids: [id] });
+  const forward = async (from: StoreMember, to: StoreMember) =>
+    decodeRenewals(await all.run(from.member.request(to.member.id, request, 1000)));
+  assert.deepEqual(await forward(all.follower(), leader), [10]);
+  assert.equal(await forward(leader, all.follower()), null);
 });

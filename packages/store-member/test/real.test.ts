@@ -12,7 +12,7 @@ import { responseOf } from "@quorate/testkit/fixtures/member/virtual-store";
 import { bytesOf, textOf } from "@quorate/testkit/text";
 import type { StoreMember } from "../src/index.ts";
 import { startStoreMember } from "../src/node.ts";
-import { forceNewCluster } from "../src/rescue.ts";
+import { allowNewCluster, forceNewCluster } from "../src/rescue.ts";
 
 test("a store member restarts with its keys, leases and revision", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "quorate-store-member-"));
@@ -90,4 +90,15 @@ test("forcing a new cluster clears the marks about the member's former cluster",
     marks.filter((mark) => existsSync(mark)),
     [],
   );
+});
+
+test("a new cluster is forced only once, until that is allowed again", async (t) => {
+  const dataDir = mkdtempSync(join(tmpdir(), "quorate-store-member-"));
+  t.after(() => rmSync(dataDir, { recursive: true, force: true }));
+  const peers = { a: `127.0.0.1:${await freePort()}` };
+  await (await startStoreMember({ name: "a", dataDir, peers })).stop();
+  assert.notEqual(await forceNewCluster({ dataDir }), null);
+  assert.equal(await forceNewCluster({ dataDir }), null);
+  await allowNewCluster(dataDir);
+  assert.notEqual(await forceNewCluster({ dataDir }), null);
 });

@@ -6,6 +6,8 @@ import { equalBytes } from "@quorate/bytes";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { allRecords, replaceText } from "@quorate/testkit/fixtures/store/stored-state";
 import { type BackendView, changesOf } from "../src/backend/backend.ts";
+import { checkedCursor } from "../src/backend/checked-records.ts";
+import { WriteBuffer } from "../src/backend/write-buffer.ts";
 import { MemoryBackend, rangeRequest, Store, StoreError } from "../src/index.ts";
 import { AuthDriver } from "./auth-driver.ts";
 import { Driver } from "./driver.ts";
@@ -191,4 +193,23 @@ test("a compaction that meets a damaged block neither fails nor delays the write
     delays.filter((delay) => delay !== null),
     [0],
   );
+});
+
+test("a scrub reports the bytes that it reads, and reads few long values in one step", () => {
+  const driver = new Driver();
+  for (let number = 0; number < 10; number++) driver.put(`key/${number}`, "v".repeat(100_000));
+  driver.store.flush();
+  const steps = [...driver.store.scrub()];
+  assert.ok(steps.reduce((sum, bytes) => sum + bytes) >= 1_000_000, steps.join());
+  assert.ok(Math.max(...steps) < 400_000, steps.join());
+});
+
+test("a cursor is closed when it reaches a damaged record", () => {
+  const backend = new MemoryBackend();
+  backend.commitNow(changesOf(records.map(({ key, value }) => ({ key, value: flipped(value, 0) }))));
+  const view = new WriteBuffer(backend).pin();
+  const cursor = view.cursor(Uint8Array.of(1), null, false);
+  assert.throws(() => checkedCursor(cursor).next(), { code: "corrupt" });
+  assert.equal(cursor.next(), false);
+  view.close();
 });

@@ -12,6 +12,7 @@ import {
   txnRequest,
   type WatchBatch,
 } from "../src/index.ts";
+import { Driver } from "./driver.ts";
 
 const text = new TextEncoder();
 const keys = 5000;
@@ -248,4 +249,44 @@ test("however a delete is split, current and lagging watches get each key once, 
       assert.deepEqual(groups, [[revision, Array.from({ length: deleted }, (_, at) => at)]]);
     }
   }
+});
+
+/** The number of parts in which so many keys are deleted, each of which has a lease of its own. */
+function partsToDelete(keyCount: number): number {
+  const store = new Store({ backend: new MemoryBackend() });
+  const entryOf = (command: Command) => ({ index: store.appliedIndex + 1, term: 1, command });
+  for (let id = 1n; id <= keyCount; id++) {
+    store.applyEntry(entryOf({ kind: "lease-grant", id, ttlSeconds: 60 }));
+    store.applyEntry(entryOf(putRequest({ key: text.encode(`key/${id}`), lease: id })));
+  }
+  const entry = entryOf(deleteRangeRequest(allKeys));
+  let parts = 1;
+  while (store.applyPart(entry) === null) parts++;
+  assert.equal(count(store), 0);
+  return parts;
+}
+
+test("a delete of a few keys is applied in one part", () => {
+  assert.equal(partsToDelete(3), 1);
+});
+
+test("a large delete detaches the keys of many leases in each part", () => {
+  const parts = partsToDelete(600);
+  assert.ok(parts > 2 && parts < 20, `${parts} parts`);
+});
+
+test("a watch gets each change once from a delete that has several parts", () => {
+  const driver = new Driver();
+  const { store } = driver;
+  for (let at = 0; at < 1100; at++) driver.put(`key/${at}`);
+  const watcher = driver.watch("key/0");
+  const entry = {
+    index: store.appliedIndex + 1,
+    term: 1,
+    command: deleteRangeRequest({ ...allKeys, prevKv: true }),
+  };
+  let parts = 1;
+  while (store.applyPart(entry) === null) parts++;
+  assert.ok(parts > 2, `${parts} parts`);
+  assert.equal(driver.drain(watcher).length, 1);
 });

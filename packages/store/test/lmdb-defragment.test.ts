@@ -201,3 +201,16 @@ test("defragment is rejected harmlessly if the backend was opened without a Disk
   await settled(driver.store);
   await backend.close();
 });
+
+test("defragment syncs the directory in which it has replaced the file", async (t) => {
+  const folder = folderOf(t);
+  const synced: string[] = [];
+  const disk: LmdbDisk = { ...diskOf(), syncDirectory: async (directory) => void synced.push(directory) };
+  const backend = new LmdbBackend({ path: join(folder, "state"), disk, mapBytes: 16 * 1024 * 1024 });
+  const driver = new Driver({ backend });
+  driver.put("k");
+  await settled(driver.store);
+  await driver.store.defragment();
+  await backend.close();
+  assert.deepEqual(synced, [folder]);
+});

@@ -171,3 +171,24 @@ test("the estimate of a response counts a row's key and value, whichever operati
     assert.ok(step.value >= 6000 && step.value < 6500, `${operation.kind}: ${step.value} bytes`);
   }
 });
+
+test("a metered read counts the bytes of keys as well as those of values", () => {
+  const store = new Store({ backend: new MemoryBackend() });
+  apply(store, [putRequest({ key: text.encode("key/".padEnd(5000, "k")), value: new Uint8Array(5000) })]);
+  let counted = 0;
+  const add = (bytes: number): boolean => {
+    counted += bytes;
+    return true;
+  };
+  finish(store, store.startMeteredRead(rangeRequest(all), { add }));
+  assert.ok(counted > 10_000 && counted < 11_000, `${counted} bytes`);
+});
+
+test("after a failed commit, the cost of a read is not estimated either", () => {
+  const backend = new MemoryBackend({ settling: "manual" });
+  const store = new Store({ backend });
+  apply(store, [putRequest({ key: keyOf(0) })]);
+  store.flush();
+  backend.settle(new Error("disk full"));
+  assert.throws(() => store.isLongRead(rangeRequest(all)), { code: "io" });
+});

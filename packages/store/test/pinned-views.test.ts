@@ -140,3 +140,17 @@ test("a view frees a cursor that has reached its end, and all cursors when it is
   assert.ok(await isFreed(unread), "after the revocation");
   assert.throws(() => view.get(b("a")), { code: "busy" });
 });
+
+test("a pinned view and the current state each read their own version of a compacted block", () => {
+  const driver = new Driver({ tuning: { blockBytes: 400 } });
+  for (let at = 0; at < 60; at++) driver.put(`k${Math.floor(at / 2)}`, `value ${at}`);
+  const { store } = driver;
+  store.flush();
+  const [hash, job, first] = [store.hashKv(0), store.startKvHash(0), driver.range("k1")];
+  assert.ok(hash.ok && job.ok);
+  driver.compact(store.revision);
+  driver.compactFully();
+  while (!job.response.step(1)) assert.deepEqual(driver.range("k1"), first);
+  assert.deepEqual(job.response.result(), hash.response);
+  job.response.close();
+});

@@ -7,6 +7,8 @@ import { allRecords } from "@quorate/testkit/fixtures/store/stored-state";
 import { type Changes, changesOf, listOf } from "../src/backend/backend.ts";
 import { MemoryBackend, Rebuilder, Store } from "../src/index.ts";
 import { Table } from "../src/keys/key-layout.ts";
+import { copyRequest, RequestKind } from "../src/reconstruction/messages.ts";
+import { ownSource } from "../src/reconstruction/sources.ts";
 import { exchange, fingerprint, openCopy, rebuild } from "./damaged-cluster.ts";
 import { Driver } from "./driver.ts";
 import { watched } from "./watched-backend.ts";
@@ -141,4 +143,42 @@ test("the lost list of a lease's keys is rebuilt in commits of bounded size", ()
   };
   assert.ok(rebuild([openCopy(damaged)], 0, measured).ok);
   assert.ok(largest > 0 && largest < 4_400_000, `${largest} bytes`);
+});
+
+/** How often the rebuild of a state yields, after the lists of its leases' keys are lost. */
+function yieldsToRebuild(leases: number, keys: number, lease = 0n): number {
+  const backend = new MemoryBackend();
+  const driver = new Driver({ backend });
+  for (let id = 1n; id <= leases; id++) driver.grant(id);
+  for (let number = 0; number < keys; number++) driver.put(`key/${number}`, "", lease);
+  driver.store.flush();
+  const lost = allRecords(backend).filter(({ key }) => key[1] === Table.leaseKeys);
+  backend.commitNow(changesOf(lost.map(({ key }) => ({ key, value: null }))));
+  const steps = new Rebuilder(openCopy(backend) ?? assert.fail()).rebuild(new MemoryBackend(), 0);
+  for (let yields = 0; ; yields++) {
+    const step = steps.next(null);
+    if (step.done === true) return step.value.ok ? yields : assert.fail(step.value.reason);
+  }
+}
+
+test("a rebuild yields while it copies many leases", () => {
+  assert.ok(yieldsToRebuild(600, 1) > yieldsToRebuild(1, 1));
+});
+
+test("a rebuild yields while it attaches many keys to their lease", () => {
+  assert.ok(yieldsToRebuild(1, 600, 1n) > yieldsToRebuild(1, 600));
+});
+
+test("a rebuild yields before it scans its own copy, but not before it reads one version", () => {
+  const source = ownSource(
+    member(
+      (driver) => driver.grant(1n),
+      Table.leases,
+      () => true,
+    ).copy,
+  );
+  const yields = [RequestKind.oldKeys, RequestKind.version].map(
+    (kind) => source.request(copyRequest(kind)).next(null).done === false,
+  );
+  assert.deepEqual(yields, [true, false]);
 });

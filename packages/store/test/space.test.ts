@@ -4,8 +4,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";
+import { allRecords } from "@quorate/testkit/fixtures/store/stored-state";
 import { randomStream } from "@quorate/testkit/random";
-import { rangeRequest, type Store } from "../src/index.ts";
+import { MemoryBackend, rangeRequest, type Store } from "../src/index.ts";
 import { Driver } from "./driver.ts";
 import { openLmdb } from "./temp-folder.ts";
 
@@ -44,4 +45,18 @@ test("under steady overwrites and compaction, the file stays within twice the li
   }
   const ratio = backend.sizes().totalBytes / (keys * value.length);
   assert.ok(ratio < 2, `${ratio}`);
+});
+
+test("the versions that successive compactions leave behind share their blocks", () => {
+  const backend = new MemoryBackend();
+  const driver = new Driver({ backend });
+  for (let round = 0; round < 60; round++) {
+    driver.put(`key/${round}`, "superseded");
+    driver.put(`key/${round}`, "kept");
+    driver.compact(driver.store.revision);
+    driver.compactFully();
+  }
+  driver.store.flush();
+  const { length } = allRecords(backend);
+  assert.ok(length < 20, `${length} records`);
 });

@@ -18,6 +18,8 @@ export type Cluster = {
   readonly incarnation: number;
   readonly members: readonly number[];
   readonly voters: readonly number[];
+  /** The members that the name has not listed yet. */
+  readonly unlisted?: readonly number[];
   readonly predecessor: Cluster | null;
 };
 
@@ -206,7 +208,11 @@ export class Processes {
       id: one,
       name: `m${one}`,
       addresses: table.constant([String(one)]),
-      placement: table.constant({ ...placement, trustsName: this.trustsName }),
+      placement: table.constant({
+        ...placement,
+        trustsName: this.trustsName,
+        ...(cluster.unlisted?.includes(one) && { isBound: false, isListed: false }),
+      }),
     });
     const versionOf = ({ members, voters }: Cluster, by: string) =>
       table.constant({
