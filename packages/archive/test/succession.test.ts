@@ -253,18 +253,27 @@ scenario("a removed member joins a restored cluster, which does not know of its 
   assert.equal((await removed.client.get("archived"))?.text(), "v");
 });
 
-scenario("a removed member restores the archive if no other node is left", async (site) => {
-  site.archive = automatic;
-  const machines = await site.startThree();
-  const [leader, , removed] = machines;
-  await leader.client.cluster.remove(BigInt(removed.running.storeMember.member.id));
-  await site.until(() => removed.hasEnded);
-  await archiveKey(leader, "archived");
-  for (const machine of machines) machine.kill();
-  void removed.start();
-  await site.until(() => removed.server?.storeMember.member.isLeader === true);
-  assert.equal((await removed.client.get("archived"))?.text(), "v");
-});
+scenario(
+  "a removed member keeps its data beside an archive, which only an empty node restores",
+  async (site) => {
+    site.archive = automatic;
+    const machines = await site.startThree();
+    const [leader, , removed] = machines;
+    await leader.client.cluster.remove(BigInt(removed.running.storeMember.member.id));
+    await site.until(() => removed.hasEnded);
+    await archiveKey(leader, "archived");
+    for (const machine of machines) machine.kill();
+    void removed.start();
+    // Its cluster may have left the archive, and be down only for a moment.
+    await site.sleep(30_000);
+    assert.ok(!removed.has("log", /^removed-/));
+    await leader.wipe();
+    await leader.start();
+    void removed.start();
+    await site.until(() => removed.server?.storeMember.member.health().isRemoved === false);
+    assert.equal((await removed.client.get("archived"))?.text(), "v");
+  },
+);
 
 scenario(
   "a removed member keeps its data if automatic recovery is turned on with an empty archive",

@@ -25,7 +25,7 @@ export async function awaitPollers(
   signal: AbortSignal,
   emit: (event: MemberEvent) => void,
 ): Promise<readonly string[]> {
-  const reason = `this member was removed, and keeps its data until it finds a cluster with a leader. Start the other members, and name them in ${settingName("--join")}; if their data are lost, restore a backup, or move this member's data directory away to start empty`;
+  const reason = `this member was removed, and keeps its data until it finds a cluster with a leader. Start the other members, and name them in ${settingName("--join")}; if their data are lost, restore a backup, or move this member's data directory away to start it as a new node`;
   const { transport, clock, forming } = seams;
   try {
     if (forming === undefined) return [];

@@ -201,21 +201,8 @@ export class Start<Settings extends NodeSettings, Started> {
     life.pollers = await awaitPollers(seams, this.signal, (event) =>
       this.given.onEvent?.({ source: "member", event }),
     );
-    // A running cluster comes first, because it may have left the archive.
-    life.isRemovalProven =
-      life.pollers.length > 0 || (life.settings.autoRecover && (await this.hasArchivedCluster()));
-  }
-
-  /** Whether the archive has a head, which keeps nodes without data from founding a cluster. False if it cannot be read. */
-  private async hasArchivedCluster(): Promise<boolean> {
-    const { life } = this;
-    const { archive: confirmed } = life;
-    const reading = new AbortController();
-    await life.recovery?.watch(life, AbortSignal.any([this.signal, reading.signal]));
-    reading.abort();
-    const hasHead = life.archive?.owner !== undefined;
-    life.noteArchive(confirmed);
-    return hasHead;
+    // An archive does not count: the cluster may have left it, and a restore would then begin a second one.
+    life.isRemovalProven = life.pollers.length > 0;
   }
 
   private async setAside({ reason }: Decision): Promise<void> {

@@ -61,7 +61,7 @@ export type Evidence = {
     readonly autoRecover: boolean;
   };
   readonly peers: PeerFinding;
-  /** A member of the same cluster incarnation proves the removal. After the verdict, a start with a disk still needs a cluster or an archive. */
+  /** A member of the same cluster incarnation proves the removal. After the verdict, a start with a disk still needs a cluster to join. */
   readonly isRemovalProven: boolean;
   /** Why the member's right to its ID is being checked. */
   readonly doubt: "moved" | "accused" | null;
