@@ -144,9 +144,9 @@ export class Registration implements AsyncDisposable {
   private mayBeListed = false;
   /** Until when an attempt with an unknown outcome may keep an incarnation alive, whose fence this process does not have. */
   private uncertainUntilMs = Number.NEGATIVE_INFINITY;
-  /** The registration call in progress, which a deregistration waits for. */
   /** Whether the last response showed that another process has the role or the ID. A lost response most likely says the same. */
   private isTaken = false;
+  /** The registration call in progress, which a deregistration waits for. */
   private claiming: Promise<unknown> = Promise.resolve();
   /** The latest update. Updates are sent one at a time, so that the last one wins. */
   private updating: Promise<unknown> = Promise.resolve();
