@@ -178,7 +178,7 @@ async function setDataAside(
     await machine.runTool(async ({ disk }) => {
       const directory = new DataDirectory(disk, { dataDir: `${machine.directory}/data` });
       await directory.setVerdict(verdict, "");
-      await directory.setAside(1);
+      await directory.setAside(verdict === "removed" ? 1 : 2);
     });
 }
 
@@ -240,16 +240,20 @@ scenario("nodes that have set their data aside bootstrap together with an empty 
   await cluster.form("abc");
 });
 
-scenario("a single node that has set outdated data aside starts afresh", async (cluster) => {
-  cluster.machines("a")[0]?.flags.set("bootstrap-expect", "1");
-  cluster.publish("a");
-  cluster.start("a");
-  await cluster.until(() => cluster.roles === "a+");
-  await cluster.stop("a");
-  await setDataAside(cluster, "a", "outdated");
-  cluster.start("a");
-  await cluster.until(() => cluster.roles === "a+");
-});
+scenario(
+  "a single node that has set outdated data aside starts afresh, despite an earlier removal",
+  async (cluster) => {
+    cluster.machines("a")[0]?.flags.set("bootstrap-expect", "1");
+    cluster.publish("a");
+    cluster.start("a");
+    await cluster.until(() => cluster.roles === "a+");
+    await cluster.stop("a");
+    await setDataAside(cluster, "a", "removed");
+    await setDataAside(cluster, "a", "outdated");
+    cluster.start("a");
+    await cluster.until(() => cluster.roles === "a+");
+  },
+);
 
 scenario("members that stop gracefully hand their votes over, and can come back", async (cluster) => {
   await cluster.form("abcde");

@@ -212,7 +212,7 @@ export class DataDirectory {
 
   /**
    * Renames a member's data to `removed-ID.NAME`, the identity last, and returns patterns of the new paths. Its machine can then join as
-   * a new member, and nothing is deleted. The files stay in their directories, which may be mount points.
+   * a new member, and no data are deleted. The files stay in their directories, which may be mount points.
    */
   setAside(id: NodeId): Promise<readonly string[]> {
     const { disk } = this;
@@ -225,9 +225,14 @@ export class DataDirectory {
       await disk.syncDirectory(directory);
     };
     return this.whileLocked(async () => {
+      const present = await disk.list(logDir);
+      // The removal of an earlier member says nothing about the cluster of this one.
+      for (const name of present)
+        if (/^removed-[0-9a-f]+\.removed$/.test(name) && !name.startsWith(prefix))
+          await disk.remove(joinPath(logDir, name));
       await rename(
         logDir,
-        namesOfLog(await disk.list(logDir)).filter((name) => name !== identityName),
+        namesOfLog(present).filter((name) => name !== identityName),
       );
       await rename(dataDir, [names.state, names.registry]);
       await rename(logDir, [identityName]);
