@@ -241,6 +241,34 @@ test(
   },
 );
 
+test(
+  "replaceMember takes the peer URLs of a removed member that its endpoint still lists",
+  limits,
+  async () => {
+    const [{ advertisePeerUrls: peerUrls } = assert.fail()] = await clusterSettings(["b"]);
+    const access = accessOf(cluster);
+    const { id } = await client.cluster.add(peerUrls, { isLearner: true });
+    const outdated = [await access.request({ endpoint: server.urls[0] ?? "", path: "/nodes", body: null })];
+    await client.cluster.remove(id);
+    const lagging: ClusterAccess = {
+      ...access,
+      request: async (request) => outdated.pop() ?? (await access.request(request)),
+    };
+    const interrupt = new AbortController();
+    const options = {
+      old: "a",
+      name: "b",
+      peerUrls,
+      signal: interrupt.signal,
+      onLearnerAdded: () => interrupt.abort(),
+    };
+    await assert.rejects(replaceMember(lagging, options), { code: "aborted" });
+    const learner = (await client.cluster.members()).find(({ isLearner }) => isLearner);
+    assert.ok(learner !== undefined && learner.id !== id);
+    await client.cluster.remove(learner.id);
+  },
+);
+
 test("replaceMember calls onLearnerAdded, and rescue works after it is aborted", limits, async (t) => {
   const [next] = await clusterSettings(["b"]);
   assert.ok(next);

@@ -44,6 +44,7 @@ export type ReplaceResult = Pick<ClusterNode, "id" | "name" | "role"> & {
 };
 
 const pollIntervalMs = 500;
+const confirmMs = 2000;
 /** Consecutive failed polls that are tolerated, enough for an election or a restart. */
 const failuresMax = 60;
 /** Rejections that can go away without intervention. */
@@ -81,7 +82,7 @@ class Replacement {
   private hasAnnounced = false;
   private failures = 0;
   private hasAdded = false;
-  /** Polls since the learner was added in which the endpoint did not list it yet. */
+  /** Polls in which the endpoint still listed a removed member, or did not list the added learner yet. */
   private lagging = 0;
   /** The old member, once this run has seen the new one as a learner beside it. */
   private replaced: ClusterNode | null = null;
@@ -115,6 +116,8 @@ class Replacement {
     const { old: wanted, name, peerUrls } = this.options;
     const old = nodes.find((node) => isCalled(node, wanted));
     const holders = nodes.filter((node) => addressesOf(node.peerURLs).some(isAmong(peerUrls)));
+    if (this.lastStatus === "" && (await this.includesRemoved(holders)) && ++this.lagging <= failuresMax)
+      return null;
     if (old !== undefined && holders.includes(old)) throw ownUrls(old, name);
     const stranger = holders.find((node) => !this.isNewMember(node));
     if (stranger !== undefined) throw takenUrls(stranger, name);
@@ -141,6 +144,17 @@ class Replacement {
     if (this.replaced === null) throw alreadyVoter(old, fresh);
     await this.remove(old);
     return this.finish(fresh);
+  }
+
+  /** An endpoint lists a member until it has applied its removal. False if no quorum can tell. */
+  private async includesRemoved(nodes: readonly ClusterNode[]): Promise<boolean> {
+    if (nodes.length === 0) return false;
+    const request = MemberListRequest.create({ linearizable: true });
+    const options = { timeoutMs: confirmMs, signal: this.options.signal };
+    const list = await this.client.rpc(clusterService.methods.memberList, request, options).catch(() => null);
+    return (
+      list !== null && nodes.some((node) => !list.members.some(({ id }) => id === BigInt(`0x${node.id}`)))
+    );
   }
 
   /** Whether it is the requested member: exactly these peer URLs, and this name once it has started. */
