@@ -93,7 +93,7 @@ async function checkParked(round: Round, parked: readonly ParkedQuery[], marker:
 }
 
 /** A session that is not renewed expires and frees its lock, and an older one that is renewed does not. */
-async function checkExpiry(round: Round): Promise<void> {
+export async function checkExpiry(round: Round): Promise<void> {
   const application = round.startApplication("expiry");
   const key = `/v1/kv/${round.prefix}expiring`;
   const request = { lifetime: "ttl", isDeleting: round.random.chance(500_000), lockDelayMs: 0 } as const;
@@ -102,9 +102,13 @@ async function checkExpiry(round: Round): Promise<void> {
   const idle = await createSession(round, client, request);
   if (renewed === null || idle === null) return;
   await client.send(`PUT ${key}?acquire=${idle.id}`);
+  // The count begins once the cluster is healed: until then operators change the leader, and each new one renews every lease.
+  // The patience covers one further election.
+  let isHealed = false;
+  void round.healed.then(() => (isHealed = true));
   for (let overdueMs = -idle.lifeMs; !round.isRolledBack; overdueMs += 3000) {
     await round.sleep(3000);
-    if (round.isActive) overdueMs = -idle.lifeMs;
+    if (!isHealed) overdueMs = -idle.lifeMs;
     client.http.close();
     client = new ConsulClient(round, application);
     const isAlive = await touchSession(round, client, idle, "info");
