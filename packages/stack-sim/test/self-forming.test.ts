@@ -230,6 +230,22 @@ scenario(
   },
 );
 
+scenario(
+  "an empty node does not bootstrap with a removed seed whose cluster is unreachable",
+  async (cluster) => {
+    await removeSeed(cluster);
+    await setDataAside(cluster, "a");
+    await cluster.wipe("b");
+    const heal = cluster.partition("ab");
+    for (const { flags } of cluster.machines("ab")) flags.set("bootstrap-expect", "1");
+    cluster.start("ab");
+    await cluster.sleep(20_000);
+    assert.equal(cluster.running.length, 3);
+    heal();
+    await cluster.until(() => cluster.roles === "def+ab" && cluster.running.length === 5, 60_000);
+  },
+);
+
 scenario("nodes that have set their data aside bootstrap together with an empty one", async (cluster) => {
   cluster.publish("abc");
   cluster.start("abc");

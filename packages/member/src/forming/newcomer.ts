@@ -93,6 +93,8 @@ export class Newcomer {
   private isClient = false;
   /** Whether its disk has the data of a member that a cluster has removed. */
   private wasRemoved = false;
+  /** Whether its names stand for no other node. True until a poll shows one. */
+  private namesOnlyItself = true;
   /** The member that has replaced this machine under its name, and when it last responded. */
   private replacement: { readonly id: NodeId; heardAtMs: number } | null = null;
   /** For how long the responders have been a quorum; null while they are none. */
@@ -125,7 +127,7 @@ export class Newcomer {
       node: self,
       expect,
       vote,
-      hasSeenCluster: seen.exists,
+      hasSeenCluster: seen.exists || this.isRemovedSeed,
       ...(self.placement.recoverAfterMs !== undefined && { heard: seen.census.report(clock.now()) }),
       contacts: discovery.contacts,
       ...(this.isClient && { isClient: true, contacts: replica?.knownMembers() ?? [] }),
@@ -176,6 +178,11 @@ export class Newcomer {
     }
   }
 
+  /** Such a seed is a quorum by itself and with any empty node, so nothing else keeps it from beginning a second cluster. */
+  private get isRemovedSeed(): boolean {
+    return this.wasRemoved && this.expect === 1 && this.namesOnlyItself;
+  }
+
   private async load(): Promise<void> {
     const { record, self, life } = this.deps;
     this.wasRemoved = !life.settings.isTemporary && (await life.directory.hasSetAside("removed"));
@@ -209,6 +216,7 @@ export class Newcomer {
   private observe(poll: Poll): readonly FoundMember[] | null {
     const { self, life } = this.deps;
     const { statuses, foreign, scope } = poll;
+    this.namesOnlyItself = poll.named.every((id) => id === self.id);
     const found = membersAmong([...statuses, ...foreign]);
     const clients = new Map(
       [...statuses].flatMap(([address, one]) =>
@@ -309,7 +317,7 @@ export class Newcomer {
 
   /** Looks for signs of a cluster, none of whose members has responded. */
   private findHiddenCluster(poll: Poll): [PeerFinding, string] {
-    const { discovery, clock, life, self } = this.deps;
+    const { discovery, clock, life } = this.deps;
     const { failures, mayBeTruncated } = poll;
     void discovery.examineUnlessCongested(poll);
     const refusal = failures.find((failure) => failure.cause !== null && !discovery.isMute(failure));
@@ -325,8 +333,7 @@ export class Newcomer {
         "cluster-seen",
         `${this.seen.exists ? "this node" : witness} has seen a cluster, whose members do not respond now. Start them, or restart all waiting nodes to bootstrap a new cluster${this.seen.describeOutlook()}`,
       ];
-    // Nothing else keeps a seed that is a quorum by itself from beginning a second cluster.
-    if (this.wasRemoved && this.expect === 1 && poll.named.every((id) => id === self.id))
+    if (this.isRemovedSeed)
       return [
         "cluster-seen",
         `this node was removed from a cluster, whose members do not respond now. Start them, or move ${life.directory.paths.logDir}/removed-* away and restart this node to bootstrap a new cluster`,
