@@ -532,6 +532,11 @@ export class Member<Result> {
     return new Map(Object.entries(lags).map(([id, lag]) => [Number(id), lag]));
   }
 
+  /** Rejects if the leader would not promote this learner now. @throws MemberError @internal */
+  async checkLearner(id: NodeId): Promise<void> {
+    await this.deps.server.admin({ kind: "lags", learner: id }, this.limits.requestTimeoutMs);
+  }
+
   /** Takes a snapshot now. */
   snapshot(): Promise<void> {
     return this.engine.snapshotNow();

@@ -196,14 +196,15 @@ export class MembershipChanger {
     });
   }
 
-  /** A learner is replaced by a learner. */
+  /** A learner is replaced by a learner, unless it was added as a voter and still awaits its vote. */
   private async swap(
     { old, id }: Extract<MembershipRequest, { kind: "swap" }>,
     terms: ChangeTerms,
   ): Promise<ConfState> {
     refuseFor(this.checks.absence(old));
-    await this.checkReady(id, terms);
-    const isVoter = this.engine.node.config.voters.includes(old);
+    await this.checkReady(id, terms.timeoutMs);
+    const { node, replica } = this.engine;
+    const isVoter = node.config.voters.includes(old) || replica.roster.get(old)?.awaitsVote === true;
     const promotion = { type: ConfChangeType.addNode, nodeId: id };
     const removal = { type: ConfChangeType.removeNode, nodeId: old };
     return this.propose(isVoter ? [promotion, removal] : [removal], nothingSaid, terms);
@@ -229,17 +230,17 @@ export class MembershipChanger {
   }
 
   private async makeVoter(id: NodeId, terms: ChangeTerms): Promise<ConfState> {
-    await this.checkReady(id, terms);
+    await this.checkReady(id, terms.timeoutMs);
     return this.propose([{ type: ConfChangeType.addNode, nodeId: id }], nothingSaid, terms);
   }
 
-  /** Rejects a learner that is not ready to vote. */
-  private async checkReady(id: NodeId, terms: ChangeTerms): Promise<void> {
+  /** Rejects a learner that is not ready to vote. @throws MemberError `learner-not-ready`, `not-learner`, `member-not-found` */
+  async checkReady(id: NodeId, timeoutMs = acquaintanceMs): Promise<void> {
     const risk = this.checks.promotionRisk(id);
     if (risk?.code === "learner-not-ready") {
       // The learner's process can report readiness before its acknowledgement arrives here.
       const isReady = (): true | null => (this.checks.promotionRisk(id) === null ? true : null);
-      await waitFor(this.engine, isReady, Math.min(acquaintanceMs, terms.timeoutMs));
+      await waitFor(this.engine, isReady, Math.min(acquaintanceMs, timeoutMs));
     }
     refuseFor(this.checks.promotionRisk(id));
   }

@@ -47,8 +47,8 @@ export type AdminRequest =
     }
   | { readonly kind: "step-down"; readonly options: StepDownOptions }
   | { readonly kind: "plan-step-down"; readonly to?: NodeId }
-  /** Queries how many entries each other member lags behind. */
-  | { readonly kind: "lags" }
+  /** Queries how many entries each other member lags behind. Fails if `learner` is not ready to vote; 0.4.0 ignores that field. */
+  | { readonly kind: "lags"; readonly learner?: NodeId }
   | AutopilotRequest
   | IsolateRequest
   | PlanIsolationRequest
@@ -322,6 +322,7 @@ export class PeerServer {
       case "plan-step-down":
         return planStepDown(this.engine, request.to);
       case "lags":
+        if (request.learner !== undefined) await this.changer.checkReady(request.learner);
         return this.lags();
       case "isolate":
         return this.isolation.isolate(request);

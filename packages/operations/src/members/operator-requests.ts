@@ -8,6 +8,9 @@ import type { MemberResponse } from "../member-http.ts";
 import { OperationError } from "../operation-error.ts";
 import { messageOf } from "../text.ts";
 
+/** The endpoints to try, in order. */
+export type OperatorAccess = Pick<ClusterAccess, "endpoints" | "request">;
+
 /** A member, as the responding member knows it. */
 export type ClusterNode = {
   readonly id: string;
@@ -53,7 +56,7 @@ export function rejectionIn(error: unknown): Rejection | null {
  * @throws OperationError; see {@link rejectionIn}
  */
 export async function requestOperator<Response>(
-  access: ClusterAccess,
+  access: OperatorAccess,
   path: string,
   body: object | null = null,
 ): Promise<Response> {
@@ -85,7 +88,7 @@ export async function requestOperator<Response>(
 }
 
 /** All members, from the first endpoint that responds. */
-export async function readNodes(access: ClusterAccess): Promise<readonly ClusterNode[]> {
+export async function readNodes(access: OperatorAccess): Promise<readonly ClusterNode[]> {
   return (await requestOperator<{ readonly nodes: readonly ClusterNode[] }>(access, "/nodes")).nodes;
 }
 

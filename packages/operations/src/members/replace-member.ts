@@ -11,7 +11,14 @@ import { abortable, type OperationOptions, type RpcClient } from "../operation.t
 import { OperationError } from "../operation-error.ts";
 import { type HostOption, hostOf } from "../operation-host.ts";
 import { messageOf } from "../text.ts";
-import { type ClusterNode, nameOf, readNodes, rejectionIn, requestOperator } from "./operator-requests.ts";
+import {
+  type ClusterNode,
+  nameOf,
+  type OperatorAccess,
+  readNodes,
+  rejectionIn,
+  requestOperator,
+} from "./operator-requests.ts";
 
 /** A learner that has been added and must now be started. IDs are in hex. */
 export type AddedLearner = {
@@ -45,11 +52,13 @@ export type ReplaceResult = Pick<ClusterNode, "id" | "name" | "role"> & {
 
 const pollIntervalMs = 500;
 const confirmMs = 2000;
+const leaderlessStatus = "there is no leader; waiting";
 /** Consecutive failed polls that are tolerated, enough for an election or a restart. */
 const failuresMax = 60;
-/** Rejections that can go away without intervention. */
+/** Rejections that can go away without intervention. An endpoint with an outdated list does not find the learner. */
 const transientCodes: ReadonlySet<string> = new Set([
   "learner-not-ready",
+  "member-not-found",
   "change-pending",
   "no-leader",
   "timeout",
@@ -78,6 +87,8 @@ class Replacement {
   private readonly access: ClusterAccess;
   private readonly client: RpcClient;
   private readonly options: ReplaceOptions;
+  /** The endpoint that last had a leader comes first. */
+  private endpoints: readonly string[];
   private lastStatus = "";
   private hasAnnounced = false;
   private failures = 0;
@@ -89,6 +100,7 @@ class Replacement {
 
   constructor(access: ClusterAccess, client: RpcClient, options: ReplaceOptions) {
     this.access = access;
+    this.endpoints = access.endpoints;
     this.client = client;
     this.options = options;
   }
@@ -106,14 +118,15 @@ class Replacement {
   private async step(): Promise<ReplaceResult | null> {
     let nodes: readonly ClusterNode[];
     try {
-      nodes = await readNodes(this.access);
+      nodes = await this.readMembers();
     } catch (error) {
       if (rejectionIn(error) !== null || ++this.failures > failuresMax || this.lastStatus === "") throw error;
       this.report("no member responds; waiting");
       return null;
     }
     this.failures = 0;
-    const { old: wanted, name, peerUrls } = this.options;
+    const { old: wanted, name, peerUrls, signal } = this.options;
+    signal?.throwIfAborted();
     const old = nodes.find((node) => isCalled(node, wanted));
     const holders = nodes.filter((node) => addressesOf(node.peerURLs).some(isAmong(peerUrls)));
     if (this.lastStatus === "" && (await this.includesRemoved(holders)) && ++this.lagging <= failuresMax)
@@ -123,6 +136,11 @@ class Replacement {
     if (stranger !== undefined) throw takenUrls(stranger, name);
     const [fresh] = holders;
     if (fresh === undefined) {
+      // An endpoint without a leader may never have learned of the learner.
+      if (this.lastStatus !== "" && !hasLeader(nodes)) {
+        this.report(leaderlessStatus);
+        return null;
+      }
       if (this.replaced !== null) throw learnerRemoved(name);
       if (old === undefined) throw unknownMember(wanted, nodes);
       await this.add(old, nodes);
@@ -144,6 +162,30 @@ class Replacement {
     if (this.replaced === null) throw alreadyVoter(old, fresh);
     await this.remove(old);
     return this.finish(fresh);
+  }
+
+  /** Prefers an endpoint that has a leader, because an isolated or partitioned member lists outdated members. */
+  private async readMembers(): Promise<readonly ClusterNode[]> {
+    const failures: string[] = [];
+    let leaderless: readonly ClusterNode[] | undefined;
+    for (const endpoint of this.endpoints) {
+      try {
+        const nodes = await readNodes(this.through([endpoint]));
+        leaderless ??= nodes;
+        if (!hasLeader(nodes)) continue;
+        this.endpoints = [endpoint, ...this.endpoints.filter((other) => other !== endpoint)];
+        return nodes;
+      } catch (error) {
+        if (leaderless === undefined && rejectionIn(error) !== null) throw error;
+        failures.push(messageOf(error));
+      }
+    }
+    if (leaderless === undefined) throw new OperationError("failed", failures.join("; "));
+    return leaderless;
+  }
+
+  private through(endpoints: readonly string[]): OperatorAccess {
+    return { endpoints, request: (request) => this.access.request(request) };
   }
 
   /** An endpoint lists a member until it has applied its removal. False if no quorum can tell. */
@@ -180,11 +222,8 @@ class Replacement {
   private async reportWaiting(fresh: ClusterNode, nodes: readonly ClusterNode[]): Promise<void> {
     const { name } = this.options;
     if (fresh.status === "active" && fresh.name !== "") {
-      const hasLeader = nodes.some(({ role }) => role === "leader");
       this.report(
-        hasLeader
-          ? `3/4 ${nameOf(fresh)} is running, and is receiving a snapshot`
-          : "there is no leader; waiting",
+        hasLeader(nodes) ? `3/4 ${nameOf(fresh)} is running, and is receiving a snapshot` : leaderlessStatus,
       );
       return;
     }
@@ -198,9 +237,13 @@ class Replacement {
 
   /** True: the swap is committed. False: it is not known to be, and the next poll shows what became of it. */
   private async swap(old: ClusterNode, fresh: ClusterNode): Promise<boolean> {
-    this.report(`3/4 ${nameOf(fresh)} is catching up: ${fresh.behind} entries behind`);
+    const state =
+      fresh.status === "unreachable"
+        ? "does not respond; waiting"
+        : `is catching up: ${fresh.behind} entries behind`;
+    this.report(`3/4 ${nameOf(fresh)} ${state}`);
     try {
-      await requestOperator(this.access, `/nodes/${old.id}/replace`, { by: fresh.id });
+      await requestOperator(this.through(this.endpoints), `/nodes/${old.id}/replace`, { by: fresh.id });
       return true;
     } catch (error) {
       const rejection = rejectionIn(error);
@@ -231,6 +274,10 @@ class Replacement {
     this.lastStatus = line;
     this.options.onStatus?.(line);
   }
+}
+
+function hasLeader(nodes: readonly ClusterNode[]): boolean {
+  return nodes.some(({ role }) => role === "leader");
 }
 
 function isCalled({ id, name }: ClusterNode, wanted: string): boolean {

@@ -321,7 +321,8 @@ export class OperatorService {
    */
   private async checkCaughtUp(id: number): Promise<void> {
     const lag = (await this.member.lags()).get(id) ?? null;
-    if (lag !== null && lag <= this.member.limits.promotionLagMax) return;
+    // A learner that has died keeps its last lag, so the leader must confirm that it responds.
+    if (lag !== null && lag <= this.member.limits.promotionLagMax) return this.member.checkLearner(id);
     const how =
       lag === null ? "the leader does not know its log position yet" : `it is ${lag} entries behind`;
     throw definiteError("learner-not-ready", `member ${id} has not caught up: ${how}; try again when it has`);

@@ -17,7 +17,7 @@ import { checkMemberName, readPeerUrls, startHint } from "./joining-member.ts";
 
 const details = `Adds the new member as a learner, prints the command that starts it, waits until it has caught up, and swaps
 the two members in one configuration change. If it is interrupted, run the same command again to resume. The old
-member's process exits by itself.`;
+member's process exits by itself, unless it is isolated or cut off; stop it in that case.`;
 
 /** Adds the command to the group `member`. */
 export function addReplaceCommand(group: Command, io: CommandIo): void {
