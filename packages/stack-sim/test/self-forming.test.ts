@@ -230,21 +230,29 @@ scenario(
   },
 );
 
-scenario(
-  "an empty node does not bootstrap with a removed seed whose cluster is unreachable",
-  async (cluster) => {
-    await removeSeed(cluster);
-    await setDataAside(cluster, "a");
-    await cluster.wipe("b");
-    const heal = cluster.partition("ab");
-    for (const { flags } of cluster.machines("ab")) flags.set("bootstrap-expect", "1");
-    cluster.start("ab");
-    await cluster.sleep(20_000);
-    assert.equal(cluster.running.length, 3);
-    heal();
-    await cluster.until(() => cluster.roles === "def+ab" && cluster.running.length === 5, 60_000);
-  },
-);
+for (const [empty, expect] of [
+  ["b", "1"],
+  ["bc", "3"],
+] as const)
+  scenario(
+    `empty nodes that expect ${expect} do not bootstrap with a removed seed whose cluster is unreachable`,
+    async (cluster) => {
+      await removeSeed(cluster);
+      await setDataAside(cluster, "a");
+      for (const name of empty) await cluster.wipe(name);
+      const heal = cluster.partition(`a${empty}`);
+      for (const { flags } of cluster.machines(`a${empty}`)) flags.set("bootstrap-expect", expect);
+      cluster.start(`a${empty}`);
+      await cluster.sleep(20_000);
+      assert.equal(cluster.running.length, 3);
+      assert.ok(cluster.logged(/b: join-waiting: .*a has seen a cluster.* the remedy in its log/));
+      heal();
+      await cluster.until(
+        () => cluster.roles === `def+a${empty}` && cluster.running.length === 4 + empty.length,
+        60_000,
+      );
+    },
+  );
 
 scenario("nodes that have set their data aside bootstrap together with an empty one", async (cluster) => {
   cluster.publish("abc");

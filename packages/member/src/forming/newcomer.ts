@@ -178,9 +178,9 @@ export class Newcomer {
     }
   }
 
-  /** Such a seed is a quorum by itself and with any empty node, so nothing else keeps it from beginning a second cluster. */
+  /** Its names do not lead to its cluster, so nothing else keeps it and the empty nodes that name it from beginning a second one. */
   private get isRemovedSeed(): boolean {
-    return this.wasRemoved && this.expect === 1 && this.namesOnlyItself;
+    return this.wasRemoved && this.namesOnlyItself;
   }
 
   private async load(): Promise<void> {
@@ -331,7 +331,7 @@ export class Newcomer {
     if (this.seen.exists || witness !== undefined)
       return [
         "cluster-seen",
-        `${this.seen.exists ? "this node" : witness} has seen a cluster, whose members do not respond now. Start them, or restart all waiting nodes to bootstrap a new cluster${this.seen.describeOutlook()}`,
+        `${this.seen.exists ? "this node" : witness} has seen a cluster, whose members do not respond now. Start them, or restart all waiting nodes to bootstrap a new cluster${this.seen.exists ? "" : `; if ${witness} still waits, follow the remedy in its log`}${this.seen.describeOutlook()}`,
       ];
     if (this.isRemovedSeed)
       return [
