@@ -98,6 +98,8 @@ test("a learner that has caught up takes the place of a dead voter in one change
     lead.running.addMember({ id: joiner.id, name: "d", addresses: ["d:7000"] }, { as: "learner" }),
   );
   await cluster.clock.until(() => joiner.member !== null, 10_000);
+  const ownPlace = await cluster.rejection(lead.running.swapMember(joiner.id, joiner.id));
+  assert.match(ownPlace.message, /cannot replace itself/);
   const config = await cluster.run(lead.running.swapMember(dead.id, joiner.id));
   assert.ok(config.voters.includes(joiner.id) && !config.voters.includes(dead.id));
   assert.equal(config.voters.length, 3);

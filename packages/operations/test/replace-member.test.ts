@@ -38,6 +38,30 @@ test("an isolated member is replaced although it is the first endpoint", limits,
   await until(() => !fresh.storeMember.member.isLearner);
 });
 
+test("an endpoint that only remembers a leader is passed over", limits, async (t) => {
+  const { access, startNew, options } = await setUp("a", "b", "c");
+  // A learner that is cut off responds like this: it never campaigns, so it keeps its last leader.
+  const remembered = await until(async () => {
+    const nodes = await readNodes(access);
+    return (
+      nodes.some(({ role }) => role === "leader") && nodes.map((node) => ({ ...node, status: "unreachable" }))
+    );
+  });
+  const body = Buffer.from(JSON.stringify({ nodes: remembered }));
+  const withCutOff: ClusterAccess = {
+    endpoints: ["cut-off", ...access.endpoints],
+    connectTo: () => access.connectTo(access.endpoints),
+    request: async (request) =>
+      request.endpoint === "cut-off" ? { status: 200, body } : access.request(request),
+  };
+  const added = Promise.withResolvers<unknown>();
+  const [{ replaced }] = await Promise.all([
+    replaceMember(withCutOff, { ...options, signal: t.signal, onLearnerAdded: added.resolve }),
+    added.promise.then(startNew),
+  ]);
+  assert.equal(replaced?.name, "a");
+});
+
 test("the old member keeps serving while the new one is down", limits, async (t) => {
   const { servers, access, startNew, options } = await setUp("a", "b", "c");
   const client = await connect({ endpoints: access.endpoints });

@@ -202,6 +202,8 @@ export class MembershipChanger {
     terms: ChangeTerms,
   ): Promise<ConfState> {
     refuseFor(this.checks.absence(old));
+    if (old === id)
+      throw definiteError("invalid", `member ${id} cannot replace itself; name another learner`);
     await this.checkReady(id, terms.timeoutMs);
     const { node, replica } = this.engine;
     const isVoter = node.config.voters.includes(old) || replica.roster.get(old)?.awaitsVote === true;

@@ -276,8 +276,9 @@ class Replacement {
   }
 }
 
+/** A learner that is cut off still lists its last leader, as unreachable. */
 function hasLeader(nodes: readonly ClusterNode[]): boolean {
-  return nodes.some(({ role }) => role === "leader");
+  return nodes.some(({ role, status }) => role === "leader" && status === "active");
 }
 
 function isCalled({ id, name }: ClusterNode, wanted: string): boolean {
