@@ -9,15 +9,12 @@ import { resolve } from "node:path";
 import type { TestContext } from "node:test";
 import { pathToFileURL } from "node:url";
 import { resolveSourcesDirectly } from "./resolve-sources.ts";
-import { isDeferred } from "./test-selection.ts";
 
 /** What one file took, including its loading and clean-up. */
 export type FileTime = { readonly file: string; readonly wallMs: number; readonly cpuMs: number };
 
 /** Marks the placeholder tests between files, and their {@link FileTime} messages, for `test-reporter.ts`. */
 export const placeholderPrefix = "test runner: ";
-/** The reason for skipping a whole file. */
-export const outOfTime = "not run, because the time was up";
 /** A placeholder lasts while the next file loads, which may include building a third-party program. */
 const placeholderOptions = { timeout: 900_000 };
 /** A failed test may leave a member running. Its process then fails after this time, instead of blocking the whole run. */
@@ -67,12 +64,8 @@ async function releaseFixtures(): Promise<void> {
  * Loads each file when the tests of the previous one have finished. A file that cannot be loaded is a failed test, and the others
  * still run. Node runs the final hooks as soon as no test is left, so a placeholder test is pending while a file loads.
  * @param files paths from the repository's root
- * @param untilMs after this time, in milliseconds since 1970, and any grace period, a deferrable file is reported as a skipped test
  */
-export async function runTestFiles(
-  files: readonly string[],
-  untilMs = Number.POSITIVE_INFINITY,
-): Promise<void> {
+export async function runTestFiles(files: readonly string[]): Promise<void> {
   resolveSourcesDirectly(new URL("..", import.meta.url).href);
   // A test's parent is derived from the async context in which it is declared. This context belongs to no test.
   const topLevel = new AsyncResource("test-files");
@@ -86,9 +79,7 @@ export async function runTestFiles(
     const [startMs, startCpuMs] = [performance.now(), cpuMs()];
     for (const hook of hooks) hook.enable();
     try {
-      if (isDeferred(file, Date.now() - untilMs))
-        void topLevel.runInAsyncScope(() => test(file, { skip: outOfTime }));
-      else await topLevel.runInAsyncScope(() => import(pathToFileURL(resolve(root, file)).href));
+      await topLevel.runInAsyncScope(() => import(pathToFileURL(resolve(root, file)).href));
     } catch (error) {
       declare(`loading ${file}`, () => {
         throw error;

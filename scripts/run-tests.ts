@@ -9,7 +9,6 @@
  * - `--coverage` also reports line coverage, and writes coverage/lcov.info.
  * - `--update` makes golden tests record their actual output as the expected output.
  * - `--jobs N` sets the number of concurrent test processes.
- * - `--until TIME`, in seconds since 1970, starts no deferrable file after that time or its grace period, and lists those that are left.
  */
 
 import { spawnSync } from "node:child_process";
@@ -33,7 +32,7 @@ import {
 
 const root = resolve(import.meta.dirname, "..");
 const usage =
-  "usage: npm test -- [--integration] [--drills] [--coverage] [--update] [--jobs N] [--until TIME] [NAME | PATH]…";
+  "usage: npm test -- [--integration] [--drills] [--coverage] [--update] [--jobs N] [NAME | PATH]…";
 /** Bounds the memory use of a run without `--jobs`. */
 const defaultJobsMax = 6;
 /** The timeout of a test that sets none. */
@@ -59,14 +58,14 @@ function selectFiles(targets: readonly string[], isIntegration: boolean, isDrill
  * The source of a module that runs the test files of one process. V8 rejects code that was compiled with other flags, so the module
  * resets them once the heap is sized. It then shares one compile cache with the hundreds of processes that tests start.
  */
-function moduleOf(files: readonly string[], untilMs: number): string {
+function moduleOf(files: readonly string[]): string {
   const runner = new URL("./run-test-files.ts", import.meta.url).href;
   return `for (const flag of ${JSON.stringify(heapFlags)})
   process.getBuiltinModule("node:v8").setFlagsFromString(flag.replace(/=.*/, "=0"));
 process.env.NODE_COMPILE_CACHE = ${JSON.stringify(compileCache)};
 process.getBuiltinModule("node:module").enableCompileCache();
 const { runTestFiles } = await import(${JSON.stringify(runner)});
-await runTestFiles(${JSON.stringify(files)}, ${untilMs});
+await runTestFiles(${JSON.stringify(files)});
 `;
 }
 
@@ -89,7 +88,6 @@ function prepareCoverage(): string[] {
 
 type RunSettings = {
   readonly jobs: string;
-  readonly untilMs: number;
   readonly isDrill: boolean;
   readonly hasCoverage: boolean;
   readonly isUpdate: boolean;
@@ -98,7 +96,7 @@ type RunSettings = {
 /** Resolves to the exit code of Node's test runner. */
 async function runFiles(
   files: readonly string[],
-  { jobs, untilMs, isDrill, hasCoverage, isUpdate }: RunSettings,
+  { jobs, isDrill, hasCoverage, isUpdate }: RunSettings,
 ): Promise<number> {
   if (files.length === 0) return 0;
   const folder = mkdtempSync(join(tmpdir(), "quorate-tests-"));
@@ -106,7 +104,7 @@ async function runFiles(
     const modules = batchesOf(files).map((batch, at) => {
       // Node starts the modules in the order of their names.
       const path = join(folder, `${String(at).padStart(3, "0")}.test.mjs`);
-      writeFileSync(path, moduleOf(batch, untilMs));
+      writeFileSync(path, moduleOf(batch));
       return path;
     });
     const options = [
@@ -147,7 +145,6 @@ async function run(): Promise<number> {
       coverage: flag,
       update: flag,
       jobs: { type: "string" },
-      until: { type: "string" },
     },
   });
   const { drills: isDrill, coverage: hasCoverage } = values;
@@ -155,16 +152,13 @@ async function run(): Promise<number> {
   const extraJobs = isDrill || hasCoverage || values.integration || positionals.length > 0 ? 1 : 2;
   const jobs = values.jobs ?? String(Math.min(availableParallelism() + extraJobs, defaultJobsMax));
   if (!/^[1-9]\d?$/.test(jobs)) throw new Error(`--jobs ${jobs} is not a number from 1 to 99`);
-  const untilMs = 1000 * Number(values.until ?? Number.POSITIVE_INFINITY);
-  // A small number is a duration, given by mistake.
-  if (!(untilMs >= 1e12)) throw new Error(`--until ${values.until} is not a time in seconds since 1970`);
   // Coverage also counts the packages of the integration suite.
   const isAll = hasCoverage && !values.integration && positionals.length === 0;
   const targets = isAll
     ? testFolders.filter((path) => path !== "tests").map((path) => join(root, path))
     : positionals;
   const files = selectFiles(targets, values.integration, isDrill);
-  const settings = { jobs, untilMs, isDrill, hasCoverage, isUpdate: values.update };
+  const settings = { jobs, isDrill, hasCoverage, isUpdate: values.update };
   // A second pass would replace the coverage report.
   const alone = isDrill && !hasCoverage ? files.filter((file) => soloDrills.includes(file)) : [];
   const shared = files.filter((file) => !alone.includes(file));

@@ -2,32 +2,24 @@
 
 import { Readable } from "node:stream";
 import { spec, type TestEvent } from "node:test/reporters";
-import { type FileTime, outOfTime, placeholderPrefix } from "./run-test-files.ts";
+import { type FileTime, placeholderPrefix } from "./run-test-files.ts";
 
 function formatTimes(times: readonly FileTime[]): string {
   const seconds = (ms: number): string => `${(ms / 1000).toFixed(1).padStart(7)} s`;
   const sum = (key: "wallMs" | "cpuMs"): number => times.reduce((total, time) => total + time[key], 0);
-  const rows = times.toSorted((one, other) => other.wallMs - one.wallMs).slice(0, 20);
+  const rows = times.toSorted((one, other) => other.wallMs - one.wallMs).slice(0, 10);
   if (times.length > 1)
     rows.push({ file: `all ${times.length} files`, wallMs: sum("wallMs"), cpuMs: sum("cpuMs") });
   const lines = rows.map(({ file, wallMs, cpuMs }) => `${seconds(wallMs)}${seconds(cpuMs)}  ${file}\n`);
   return `\n     wall      CPU  slowest files\n${lines.join("")}\n`;
 }
 
-function formatUnrun(files: readonly string[]): string {
-  return files.length === 0
-    ? ""
-    : `Files ${outOfTime}: ${files.length}. Run them with:\nnpm run test:integration -- ${files.join(" ")}\n\n`;
-}
-
 /** A placeholder that fails is reported and counted like any test. */
 async function* withoutPlaceholders(events: AsyncIterable<TestEvent>): AsyncGenerator<TestEvent> {
   const times: FileTime[] = [];
-  const unrun: string[] = [];
   let hidden = 0;
   for await (const event of events) {
     const { type, data } = event;
-    if (type === "test:pass" && data.skip === outOfTime) unrun.push(data.name);
     if ((type === "test:start" || type === "test:pass") && data.name.startsWith(placeholderPrefix)) {
       if (type === "test:pass") hidden++;
     } else if (type !== "test:diagnostic") {
@@ -36,8 +28,7 @@ async function* withoutPlaceholders(events: AsyncIterable<TestEvent>): AsyncGene
       times.push(JSON.parse(data.message.slice(placeholderPrefix.length)) as FileTime);
     } else if (data.file === undefined && /^(?:tests|pass) \d+$/.test(data.message)) {
       const [name, count] = data.message.split(" ");
-      if (name === "tests")
-        yield { type: "test:stdout", data: { file: "", message: formatTimes(times) + formatUnrun(unrun) } };
+      if (name === "tests") yield { type: "test:stdout", data: { file: "", message: formatTimes(times) } };
       yield { type, data: { ...data, message: `${name} ${Number(count) - hidden}` } };
     } else {
       yield event;

@@ -34,23 +34,10 @@ export const drillVariables = {
 
 /** Folders with long batches start first, so that no long batch runs alone at the end. */
 const slowFolders = [
-  ...["packaging", "serve", "sim", "quorate", "cli", "web", "recovery", "member", "deployment", "client"],
-  ...["store-member", "stack-sim", "server", "store", "compatibility", "archive"],
+  ...["packaging", "compatibility", "serve", "sim", "quorate", "cli", "web", "recovery", "guarantees"],
+  ...["member", "deployment", "client", "etcd-clients", "store-member", "stack-sim", "server", "store"],
+  ...["archive", "consul", "doctor", "mutation"],
 ];
-/** Integration tests of tools and of third-party programs. They start last, in this order, and a deadline may leave them out. */
-const deferrableFolders = ["etcd-clients", "cli", "deployment", "web", "doctor", "sim"];
-/** Loads, and tests of the simulator and of Consul's clients. They start before those, and have this long after the deadline. */
-const graceMs = 90_000;
-const gracePatterns = [
-  /^packages\/sim\//,
-  /^packages\/consul\/test\/memory-budget\./,
-  /^packages\/server\/test\/(?:growth|overload|registry-memory)\./,
-  /^packages\/store\/test\/short-steps\./,
-  /^packages\/store-member\/test\/backpressure\./,
-  /^tests\/consul\/(?:consul-api|npm-consul|prometheus|traefik)/,
-  /^tests\/mutation\/(?:generated|shrink)-/,
-];
-const hasGrace = (file: string): boolean => gracePatterns.some((pattern) => pattern.test(file));
 /** Top-level hooks and changes to the environment would affect the other files of a process. */
 const ownProcessPattern = /^(?:before|beforeEach|afterEach)\(|^\s*process\.env\b.* = /m;
 
@@ -64,16 +51,6 @@ export function isIntegrationTest(file: string): boolean {
 /** Whether the tests at this path may start the `quorate` command. */
 export function usesProcesses(path: string): boolean {
   return path.startsWith("tests/");
-}
-
-/** Whether the file is left out this long after the time of `--until`. The guard against foreign web pages always runs. */
-export function isDeferred(file: string, lateMs: number): boolean {
-  if (hasGrace(file)) return lateMs > graceMs;
-  return (
-    lateMs > 0 &&
-    file !== "tests/web/foreign-page.test.ts" &&
-    deferrableFolders.some((folder) => file.startsWith(`tests/${folder}/`))
-  );
 }
 
 /** The test files below a folder, or the file itself. */
@@ -121,10 +98,7 @@ export function hasDrills(file: string): boolean {
  * @returns the batches in starting order
  */
 export function batchesOf(files: readonly string[]): string[][] {
-  const folders = Map.groupBy(
-    files,
-    (file) => `${file.split("/", 2).join("/")}/${isDeferred(file, Infinity)}`,
-  );
+  const folders = Map.groupBy(files, (file) => file.split("/", 2).join("/"));
   const batches = [...folders].flatMap(([folder, all]) => {
     const { alone = [], shared = [] } = Object.groupBy(all, (file) =>
       ownProcessPattern.test(read(file)) ? "alone" : "shared",
@@ -132,14 +106,10 @@ export function batchesOf(files: readonly string[]): string[][] {
     const count = Math.ceil(shared.length / (usesProcesses(folder) ? 4 : 12));
     // Files with similar names take similar time, so they go to different batches.
     const groups = [
-      ...Map.groupBy(shared, (_, index) => index % count).values(),
       ...alone.map((file) => [file]),
+      ...Map.groupBy(shared, (_, index) => index % count).values(),
     ];
     const rank = slowFolders.indexOf(folder.split("/")[1] ?? "");
-    const late = deferrableFolders.findIndex((name) => folder.startsWith(`tests/${name}/`));
-    if (all.every((file) => isDeferred(file, 1)))
-      return groups.map((batch) => ({ batch, order: 2000 + late }));
-    if (all.every(hasGrace)) return groups.map((batch) => ({ batch, order: 1500 }));
     // Folders take turns, which runs tests that compute beside tests that wait.
     return groups.map((batch, index) => ({ batch, order: rank < 0 ? 1000 : rank + 2 * index }));
   });

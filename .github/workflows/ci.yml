@@ -15,7 +15,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 30
+    timeout-minutes: 90
     # .ci/run installs etcd, Chromium and other test tools only as root on Debian.
     container:
       image: node:24-bookworm

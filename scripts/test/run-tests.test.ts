@@ -10,7 +10,6 @@ import {
   batchesOf,
   findTests,
   hasDrills,
-  isDeferred,
   isIntegrationTest,
   longTests,
   soloDrills,
@@ -72,37 +71,13 @@ test("the summary counts only real tests, and follows the files' times", (contex
   assert.doesNotMatch(stdout, /test runner/);
 });
 
-test("after the deadline, deferrable files are listed, and the others still run", (context) => {
-  const { status, stdout } = run(
-    context,
-    [passing],
-    "--until",
-    "1000000000",
-    join(root, "tests/sim/lab.test.ts"),
-  );
-  assert.equal(status, 0);
-  assert.match(stdout, /test:integration -- tests\/sim\/lab\.test\.ts\n.*ℹ pass 1\n.*ℹ skipped 1\n/s);
-  assert.match(run(context, [passing], "--until", "1560").stderr, /is not a time in seconds since 1970/);
-});
-
-test("a late run leaves out tools first, then loads, and never the tests of repairs", () => {
-  const [repair, load] = ["repair", "backpressure"].map(
-    (name) => `packages/store-member/test/${name}.test.ts`,
-  );
-  const files = ["tests/sim/lab.test.ts", load ?? "", repair ?? ""];
-  assert.deepEqual(batchesOf(files).flat(), files.toReversed());
-  for (const [count, lateMs] of [-1, 60_000, 600_000].entries())
-    assert.deepEqual(
-      files.filter((file) => isDeferred(file, lateMs)),
-      files.slice(0, count),
-    );
-});
-
-test("the long tests of durability and access always run", () => {
-  const files = longTests.filter((file) =>
-    /lmdb-churn|large-|versions-model|operations|consul.*growth/.test(file),
-  );
-  assert.equal(files.filter((file) => !isDeferred(file, Infinity)).length, 6);
+test("the longest file starts first, and a folder of quick tests last", () => {
+  const files = [
+    "tests/packaging/package.test.ts",
+    "tests/sim/lab.test.ts",
+    "tests/storage/sync-order.test.ts",
+  ];
+  assert.deepEqual(batchesOf(files.toReversed()).flat(), files);
 });
 
 test("a file that cannot be loaded fails the run, and the next file still runs", (context) => {
