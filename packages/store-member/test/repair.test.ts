@@ -195,12 +195,20 @@ test("a member whose log is older than its state votes for no candidate that lac
 });
 
 test("a repair starts again if salvaged entries are damaged while it waits for its peers", async (context) => {
-  const cluster = await DamagedCluster.started(context);
+  const cluster = await DamagedCluster.started(context, {}, false);
+  await cluster.stop("a");
+  cpSync(cluster.path("a", "state"), cluster.path("copy"), { recursive: true });
+  await cluster.start("a");
+  await cluster.write(10);
+  await cluster.verify();
   await cluster.stop("abc");
-  await cluster.damage("a", "log", 43);
+  // As after a crash, the state lacks the last entries. Otherwise the repair would need no peer, and would end at once.
+  cpSync(cluster.path("copy"), cluster.path("a", "state"), { recursive: true });
+  await cluster.damage("a", "log", 53);
   const starting = cluster.start("a");
-  await until(() => cluster.eventsOf("a", "repair-started")[0]);
-  await cluster.damage("a", "log", 47);
+  const { reason } = await until(() => cluster.eventsOf("a", "repair-waiting")[0]);
+  assert.match(reason, /no peer has entry \d+ of its log/);
+  await cluster.damage("a", "log", 57);
   await Promise.all([cluster.start("bc"), starting]);
   await cluster.verify();
   assert.equal(cluster.eventsOf("a", "repair-started").length, 2);
