@@ -220,6 +220,7 @@ export {
   type LongForm,
   type MessageType,
 } from "./message-type.ts";
+export { readOnlyPaths } from "./read-only-methods.ts";
 export { untilAborted } from "./request-stream.ts";
 export { RpcCode, RpcError } from "./rpc-error.ts";
 export type { Method, Service } from "./service.ts";

@@ -12,6 +12,7 @@ const { performance } = process.getBuiltinModule?.("node:perf_hooks") ?? globalT
 const timers = process.getBuiltinModule?.("node:timers") ?? globalThis;
 const { setTimeout, clearTimeout, setImmediate } = timers;
 const hasRealTimers = areTimersReal();
+const setRawTimer = hasRealTimers ? setNodeTimer : setEngineTimer;
 /** A fake shadows the prototype's method. Bun has the method only on the object. */
 const prototype = Object.getPrototypeOf(performance) as Partial<typeof performance>;
 const now = prototype.now?.bind(performance) ?? performance.now.bind(performance);
@@ -22,7 +23,7 @@ const nextTick =
     ? process.nextTick.bind(process)
     : (task: () => void) => void Promise.resolve().then(task);
 
-/** The system's clock. Its timers accept any delay, and keep the process alive. */
+/** The system's clock. Its timers accept any delay, never fire early, and keep the process alive. */
 export const systemClock: Required<Clock> = createSystemClock({ keepsAlive: true });
 
 /** Creates a system clock. `keepsAlive` says whether a pending timer prevents the process from exiting. */
@@ -30,17 +31,15 @@ export function createSystemClock({ keepsAlive }: { readonly keepsAlive: boolean
   return {
     now,
     setTimer(callback, delayMs) {
-      if (!hasRealTimers) return setEngineTimer(callback, delayMs, keepsAlive);
-      let timer: NodeJS.Timeout;
-      const wait = (leftMs: number): void => {
-        timer =
-          leftMs > timerMsMax
-            ? setTimeout(wait, timerMsMax, leftMs - timerMsMax)
-            : setTimeout(callback, Math.max(0, Math.ceil(leftMs)));
-        if (!keepsAlive) timer.unref();
+      const dueMs = now() + delayMs;
+      // Node counts whole milliseconds, so its timers can fire up to one early. Deadlines and leases must not end early.
+      const check = (): void => {
+        const leftMs = dueMs - now();
+        if (leftMs > 0) cancel = setRawTimer(check, leftMs, keepsAlive);
+        else callback();
       };
-      wait(delayMs);
-      return () => clearTimeout(timer);
+      let cancel = setRawTimer(check, delayMs, keepsAlive);
+      return () => cancel();
     },
     wallNow: () => Date.now(),
     defer: (callback) => void (hasRealTimers ? setImmediate(callback) : setEngineTimer(callback, 0, true)),
@@ -51,7 +50,7 @@ export function createSystemClock({ keepsAlive }: { readonly keepsAlive: boolean
 /** The time until the next multiple of an interval. Periodic timers that use it share their wake-ups. */
 export function alignedDelayMs(intervalMs: number): number {
   const leftMs = intervalMs - (Math.floor(now()) % intervalMs);
-  // The timer for this multiple may just have fired early.
+  // A timer of Node for this multiple may just have fired early.
   return leftMs <= 2 ? leftMs + intervalMs : leftMs;
 }
 
@@ -83,6 +82,12 @@ function areTimersReal(): boolean {
   const timeout = setTimeout(() => undefined, 0);
   clearTimeout(timeout);
   return "_onTimeout" in Object(timeout) && !("clock" in setImmediate);
+}
+
+function setNodeTimer(onTime: () => void, delayMs: number, keepsAlive: boolean): CancelTimer {
+  const timer = setTimeout(onTime, Math.min(Math.max(0, Math.ceil(delayMs)), timerMsMax));
+  if (!keepsAlive) timer.unref();
+  return () => clearTimeout(timer);
 }
 
 /** A timer of the JavaScript engine, which no library of fake timers replaces. */

@@ -6,49 +6,17 @@
 import {
   AlarmAction,
   type AlarmRequest,
-  archiveService,
-  authService,
-  clusterService,
-  electionService,
-  healthService,
   kvService,
   leaseService,
   type Method,
   maintenanceService,
-  registryService,
+  readOnlyPaths,
   type TxnRequest,
 } from "@quorate/etcd-api";
 
-/** Getting a token has no visible effect. */
-const readPaths: ReadonlySet<string> = new Set(
-  [
-    kvService.methods.range,
-    kvService.methods.rangeStream,
-    leaseService.methods.leaseTimeToLive,
-    leaseService.methods.leaseLeases,
-    clusterService.methods.memberList,
-    maintenanceService.methods.status,
-    maintenanceService.methods.hash,
-    maintenanceService.methods.hashKV,
-    archiveService.methods.wait,
-    authService.methods.authStatus,
-    authService.methods.authenticate,
-    authService.methods.userGet,
-    authService.methods.userList,
-    authService.methods.roleGet,
-    authService.methods.roleList,
-    electionService.methods.leader,
-    healthService.methods.check,
-    registryService.methods.listServices,
-    registryService.methods.listInstances,
-    registryService.methods.listNamespaces,
-    registryService.methods.compare,
-  ].map(({ path }) => path),
-);
-
 /** Whether sending the request a second time does no harm, whatever became of the first. */
 export function isRepeatable(method: Pick<Method, "path">, request: object): boolean {
-  if (readPaths.has(method.path)) return true;
+  if (readOnlyPaths.has(method.path)) return true;
   if (method.path === kvService.methods.txn.path) return isReadOnly(request as TxnRequest);
   if (method.path === maintenanceService.methods.alarm.path)
     return (request as AlarmRequest).action === AlarmAction.GET;

@@ -4,11 +4,14 @@
 
 import type { Method } from "@quorate/etcd-api";
 import type { CallContext, DuplexHandler, ServerStreamHandler, UnaryHandler } from "./call.ts";
+import type { RpcError } from "./rpc-error.ts";
 
 /** Options of a route. */
 export type RouteOptions = {
   /** Calls keep leases, registrations or the member alive, so other traffic must not delay them. Default false. */
   readonly isEssential?: boolean;
+  /** Replaces DEADLINE_EXCEEDED and CANCELED as the status of a unary call whose request has arrived. @internal */
+  readonly interruptedStatus?: RpcError | undefined;
   /** @deprecated Has no effect: reads wait until there is memory for their responses. */
   readonly isDroppable?: boolean;
 };

@@ -287,7 +287,9 @@ export class UnaryCall implements CallReceiver {
 
   private fail(error: unknown): void {
     if (this.isEnded) return;
-    const status = statusOf(this.environment, this.route.method.path, error);
+    let status = statusOf(this.environment, this.route.method.path, error);
+    if (this.isStarted && (status.code === RpcCode.deadlineExceeded || status.code === RpcCode.canceled))
+      status = this.route.interruptedStatus ?? status;
     this.finish(status.code, status.message);
     this.context.account.close();
     this.wire.end(null, status.code, status.message);

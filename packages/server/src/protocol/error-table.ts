@@ -7,8 +7,17 @@
  * etcd returns UNAVAILABLE both for writes that failed and for writes whose outcome is unknown. The texts keep the
  * two apart: `no leader` and `leader changed` are used only for reads and for writes that certainly had no effect.
  * The `request timed out…` family and `server stopped` are used when the outcome is unknown.
+ *
+ * A write that may have been applied must not get a status on which clients send it again:
+ *
+ * | client | resends a write after |
+ * |---|---|
+ * | etcd's Go client | DEADLINE_EXCEEDED or CANCELED before its own deadline; an invalid, old or missing token; a learner's rejection |
+ * | ours | the texts that mean "no effect", in `calls/status.ts` of the client |
+ * | npm's etcd3 | an invalid token; by default also a lost connection, and every code that etcd uses for an unknown outcome |
  */
 
+import { electionService, lockService, readOnlyPaths } from "@quorate/etcd-api";
 import { errorMessage, OverloadError } from "@quorate/foundation";
 import { MemberError, type MemberErrorCode } from "@quorate/member";
 import { RpcCode, RpcError } from "@quorate/rpc";
@@ -93,9 +102,9 @@ const rows = {
 
   /** Not in etcd, which treats such a comparison as true and crashes on such an alarm. */
   badCommand: [invalidArgument, "a field of the request has a value that is not defined"],
-  /** Not in etcd. The code must not invite a retry, nor claim that the request had no effect. */
+  /** Not in etcd. No other code both keeps etcd3 from a retry and admits that the request had an effect. */
   txnResponseTooLarge: [
-    RpcCode.internal,
+    dataLoss,
     "txn response is too large; its writes were applied, so do not repeat it. The keys grew beyond the memory of the member after it was admitted; read them separately",
   ],
   unknownMethod: [unknown, "unknown method"],
@@ -121,6 +130,17 @@ function makeShared(code: RpcCode, message: string): RpcError {
 /** Returns the shared error of a row. */
 export function etcdError(name: EtcdErrorName): RpcError {
   return errors[name];
+}
+
+/** A repeated call of these takes over the first one's key; see `lock-queue.ts`. */
+const queuePaths = [lockService.methods.lock.path, electionService.methods.campaign.path];
+
+/**
+ * The status of a call that runs out of time or is canceled, unless a repetition of its method is harmless. The server cannot know
+ * that the client's own deadline has passed, because clocks differ and a proxy can shorten the timeout.
+ */
+export function interruptedStatusOf(path: string): RpcError | undefined {
+  return readOnlyPaths.has(path) || queuePaths.includes(path) ? undefined : errors.timedOut;
 }
 
 /** etcd's names of gRPC codes, as Go prints them. */
@@ -184,7 +204,7 @@ type ErrorMapping = EtcdErrorName | RpcCode;
  * The errors for a definite failure and for an indeterminate one. A single entry covers both, or the only possible
  * one.
  */
-const memberErrors: Readonly<
+export const memberErrors: Readonly<
   Record<MemberErrorCode, ErrorMapping | { readonly definite: ErrorMapping; readonly unknown: ErrorMapping }>
 > = {
   "no-leader": { definite: "noLeader", unknown: "timedOutLeaderFailed" },
@@ -226,6 +246,9 @@ const memberErrors: Readonly<
 function ofMember(error: MemberError): RpcError {
   const entry = memberErrors[error.code];
   const told = typeof entry === "object" ? (error.definite ? entry.definite : entry.unknown) : entry;
+  // Every other code tells clients that the request had no effect, or makes them send it again.
+  const code = typeof told === "string" ? errors[told].code : told;
+  if (!error.definite && code !== unavailable) return errors.timedOut;
   if (typeof told === "string") return errors[told];
   // UNAVAILABLE alone leaves the outcome open, so the client recognizes this rejection by its text.
   const kind = error.code === "change-pending" ? "membership change rejected: " : "";

@@ -3,6 +3,7 @@
  */
 
 import { Router } from "@quorate/rpc";
+import { interruptedStatusOf } from "../protocol/error-table.ts";
 import { registerArchive } from "./archive.ts";
 import { registerAuth } from "./auth.ts";
 import { registerCluster } from "./cluster.ts";
@@ -27,8 +28,14 @@ export function registerServices(target: Router, core: ServerCore): void {
 export function registerAudited(target: Router, core: ServerCore, register: (router: Router) => void): void {
   const router = new Router();
   register(router);
-  for (const route of router.all())
-    target.add({ ...core.audit.audited(route), isEssential: essentialPaths.has(route.method.path) });
+  for (const route of router.all()) {
+    const { path } = route.method;
+    target.add({
+      ...core.audit.audited(route),
+      isEssential: essentialPaths.has(path),
+      interruptedStatus: interruptedStatusOf(path),
+    });
+  }
 }
 
 function registerStoreServices(router: Router, core: ServerCore): void {
