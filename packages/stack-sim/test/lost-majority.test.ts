@@ -705,6 +705,24 @@ scenario(
   },
 );
 
+test("with a list of addresses, a survivor waits while they refuse connections, and names the remedy", () =>
+  simulate(async (deployment) => {
+    const machines = [1, 2, 3].map((n) => deployment.round.startApplication(`machine-${n}`));
+    Object.assign(deployment, { peers: machines.map(({ ip }) => `${ip}:2380`), recoverAfterMs: graceMs });
+    const pods = machines.map((machine) => deployment.launch(machine));
+    const [survivor = assert.fail(), ...killed] = pods;
+    await deployment.untilReady(pods);
+    await survivor.client.put("kept", "");
+    deployment.beginOutage();
+    for (const pod of killed) deployment.crash(pod);
+    await deployment.round.sleep(3 * graceMs);
+    assert.ok(isUnavailable(survivor));
+    assert.match(survivor.status?.message ?? "", /refuses connections.*; start a replica at that address/);
+    const next = killed.map((pod) => deployment.restart(pod, false));
+    await assertWork(deployment, [survivor, ...next], "survivor");
+    assert.ok(await next[0]?.client.get("kept"));
+  }));
+
 test("with a list of addresses, most replicas continue without the last to exit, and that one joins later", () =>
   simulate(async (deployment) => {
     const machines = [1, 2, 3].map((n) => deployment.round.startApplication(`machine-${n}`));

@@ -88,8 +88,7 @@ export class Census {
     this.last ??= { untilMs: nowMs, wasClear: false };
     if (silent.some(isHidden) || atMs - this.last.untilMs > gapMs) waited.clear();
     if (!isRecent) this.obstacle = "the names of the replicas cannot be resolved";
-    else if (silent.length > 0)
-      this.obstacle = `${silent[0]} is listed among the replicas and does not respond; ${view.members.some(({ loss }) => loss === "address") ? "start a replica at that address, and keep peers as it is" : "start or delete that replica"}`;
+    else if (silent[0] !== undefined) this.obstacle = describeSilence(silent[0], isAbsent(silent[0]), view);
     else this.obstacle = this.findObstacle(view, missing);
     if (this.obstacle !== null) {
       // Replicas that a probe or a start timeout restarts in turn would never give an unbroken period.
@@ -148,6 +147,15 @@ export class Census {
       ? null
       : `only ${known.length} of the ${listing.addresses.length} listed replicas have responded`;
   }
+}
+
+/** Why a listed address blocks the recovery, and the remedy. */
+function describeSilence(address: string, isRefusing: boolean, { members }: CensusView): string {
+  const state = isRefusing ? "refuses connections, but its replica may restart" : "does not respond";
+  const remedy = members.some(({ loss }) => loss === "address")
+    ? "start a replica at that address, and keep peers as it is"
+    : "start or delete that replica";
+  return `${address} is listed among the replicas and ${state}; ${remedy}`;
 }
 
 /** `names` is the hash of the observer's names to join. */
