@@ -219,7 +219,9 @@ export class ConsistentNamespaces {
     authorize?.(instance);
     const roles = await this.rolesOf(instance);
     const isBanned = byHand !== null && (await this.noteRemoval(namespace, id, byHand));
-    const removal = this.change([sameIncarnation(kv)], [deleteRangeRequest({ key: kv.key })], caller);
+    const own = deleteRangeRequest({ key: kv.key });
+    // A caller may lack the permission for the roles, which `release` then removes.
+    const removal = this.change([sameIncarnation(kv)], [own, ...roles.map(deleteIfUnchanged)], caller, [own]);
     if (!(await (isBanned ? removal.catch(failHalfway) : removal)).succeeded) return false;
     await this.release(stored, roles, caller);
     // If this fails, the note expires.
@@ -549,13 +551,19 @@ export class ConsistentNamespaces {
     return kvs[0] ?? null;
   }
 
+  /** Runs `ifDenied` instead of `success` if the caller has no permission for that. */
   private async change(
     conditions: readonly Compare[],
     success: readonly Operation[],
     caller: StoreCaller,
+    ifDenied?: readonly Operation[],
   ): Promise<TxnResponse> {
-    const command = txnRequest({ compare: conditions, success, failure: [] });
-    const response = await caller((options) => this.deps.storeMember.execute(command, options));
+    const response = await caller(async (options) => {
+      const run = (operations: readonly Operation[]) =>
+        this.deps.storeMember.execute(txnRequest({ compare: conditions, success: operations }), options);
+      const result = await run(success);
+      return ifDenied && !result.ok && result.code === "permission-denied" ? run(ifDenied) : result;
+    });
     if (response.kind !== "txn") throw new Error(`unexpected response to a transaction: ${response.kind}`);
     // The client's next request may look the instance up in the directory.
     for (const { keys } of this.mirrors.values()) keys.poll();
@@ -718,6 +726,10 @@ function absent(key: Uint8Array): Compare {
 
 function unchanged({ key, modRevision }: Pick<KeyValue, "key" | "modRevision">): Compare {
   return compare({ key, target: CompareTarget.mod, result: CompareResult.equal, number: modRevision });
+}
+
+function deleteIfUnchanged(kv: KeyValue): Operation {
+  return txnRequest({ compare: [unchanged(kv)], success: [deleteRangeRequest({ key: kv.key })] });
 }
 
 function sameIncarnation({ key, createRevision }: KeyValue): Compare {
