@@ -48,7 +48,7 @@ export type JoinOptions = GivenClientOptions & {
   readonly clientOnly?: boolean | undefined;
   /**
    * How long a majority of temporary voters must be gone before the best survivor continues without them, or the replicas start empty.
-   * At least 14000; `Infinity` turns that off, and so does an `archive`. See docs/guide-deploying-replicas.md for what it assumes of
+   * At least 14000; `Infinity` turns that off, and so does an `archive`. See docs/guarantees.md for what it assumes of
    * `peers`; setting it vouches for that. Default 35000, and a survivor must then also have seen the voters' processes end.
    */
   readonly recoverAfterMs?: number | undefined;
