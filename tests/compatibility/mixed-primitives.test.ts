@@ -1,4 +1,4 @@
-/** Every primitive on replicas of the last two releases and of this one, which replace each other as in a rolling deploy. */
+/** Every primitive on replicas of two consecutive releases and of this one, which replace each other as in a rolling deploy. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -121,13 +121,19 @@ async function joinAll(context: TestContext, versions: readonly (typeof current)
 }
 
 const drill = onlyInDrills("join() covers the same primitives");
-for (const [kind, skip] of [
+const kinds = [
   ["join()", false],
   ["quorate", drill],
   ["etcd", drill || noEtcd],
-] as const)
-  test(`replicas of three versions share every primitive on ${kind}`, { skip }, async (context) => {
-    const versions = [...(await Promise.all(lastReleases.map((commit) => load(context, commit)))), current];
+] as const;
+const cases = lastReleases
+  .slice(1)
+  .flatMap((_, at) => kinds.map(([kind, skip]) => ({ kind, skip, commits: lastReleases.slice(at, at + 2) })));
+for (const { kind, skip, commits } of cases)
+  test(`replicas of ${commits.join(", ")} and this checkout share every primitive on ${kind}`, {
+    skip,
+  }, async (context) => {
+    const versions = [...(await Promise.all(commits.map((commit) => load(context, commit)))), current];
     await using servers = new AsyncDisposableStack();
     const isEmbedded = kind === "join()";
     const members = isEmbedded ? await joinAll(context, versions) : [];
@@ -139,7 +145,7 @@ for (const [kind, skip] of [
     const started: string[] = [];
     // Indexes of `versions`. Clients go through an upgrade, a rollback, and a hand-over between each pair of versions.
     for (const at of isEmbedded ? [0, 1, 2, 0, 1, 2] : [0, 0, 0, 2, 2, 2, 1, 0, 1, 2, 0, 0, 0]) {
-      const replica = `${lastReleases[at] ?? "current"}-${started.length}`;
+      const replica = `${commits[at] ?? "current"}-${started.length}`;
       started.push(replica);
       // A member's next replica uses the same client, so the previous one stops first.
       if (isEmbedded && running.length === 3) await running.shift()?.stop();

@@ -8,10 +8,10 @@ import { setTimeout as delay } from "node:timers/promises";
 import { type Client, ClientError, createClient } from "@quorate/client";
 import { freePorts, type Subprocess, scratch, until } from "@quorate/testkit";
 import { program, quorate } from "@quorate/testkit/fixtures/processes";
+import { onlyInDrills } from "../support/drill.ts";
 import { release as lastRelease, lastReleases, previousRelease } from "../support/previous-release.ts";
 import { runCommand } from "../support/run-client-command.ts";
 
-const skip = process.env["QUORATE_LONG_TESTS"] === undefined ? "a drill: it runs past releases" : false;
 const names = ["a", "b", "c"];
 /** Each step waits for this many writes through each member, so that logs are compacted during the upgrade. */
 const snapshotCount = 50;
@@ -155,18 +155,26 @@ async function upgrade(
   context.diagnostic(`${expected.length} acknowledged writes are on every member`);
 }
 
-for (const release of lastReleases)
+for (const release of lastReleases) {
+  const skip = release !== lastRelease && onlyInDrills("the upgrade from the last release always runs");
+  const launcherOf = (context: TestContext): string =>
+    join(previousRelease(context, release), "packages/cli/bin/quorate.js");
+
   test(`a rolling upgrade from ${release} keeps every member and every acknowledged write`, {
     skip,
+    timeout: 600_000,
   }, async (context) => {
-    const previous = join(previousRelease(context, release), "packages/cli/bin/quorate.js");
+    const previous = launcherOf(context);
     const options = { timeout: 300_000 };
     await context.test("with a static member list", options, (inner) => upgrade(inner, previous, false));
     await context.test("with --join", options, (inner) => upgrade(inner, previous, true));
   });
 
-test(
-  `a rolling upgrade from ${lastRelease} and back, with an archive, loses nothing`,
-  { skip, timeout: 600_000 },
-  (context) => upgrade(context, join(previousRelease(context), "packages/cli/bin/quorate.js"), true, true),
-);
+  // 0.3.0 has no archive.
+  if (release !== "557648e")
+    test(
+      `a rolling upgrade from ${release} and back, with an archive, loses nothing`,
+      { skip, timeout: 600_000 },
+      (context) => upgrade(context, launcherOf(context), true, true),
+    );
+}

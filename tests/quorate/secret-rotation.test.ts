@@ -208,22 +208,18 @@ for (const [what, released, own] of [
   ["the second line", old, steps[1]],
   ["the same two lines", steps[0], steps[0]],
 ] as const)
-  test(
-    `secret rotation: a member of the last release works with a list if it has ${what}`,
-    limit,
-    async (context) => {
-      const release = (await import(
-        joinPath(previousRelease(context), "packages/quorate/src/index.ts")
-      )) as typeof current;
-      const { start } = await makeDeployment(context, 2);
-      const [one, other] = await Promise.all([
-        start(0, { secret: released }, release),
-        start(1, { secret: own }),
-      ]);
-      await one.put("kept", "yes");
-      assert.equal((await other.get("kept"))?.text(), "yes");
-    },
-  );
+  test(`secret rotation: a member of 0.4.0 works with a list if it has ${what}`, limit, async (context) => {
+    const release = (await import(
+      joinPath(previousRelease(context, "0e20403"), "packages/quorate/src/index.ts")
+    )) as typeof current;
+    const { start } = await makeDeployment(context, 2);
+    const [one, other] = await Promise.all([
+      start(0, { secret: released }, release),
+      start(1, { secret: own }),
+    ]);
+    await one.put("kept", "yes");
+    assert.equal((await other.get("kept"))?.text(), "yes");
+  });
 
 test("join() rejects an array of secrets that is empty, or has an unset or short one", async () => {
   for (const secret of [[], [old, undefined], [old, "short"]])

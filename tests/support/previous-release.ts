@@ -8,10 +8,10 @@ import { scratch } from "@quorate/testkit";
 
 const root = resolve(import.meta.dirname, "../..");
 
-/** The commits of the last two releases, oldest first. */
-export const lastReleases = ["557648e", "0e20403"] as const;
+/** The commits of the releases from 0.3.0 on, the first with an API list and `join()`, oldest first. */
+export const lastReleases = ["557648e", "0e20403", "c01f57cd"] as const;
 /** The commit of the last release. */
-export const release: string = lastReleases[1];
+export const release: string = lastReleases[2];
 
 /**
  * Writes the files of a commit into `dir`. Its third-party packages are links to those of this checkout, so nothing is downloaded.

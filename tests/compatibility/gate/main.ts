@@ -1,5 +1,5 @@
 /**
- * Runs the tests of the last two releases against the built package: `npm run test:releases`. README.md has the options and rules.
+ * Runs the tests of the releases since 0.3.0 against the built package: `npm run test:releases`. README.md has the options and rules.
  */
 
 import { execFileSync } from "node:child_process";
@@ -35,9 +35,10 @@ async function prepare(
   const redirects = await readRedirects(checkout);
   const tests = selectTests(checkout, redirects);
   redirect(checkout, redirects, unpacked);
-  // Nearly every test uses the testkit, so a change to it would select them all. The browser's driver knows nothing of the product.
+  // Nearly every test uses the testkit, so a change to it would select them all. The browser's driver knows nothing of the product,
+  // and the list of releases changes with each release.
   const isChanged = (file: string): boolean =>
-    !/^packages\/testkit\/(?!test\/)|^tests\/support\/browser\.ts$/.test(file) &&
+    !/^packages\/testkit\/(?!test\/)|^tests\/support\/(?:browser|previous-release)\.ts$/.test(file) &&
     !(
       existsSync(join(root, file)) &&
       readFileSync(join(root, file)).equals(readFileSync(join(checkout, file)))
@@ -58,7 +59,7 @@ async function prepare(
         (error !== "not run") === isRun ? (listed[nameOf(one)] ?? []) : [],
       );
     if (isWhole || examplePattern.test(file)) return { ...one, isDefault: true };
-    if (release !== lastReleases.at(-1) && !applicationPattern.test(file))
+    if (!lastReleases.slice(-2).some((recent) => recent === release) && !applicationPattern.test(file))
       return { ...one, isDefault: excepted(true).length > 0 };
     const titles = [...used.filter(isChanged).flatMap(changesOf), ...excepted(true)];
     if (!titles.every((title) => title !== null)) return { ...one, isDefault: true };
