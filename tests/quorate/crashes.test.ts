@@ -12,9 +12,6 @@ import { type JoinedCluster, type JoinOptions, join } from "@quorate/quorate";
 import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
 
 const log = { write: () => undefined };
-const drill = {
-  skip: process.env["QUORATE_LONG_TESTS"] === undefined && "starts many members: npm run test:drills",
-};
 
 /** Gives the test a temporary folder of its own. */
 async function makeDeployment(context: TestContext, expect: number) {
@@ -176,19 +173,15 @@ test("a full stop frees the locks of a process that shared the member, unless th
   }
 });
 
-test(
-  "a restart beside a cluster that has kept running leaves the crashed process's locks to their TTL",
-  drill,
-  async (context) => {
-    const { start, spawn } = await makeDeployment(context, 2);
-    const app = spawn([0], 'cluster.lock("long", { ttlSeconds: 600 }).then(() => process.exit())');
-    await start(1);
-    await end(app);
-    await assert.rejects((await start(0)).lock("long", { waitMs: 0 }));
-  },
-);
+test("a restart beside a cluster that has kept running leaves the crashed process's locks to their TTL", async (context) => {
+  const { start, spawn } = await makeDeployment(context, 2);
+  const app = spawn([0], 'cluster.lock("long", { ttlSeconds: 600 }).then(() => process.exit())');
+  await start(1);
+  await end(app);
+  await assert.rejects((await start(0)).lock("long", { waitMs: 0 }));
+});
 
-test("when all replicas exit, they resume with their data", drill, async (context) => {
+test("when all replicas exit, they resume with their data", async (context) => {
   const { start, spawn } = await makeDeployment(context, 3);
   assert.equal(await end(spawn([0, 1, 2], "process.exit(7)")), 7);
   await assert.rejects(start(1, { startTimeoutMs: 500 }), { code: "timeout" });
@@ -196,7 +189,7 @@ test("when all replicas exit, they resume with their data", drill, async (contex
   assert.equal((await first.get("kept"))?.text(), "yes");
 });
 
-test("an exit uploads the last writes to the archive", drill, async (context) => {
+test("an exit uploads the last writes to the archive", async (context) => {
   const archive = { url: scratch(context), autoRecover: true };
   const { start, spawn } = await makeDeployment(context, 1);
   await end(spawn([0], 'cluster.put("last", "yes").then(() => process.exit())', { archive }));
@@ -204,23 +197,19 @@ test("an exit uploads the last writes to the archive", drill, async (context) =>
   assert.equal((await next.get("last"))?.text(), "yes");
 });
 
-test(
-  "an exit keeps the directory of a replica without peers if the last upload fails",
-  drill,
-  async (context) => {
-    const archive = joinPath(scratch(context), "archive");
-    const { spawn, folder } = await makeDeployment(context, 1);
-    const ending = `const [fs, path] = [process.getBuiltinModule("fs"), ${JSON.stringify(archive)}];
+test("an exit keeps the directory of a replica without peers if the last upload fails", async (context) => {
+  const archive = joinPath(scratch(context), "archive");
+  const { spawn, folder } = await makeDeployment(context, 1);
+  const ending = `const [fs, path] = [process.getBuiltinModule("fs"), ${JSON.stringify(archive)}];
     fs.mkdirSync(path, { recursive: true });
     fs.renameSync(path, path + "-moved");
     fs.writeFileSync(path, "");
     cluster.put("last", "yes").then(() => process.exit(7));`;
-    const app = spawn([0], ending, { archive, peers: undefined });
-    assert.equal(await end(app), 7);
-    assert.match(app.output, /may not be archived. Its data are kept in/);
-    assert.ok(readdirSync(folder).some((name) => name.startsWith("quorate-unsaved-")));
-  },
-);
+  const app = spawn([0], ending, { archive, peers: undefined });
+  assert.equal(await end(app), 7);
+  assert.match(app.output, /may not be archived. Its data are kept in/);
+  assert.ok(readdirSync(folder).some((name) => name.startsWith("quorate-unsaved-")));
+});
 
 test("a killed replica resumes after a failed start, serves scripts, and is removed by close()", async (context) => {
   const { start, directories } = await makeDeployment(context, 1);
@@ -241,7 +230,7 @@ test("a killed replica resumes after a failed start, serves scripts, and is remo
   assert.deepEqual(directories(), []);
 });
 
-test("a script that outlives the only replica leaves the data for the next", drill, async (context) => {
+test("a script that outlives the only replica leaves the data for the next", async (context) => {
   const { start } = await makeDeployment(context, 1);
   const [app, script] = [await start(0), await start(0)];
   await app.put("kept", "yes");
@@ -251,7 +240,7 @@ test("a script that outlives the only replica leaves the data for the next", dri
   assert.equal((await (await start(0)).get("kept"))?.text(), "yes");
 });
 
-test("a replica whose directory is damaged beyond repair starts empty", drill, async (context) => {
+test("a replica whose directory is damaged beyond repair starts empty", async (context) => {
   const { start, folder, directories } = await makeDeployment(context, 1);
   await crash(start);
   for (const file of readdirSync(joinPath(folder, ...directories()), {
@@ -262,29 +251,25 @@ test("a replica whose directory is damaged beyond repair starts empty", drill, a
   assert.equal(await (await start(0)).get("kept"), null);
 });
 
-test(
-  "a client waits for the replicas, loses its holds without them, and follows them",
-  drill,
-  async (context) => {
-    const { start, directories } = await makeDeployment(context, 1);
-    const lines: string[] = [];
-    const starting = start(0, {
-      clientOnly: true,
-      log: { write: (_: string, line: string) => void lines.push(line) },
-    });
-    await until(() =>
-      lines.some((line) => /no replica at .* serves it\. If .* leave that option out; 127/.test(line)),
-    );
-    assert.deepEqual(directories(), []);
-    const [app, client] = await Promise.all([start(0, { recoverAfterMs: 14_000 }), starting]);
-    const lock = await client.lock("lock", { ttlSeconds: 3600 });
-    await app.close();
-    await until(() => !lock.isHeld());
-    assert.equal(client.status().state, "unavailable");
-    await (await start(0)).put("next", "yes");
-    assert.equal((await client.get("next"))?.text(), "yes");
-  },
-);
+test("a client waits for the replicas, loses its holds without them, and follows them", async (context) => {
+  const { start, directories } = await makeDeployment(context, 1);
+  const lines: string[] = [];
+  const starting = start(0, {
+    clientOnly: true,
+    log: { write: (_: string, line: string) => void lines.push(line) },
+  });
+  await until(() =>
+    lines.some((line) => /no replica at .* serves it\. If .* leave that option out; 127/.test(line)),
+  );
+  assert.deepEqual(directories(), []);
+  const [app, client] = await Promise.all([start(0, { recoverAfterMs: 14_000 }), starting]);
+  const lock = await client.lock("lock", { ttlSeconds: 3600 });
+  await app.close();
+  await until(() => !lock.isHeld());
+  assert.equal(client.status().state, "unavailable");
+  await (await start(0)).put("next", "yes");
+  assert.equal((await client.get("next"))?.text(), "yes");
+});
 
 test("a client's lock ends before replicas that start empty can grant it again", async (context) => {
   const { start } = await makeDeployment(context, 1);
