@@ -9,6 +9,7 @@ import { describeTrial, loadDefaultTask, MutantCampaigns, replayArguments } from
 import { CoveringTests } from "./covering-tests.ts";
 import { tryGenerated } from "./generated.ts";
 import { loadMutants, type Mutant, mutantFlag } from "./mutant.ts";
+import recorded from "./score.json" with { type: "json" };
 import { shrinkMutant } from "./shrink-mutant.ts";
 
 type Options = Record<"seconds" | "testSeconds" | "firstSeed" | "jobs" | "shrinkRuns" | "seed", number> &
@@ -20,9 +21,10 @@ type Options = Record<"seconds" | "testSeconds" | "firstSeed" | "jobs" | "shrink
     generate?: number;
   };
 
-const percentMin = 80;
 const command = new Command("npm run mutants --")
-  .description(`Runs the default campaign on each mutant, and fails if it kills less than ${percentMin} %.`)
+  .description(
+    `Runs the default campaign on each mutant, and fails below the recorded score, ${recorded.killed} of ${recorded.of}.`,
+  )
   .option("--only <ids>", "only these mutants, separated by commas")
   .option("--dir <dir>", "the mutants' directory (default: tests/mutation/mutants)")
   .option("--seconds <s>", "CPU time for each mutant, start-up included", positive, 100)
@@ -92,7 +94,10 @@ async function score(): Promise<void> {
   const percent = Math.floor((100 * killed.length) / Math.max(1, mutants.length));
   print(`killed ${killed.length} of ${mutants.length} (${percent} %)`);
   for (const mutant of mutants) if (!killed.includes(mutant)) print(`survived: ${mutant.id} ${mutant.title}`);
-  if (percent < percentMin) process.exitCode = 1;
+  // A selection of the mutants must reach the recorded share. Added mutants do not raise the number.
+  const killedMin = Math.min(recorded.killed, Math.ceil((recorded.killed * mutants.length) / recorded.of));
+  print(`the recorded score is ${recorded.killed} of ${recorded.of}, so this run must kill ${killedMin}`);
+  if (killed.length < killedMin) process.exitCode = 1;
 }
 
 const { generate: count, package: name, seed, out, testSeconds } = options;
