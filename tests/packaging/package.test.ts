@@ -79,10 +79,10 @@ function project(name: string, files: Record<string, string> = {}): string {
   return folder;
 }
 
-/** Installation is slow. Without it, the package is unpacked where npm would put it, and tested on one Node version. */
+/** Installation is slow. Outside the drills, most projects get the package unpacked where npm would put it. */
 const isShort = process.env["QUORATE_LONG_TESTS"] === undefined && "npm installs it: npm run test:drills";
-/** The oldest and the newest supported Node versions. */
-const majors = isShort === false ? ["22.15.0", "26"] : [];
+/** The oldest supported Node version and, in the drills, the newest. */
+const majors = isShort === false ? ["22.15.0", "26"] : ["22.15.0"];
 
 test("the manifest names the dependencies of the workspace, which applications may import", () => {
   for (const kind of ["dependencies", "optionalDependencies"] as const)
@@ -230,9 +230,10 @@ function linkPeers(folder: string): void {
 
 describe("installed from the packed file", () => {
   let folder = "";
+  const nodeOf = (major: string): string => join(folder, "node_modules", `node${major}`, "bin", "node");
   before(async () => {
     folder = project("packed");
-    if (isShort !== false) return unpack(folder).then(() => linkPeers(folder));
+    // The npm package `node` installs these packages, which hold the binaries.
     const platform = `node-${process.platform === "win32" ? "win" : process.platform}-${process.arch}`;
     const nodes = majors.map((major) => `node${major}@npm:${platform}@${major}`);
     await exec("npm", ["install", tarball, ...nodes], { cwd: folder, env });
@@ -291,8 +292,7 @@ describe("installed from the packed file", () => {
   );
 
   test("the snippets that run until a signal do their work, and exit at SIGINT", async () => {
-    const others = majors.map((major) => join(folder, "node_modules", `node${major}`, "bin", "node"));
-    for (const node of [process.execPath, ...others]) await runServices({ folder, env }, node);
+    for (const node of [process.execPath, ...majors.map(nodeOf)]) await runServices({ folder, env }, node);
   });
 
   test("the guide's state machine is simulated, also where the package is not installed beside it", {
@@ -328,10 +328,7 @@ describe("installed from the packed file", () => {
     const flags = "--state-machine main.ts --members 1 --no-faults --seeds 1..2 --jobs 2".split(" ");
     const args = [join(folder, "node_modules/.bin/quorate"), "sim", ...flags];
     for (const major of majors) {
-      const { stdout } = await exec(join(folder, "node_modules", `node${major}`, "bin", "node"), args, {
-        cwd,
-        env,
-      });
+      const { stdout } = await exec(nodeOf(major), args, { cwd, env });
       assert.match(stdout, /2 runs, all passed/);
     }
   });
@@ -425,22 +422,22 @@ describe("installed from the packed file", () => {
     assert.equal(stdout, "\n");
   });
 
-  test("it runs on the oldest and newest supported Node without a version warning", {
-    skip: isShort,
-  }, async () => {
-    writeFileSync(join(folder, "program.js"), counter);
-    for (const major of majors) {
-      const node = join(folder, "node_modules", `node${major}`, "bin", "node");
-      const ports = (await freePorts(3)).map(String);
+  for (const major of majors)
+    test(`on Node ${major}, the command serves a cluster, programs run without a warning, and every subpath loads`, async () => {
+      writeFileSync(join(folder, "program.js"), counter);
+      const node = nodeOf(major);
+      assert.ok((await exec(node, ["--version"])).stdout.startsWith(`v${major}`));
       // Each run gets its own directory, so that it cannot see an earlier run's files.
       const cwd = mkdtempSync(join(folder, "run-"));
+      const command = [node, join(folder, "node_modules/.bin/quorate")];
+      await useCommand(cwd, command, command);
+      const ports = (await freePorts(3)).map(String);
       const { stdout, stderr } = await exec(node, [join(folder, "program.js"), ...ports], { cwd, env });
       assert.deepEqual(JSON.parse(stdout), { result: 42, greeting: "hello" });
       assert.equal(stderr, "");
       const imports = readApiList(root).map(({ specifier }) => `await import("${specifier}");`);
       await exec(node, ["--input-type=module", "--eval", imports.join("")], { cwd, env });
-    }
-  });
+    });
 
   test("npx runs the packed file without an installation", { skip: isShort }, () => {
     const npx = ["npx", "--yes", `--package=${tarball}`, "quorate"];
