@@ -32,9 +32,15 @@ export const drillVariables = {
   QUORATE_SCHEDULES: "3000",
 } as const;
 
-/** Folders with long batches start first, so that no long batch runs alone at the end. */
+/** Each of these takes minutes, so it starts first, in a process of its own. */
+export const longestFiles = [
+  "tests/packaging/package.test.ts",
+  "tests/quorate/crashes.test.ts",
+  "tests/compatibility/rolling-upgrade.test.ts",
+];
+/** Folders with long batches start next, so that no long batch runs alone at the end. */
 const slowFolders = [
-  ...["packaging", "compatibility", "serve", "sim", "quorate", "cli", "web", "recovery", "guarantees"],
+  ...["compatibility", "serve", "sim", "quorate", "cli", "web", "recovery", "guarantees"],
   ...["member", "deployment", "client", "etcd-clients", "store-member", "stack-sim", "server", "store"],
   ...["archive", "consul", "doctor", "mutation"],
 ];
@@ -98,7 +104,10 @@ export function hasDrills(file: string): boolean {
  * @returns the batches in starting order
  */
 export function batchesOf(files: readonly string[]): string[][] {
-  const folders = Map.groupBy(files, (file) => file.split("/", 2).join("/"));
+  const { longest = [], others = [] } = Object.groupBy(files, (file) =>
+    longestFiles.includes(file) ? "longest" : "others",
+  );
+  const folders = Map.groupBy(others, (file) => file.split("/", 2).join("/"));
   const batches = [...folders].flatMap(([folder, all]) => {
     const { alone = [], shared = [] } = Object.groupBy(all, (file) =>
       ownProcessPattern.test(read(file)) ? "alone" : "shared",
@@ -113,5 +122,8 @@ export function batchesOf(files: readonly string[]): string[][] {
     // Folders take turns, which runs tests that compute beside tests that wait.
     return groups.map((batch, index) => ({ batch, order: rank < 0 ? 1000 : rank + 2 * index }));
   });
-  return batches.toSorted((one, other) => one.order - other.order).map(({ batch }) => batch);
+  return [
+    ...longest.map((file) => [file]),
+    ...batches.toSorted((one, other) => one.order - other.order).map(({ batch }) => batch),
+  ];
 }

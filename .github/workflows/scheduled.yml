@@ -23,6 +23,7 @@ jobs:
           # The compatibility tests take past releases from the history.
           fetch-depth: 0
           persist-credentials: false
+      # It fetches the third-party test data, and builds etcd's Go client.
       - uses: actions/setup-go@v6
         with:
           go-version: stable

@@ -11,6 +11,7 @@ import {
   findTests,
   hasDrills,
   isIntegrationTest,
+  longestFiles,
   longTests,
   soloDrills,
   testFolders,
@@ -46,7 +47,8 @@ test("every test file of the repository runs in exactly one suite, once", (conte
 });
 
 test("every listed long test exists", () => {
-  for (const file of [...longTests, ...soloDrills]) assert.ok(existsSync(join(root, file)), file);
+  for (const file of [...longTests, ...longestFiles, ...soloDrills])
+    assert.ok(existsSync(join(root, file)), file);
 });
 
 test("a name selects the package's tests and its integration tests", () => {

@@ -85,6 +85,9 @@ export const exceptions: readonly Exception[] = [
       "0e20403:tests/quorate/readme-snippets.test.ts": [
         "released workspace exports still compile, except the aliases of higher packages",
       ],
+      "c01f57cd:tests/quorate/readme-snippets.test.ts": [
+        "released workspace exports still compile, except the aliases of higher packages",
+      ],
     },
     error: "not run",
   },
