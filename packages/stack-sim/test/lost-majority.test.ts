@@ -717,7 +717,7 @@ test("with a list of addresses, a survivor waits while they refuse connections, 
     for (const pod of killed) deployment.crash(pod);
     await deployment.round.sleep(3 * graceMs);
     assert.ok(isUnavailable(survivor));
-    assert.match(survivor.status?.message ?? "", /refuses connections.*; start a replica at that address/);
+    assert.match(survivor.status?.message ?? "", /refuses connections; start a replica at that address/);
     const next = killed.map((pod) => deployment.restart(pod, false));
     await assertWork(deployment, [survivor, ...next], "survivor");
     assert.ok(await next[0]?.client.get("kept"));

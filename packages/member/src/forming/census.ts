@@ -151,7 +151,7 @@ export class Census {
 
 /** Why a listed address blocks the recovery, and the remedy. */
 function describeSilence(address: string, isRefusing: boolean, { members }: CensusView): string {
-  const state = isRefusing ? "refuses connections, but its replica may restart" : "does not respond";
+  const state = isRefusing ? "refuses connections" : "does not respond";
   const remedy = members.some(({ loss }) => loss === "address")
     ? "start a replica at that address, and keep peers as it is"
     : "start or delete that replica";
