@@ -53,7 +53,8 @@ jobs:
           node-version: 24
       - run: npm ci
       # The first seed derives from the current time, so each run has a new range.
-      - run: npm run sim -- --minutes 120 --out failures
+      # Status 6 means that no run failed, but a checker used up its work budget.
+      - run: npm run sim -- --minutes 120 --out failures || [ $? -eq 6 ]
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

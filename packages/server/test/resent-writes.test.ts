@@ -21,7 +21,7 @@ const requestPut = put.request.create({ key });
 const resent =
   /^(?:1|4|16) |user name is empty|auth store is old|not supported for learner|no leader|leader changed|too many requests|is starting|change rejected/;
 /** With its default policy, npm's etcd3 resends any call after these codes (errors.ts). */
-const resentByEtcd3: readonly RpcCode[] = [1, 2, 4, 8, 10, 13, 14];
+const resentByEtcd3 = new Set([1, 2, 4, 8, 10, 13, 14]);
 
 /** Starts a call at a follower, and partitions that as soon as the leader has applied the call. */
 async function appliedUnseen<Call>(
@@ -108,5 +108,5 @@ test("every error of a member with an unknown outcome has a status that clients 
 test("an applied transaction without room for its response has a status that not even etcd3 resends", () => {
   const { code, message } = rejectionError("response-too-large");
   assert.doesNotMatch(`${code} ${message}`, resent);
-  assert.ok(!resentByEtcd3.includes(code));
+  assert.ok(!resentByEtcd3.has(code));
 });

@@ -133,14 +133,14 @@ export function etcdError(name: EtcdErrorName): RpcError {
 }
 
 /** A repeated call of these takes over the first one's key; see `lock-queue.ts`. */
-const queuePaths = [lockService.methods.lock.path, electionService.methods.campaign.path];
+const queuePaths = new Set<string>([lockService.methods.lock.path, electionService.methods.campaign.path]);
 
 /**
  * The status of a call that runs out of time or is canceled, unless a repetition of its method is harmless. The server cannot know
  * that the client's own deadline has passed, because clocks differ and a proxy can shorten the timeout.
  */
 export function interruptedStatusOf(path: string): RpcError | undefined {
-  return readOnlyPaths.has(path) || queuePaths.includes(path) ? undefined : errors.timedOut;
+  return readOnlyPaths.has(path) || queuePaths.has(path) ? undefined : errors.timedOut;
 }
 
 /** etcd's names of gRPC codes, as Go prints them. */
