@@ -90,7 +90,7 @@ export class Client implements AsyncDisposable {
     this.deps = {
       caller,
       watches: this.coordinator.watches,
-      leasePool: new LeasePool(caller, this.leases),
+      leasePool: new LeasePool(caller, this.coordinator.leases),
       beforeClose: (stop) => this.coordinator.add("rest", { stop }),
     };
     this.cluster = new Cluster(caller);

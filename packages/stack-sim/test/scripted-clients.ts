@@ -1,0 +1,172 @@
+/** One server in virtual time, and clients whose calls a test can delay, repeat or fail one by one. */
+
+import assert from "node:assert/strict";
+import {
+  type Client,
+  type ClientError,
+  type Connection,
+  createClient,
+  type Hold,
+  statusError,
+} from "@quorate/client";
+import { RpcCode } from "@quorate/etcd-api";
+import { VirtualScenario } from "@quorate/testkit/fixtures/virtual-scenario";
+import type { SimulatedApplication } from "../src/simulated/simulated-testbed.ts";
+import { wrapDial } from "../src/workloads/wrap-dial.ts";
+
+/** Takes over a call. `send` passes the request to the server, and may be called more than once. */
+type Interceptor = <Response>(send: () => Promise<Response>) => Promise<Response>;
+
+/** The wall clock at virtual time 0, which is the start of an hour. */
+const originMs = Date.UTC(2030, 0, 1);
+
+const ignore = (): void => undefined;
+export const dropped = (): ClientError => statusError(RpcCode.unavailable, "Connection dropped", null);
+
+/** The three ways to hold something alone, each with a TTL of 10 s by default. */
+export const holdKinds = {
+  lock: (client, name, ttlSeconds = 10) => client.lock(name, { ttlSeconds }),
+  semaphore: (client, name, ttlSeconds = 10) => client.semaphore(name, { limit: 1, ttlSeconds }).acquire(),
+  singleton: (client, name, ttlSeconds = 10) =>
+    new Promise<Hold>((resolve) => void client.singleton(name, resolve, { ttlSeconds })),
+} satisfies Record<string, (client: Client, name: string, ttlSeconds?: number) => Promise<Hold>>;
+
+/** Runs a script once the server is up. `SEED=N` changes the seed. */
+export function withClients(script: (scene: Scene) => Promise<void>): Promise<void> {
+  // Leases expire as with `join()`.
+  const plan = () => ({ settings: { "prompt-lease-expiry": true } });
+  const virtual = new VirtualScenario(Number(process.env["SEED"] ?? 1), { plan });
+  const { testbed, sleep, until } = virtual;
+  const now = (): number => testbed.clock.now();
+  const sleepUntil = (atMs: number): Promise<void> => sleep(atMs - now());
+  const start = (name: string): ScriptedClient => new ScriptedClient(virtual, name);
+  const [server = assert.fail()] = testbed.machines;
+  // As in production, a watch that catches up gets many revisions in one response.
+  Object.assign(server.thresholds.member, { watchLimits: {} });
+  server.start();
+  const done = sleepUntil(3000).then(() => script({ now, sleep, sleepUntil, until, start }));
+  return virtual.run(done, 3_600_000);
+}
+
+/** What a script gets. Its times are true ones, in milliseconds. */
+export type Scene = Pick<VirtualScenario, "sleep" | "until"> & {
+  readonly now: () => number;
+  readonly sleepUntil: (atMs: number) => Promise<void>;
+  /** Starts a process with a client. */
+  readonly start: (name: string) => ScriptedClient;
+};
+
+export class ScriptedClient {
+  readonly process: SimulatedApplication;
+  readonly client: Client;
+  /** How far its wall clock is ahead. */
+  skewMs = 0;
+  /** Delays the responses to renewals that have a stream of their own, as at a grant. */
+  renewalDelayMs = 0;
+  private readonly virtual: VirtualScenario;
+  private interceptor: Interceptor | null = null;
+  private readonly streams = new Set<() => void>();
+  /** The messages of watches that are held back. */
+  private held: (() => void)[] | null = null;
+  private isRefused = false;
+
+  constructor(virtual: VirtualScenario, name: string) {
+    this.virtual = virtual;
+    this.process = virtual.testbed.startApplication(name);
+    const seams = this.process.clientSeams({});
+    this.client = createClient({
+      ...seams,
+      endpoints: virtual.testbed.machines.slice(0, 1).map(({ clientUrl }) => clientUrl),
+      clock: { ...this.process.clock, wallNow: () => originMs + virtual.testbed.clock.now() + this.skewMs },
+      dial: wrapDial(seams.dial, (connection) => this.wrap(connection)),
+      coordination: { replica: name },
+      onEvent: ignore,
+    });
+  }
+
+  /** Intercepts the next transaction. */
+  onNextTxn(interceptor: Interceptor): void {
+    this.interceptor = interceptor;
+  }
+
+  /** The next transaction takes effect, and fails with an unknown outcome. */
+  loseResponse(): void {
+    this.onNextTxn((send) => send().then(() => Promise.reject(dropped())));
+  }
+
+  /** Delays the response to the next transaction. */
+  delayResponse(delayMs: number): void {
+    this.onNextTxn((send) => send().then((response) => this.virtual.sleep(delayMs).then(() => response)));
+  }
+
+  /** Holds back the messages of watches until the returned function is called. */
+  holdWatches(): () => void {
+    const held: (() => void)[] = [];
+    this.held = held;
+    return () => {
+      this.held = null;
+      for (const deliver of held) deliver();
+    };
+  }
+
+  /** Drops all packets until the returned function is called. */
+  partition(): () => void {
+    return this.virtual.testbed.disconnect(this.process);
+  }
+
+  /** Breaks the streams, and refuses connections until the returned function is called. */
+  refuse(): () => void {
+    this.isRefused = true;
+    for (const end of [...this.streams]) end();
+    return () => void (this.isRefused = false);
+  }
+
+  private wrap(connection: Connection): Partial<Connection> {
+    return {
+      ready: (limits) => (this.isRefused ? Promise.reject(dropped()) : connection.ready(limits)),
+      unary: (method, ...rest) => {
+        const { interceptor } = this;
+        const send = () => connection.unary(method, ...rest);
+        if (this.isRefused) return Promise.reject(dropped());
+        if (interceptor === null || method.name !== "Txn") return send();
+        this.interceptor = null;
+        return interceptor(send);
+      },
+      duplex: (...call) => {
+        const stream = connection.duplex(...call);
+        const delay = (): Promise<void> => this.virtual.sleep(this.renewalDelayMs);
+        return {
+          send: (request) => stream.send(request),
+          end: () => stream.end(),
+          cancel: () => stream.cancel(),
+          async *[Symbol.asyncIterator]() {
+            for await (const response of stream) {
+              await delay();
+              yield response;
+            }
+          },
+        };
+      },
+      open: (method, metadata, listener) => {
+        const cancel = (): void => {
+          this.streams.delete(end);
+          stream.cancel();
+        };
+        const end = (): void => {
+          cancel();
+          listener.onEnd(dropped());
+        };
+        const stream = connection.open(method, metadata, {
+          onMessage: (response) => {
+            const deliver = (): unknown => this.streams.has(end) && listener.onMessage(response);
+            if (this.held !== null && method.name === "Watch") this.held.push(deliver);
+            else deliver();
+          },
+          onEnd: (error) => this.streams.delete(end) && listener.onEnd(error),
+        });
+        this.streams.add(end);
+        return { send: (request) => stream.send(request), cancel };
+      },
+    };
+  }
+}
