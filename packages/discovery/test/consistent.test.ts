@@ -245,6 +245,18 @@ describe("a consistent namespace", { concurrency: true, timeout: 60_000 }, () =>
     await assert.doesNotReject(registration.deregister());
   });
 
+  test("rejects a deregistration at a partitioned member, instead of reporting the instance as unknown", async () => {
+    const members = await startMembers(3);
+    await makeConsistent(members, "core");
+    const apart = members.find(({ server }) => !server.storeMember.member.isLeader) ?? assert.fail();
+    await using client = await connect({ endpoints: urlsOf(members.filter((member) => member !== apart)) });
+    await using alone = await connect({ endpoints: [apart.url] });
+    apart.isolate(true);
+    await register(client, "added");
+    const request = DeregisterRequest.create({ namespace: "core", id: "added" });
+    await assert.rejects(alone.rpc(methods.deregister, request, { timeoutMs: 500 }));
+  });
+
   test("is complete at a member that gets a compacted snapshot under an alarm", async () => {
     const members = await startMembers(3, { snapshotEntries: 10, catchUpEntries: 2 });
     const [late = assert.fail(), ...others] = members;

@@ -9,7 +9,7 @@ import { basename, join } from "node:path";
 import { test } from "node:test";
 import { scratch } from "@quorate/testkit";
 import { removeAbandoned, removeSetAside, touchData } from "../src/join/clean-up.ts";
-import { readLeftHolds } from "../src/join/hold-files.ts";
+import { HoldFile, readLeftHolds } from "../src/join/hold-files.ts";
 import { type JoinOptions, mayBeTest, placeOf, serverSettingsOf } from "../src/join/join-options.ts";
 import { markAsLeft, ResumableDirectory } from "../src/join/resumable-directory.ts";
 import { SharedDirectory } from "../src/join/shared-directory.ts";
@@ -232,4 +232,14 @@ test("a replica that has left the cluster keeps that mark after its data are set
   const later = choose(folder);
   await later.adopt("next", () => undefined);
   assert.ok(later.hasLeftCopy);
+});
+
+test("a new owner does not get the holds of a guest that still runs", async (context) => {
+  const dataDir = scratch(context);
+  const guest = new HoldFile();
+  context.after(() => guest.close(false));
+  await guest.save(dataDir, false, [["1"]]);
+  assert.equal(fs.globSync("guest-*/holds.json", { cwd: dataDir }).length, 1);
+  await new HoldFile().save(dataDir, true, [["2"]]);
+  assert.deepEqual((await readLeftHolds(dataDir))?.holds, [["2"]]);
 });

@@ -1,0 +1,63 @@
+/** An application blocks its event loop, while its member runs on in another thread. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { holdKinds, withClients } from "./scripted-clients.ts";
+
+const kinds = Object.entries(holdKinds);
+
+test("a stall of less than half the TTL loses no hold, whenever it begins", () =>
+  withClients(async ({ start, sleep }) => {
+    const { client, process } = start("holder");
+    const holds = await Promise.all(kinds.map(([kind, take]) => take(client, kind)));
+    for (let runMs = 500; runMs <= 7000; runMs += 500) {
+      await sleep(runMs);
+      const resume = process.pause();
+      await sleep(4990);
+      resume();
+    }
+    await sleep(10_000);
+    for (const hold of holds) hold.throwIfLost();
+  }));
+
+test("after a stall beyond the TTL the holds have passed on, and their signals are aborted", () =>
+  withClients(async ({ start, sleep, until }) => {
+    const [holder, next] = [start("holder"), start("next")];
+    const holds = await Promise.all(kinds.map(([kind, take]) => take(holder.client, kind)));
+    const resume = holder.process.pause();
+    let granted = 0;
+    for (const [kind, take] of kinds) void take(next.client, kind).then(() => granted++);
+    await until(() => granted === kinds.length, 10_500);
+    resume();
+    await sleep(1);
+    for (const { signal, held } of holds) {
+      assert.equal(signal.aborted, true);
+      assert.equal((await holder.client.txn().if(held).commit()).succeeded, false);
+    }
+  }));
+
+test("throwIfLost throws after a stall beyond the TTL, before any timer has run", async () => {
+  for (const [kind, take] of kinds)
+    await withClients(async ({ start }) => {
+      const { client, process } = start("holder");
+      const hold = await take(client, "job");
+      process.machineClock.spend(10_000);
+      assert.throws(() => hold.throwIfLost(), { code: /lost$/ }, kind);
+    });
+});
+
+test("a write that times out during a stall has taken effect once, and its outcome is unknown", () =>
+  withClients(async ({ start, sleep }) => {
+    const writer = start("writer");
+    writer.onNextTxn((send) => {
+      const response = send();
+      // The request has left by then.
+      void sleep(0)
+        .then(() => writer.process.pause())
+        .then((resume) => sleep(60_000).then(resume));
+      return response;
+    });
+    const counter = writer.client.counter("hits");
+    await assert.rejects(counter.add(), { outcome: "unknown" });
+    assert.equal(await counter.get(), 1);
+  }));
