@@ -201,19 +201,21 @@ test("temporary: of two survivors with the same data, only one begins a successo
     const { round } = deployment;
     deployment.partition(voters);
     deployment.unlist(voters);
-    await round.sleep(1000);
+    await round.sleep(100);
     assert.equal(new Set(standbys.map(({ member }) => member?.logAccess.lastIndex())).size, 1);
-    // After a common pause they poll at the same times.
+    // After a common pause, they notice the loss and poll at the same times.
     const resumes = standbys.map(({ application }) => application.pause());
     await round.sleep(6000);
     for (const resume of resumes) resume();
-    const successors = new Set<number>();
-    await deployment.until("XO3", () => {
-      for (const { status } of standbys)
-        if (status?.origin?.kind === "survivor") successors.add(status.origin.atMs);
-      return successors.size > 0 && standbys.every(isServing) ? null : "the standbys do not serve";
-    });
-    assert.equal(successors.size, 1);
+    // A member restarts to begin a successor. Two successors that meet would merge before either is seen.
+    const members = standbys.map(({ member }) => member ?? assert.fail());
+    const restarts = (): number => members.filter(({ isRunning }) => !isRunning).length;
+    await deployment.until("XO3", () => (restarts() > 0 ? null : "no standby continues"));
+    const heal = deployment.partition(standbys.slice(1));
+    await round.sleep(3000);
+    assert.equal(restarts(), 1);
+    heal();
+    await untilSuccessor(deployment, standbys);
   }));
 
 test("temporary: a standby with a disk continues above the tokens of the lost voters", () =>
