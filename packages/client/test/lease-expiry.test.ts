@@ -41,6 +41,15 @@ test("a lease is lost after exactly one TTL without a response", () => {
   assert.equal(clock.timers, 0);
 });
 
+test("a lease is lost on time if its stream ends during a renewal, and no other opens", () => {
+  const { clock, expiry, told } = hold();
+  clock.advanceSync(3_000);
+  expiry.sent();
+  expiry.unanswered();
+  clock.advanceSync(6_000);
+  assert.deepEqual(told, ["due 3000", "lost 9000"]);
+});
+
 test("after a process pause, an expired lease reads as lost before any timer has run", () => {
   const { clock, expiry, told } = hold();
   clock.freeze(9_000);

@@ -173,6 +173,22 @@ test("data that keep filling their volume are given up, unless recoverAfterMs is
   assert.equal(placeFor({ ...common, recoverAfterMs: Number.POSITIVE_INFINITY })?.fillingBytes, undefined);
 });
 
+test("data are kept if another program fills the volume, or if they do not fill it three times in a row", async (context) => {
+  const place = { folder: scratch(context), key: "full", program: "app.js", fillingBytes: 100_000 };
+  for (const [count, bytes] of [10, 10, 10, 200_000, 200_000, 10, 200_000, 10].entries()) {
+    const directory = new ResumableDirectory(place);
+    const log = join(directory.choose(), "log");
+    await directory.adopt("name", () => undefined);
+    assert.equal(directory.isResumed, count > 0, `start ${count}`);
+    fs.mkdirSync(log, { recursive: true });
+    fs.writeFileSync(join(log, "identity"), randomBytes(bytes), { flush: true });
+    directory.noteReady();
+    directory.noteEnd("disk-full");
+  }
+  // An archive does not change these rules.
+  assert.ok(placeFor({ ...common, archive: { url: place.folder, autoRecover: true } })?.fillingBytes);
+});
+
 test("only replicas on loopback without recoverAfterMs count as a test, whose last copy close() removes at once", () => {
   const isTest = (options: JoinOptions) => mayBeTest(serverSettingsOf({ ...common, ...options }));
   assert.equal(isTest({ peers: ["127.0.0.1:7001", "localhost:7002", "[::1]:7003"] }), true);
