@@ -1,6 +1,8 @@
 /** `npm run guarantees`: plants each bug, and runs the checks of its row. README.md describes the method. */
 
 import { spawnSync } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { loadMutants, type Mutant, mutantFlag, root } from "../mutation/mutant.ts";
@@ -8,39 +10,56 @@ import { checks } from "./checks.ts";
 
 /** A bug can make a check wait for ever. */
 const timeoutMs = 120_000;
+const folder = mkdtempSync(join(tmpdir(), "quorate-guarantees-"));
+process.on("exit", () => rmSync(folder, { recursive: true }));
 const passesUnchanged = new Map<string, boolean>();
 
-/** Runs one test. The bug reaches its threads and child processes too, because they run the sources. */
-function passes(file: string, title: string, bug?: Mutant): boolean {
+/** The variables that plant a bug in a test and its child processes, and in the thread of `join()`, which ignores `--import`. */
+function variablesOf(bug: Mutant): NodeJS.ProcessEnv {
+  const flag = mutantFlag(bug);
+  const thread = join(folder, "member-thread.mjs");
+  const modules = [
+    flag.replace("--import=", ""),
+    import.meta.resolve("../../packages/quorate/src/join/member-thread.ts"),
+  ];
+  writeFileSync(thread, modules.map((url) => `await import(${JSON.stringify(url)});\n`).join(""));
+  return { NODE_OPTIONS: flag, TESTED_QUORATE_THREAD: thread };
+}
+
+/** Runs some tests of a file. Returns the title of one that has not passed, or null. */
+function runTests(file: string, titles: readonly string[], variables: NodeJS.ProcessEnv = {}): string | null {
   const options = [
-    "--test",
     "--test-force-exit",
     "--test-reporter=tap",
     `--test-timeout=${timeoutMs}`,
-    `--test-name-pattern=^${title.replaceAll(/[$()*+.?[\\\]^{|}]/g, "\\$&")}$`,
+    ...titles.map((title) => `--test-name-pattern=^${title.replaceAll(/[$()*+.?[\\\]^{|}]/g, "\\$&")}$`),
   ];
-  const env = { ...process.env, ...(bug && { NODE_OPTIONS: mutantFlag(bug) }) };
-  const { status, stdout } = spawnSync(process.execPath, [...options, file], {
+  const { stdout } = spawnSync(process.execPath, [...options, file], {
     cwd: root,
-    env,
+    env: { ...process.env, ...variables },
     encoding: "utf8",
     timeout: 2 * timeoutMs,
     maxBuffer: 2 ** 28,
   });
-  return status === 0 && stdout.includes(` - ${title.replaceAll(/[\\#]/g, "\\$&")}\n`);
+  const results = [...stdout.matchAll(/^ *(not )?ok \d+ - (.*)$/gm)];
+  const hasPassed = (title: string): boolean => {
+    const own = results.filter(([, , name]) => name?.replaceAll(/\\(.)/g, "$1") === title);
+    return own.length > 0 && own.every(([, failure]) => failure === undefined);
+  };
+  return titles.find((title) => !hasPassed(title)) ?? null;
 }
 
-/** The first check of the bug's row that fails with it, and passes without it. */
+/** A check of the bug's row that fails with it, and passes without it. */
 function findFailure(bug: Mutant): string | undefined {
-  for (const [file, titles] of bug.expected.flatMap((row) => Object.entries(checks[row] ?? {})))
-    for (const title of titles) {
-      if (passes(file, title, bug)) continue;
-      const name = `${file}: ${title}`;
-      if (!passesUnchanged.has(name)) passesUnchanged.set(name, passes(file, title));
-      if (passesUnchanged.get(name) === true) return name;
-      console.log(`does not pass without a bug: ${name}`);
-      process.exitCode = 1;
-    }
+  for (const [file, titles] of bug.expected.flatMap((row) => Object.entries(checks[row] ?? {}))) {
+    const title = runTests(file, titles, variablesOf(bug));
+    if (title === null) continue;
+    const name = `${file}: ${title}`;
+    if (!passesUnchanged.has(name)) passesUnchanged.set(name, runTests(file, [title]) === null);
+    if (passesUnchanged.get(name) === true) return name;
+    console.log(`does not pass without a bug: ${name}`);
+    process.exitCode = 1;
+  }
   return undefined;
 }
 
