@@ -1,7 +1,15 @@
 /** Checkouts of past releases, from the Git history. */
 
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdirSync, readdirSync, realpathSync, symlinkSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join, resolve } from "node:path";
 import type { TestContext } from "node:test";
 import { scratch } from "@quorate/testkit";
@@ -38,6 +46,10 @@ export function checkOut(commit: string, dir: string): void {
 export function previousRelease(context: TestContext, commit: string = release): string {
   const dir = realpathSync(scratch(context));
   checkOut(commit, dir);
+  // The variable names this checkout's thread, and the release's `join()` must run its own.
+  const file = join(dir, "packages/quorate/src/join/thread-file.ts");
+  if (existsSync(file))
+    writeFileSync(file, readFileSync(file, "utf8").replace("TESTED_QUORATE_THREAD", "RELEASED_THREAD"));
   return dir;
 }
 
