@@ -1,8 +1,12 @@
-/** Node's `spec` reporter without the runner's placeholder tests, and with a table of the slowest files. */
+/**
+ * Node's `spec` reporter without the runner's placeholder tests, and with a table of the slowest files. It also fails the run if a
+ * file has skipped a check of the guarantees.
+ */
 
 import { Readable } from "node:stream";
 import { spec, type TestEvent } from "node:test/reporters";
 import { type FileTime, placeholderPrefix } from "./run-test-files.ts";
+import { guaranteeChecks } from "./test-selection.ts";
 
 function formatTimes(times: readonly FileTime[]): string {
   const seconds = (ms: number): string => `${(ms / 1000).toFixed(1).padStart(7)} s`;
@@ -14,12 +18,21 @@ function formatTimes(times: readonly FileTime[]): string {
   return `\n     wall      CPU  slowest files\n${lines.join("")}\n`;
 }
 
+/** The checks of the guarantees that these files contain, and that have not run. */
+function missingChecks(times: readonly FileTime[], ran: ReadonlySet<string>): string[] {
+  return Object.values(guaranteeChecks)
+    .flatMap((files) => times.flatMap(({ file }) => files[file] ?? []))
+    .filter((title) => !ran.has(title));
+}
+
 /** A placeholder that fails is reported and counted like any test. */
 async function* withoutPlaceholders(events: AsyncIterable<TestEvent>): AsyncGenerator<TestEvent> {
   const times: FileTime[] = [];
+  const ran = new Set<string>();
   let hidden = 0;
   for await (const event of events) {
     const { type, data } = event;
+    if ((type === "test:pass" || type === "test:fail") && !data.skip) ran.add(data.name);
     if ((type === "test:start" || type === "test:pass") && data.name.startsWith(placeholderPrefix)) {
       if (type === "test:pass") hidden++;
     } else if (type !== "test:diagnostic") {
@@ -33,6 +46,13 @@ async function* withoutPlaceholders(events: AsyncIterable<TestEvent>): AsyncGene
     } else {
       yield event;
     }
+  }
+  for (const title of missingChecks(times, ran)) {
+    process.exitCode = 1;
+    yield {
+      type: "test:stderr",
+      data: { file: "", message: `a check of the guarantees has not run: ${title}\n` },
+    };
   }
 }
 

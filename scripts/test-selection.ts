@@ -49,6 +49,11 @@ const ownProcessPattern = /^(?:before|beforeEach|afterEach)\(|^\s*process\.env\b
 
 const read = (file: string): string => readFileSync(resolve(root, file), "utf8");
 
+/** The titles of the tests that check each row of docs/guarantees.md, by the row's first cell and then by file. */
+export const guaranteeChecks = JSON.parse(read("tests/guarantees/checks.json")) as Readonly<
+  Record<string, Readonly<Record<string, readonly string[]>>>
+>;
+
 /** Whether the file belongs to `npm run test:integration`, and not to `npm test`. */
 export function isIntegrationTest(file: string): boolean {
   return longTests.includes(file) || integrationFolders.some((folder) => file.startsWith(`${folder}/`));
@@ -81,21 +86,27 @@ export function findTests(target: string): string[] {
   return files;
 }
 
-/** Whether a test file, or test code that it imports, reads one of {@link drillVariables}. */
-export function hasDrills(file: string): boolean {
+/** The text of a test file, and of all test code that it imports. */
+export function sourcesOf(file: string): string[] {
   const modules = new Set([resolve(root, file)]);
+  const sources: string[] = [];
   for (const module of modules) {
     // The pattern below also matches imports in the text of a fixture.
     if (!existsSync(module)) continue;
     const source = read(module);
-    if (Object.keys(drillVariables).some((name) => source.includes(name))) return true;
+    sources.push(source);
     for (const [, path = ""] of source.matchAll(/ from "([^"]+)";$/gm)) {
       if (path.startsWith(".") && !path.includes("/src/")) modules.add(resolve(dirname(module), path));
       if (path.startsWith("@quorate/testkit/"))
         modules.add(resolve(root, `${path.replace("@quorate", "packages")}.ts`));
     }
   }
-  return false;
+  return sources;
+}
+
+/** Whether a test file, or test code that it imports, reads one of {@link drillVariables}. */
+export function hasDrills(file: string): boolean {
+  return sourcesOf(file).some((source) => Object.keys(drillVariables).some((name) => source.includes(name)));
 }
 
 /**

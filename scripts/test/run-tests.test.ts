@@ -87,3 +87,14 @@ test("a file that cannot be loaded fails the run, and the next file still runs",
   assert.equal(status, 1);
   assert.match(stdout, /✖ test runner: loading \S+0\.test\.ts.*ℹ pass 1\nℹ fail 1\n.*Error: broken/s);
 });
+
+test("a run fails if a check of the guarantees does not run", () => {
+  const file = "packages/server/test/resent-writes.test.ts";
+  const { status, stdout } = spawnSync(process.execPath, ["scripts/run-tests.ts", file], {
+    cwd: root,
+    encoding: "utf8",
+    env: { ...process.env, NODE_TEST_CONTEXT: undefined, NODE_OPTIONS: "--test-skip-pattern=^a.write" },
+  });
+  assert.match(stdout, /a check of the guarantees has not run: a write whose deadline passes/);
+  assert.equal(status, 1);
+});

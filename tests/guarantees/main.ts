@@ -5,8 +5,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { guaranteeChecks as checks } from "../../scripts/test-selection.ts";
 import { loadMutants, type Mutant, mutantFlag, root } from "../mutation/mutant.ts";
-import { checks } from "./checks.ts";
 
 /** A bug can make a check wait for ever. */
 const timeoutMs = 120_000;
