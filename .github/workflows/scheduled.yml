@@ -53,8 +53,7 @@ jobs:
           node-version: 24
       - run: npm ci
       # The first seed derives from the current time, so each run has a new range.
-      # Status 6 means that no run failed, but a checker used up its work budget.
-      - run: npm run sim -- --minutes 120 --out failures || [ $? -eq 6 ]
+      - run: npm run sim -- --minutes 120 --out failures
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
