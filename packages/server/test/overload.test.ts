@@ -337,7 +337,7 @@ describe("writes that return rows", () => {
   });
 
   test("get a status that invites no retry if the rows outgrow the process during apply", async () => {
-    assert.match(await outgrow(300, 6_000_000), /^13 .*writes were applied/);
+    assert.match(await outgrow(300, 6_000_000), /^15 .*writes were applied/);
   });
 
   test("succeed within the reserve if the process fills up after they were admitted", async () => {

@@ -177,7 +177,7 @@ async function assemble(
     toRpcError(error) {
       const status = toRpcError(error);
       // Clients give up on a corrupt cluster, but try another member when one has stopped.
-      return status.code === RpcCode.dataLoss && health.isStoppingForRepair
+      return status === etcdError("corruptCluster") && health.isStoppingForRepair
         ? etcdError("serverStopped")
         : status;
     },
