@@ -37,6 +37,7 @@ export const longestFiles = [
   "tests/packaging/package.test.ts",
   "tests/quorate/crashes.test.ts",
   "tests/compatibility/rolling-upgrade.test.ts",
+  "tests/quorate/secret-rotation.test.ts",
 ];
 /** Folders with long batches start next, so that no long batch runs alone at the end. */
 const slowFolders = [
