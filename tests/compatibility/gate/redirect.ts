@@ -1,7 +1,7 @@
 /** Makes a checkout of a release use the package under test. Its tests, fixtures, guides and examples stay as they are. */
 
 import assert from "node:assert/strict";
-import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { globSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type * as api from "../../../scripts/package/api.ts";
 import { type Declaration, declarationPattern } from "../../../scripts/package/source-exports.ts";
@@ -80,4 +80,9 @@ function alignManifest(checkout: string, unpacked: string): void {
     join(checkout, "package.json"),
     JSON.stringify({ ...manifest, version, peerDependencies: Object.fromEntries(peers) }),
   );
+  // Tests also compare that version with the one in these files, except before 0.4.0, when every release was numbered 0.1.0.
+  if (manifest.version === "0.1.0") return;
+  const files = ["{README,CHANGELOG}.md", "deploy/README.md", "deploy/{container,kubernetes}/*"];
+  for (const file of globSync(files, { cwd: checkout }).map((name) => join(checkout, name)))
+    writeFileSync(file, readFileSync(file, "utf8").replaceAll(manifest.version, version));
 }
