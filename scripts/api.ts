@@ -1,7 +1,7 @@
 /**
  * Checks the API list in `api/` against the sources, the released names and package.json: `npm run api -- [--reference] [--record]`.
  *
- * Prints one line per problem and exits with status 1 if there is one. `--reference` also regenerates docs/api.md, and
+ * Prints one line per problem and exits with status 1 if there is one. `--reference` also regenerates docs/reference/api.md, and
  * `--record` adds today's members to the released ones.
  */
 
@@ -34,5 +34,6 @@ if (problems.length > 0) {
   process.exitCode = 1;
 } else {
   if (values.record === true) writeFileSync(membersFile, recordMembers(root, subpaths, members));
-  if (values.reference === true) writeFileSync(join(root, "docs/api.md"), renderReference(subpaths));
+  if (values.reference === true)
+    writeFileSync(join(root, "docs/reference/api.md"), renderReference(subpaths));
 }

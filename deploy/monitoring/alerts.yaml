@@ -1,4 +1,4 @@
-# Alerts and recording rules for Quorate. docs/metrics.md explains them; alerts.test.yaml tests them.
+# Alerts and recording rules for Quorate. docs/reference/metrics.md explains them; alerts.test.yaml tests them.
 #
 # critical: writes fail, or are about to. warning: investigate today. info: investigate this week.
 groups:

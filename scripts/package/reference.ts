@@ -1,5 +1,5 @@
 /**
- * Renders docs/api.md: the public and deprecated names of the main subpaths, with the first sentence of each docstring, and a
+ * Renders docs/reference/api.md: the public and deprecated names of the main subpaths, with the first sentence of each docstring, and a
  * short list of the other subpaths.
  */
 
@@ -43,7 +43,7 @@ export function renderReference(subpaths: readonly PublishedSubpath[]): string {
     "# API reference",
     "",
     "This page lists the public names in the main subpaths of the npm package `quorate`. Your editor shows the full docstrings.",
-    "[Stability](stability.md) describes what may change. `npm run api -- --reference` generates this page.",
+    "[Stability](../stability.md) describes what may change. `npm run api -- --reference` generates this page.",
     "",
     "| Subpath | Use it for |",
     "|---|---|",
@@ -67,7 +67,7 @@ export function renderReference(subpaths: readonly PublishedSubpath[]): string {
 
 function renderOther({ specifier, file }: PublishedSubpath): string {
   const current = formerSubpaths.get(specifier);
-  return `- [\`${specifier}\`](../${file})${current === undefined ? "" : `: the former name of \`${current}\``}`;
+  return `- [\`${specifier}\`](../../${file})${current === undefined ? "" : `: the former name of \`${current}\``}`;
 }
 
 function renderSubpath({ specifier, names }: PublishedSubpath): string[] {

@@ -74,5 +74,5 @@ test("the sidebar follows the README's table, and includes guides that the table
 test("this repository's documents make a site with a sidebar", () => {
   const root = resolve(import.meta.dirname, "../..");
   const links = readSidebar(root, readSite(root)).flatMap(({ items }) => items.map(({ link }) => link));
-  assert.ok(links.includes("/docs/api"));
+  assert.ok(links.includes("/docs/reference/api"));
 });

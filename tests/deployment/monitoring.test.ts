@@ -1,4 +1,4 @@
-/** Checks docs/metrics.md, and the dashboard and alerts of deploy/monitoring, against running members. */
+/** Checks docs/reference/metrics.md, and the dashboard and alerts of deploy/monitoring, against running members. */
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -78,7 +78,7 @@ function metricsOf(text: string): ReadonlyMap<string, Metric> {
 
 /** The rows of the documented table. A trailing star in a name is a wildcard. */
 function documented(): ReadonlyMap<string, Metric> {
-  const rows = readFileSync(join(root, "docs/metrics.md"), "utf8").matchAll(
+  const rows = readFileSync(join(root, "docs/reference/metrics.md"), "utf8").matchAll(
     /^\| `([\w*]+)(?:\{([\w,]+)\})?` \| (gauge|counter|histogram|any) \|/gm,
   );
   return new Map(Array.from(rows, ([, name = "", labels = "", type = ""]) => [name, { type, labels }]));

@@ -21,79 +21,52 @@ export const documents: readonly string[] = globSync(
   { cwd: root },
 );
 
-const cluster = `declare const cluster: import("quorate").Client;`;
-
-/** The code that surrounds a fragment, by document and snippet number. */
-const surroundings: Readonly<Record<string, string>> = {
-  "README.md#1": "// It runs until it gets a signal.",
-  "docs/guide-leader-election.md#1": "// It runs until it gets a signal.",
-  "docs/guide-cron.md#1": "// It runs until it gets a signal.",
-  "docs/guide-rate-limit.md#2": cluster,
-  "docs/guide-deploying-replicas.md#1": "// It waits for other replicas.",
-  "docs/guide-deploying-replicas.md#2": `import { join } from "quorate";`,
-  "examples/scheduler/README.md#1": `
-    import type { Leadership, Member } from "quorate/member";
-    declare const member: Member<unknown>, stop: AbortSignal;
-    declare const worker: { lead(leadership: Leadership): Promise<void> };`,
-  "docs/adapters.md#1": `declare const cluster: import("quorate").Client, sendReport: () => void;`,
-  "docs/adapters.md#2": "declare const consumeQueue: (signal: AbortSignal) => Promise<void>;",
-  "docs/adapters.md#3": `declare const cluster: import("quorate").Client, app: { use(handler: unknown): void };`,
-  "docs/discovery.md#1": `
-    declare const server: { close(): void };
-    declare const ask: (host: string, signal: AbortSignal) => Promise<unknown>;`,
-  "docs/discovery.md#2": `
-    import type { Registry } from "quorate/discovery";
-    declare const registry: Registry, startWork: (fence: number) => void, stopWork: () => void;`,
-  "docs/registry.md#1": `
-    import type { Registry } from "quorate/discovery";
-    declare const registry: Registry, stopWork: () => void;`,
-  "packages/doctor/README.md#1": "declare const text: string;",
-  "packages/tracing/README.md#1": `
-    import type { ServerSettings } from "quorate/server";
-    declare const settings: ServerSettings;`,
-  "packages/store/README.md#1": "declare const key: Uint8Array, value: Uint8Array;",
-  "packages/storage/README.md#1": `
-    import type { ConfState, Entry } from "quorate/raft";
-    declare const confState: ConfState, entries: readonly Entry[];`,
-  "packages/raft/README.md#2": `
-    declare const log: Record<"info" | "warn" | "debug", (event: object, text: string) => void>;
-    declare const leaderChanges: { inc(): void }, elections: { inc(): void };
-    export { events };`,
+/** A TypeScript block of a document, as a module. */
+type Snippet = {
+  readonly name: string;
+  readonly file: string;
+  readonly text: string;
+  /** A fragment is only compiled. A program runs to its end, and a service until it gets SIGINT. */
+  readonly kind: "fragment" | "program" | "service";
 };
 
-/** The snippets that run until they get a signal, and a line that each prints. */
-const services: Readonly<Record<string, string>> = {
-  "README.md#1": "one replica runs",
-  "docs/guide-leader-election.md#1": "consuming a batch",
-  "docs/guide-cron.md#1": "sending the report",
-};
+/** A block, and the comment on the line before it. */
+const blockPattern = /^(?:<!-- (given|not run): ((?:(?!-->).)*) -->\n)?```ts\n(.*?)\n```$/gms;
 
-/** The snippets that leave their client open, for the reader's own code. */
-const unclosed = new Set(["docs/coordination.md#2", "docs/guide-cron.md#2"]);
+/**
+ * Reads the snippets of some documents. A block after `<!-- given: DECLARATIONS -->` or `<!-- not run: REASON -->` is a fragment. Any
+ * other block runs. If it uses `cluster` without declaring it, it gets the result of `join()`.
+ */
+export function snippetsOf(pages: readonly string[]): Snippet[] {
+  return pages.flatMap((page) =>
+    [...readFileSync(join(root, page), "utf8").matchAll(blockPattern)].map(
+      ([, mark, note = "", block = ""], at) => {
+        const name = `${page}#${at + 1}`;
+        const kind = mark !== undefined ? "fragment" : block.includes('"SIGINT"') ? "service" : "program";
+        const declared = `${mark === "given" ? note : ""}\n${block}`;
+        const needsCluster = /\bcluster\./.test(block) && !/\b(?:const|let|using) cluster\b/.test(declared);
+        const opening = needsCluster ? 'const cluster = await (await import("quorate")).join();' : "";
+        const hasJoined = needsCluster || /^const cluster = await /m.test(block);
+        const ending = kind === "program" && hasJoined ? "await cluster.close();" : "";
+        const text = `${opening}${declared}\n${ending}\nexport {};\n`;
+        return { name, file: `${name.replaceAll(/[^a-z0-9]+/gi, "-")}.ts`, text, kind };
+      },
+    ),
+  );
+}
 
-/** A snippet of a document, as a module. */
-type Snippet = { readonly name: string; readonly file: string; readonly text: string };
-
-const snippets: readonly Snippet[] = documents.flatMap((document) => {
-  const text = readFileSync(join(root, document), "utf8");
-  return [...text.matchAll(/^```ts\n(.*?)\n```$/gms)].map(([, block = ""], at) => {
-    const name = `${document}#${at + 1}`;
-    const ending = unclosed.has(name) ? "await cluster.close();" : "";
-    const module = `${surroundings[name] ?? ""}\n${block}\n${ending}\nexport {};\n`;
-    return { name, file: `${name.replaceAll(/[^a-z0-9]+/gi, "-")}.ts`, text: module };
-  });
-});
+const all = snippetsOf(documents);
 
 /** The code of the snippet that a document has under a name, such as `docs/embedding.md#1`. */
 export function snippetText(name: string): string {
-  const found = snippets.find((snippet) => snippet.name === name);
+  const found = all.find((snippet) => snippet.name === name);
   assert.ok(found !== undefined, name);
   return found.text;
 }
 
 /** The compiler's errors in the snippets, and in the examples with the changes that their README describes. */
-export async function compileSnippets({ folder, env }: Project): Promise<string> {
-  assert.ok(snippets.length >= 10);
+export async function compileSnippets({ folder, env }: Project, snippets = all): Promise<string> {
+  assert.ok(all.length >= 10);
   const place = join(folder, "documents");
   // The certificate tool runs only in a checkout.
   const examples = globSync("examples/**/*.ts", { cwd: root, exclude: ["examples/tls/**"] }).map((file) => ({
@@ -123,10 +96,12 @@ export async function compileSnippets({ folder, env }: Project): Promise<string>
   );
 }
 
-/** Runs each snippet that waits for a signal as `app.mjs`, and interrupts it when it has printed its line. */
-export async function runServices({ folder, env }: Project, node: string): Promise<void> {
-  for (const [name, line] of Object.entries(services)) {
-    writeFileSync(join(folder, "app.mjs"), snippetText(name));
+/** Runs each service as `app.mjs`, and interrupts it when it has printed the text of its first `console.log`. */
+export async function runServices({ folder, env }: Project, node: string, snippets = all): Promise<void> {
+  assert.ok(all.filter(({ kind }) => kind === "service").length >= 3);
+  for (const { name, text } of snippets.filter(({ kind }) => kind === "service")) {
+    const line = /console\.log\(["`]([^"`$]+)/.exec(text)?.[1] ?? assert.fail(`${name} prints no fixed text`);
+    writeFileSync(join(folder, "app.mjs"), text);
     await using app = new Subprocess([node, "app.mjs"], { cwd: folder, env });
     await app.line(line);
     app.child.kill("SIGINT");
@@ -147,8 +122,12 @@ for (const file of process.argv.slice(2)) {
 }
 `;
 
-/** Runs every snippet that is not a fragment, and compares what it prints with its comments. `ports`: six free ones. */
-export async function runSnippets({ folder, env }: Project, ports: readonly number[]): Promise<void> {
+/** Runs every program, and compares what it prints with its comments. `ports`: six free ones. */
+export async function runSnippets(
+  { folder, env }: Project,
+  ports: readonly number[],
+  snippets = all,
+): Promise<void> {
   const [memberUrl, memberPeerUrl, clientUrl = "", peerUrl] = ports.map((port) => `http://127.0.0.1:${port}`);
   /** Replace the documents' addresses with those of this run. */
   const places: readonly (readonly [string, string])[] = [
@@ -160,11 +139,11 @@ export async function runSnippets({ folder, env }: Project, ports: readonly numb
     ["127.0.0.1:7001", `127.0.0.1:${ports[4]}`],
     ["127.0.0.1:7002", `127.0.0.1:${ports[5]}`],
   ];
-  const whole = snippets.filter(({ name }) => surroundings[name] === undefined);
+  const whole = snippets.filter(({ kind }) => kind === "program");
   const place = join(folder, "running");
   mkdirSync(place);
   for (const { file, text } of whole) {
-    const here = places.reduce((all, [written, real]) => all.replaceAll(written, real), text);
+    const here = places.reduce((code, [written, real]) => code.replaceAll(written, real), text);
     writeFileSync(join(place, file), here);
   }
   writeFileSync(join(place, "run.js"), oneAfterTheOther);
@@ -178,7 +157,7 @@ export async function runSnippets({ folder, env }: Project, ports: readonly numb
   });
   await member.line("ready to serve client requests");
   const args = ["run.js", ...whole.map(({ file }) => file)];
-  const { stdout } = await exec(process.execPath, args, { cwd: place, env, timeout: 60_000 });
+  const { stdout } = await exec(process.execPath, args, { cwd: place, env, timeout: 100_000 });
   const printed = new Map(
     stdout.split("\0").map((part) => [part.slice(0, part.indexOf("\n")), part] as const),
   );

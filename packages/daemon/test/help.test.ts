@@ -34,7 +34,7 @@ test("every flag is in the help and on the reference page", () => {
 });
 
 test("the reference page is up to date", () => {
-  assertFileHolds("../../../docs/configuration.md", referencePage());
+  assertFileHolds("../../../docs/reference/configuration.md", referencePage());
 });
 
 test("the schema names no option of startServer that does not exist", () => {

@@ -1,5 +1,5 @@
 /**
- * Renders docs/configuration.md from the schema.
+ * Renders docs/reference/configuration.md from the schema.
  */
 
 import { type Flag, type FlagKind, variableSuffix } from "../src/config/flag.ts";

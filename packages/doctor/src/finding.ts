@@ -36,7 +36,7 @@ export type Finding = {
   /** The members at fault, which need not be those that report the problem. */
   readonly members: readonly string[];
   readonly cause: string;
-  /** The code that the member has logged for a step of its life cycle; see docs/logs.md. */
+  /** The code that the member has logged for a step of its life cycle; see docs/reference/log-events.md. */
   readonly reason?: string;
   /** What to do, in order. Commands are ready to be typed, except for upper-case placeholders. */
   readonly remedy: readonly string[];

@@ -125,8 +125,8 @@ for (const release of ["6300047", "cbdfdf0"]) {
   });
 }
 
-test("docs/logs.md lists every code and every reason", () => {
-  const page = read("../../../docs/logs.md");
+test("docs/reference/log-events.md lists every code and every reason", () => {
+  const page = read("../../../docs/reference/log-events.md");
   const reasons = [failureReasons, lifeCycleReasons].map((table) =>
     Object.entries(table).map(([reason, meaning]) => `| \`${reason}\` | ${meaning} |`),
   );

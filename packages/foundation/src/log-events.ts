@@ -1,7 +1,7 @@
 /**
  * The event codes of Quorate's log: the contract between the members that write it and the programs that read it.
  *
- * Codes and their fields are stable; messages may be reworded. docs/logs.md lists them, and a test keeps it in step.
+ * Codes and their fields are stable; messages may be reworded. docs/reference/log-events.md lists them, and a test keeps it in step.
  */
 
 /** The level of a line, as it is written. */

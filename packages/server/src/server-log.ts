@@ -7,7 +7,7 @@ import { type CodeAt, type CodedLine, levelOfCode } from "@quorate/foundation/lo
 /** The severity of a log line. */
 export type LogLevel = "debug" | "info" | "warn" | "error";
 
-/** Receives log lines. `fields.event` is a stable code (docs/logs.md). Fields never hold a key's value, a password or a token. */
+/** Receives log lines. `fields.event` is a stable code (docs/reference/log-events.md). Fields never hold a key's value, a password or a token. */
 export type ServerLog = {
   write(level: LogLevel, message: string, fields?: Readonly<Record<string, unknown>>): void;
 };

@@ -1,5 +1,5 @@
 /**
- * The settings of a server. docs/configuration.md lists the flag and the default of each.
+ * The settings of a server. docs/reference/configuration.md lists the flag and the default of each.
  */
 
 import type { ArchiveSettings } from "@quorate/archive";

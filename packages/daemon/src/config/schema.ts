@@ -2,7 +2,7 @@
  * The configuration schema: every setting of a member, declared once.
  *
  * The command line, the environment variables, the YAML keys, the type and range checks, the help, the shell completion and
- * docs/configuration.md all derive from these rows. A row with an `option` reaches `startServer` without further code. Names and
+ * docs/reference/configuration.md all derive from these rows. A row with an `option` reaches `startServer` without further code. Names and
  * defaults are etcd's, except in rows marked `support: "quorate"`.
  */
 

@@ -22,7 +22,7 @@ export type ClusterStatus = {
   readonly state: "healthy" | "degraded" | "unavailable";
   /** What is wrong and, if the cluster is unavailable, the way out. Empty if it is healthy. */
   readonly message: string;
-  /** The code for `message`, if the member is kept out of its cluster or has found a second one; see docs/logs.md. */
+  /** The code for `message`, if the member is kept out of its cluster or has found a second one; see docs/reference/log-events.md. */
   readonly reason?: LifeCycleReason;
   /** The role of the member that this process runs or shares; `client` if there is none. */
   readonly role: "leader" | "voter" | "standby" | "client";

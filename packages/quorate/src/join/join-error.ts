@@ -4,7 +4,7 @@
 
 import type { FailureReason } from "@quorate/foundation/log-events";
 
-/** `timeout` and `aborted` end a start. `crashed`: the member's thread has died. `handover`: it has closed with its vote, or with the only copy of writes. The rest are the reasons in docs/logs.md. */
+/** `timeout` and `aborted` end a start. `crashed`: the member's thread has died. `handover`: it has closed with its vote, or with the only copy of writes. The rest are the reasons in docs/reference/log-events.md. */
 export type JoinErrorCode = FailureReason | "timeout" | "aborted" | "crashed" | "handover";
 
 /** An embedded member could not start, has failed, or could not hand over. Nothing of it is left running. */
