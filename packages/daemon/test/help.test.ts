@@ -3,26 +3,18 @@
  */
 
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
+import { assertFileHolds } from "@quorate/testkit";
 import { serverSettingNames } from "../src/assembly/setting-names.ts";
 import { flagTable } from "../src/config/flag-table.ts";
 import { serveHelp } from "../src/config/serve-help.ts";
 import { referencePage } from "./reference-page.ts";
 
-function assertFileHolds(path: string, text: string): void {
-  const file = new URL(path, import.meta.url);
-  if (process.env["QUORATE_UPDATE"] === "1") writeFileSync(file, text);
-  assert.equal(
-    readFileSync(file, "utf8"),
-    text,
-    `${path} is out of date; run this test with QUORATE_UPDATE=1`,
-  );
-}
+const command = "npm test -- packages/daemon/test/help.test.ts";
 
 test("the help matches its golden file, and fits 80 columns", () => {
   const help = serveHelp();
-  assertFileHolds("help.txt", help);
+  assertFileHolds(new URL("help.txt", import.meta.url), help, command);
   for (const line of help.split("\n")) assert.ok(line.length <= 80, line);
 });
 
@@ -34,7 +26,8 @@ test("every flag is in the help and on the reference page", () => {
 });
 
 test("the reference page is up to date", () => {
-  assertFileHolds("../../../docs/reference/configuration.md", referencePage());
+  const page = new URL("../../../docs/reference/configuration.md", import.meta.url);
+  assertFileHolds(page, referencePage(), command);
 });
 
 test("the schema names no option of startServer that does not exist", () => {

@@ -3,6 +3,7 @@
  */
 
 export { freePort, freePorts } from "./free-ports.ts";
+export { assertFileHolds } from "./generated-file.ts";
 export { scratch, type TestScope } from "./processes/cleanup.ts";
 export { type Exit, isInstalled, Subprocess } from "./processes/subprocess.ts";
 export { type Launch, SupervisedProcess } from "./processes/supervised-process.ts";
