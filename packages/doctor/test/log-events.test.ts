@@ -2,8 +2,10 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { failureReasons, lifeCycleReasons, logEvents } from "@quorate/foundation/log-events";
+import { assertFileHolds } from "@quorate/testkit";
 import { LogReader } from "../src/index.ts";
 import { catalogue } from "../src/problems/catalogue.ts";
+import { logEventsPage } from "./log-events-page.ts";
 import { examineLogs, type Fields, found, type QuorateLine, quorate } from "./written-logs.ts";
 
 const read = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
@@ -19,7 +21,7 @@ const samples: Fields = { peer: "b", voters: ["a"], initialCluster: [], alarm: "
 
 /** One line for each code, with its level and its required fields. */
 function everyCode(message: (code: string) => string): readonly QuorateLine[] {
-  return Object.entries(logEvents).map(([event, [level, , ...names]], at) => {
+  return Object.entries(logEvents).map(([event, [level, ...names]], at) => {
     const fields = Object.fromEntries(names.map((name) => [name, samples[name] ?? 2000]));
     return [at, 1, message(event), { level, event, ...fields }];
   });
@@ -125,18 +127,19 @@ for (const release of ["6300047", "cbdfdf0"]) {
   });
 }
 
-test("docs/reference/log-events.md lists every code and every reason", () => {
-  const page = read("../../../docs/reference/log-events.md");
-  const reasons = [failureReasons, lifeCycleReasons].map((table) =>
-    Object.entries(table).map(([reason, meaning]) => `| \`${reason}\` | ${meaning} |`),
+test("docs/reference/log-events.md is up to date, and lists every code and every reason", () => {
+  const command = "npm test -- packages/doctor/test/log-events.test.ts";
+  const page = logEventsPage(command);
+  assertFileHolds(new URL("../../../docs/reference/log-events.md", import.meta.url), page, command);
+  const reasons = [failureReasons, lifeCycleReasons].flatMap((table) => Object.entries(table));
+  for (const [reason, meaning] of reasons)
+    assert.ok(page.includes(`\n| \`${reason}\` | ${meaning}. |\n`), reason);
+  const rows = page.matchAll(/^\| `([\w-]+)` \| (debug|info|warn|error|fatal) \| .+ \| (.*) \|$/gm);
+  assert.deepEqual(
+    Array.from(rows, ([, code, level, fields = ""]) => [code, [level, ...(fields.match(/\w+/g) ?? [])]]),
+    Object.entries(logEvents),
+    "every code needs a docstring of one line",
   );
-  const codes = Object.entries(logEvents).map(
-    ([code, [level, meaning, ...fields]]) => `| \`${code}\` | ${level} | ${meaning} | ${fields.join(", ")} |`,
-  );
-  for (const rows of [...reasons, codes]) {
-    const table = page.split("\n\n").find((block) => block.includes(rows[0] ?? "")) ?? "";
-    assert.deepEqual(table.trimEnd().split("\n").slice(2), rows);
-  }
 });
 
 test("a finding has the reason of the life cycle, and a wait that has ended is no finding", () => {

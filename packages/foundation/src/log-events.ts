@@ -1,7 +1,7 @@
 /**
  * The event codes of Quorate's log: the contract between the members that write it and the programs that read it.
  *
- * Codes and their fields are stable; messages may be reworded. docs/reference/log-events.md lists them, and a test keeps it in step.
+ * Codes and their fields are stable; messages may be reworded. docs/reference/log-events.md is generated from this file.
  */
 
 /** The level of a line, as it is written. */
@@ -27,25 +27,24 @@ export const failureReasons = {
   "address-space": "The limit on the address space is too low for the database",
   "encryption-key": "An encryption key is missing or unreadable",
   certificate: "A certificate or its key cannot be used",
-  archive: "The archive cannot be used by a member without data",
-  "archive-recovery":
-    "The member must be restarted to continue from the archive, or to join a cluster that does",
+  archive: "The member has no data, and cannot use the archive",
+  "archive-recovery": "The member must be restarted, because its cluster is being recovered from the archive",
   "lost-majority": "The replica restarts its member to recover from the loss of most temporary voters",
   "other-incarnation": "The other members bootstrapped the cluster again without this member's data",
   removed: "The member was removed from the cluster",
-  other: "See the `error` field",
+  other: "The failure has another cause, which the `error` field describes",
 } as const;
 
 export type FailureReason = keyof typeof failureReasons;
 
 /** Why a member takes a step of its life cycle: the `reason` field of `join-waiting`, `identity-conflict` and `data-set-aside`. */
 export const lifeCycleReasons = {
-  member: "The member has its data, and nothing keeps it out",
+  member: "The member has its data, and may take part in its cluster",
   forced: "An operator has ordered a new cluster",
   isolated: "An operator has isolated the member",
   damaged: "The member's data are damaged",
   removed: "The cluster has removed this member",
-  outdated: "Another cluster has taken the place of this member's",
+  outdated: "Another cluster has replaced this member's cluster",
   survivor: "Most temporary voters are gone, and this member has the best of the remaining data",
   copy: "Another process had this member's ID, so the data directory is a copy",
   replaced: "A rescued or forced cluster has removed this member",
@@ -58,9 +57,10 @@ export const lifeCycleReasons = {
   "no-cluster": "No cluster exists, and the founders have not agreed on one yet",
   "cluster-found": "A cluster responds, and has not added this node yet",
   "no-quorum": "The cluster has lost its majority",
-  "ambiguous-cluster": "The addresses to join lead to a cluster that may be another one, or to two",
+  "ambiguous-cluster":
+    "The addresses to join lead to two clusters, or to a cluster that may be the wrong one",
   "unidentified-peer": "A process at an address to join rejects this node, or does not respond",
-  "cluster-seen": "A cluster has responded earlier, and does not now",
+  "cluster-seen": "A cluster responded earlier, but has stopped responding",
   "silent-peers": "Addresses to join are silent or may be missing, and could belong to a cluster",
   "second-cluster": "Two clusters of one deployment are serving",
   "older-cluster": "This cluster of temporary replicas gives way to an older one",
@@ -69,220 +69,314 @@ export const lifeCycleReasons = {
   "archive-needs-restore": "The archive holds a cluster that only an operator may restore",
   "archive-of-other-deployment": "The archive belongs to nodes with another cluster secret, token or CA",
   "archive-leased": "A cluster holds the lease on the archive",
-  "archive-released": "The archive's owner has stopped in order",
+  "archive-released": "The cluster that wrote the archive has shut down gracefully",
   "archive-expired": "No leader has renewed the lease on the archive",
-  "archive-ahead": "The lease on the archive is over, and the archive has more than this member",
+  "archive-ahead": "The lease on the archive has expired, and the archive has newer data than this member",
   "archive-has-successor": "Another node has recovered the cluster from the archive",
 } as const;
 
 export type LifeCycleReason = keyof typeof lifeCycleReasons;
 
-/** A level, a meaning, and the fields that every line with the code has. */
-type Declaration = readonly [level: LogEventLevel, meaning: string, ...fields: string[]];
+/** A level, and the fields that every line with the code has. */
+type Declaration = readonly [level: LogEventLevel, ...fields: string[]];
 
-/** Every code. `peer` is a member's name, or its hexadecimal ID while the name is unknown; for a client, its address. */
+/**
+ * Every code. Its one-line docstring is its description on the reference page, and each `// ---` comment is a heading there.
+ * `peer` is a member's name, or its hexadecimal ID while the name is unknown; for a client, its address.
+ */
 export const logEvents = {
-  debug: ["debug", "Internal detail; its message and fields may change"],
-  // --- the process
-  starting: ["info", "The process started", "initialCluster"],
-  identity: ["info", "The cluster that the member belongs to", "clusterId"],
-  "log-opened": ["info", "The write-ahead log was opened", "memberId", "lastIndex", "lastTerm"],
-  listening: ["info", "A listener is open", "url"],
-  "not-ready": ["info", "The member is waiting for a leader or catching up"],
-  ready: ["info", "The member is current and serves clients", "memberId"],
-  stopping: ["info", "A graceful shutdown began"],
-  stopped: ["info", "The shutdown is complete"],
-  "stop-forced": ["warn", "A second signal interrupted the shutdown"],
-  "parent-exited": ["warn", "The parent process exited, so the member shuts down"],
-  "process-stalled": ["warn", "The event loop did not run for 500 ms or more", "pausedMs"],
-  "configuration-note": ["info", "A setting is accepted but has no effect"],
-  "configuration-warning": ["warn", "A setting or the environment is probably a mistake"],
-  "systemd-notify-failed": ["warn", "A notification did not reach systemd"],
-  "start-failed": ["fatal", "The member could not start", "reason", "error"],
-  "member-failing": ["error", "The member met an error that it cannot continue after", "reason", "error"],
-  "member-failed": ["fatal", "The process exits because of that error", "reason", "error"],
-  "uncaught-exception": ["fatal", "The process exits because of a bug", "error"],
-  // --- elections
-  "election-started": ["info", "The member started an election"],
-  "takeover-started": ["info", "The leader is transferring leadership to this member"],
-  "became-candidate": ["info", "The member is a candidate"],
-  "became-leader": ["info", "The member is the leader"],
-  "became-follower": ["info", "The member is a follower"],
-  "leader-changed": ["info", "The member learned who the leader is", "peer"],
-  "vote-granted": ["info", "The member voted for a candidate", "peer", "candidateTerm"],
-  "vote-refused": ["info", "The member refused a candidate its vote", "peer", "candidateTerm", "cause"],
-  "vote-ignored": ["info", "A vote request was ignored: the leader is active", "peer", "candidateTerm"],
-  "stepped-down": ["warn", "The leader gave up leadership", "cause"],
-  "transfer-started": ["info", "A leadership transfer began", "peer"],
-  "transfer-timed-out": ["warn", "A leadership transfer timed out", "peer"],
-  "heartbeat-late": ["warn", "The leader sent heartbeats 150 ms or more late", "lateMs"],
-  "quorum-lost": ["warn", "The member cannot reach a quorum", "sinceMs"],
-  "quorum-restored": ["info", "The member reaches a quorum again", "lostMs"],
-  // --- peers
-  "peer-silent": [
-    "warn",
-    "A peer does not respond; `error` is the last connection error",
-    "peer",
-    "silentMs",
-  ],
-  "peer-active": ["info", "A peer responds", "peer"],
-  "peer-restarted": ["info", "A peer connected from a new process", "peer"],
-  "peer-name-unresolved": ["warn", "The host name of a connected peer does not resolve", "peer", "error"],
-  "peer-unreachable": ["warn", "A connection to a peer failed", "peer", "error", "errorClass"],
-  "peer-rejected": ["warn", "This member rejected a peer", "peer", "cause", "error"],
-  "rejected-by-peer": ["warn", "A peer rejected this member", "peer", "cause", "error"],
-  "handshake-failed": [
-    "warn",
-    "An incoming peer connection failed its handshake; temporary replicas omit those that were merely closed",
-    "address",
-    "error",
-  ],
-  "messages-dropped": ["warn", "Messages for a peer were dropped", "peer", "cause"],
-  "peer-clock-offset": ["warn", "A peer's clock differs from this member's", "peer", "offsetMs"],
-  "peer-clock-agrees": ["info", "A peer's clock agrees again", "peer"],
-  "clock-offset": ["warn", "This machine's clock differs from the time server's", "offsetMs", "timeServer"],
-  "clock-agrees": ["info", "This machine's clock agrees with the time server's"],
-  "time-server-failed": ["warn", "The time server cannot be queried", "error"],
-  // --- membership
-  "bootstrap-waiting": ["info", "A new member is waiting for the others", "unheard"],
-  "bootstrap-mismatch": ["warn", "A new peer has a different `--initial-cluster`", "peer"],
-  "join-waiting": ["info", "The member cannot join the cluster yet", "error"],
-  "autopilot-acted": ["info", "The autopilot changed the members or the leader", "decision"],
-  "data-set-aside": [
-    "info",
-    "A removed member's data was renamed, so that its machine can join again",
-    "paths",
-  ],
-  "data-resumed": ["warn", "A temporary replica has resumed the directory of an earlier process", "dataDir"],
-  "configuration-changed": ["info", "The voters or learners changed", "voters"],
-  "member-added": ["info", "A member was added", "peer", "peerId"],
-  "member-removed": ["info", "A member was removed", "peer", "peerId"],
-  "membership-step": ["info", "A step of a membership change", "step"],
-  "membership-conflict": ["warn", "This member's name or address conflicts with the member list", "error"],
-  "identity-conflict": [
-    "warn",
-    "Another process has a member's ID, or another cluster shares this one's addresses",
-    "error",
-  ],
-  "peer-other-incarnation": ["warn", "A peer has data from another bootstrap of this cluster", "peer"],
-  "members-needed": ["warn", "`join()` has no quorum; the line names the members that it needs", "error"],
-  "members-given-up": [
-    "warn",
-    "Most temporary voters are gone, and `join()` continues without their last writes, or without any data",
-  ],
-  "started-empty": ["info", "Temporary replicas have founded a cluster with an empty store"],
-  "handover-failed": ["warn", "The member stops with its vote, although another should have taken it"],
-  removed: ["warn", "This member was removed from the cluster"],
-  isolated: ["warn", "An operator isolated this member"],
-  reinstated: ["info", "This member is no longer isolated"],
-  "new-cluster-forced": ["warn", "The effect of `--force-new-cluster`"],
-  // --- storage
-  "disk-slow": ["warn", "A write to the write-ahead log took 200 ms or more", "durationMs"],
-  "disk-stalled": ["warn", "A write to the disk has not returned", "forMs"],
-  "disk-recovered": ["info", "The stalled write returned", "afterMs"],
-  "disk-space-low": ["warn", "The next log segment could not be allocated", "error"],
-  "log-repaired": ["warn", "The member repaired its files at startup", "repair", "error"],
-  "alarm-raised": ["warn", "A NOSPACE or CORRUPT alarm is active", "alarm"],
-  "alarm-cleared": ["info", "An alarm was disarmed", "alarm"],
-  compacted: ["info", "The key history was compacted", "revision"],
-  "scrub-finished": ["info", "A background scan of the data directory has ended", "bytes", "damaged"],
-  "damage-found": ["error", "That scan found damage", "reason", "error"],
-  "state-damaged": ["error", "A record in the database is damaged; reads of it fail", "error"],
-  "repair-needed": ["error", "The member stops serving because of damage, and repairs itself", "error"],
-  "repair-started": ["warn", "A repair of the data has begun", "number", "error"],
-  "repair-waiting": ["error", "No peer can supply what the repair needs; it keeps trying", "error"],
-  repaired: ["warn", "The repair has ended; `kept` lists the damaged files", "number", "from", "kept"],
-  "tail-waiting": ["info", "A restarted member delays an election for peers that may have longer logs"],
-  "tail-lost": ["warn", "The log has lost acknowledged entries, which are replicated again", "index"],
-  "state-migration": ["info", "The state of an earlier release is converted at startup", "step", "percent"],
-  "snapshot-needed": ["info", "A follower is too far behind for the log", "peer"],
-  "snapshot-transfer": ["info", "A snapshot transfer began or ended", "peer", "step"],
-  "snapshot-transfer-failed": ["warn", "A snapshot transfer failed and is retried", "peer", "error"],
-  "snapshot-restored": ["info", "The member installed the leader's snapshot"],
-  "snapshot-failed": ["warn", "A snapshot could not be made or installed", "error"],
-  "backup-saved": ["info", "A scheduled backup was saved", "path"],
-  "backup-failed": ["error", "A scheduled backup failed", "error"],
-  "archive-snapshot": ["info", "A snapshot was added to the archive", "archive", "revision"],
-  "archive-gap": [
-    "warn",
-    "The archive continues from a snapshot, without the writes before it",
-    "archive",
-    "revision",
-  ],
-  "archive-doubtful": [
-    "warn",
-    "The archive's location or secret may not be what was meant",
-    "archive",
-    "error",
-  ],
-  "archive-failed": ["error", "The archive cannot be read or written", "archive", "error"],
-  "archive-lease-lost": [
-    "error",
-    "The member has stopped serving, because the lease on the archive was not renewed",
-    "archive",
-  ],
-  "archive-resumed": ["info", "The archive works again", "archive"],
-  "archive-recovery": ["warn", "A step of an automatic recovery from the archive", "archive"],
-  // --- the application of a replica
-  "job-failed": ["error", "A job or other background work of the application has failed", "error"],
-  "job-missed": ["warn", "A scheduled run was lost or skipped", "schedule"],
-  // --- certificates and encryption
-  "certificate-reloaded": ["info", "A new certificate is in use", "side"],
-  "certificate-reload-failed": ["warn", "Changed certificate files cannot be used", "side", "error"],
-  "certificate-warning": ["warn", "A certificate in use needs attention", "side", "error"],
-  "encryption-keys-loaded": ["info", "The encryption keys were reloaded", "keys"],
-  "encryption-keys-failed": ["error", "The encryption keys could not be reloaded", "error"],
-  "encryption-key-missing": ["error", "A key that values still need was removed", "error"],
-  "encryption-changed": ["info", "Values are encrypted with another key"],
-  "encryption-blocked": ["warn", "A key rotation cannot proceed", "error"],
-  // --- clients
-  "client-rejected": ["info", "A client connection was rejected", "peer", "cause"],
-  "client-certificate-rejected": ["warn", "A client failed the TLS handshake", "peer", "error"],
-  "client-pings-too-often": ["warn", "A client was disconnected for too many pings", "peer"],
-  "client-unresponsive": ["info", "A client did not respond to pings", "peer"],
-  "connection-limit": ["warn", "Connections are rejected: too many are open", "url", "connectionsMax"],
-  "descriptor-limit": [
-    "warn",
-    "Connections are rejected: few file descriptors remain",
-    "url",
-    "connectionsMax",
-  ],
-  "foreign-page-allowed": [
-    "warn",
-    "A web page of another origin has access to keys without authentication",
-    "origin",
-  ],
-  "request-fields-ignored": [
-    "warn",
-    "A request of Consul's API has unknown fields",
-    "path",
-    "peer",
-    "fields",
-  ],
-  "response-dropped": ["warn", "A response was dropped because its client did not read it", "peer", "bytes"],
-  "request-slow": ["warn", "A request was slow", "path", "peer", "durationMs"],
-  "internal-error": ["error", "A request or background task failed unexpectedly", "error"],
-  // --- the service registry
-  "instance-removed": ["info", "An instance was removed, not by its client"],
-  "instance-health": ["info", "The health of an instance changed"],
-  "instance-protected": ["warn", "The removal of a silent instance is delayed"],
-  "instance-flapping": ["warn", "An instance is flapping"],
-  "service-name-invalid": ["warn", "A service name does not work in DNS"],
-  "registry-peer-lost": ["warn", "Other members took over a silent member's instances", "peerId"],
-  "registry-peer-back": ["info", "That member responds again", "peerId"],
-  "registry-sync-failed": ["warn", "Anti-entropy with a peer failed", "peerId", "error"],
-  "registry-stalled": ["warn", "Expiry is postponed after a stall of the process", "pausedMs"],
-  "registry-clock-ahead": ["warn", "A peer's records are dated in the future", "peerId", "offsetMs"],
-  "registry-removals-dropped": ["warn", "Too many removals to remember for a day", "count"],
-  "registry-full": ["warn", "The memory budget has no room for a registration"],
-  "registry-journal-damaged": ["warn", "The registry's journal was damaged and set aside", "error"],
-  "registry-journal-failed": ["warn", "The registry's journal cannot be written", "error"],
-  // --- logs and traces
-  "log-reopened": ["info", "The log files were reopened after SIGHUP"],
-  "log-lines-dropped": ["warn", "The log's target did not accept lines", "lines"],
-  "audit-lines-dropped": ["error", "The audit log's target did not accept lines", "lines"],
-  "tracing-failed": ["warn", "Traces cannot be exported", "error"],
-  "tracing-restored": ["info", "Traces are exported again"],
+  // --- The process
+  /** The line has internal detail. Its message and fields may change in any release. */
+  debug: ["debug"],
+  /** The process started. */
+  starting: ["info", "initialCluster"],
+  /** The member reports the ID of its cluster. */
+  identity: ["info", "clusterId"],
+  /** The write-ahead log was opened. */
+  "log-opened": ["info", "memberId", "lastIndex", "lastTerm"],
+  /** The member has begun to listen at `url`. */
+  listening: ["info", "url"],
+  /** The member is waiting for a leader or catching up. */
+  "not-ready": ["info"],
+  /** The member has caught up with the cluster, and serves clients. */
+  ready: ["info", "memberId"],
+  /** A graceful shutdown began. */
+  stopping: ["info"],
+  /** The shutdown is complete. */
+  stopped: ["info"],
+  /** A second signal interrupted the shutdown. */
+  "stop-forced": ["warn"],
+  /** The parent process exited, so the member shuts down. */
+  "parent-exited": ["warn"],
+  /** The event loop did not run for 500 ms or more. */
+  "process-stalled": ["warn", "pausedMs"],
+  /** A setting is accepted but has no effect. */
+  "configuration-note": ["info"],
+  /** A setting or the environment is probably a mistake. */
+  "configuration-warning": ["warn"],
+  /** A notification did not reach systemd. */
+  "systemd-notify-failed": ["warn"],
+  /** The member could not start. */
+  "start-failed": ["fatal", "reason", "error"],
+  /** The member met an error, and cannot continue. */
+  "member-failing": ["error", "reason", "error"],
+  /** The process exits because of the error that `member-failing` reported. */
+  "member-failed": ["fatal", "reason", "error"],
+  /** The process exits because of a bug. */
+  "uncaught-exception": ["fatal", "error"],
+  // --- Elections
+  /** The member started an election. */
+  "election-started": ["info"],
+  /** The leader is transferring leadership to this member. */
+  "takeover-started": ["info"],
+  /** The member is a candidate. */
+  "became-candidate": ["info"],
+  /** The member is the leader. */
+  "became-leader": ["info"],
+  /** The member is a follower. */
+  "became-follower": ["info"],
+  /** The member learned who the leader is. */
+  "leader-changed": ["info", "peer"],
+  /** The member voted for a candidate. */
+  "vote-granted": ["info", "peer", "candidateTerm"],
+  /** The member refused to vote for a candidate. */
+  "vote-refused": ["info", "peer", "candidateTerm", "cause"],
+  /** The member ignored a vote request, because it still has contact with the leader. */
+  "vote-ignored": ["info", "peer", "candidateTerm"],
+  /** The leader gave up leadership. */
+  "stepped-down": ["warn", "cause"],
+  /** A leadership transfer began. */
+  "transfer-started": ["info", "peer"],
+  /** A leadership transfer timed out. */
+  "transfer-timed-out": ["warn", "peer"],
+  /** The leader sent heartbeats 150 ms or more late. */
+  "heartbeat-late": ["warn", "lateMs"],
+  /** The member cannot reach a majority of the voters. */
+  "quorum-lost": ["warn", "sinceMs"],
+  /** The member reaches a majority of the voters again. */
+  "quorum-restored": ["info", "lostMs"],
+  // --- Peers
+  /** A peer does not respond. `error` is the last connection error. */
+  "peer-silent": ["warn", "peer", "silentMs"],
+  /** A peer has begun to respond. */
+  "peer-active": ["info", "peer"],
+  /** A peer connected from a new process. */
+  "peer-restarted": ["info", "peer"],
+  /** The host name of a connected peer does not resolve. */
+  "peer-name-unresolved": ["warn", "peer", "error"],
+  /** A connection to a peer failed. */
+  "peer-unreachable": ["warn", "peer", "error", "errorClass"],
+  /** This member rejected a peer. */
+  "peer-rejected": ["warn", "peer", "cause", "error"],
+  /** A peer rejected this member. */
+  "rejected-by-peer": ["warn", "peer", "cause", "error"],
+  /** An incoming peer connection failed its handshake. Temporary replicas do not log connections that were merely closed. */
+  "handshake-failed": ["warn", "address", "error"],
+  /** Messages for a peer were dropped. */
+  "messages-dropped": ["warn", "peer", "cause"],
+  /** A peer's clock differs from this member's. */
+  "peer-clock-offset": ["warn", "peer", "offsetMs"],
+  /** A peer's clock agrees with this member's again. */
+  "peer-clock-agrees": ["info", "peer"],
+  /** This machine's clock differs from the time server's. */
+  "clock-offset": ["warn", "offsetMs", "timeServer"],
+  /** This machine's clock agrees with the time server's. */
+  "clock-agrees": ["info"],
+  /** The time server cannot be queried. */
+  "time-server-failed": ["warn", "error"],
+  // --- Membership
+  /** A new member is waiting for the other initial members, which `unheard` lists. */
+  "bootstrap-waiting": ["info", "unheard"],
+  /** A new peer has a different `--initial-cluster`. */
+  "bootstrap-mismatch": ["warn", "peer"],
+  /** The member cannot join the cluster yet. */
+  "join-waiting": ["info", "error"],
+  /** The autopilot changed the membership, or moved the leadership. */
+  "autopilot-acted": ["info", "decision"],
+  /** A removed member's data was renamed, so that its machine can join again. */
+  "data-set-aside": ["info", "paths"],
+  /** A temporary replica has resumed the directory of an earlier process. */
+  "data-resumed": ["warn", "dataDir"],
+  /** The voters or learners changed. */
+  "configuration-changed": ["info", "voters"],
+  /** A member was added. */
+  "member-added": ["info", "peer", "peerId"],
+  /** A member was removed. */
+  "member-removed": ["info", "peer", "peerId"],
+  /** A membership change has reached the given `step`. */
+  "membership-step": ["info", "step"],
+  /** This member's name or address conflicts with the member list. */
+  "membership-conflict": ["warn", "error"],
+  /** Another process has a member's ID, or another cluster shares this one's addresses. */
+  "identity-conflict": ["warn", "error"],
+  /** A peer has data from another cluster that was bootstrapped with the same settings. */
+  "peer-other-incarnation": ["warn", "peer"],
+  /** A `join()` replica cannot reach a majority. The line names the members that must return. */
+  "members-needed": ["warn", "error"],
+  /** Most temporary voters are gone, and the cluster continues without them. The last writes, or all data, may be lost. */
+  "members-given-up": ["warn"],
+  /** Temporary replicas have started a cluster with an empty store. */
+  "started-empty": ["info"],
+  /** The member stops while it is still a voter, because no other member took over as a voter. */
+  "handover-failed": ["warn"],
+  /** This member was removed from the cluster. */
+  removed: ["warn"],
+  /** An operator isolated this member. */
+  isolated: ["warn"],
+  /** This member is no longer isolated. */
+  reinstated: ["info"],
+  /** The member started with `--force-new-cluster`. The message reports whether a new cluster was created. */
+  "new-cluster-forced": ["warn"],
+  // --- Storage, backups and the archive
+  /** A write to the write-ahead log took 200 ms or more. */
+  "disk-slow": ["warn", "durationMs"],
+  /** A write to the disk has not completed for `forMs`. */
+  "disk-stalled": ["warn", "forMs"],
+  /** A stalled write to the disk has completed. */
+  "disk-recovered": ["info", "afterMs"],
+  /** The next file of the write-ahead log could not be allocated. */
+  "disk-space-low": ["warn", "error"],
+  /** The member repaired its files at startup. */
+  "log-repaired": ["warn", "repair", "error"],
+  /** A NOSPACE or CORRUPT alarm is active. */
+  "alarm-raised": ["warn", "alarm"],
+  /** An alarm was disarmed. */
+  "alarm-cleared": ["info", "alarm"],
+  /** The key history was compacted. */
+  compacted: ["info", "revision"],
+  /** A background scan of the data directory has ended. */
+  "scrub-finished": ["info", "bytes", "damaged"],
+  /** A background scan of the data directory found damage. */
+  "damage-found": ["error", "reason", "error"],
+  /** A record in the database is damaged, and reads of that record fail. */
+  "state-damaged": ["error", "error"],
+  /** The member has stopped serving because its data are damaged, and will repair them. */
+  "repair-needed": ["error", "error"],
+  /** The member has begun to repair its data. */
+  "repair-started": ["warn", "number", "error"],
+  /** No peer can supply the data that a repair needs. The member keeps trying. */
+  "repair-waiting": ["error", "error"],
+  /** The member has repaired its data. `kept` lists the damaged files. */
+  repaired: ["warn", "number", "from", "kept"],
+  /** A restarted member delays an election, because absent peers may have log entries that the candidate lacks. */
+  "tail-waiting": ["info"],
+  /** The write-ahead log has lost acknowledged entries, which the leader sends again. */
+  "tail-lost": ["warn", "index"],
+  /** The member is converting the database of an earlier release at startup. */
+  "state-migration": ["info", "step", "percent"],
+  /** A follower needs a snapshot, because the leader no longer has the log entries that the follower lacks. */
+  "snapshot-needed": ["info", "peer"],
+  /** A snapshot transfer began or ended. */
+  "snapshot-transfer": ["info", "peer", "step"],
+  /** A snapshot transfer failed and is retried. */
+  "snapshot-transfer-failed": ["warn", "peer", "error"],
+  /** The member installed the leader's snapshot. */
+  "snapshot-restored": ["info"],
+  /** A snapshot could not be made or installed. */
+  "snapshot-failed": ["warn", "error"],
+  /** A scheduled backup was saved. */
+  "backup-saved": ["info", "path"],
+  /** A scheduled backup failed. */
+  "backup-failed": ["error", "error"],
+  /** A snapshot was added to the archive. */
+  "archive-snapshot": ["info", "archive", "revision"],
+  /** The archive has missed some writes, and continues from a new snapshot. */
+  "archive-gap": ["warn", "archive", "revision"],
+  /** The archive's location or secret is probably misconfigured. */
+  "archive-doubtful": ["warn", "archive", "error"],
+  /** The archive cannot be read or written. */
+  "archive-failed": ["error", "archive", "error"],
+  /** The member has stopped serving, because the lease on the archive was not renewed. */
+  "archive-lease-lost": ["error", "archive"],
+  /** The archive works again. */
+  "archive-resumed": ["info", "archive"],
+  /** An automatic recovery from the archive has made a step, which the message describes. */
+  "archive-recovery": ["warn", "archive"],
+  // --- Jobs of the application
+  /** A job or other background work of the application has failed. */
+  "job-failed": ["error", "error"],
+  /** A scheduled run was lost or skipped. */
+  "job-missed": ["warn", "schedule"],
+  // --- Certificates and encryption
+  /** A new certificate is in use. */
+  "certificate-reloaded": ["info", "side"],
+  /** Changed certificate files cannot be used. */
+  "certificate-reload-failed": ["warn", "side", "error"],
+  /** A certificate in use has a problem, which `error` describes. */
+  "certificate-warning": ["warn", "side", "error"],
+  /** The encryption keys were reloaded. */
+  "encryption-keys-loaded": ["info", "keys"],
+  /** The encryption keys could not be reloaded. */
+  "encryption-keys-failed": ["error", "error"],
+  /** An encryption key was removed, although stored values still need it. */
+  "encryption-key-missing": ["error", "error"],
+  /** A new key encrypts new values, or all stored values have been re-encrypted with it. */
+  "encryption-changed": ["info"],
+  /** A key rotation cannot proceed. */
+  "encryption-blocked": ["warn", "error"],
+  // --- Clients
+  /** A client connection was rejected. */
+  "client-rejected": ["info", "peer", "cause"],
+  /** A client failed the TLS handshake. */
+  "client-certificate-rejected": ["warn", "peer", "error"],
+  /** A client was disconnected for too many pings. */
+  "client-pings-too-often": ["warn", "peer"],
+  /** A client did not respond to pings. */
+  "client-unresponsive": ["info", "peer"],
+  /** The member rejects new connections, because too many are open. */
+  "connection-limit": ["warn", "url", "connectionsMax"],
+  /** The member rejects new connections, because few file descriptors remain. */
+  "descriptor-limit": ["warn", "url", "connectionsMax"],
+  /** A web page of another origin called this member, and can read and write all keys. */
+  "foreign-page-allowed": ["warn", "origin"],
+  /** A request to Consul's API had unknown fields, which the member ignored. */
+  "request-fields-ignored": ["warn", "path", "peer", "fields"],
+  /** A response was dropped because its client did not read it. */
+  "response-dropped": ["warn", "peer", "bytes"],
+  /** A request was slow. */
+  "request-slow": ["warn", "path", "peer", "durationMs"],
+  /** A request or background task failed unexpectedly. */
+  "internal-error": ["error", "error"],
+  // --- The service registry
+  /** A service instance was removed without a request from its own client. */
+  "instance-removed": ["info"],
+  /** The health of a service instance changed. */
+  "instance-health": ["info"],
+  /** A service instance is silent, but the registry delays its removal. */
+  "instance-protected": ["warn"],
+  /** The health of a service instance changes too often. */
+  "instance-flapping": ["warn"],
+  /** A service name does not work in DNS. */
+  "service-name-invalid": ["warn"],
+  /** A member does not respond, so the other members took over its service instances. */
+  "registry-peer-lost": ["warn", "peerId"],
+  /** A member that `registry-peer-lost` reported responds again. */
+  "registry-peer-back": ["info", "peerId"],
+  /** The periodic comparison of the registry with a peer (anti-entropy) failed. */
+  "registry-sync-failed": ["warn", "peerId", "error"],
+  /** The process has stalled, so the registry postpones the expiry of instances. */
+  "registry-stalled": ["warn", "pausedMs"],
+  /** A peer's registry records are dated in the future. */
+  "registry-clock-ahead": ["warn", "peerId", "offsetMs"],
+  /** The registry forgot some removals early, because there were too many. A member that was down may bring those instances back. */
+  "registry-removals-dropped": ["warn", "count"],
+  /** The memory budget has no room for a registration. */
+  "registry-full": ["warn"],
+  /** The registry's journal was damaged, and the member has set it aside. */
+  "registry-journal-damaged": ["warn", "error"],
+  /** The registry's journal cannot be written. */
+  "registry-journal-failed": ["warn", "error"],
+  // --- Logs and traces
+  /** The log files were reopened after SIGHUP. */
+  "log-reopened": ["info"],
+  /** Log lines were dropped, because the log's output did not accept them. */
+  "log-lines-dropped": ["warn", "lines"],
+  /** Audit lines were dropped, because the audit log's output did not accept them. */
+  "audit-lines-dropped": ["error", "lines"],
+  /** Traces cannot be exported. */
+  "tracing-failed": ["warn", "error"],
+  /** Traces are exported again. */
+  "tracing-restored": ["info"],
 } as const satisfies Readonly<Record<string, Declaration>>;
 
 /** The `event` field of a line. */
@@ -295,7 +389,6 @@ export type CodeAt<Level extends LogEventLevel> = {
 
 /** The names of the fields that a code requires. */
 export type FieldOf<Code extends LogEventCode> = (typeof logEvents)[Code] extends readonly [
-  string,
   string,
   ...infer Fields extends string[],
 ]
