@@ -33,6 +33,7 @@ import { describeOperating } from "./operating.ts";
 import { describeOtherPlatforms } from "./other-platforms.ts";
 import { describeReplicatedApp } from "./replicated-app.ts";
 import { compileSnippets, documents, runServices, runSnippets, snippetText } from "./snippets.ts";
+import { describeTutorial } from "./tutorial.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 const exec = promisify(execFile);
@@ -450,6 +451,7 @@ describeClientPackage(context);
 describeHosts(context);
 describeArchive(context, unpack);
 describeReplicatedApp(context, unpack);
+describeTutorial(context, unpack);
 describeOperating(context, unpack);
 describeOtherPlatforms(context, unpack);
 
