@@ -79,7 +79,7 @@ function configOf(sidebar: readonly Group[], base: string): object {
     },
     themeConfig: {
       nav: [
-        { text: "API reference", link: "/docs/api" },
+        { text: "API reference", link: "/docs/reference/api" },
         { text: "Playground", link: playground },
         { text: "Changelog", link: "/CHANGELOG" },
       ],
