@@ -1,8 +1,8 @@
 /**
  * Checks the API list in `api/` against the sources, the released names and package.json: `npm run api -- [--reference] [--record]`.
  *
- * Prints one line per problem and exits with status 1 if there is one. `--reference` also regenerates docs/reference/api.md, and
- * `--record` adds today's members to the released ones.
+ * Prints one line per problem and exits with status 1 if there is one. A stale api.md or options.md in docs/reference is a problem,
+ * and `--reference` regenerates both. `--record` adds today's members to the released ones.
  */
 
 import { readFileSync, writeFileSync } from "node:fs";
@@ -10,6 +10,7 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { readApi } from "./package/api.ts";
 import { checkMembers, recordMembers } from "./package/members.ts";
+import { renderOptions } from "./package/options-reference.ts";
 import { renderReference } from "./package/reference.ts";
 
 const root = resolve(import.meta.dirname, "..");
@@ -30,10 +31,23 @@ console.log(
     `${deprecated.length} deprecated, ${internal.length} internal`,
 );
 if (problems.length > 0) {
-  console.log(`${problems.join("\n")}\nSee api/README.md for the format of the list.`);
-  process.exitCode = 1;
+  fail(`${problems.join("\n")}\nSee api/README.md for the format of the list.`);
 } else {
   if (values.record === true) writeFileSync(membersFile, recordMembers(root, subpaths, members));
-  if (values.reference === true)
-    writeFileSync(join(root, "docs/reference/api.md"), renderReference(subpaths));
+  const options = renderOptions(root);
+  for (const problem of options.problems) fail(problem);
+  updatePage("docs/reference/api.md", renderReference(subpaths));
+  updatePage("docs/reference/options.md", options.text);
+}
+
+function updatePage(page: string, text: string): void {
+  const file = join(root, page);
+  if (values.reference === true) writeFileSync(file, text);
+  else if (readFileSync(file, "utf8").replaceAll("\r\n", "\n") !== text)
+    fail(`${page} is out of date. Run: npm run api -- --reference`);
+}
+
+function fail(problem: string): void {
+  console.log(problem);
+  process.exitCode = 1;
 }

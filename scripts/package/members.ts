@@ -2,16 +2,15 @@
  * Records the members of the published classes and types, and finds those that have been removed. See api/README.md for the format.
  */
 
-import { join } from "node:path";
 import { SyntaxKind } from "typescript/unstable/ast";
 import {
-  API,
   type Checker,
   SignatureKind,
   SymbolFlags,
   type Type,
   type Symbol as TypeSymbol,
 } from "typescript/unstable/sync";
+import { CompiledSources, isForeign } from "./compiled-sources.ts";
 
 /** The names of one subpath, each with the file that exports it. */
 export type Exports = {
@@ -76,31 +75,18 @@ function parse(record: string): Map<string, readonly string[]> {
 class PublishedTypes implements Disposable {
   /** By `SPECIFIER:NAME`. A class has two types: its instances and its constructor. */
   readonly byName = new Map<string, readonly Type[]>();
-  private readonly api: API;
+  private readonly sources: CompiledSources;
   private readonly checker: Checker;
 
   constructor(root: string, subpaths: readonly Exports[]) {
-    const path = join(root, "tsconfig.members.json");
     const files = [...new Set(subpaths.flatMap(({ names }) => names.map(({ source }) => source)))];
-    const settings = JSON.stringify({ extends: "./tsconfig.json", include: [], files });
-    this.api = new API({
-      cwd: root,
-      fs: {
-        readFile: (file) => (file === path ? settings : undefined),
-        fileExists: (file) => (file === path ? true : undefined),
-      },
-    });
-    const project = this.api.updateSnapshot({ openProjects: [path] }).getProject(path);
-    if (project === undefined) throw new Error(`TypeScript did not read the sources in ${root}`);
-    const { checker, program } = project;
+    this.sources = new CompiledSources(root, files);
+    const { checker } = this.sources;
     this.checker = checker;
     for (const { specifier, names } of subpaths)
       for (const { name, source } of names) {
-        const file = program.getSourceFile(join(root, source));
-        const module = file && checker.getSymbolAtLocation(file);
-        const exported = module && checker.getMemberInModuleExports(module, name);
-        if (exported === undefined) continue;
-        const symbol = exported.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
+        const symbol = this.sources.exportOf(source, name);
+        if (symbol === undefined) continue;
         this.byName.set(`${specifier}:${name}`, [
           ...this.partsOf(
             symbol.flags & SymbolFlags.Type ? checker.getDeclaredTypeOfSymbol(symbol) : undefined,
@@ -142,7 +128,7 @@ class PublishedTypes implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.api.close();
+    this.sources[Symbol.dispose]();
   }
 
   /** Looks through unions, intersections and containers such as arrays and promises. */
@@ -160,10 +146,6 @@ class PublishedTypes implements Disposable {
         (part.isObjectType() && !(part.isTypeReference() && isForeign(part.getSymbol()))),
     );
   }
-}
-
-function isForeign(symbol: TypeSymbol | undefined): boolean {
-  return symbol === undefined || /node_modules|^bundled:/.test(symbol.declarations[0]?.path ?? "");
 }
 
 function isPublished(property: TypeSymbol): boolean {

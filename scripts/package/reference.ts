@@ -4,6 +4,8 @@
  */
 
 import type { PublishedName, PublishedSubpath } from "./api.ts";
+import { toMarkdown } from "./markdown-text.ts";
+import { anchorOf } from "./option-sections.ts";
 
 /** The subpaths that applications need, in the order of the page, with their purpose. */
 const mainSubpaths: ReadonlyMap<string, string> = new Map([
@@ -43,7 +45,8 @@ export function renderReference(subpaths: readonly PublishedSubpath[]): string {
     "# API reference",
     "",
     "This page lists the public names in the main subpaths of the npm package `quorate`. Your editor shows the full docstrings.",
-    "[Stability](../stability.md) describes what may change. `npm run api -- --reference` generates this page.",
+    "A linked name leads to its [options, defaults and members](options.md).",
+    "[Stability](../stability.md) describes what may change. `npm run api -- --reference` generates this page from the docstrings.",
     "",
     "| Subpath | Use it for |",
     "|---|---|",
@@ -84,8 +87,11 @@ function renderSubpath({ specifier, names }: PublishedSubpath): string[] {
 
 function renderTable(heading: string, names: readonly PublishedName[]): string[] {
   if (names.length === 0) return [];
-  const rows = names.map(({ name, declaration: { doc, deprecation } }) => {
-    return `| \`${name}\` | ${toMarkdown(firstSentence(deprecation ?? doc))} |`;
+  const rows = names.map(({ name, declaration: { file, doc, deprecation } }) => {
+    // Other packages export other things under the same names.
+    const anchor = /^packages\/(?:client|quorate)\//.test(file) ? anchorOf(name) : null;
+    const label = anchor === null ? `\`${name}\`` : `[\`${name}\`](options.md#${anchor})`;
+    return `| ${label} | ${toMarkdown(firstSentence(deprecation ?? doc))} |`;
   });
   return ["", `| ${heading} | Description |`, "|---|---|", ...rows];
 }
@@ -95,8 +101,4 @@ function firstSentence(text: string): string {
   const masked = text.replaceAll(/`[^`]*`|\([^()]*\)|\b(?:e\.g|i\.e)\./g, (span) => "x".repeat(span.length));
   const end = masked.indexOf(". ");
   return end === -1 ? text : text.slice(0, end + 1);
-}
-
-function toMarkdown(text: string): string {
-  return text.replaceAll(/\{@link ([^}]+)\}/g, "`$1`").replaceAll("|", "\\|");
 }

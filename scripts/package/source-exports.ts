@@ -101,7 +101,8 @@ function readDeprecation(comment: string): string | null {
   return /@deprecated\b ?(.*)/.exec(commentText(comment))?.[1] ?? null;
 }
 
-function commentText(comment: string): string {
+/** The text of a docstring, on one line. */
+export function commentText(comment: string): string {
   return comment
     .slice(3, -2)
     .replaceAll(/^ *\* ?/gm, "")

@@ -9,8 +9,11 @@ import { readSecrets, type Secrets } from "./secrets.ts";
 
 /** The keys of an S3 account. */
 export type ArchiveCredentials = {
+  /** The ID of the access key. */
   readonly accessKeyId: string;
+  /** The secret part of the access key. */
   readonly secretAccessKey: string;
+  /** The token that comes with temporary credentials. Default: none. */
   readonly sessionToken?: string | undefined;
 };
 
@@ -19,25 +22,28 @@ export type ArchiveAccess = {
   /** `s3://BUCKET/PREFIX`, optionally with the parameters in docs/archive.md, or the path of a directory. */
   readonly url: string;
   /**
-   * A random text of at least 16 characters that encrypts the archive. Of several, also as lines of one text, the first encrypts and all
-   * decrypt. Default: none.
+   * A random text of at least 16 characters that encrypts the archive. You can give several, as an array or one per line: the first
+   * encrypts, and all decrypt. Default: no encryption.
    */
   readonly secret?: string | readonly string[] | undefined;
-  /** Default: `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, or else `@aws-sdk/credential-provider-node` if it is installed. */
+  /**
+   * The keys of the S3 account. Default: `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, or else
+   * `@aws-sdk/credential-provider-node` if it is installed.
+   */
   readonly credentials?: ArchiveCredentials | undefined;
 };
 
 /** A member's settings for continuous backup; see docs/archive.md. Give all members the same. */
 export type ArchiveSettings = ArchiveAccess & {
-  /** The longest time between a write and its upload while the bucket works, in milliseconds. Default 5 s. */
+  /** The longest time between a write and its upload, while the bucket works. Default: 5,000. */
   readonly lagMs?: number | undefined;
-  /** How far back a restore must be possible, in milliseconds. Default 7 days. */
+  /** How far back a restore must be possible, in milliseconds. Default: 7 days. */
   readonly retentionMs?: number | undefined;
-  /** Whether nodes continue from the archive by themselves when their cluster is lost. Default false. */
+  /** Whether replicas continue from the archive by themselves when their cluster is lost. Default: `false`. */
   readonly autoRecover?: boolean | undefined;
   /**
-   * With `autoRecover`: a cluster that cannot write to the bucket for this many milliseconds stops serving, and a successor waits twice
-   * as long. Default 30 s.
+   * With `autoRecover`, a cluster stops serving when it could not write to the bucket for this long. A cluster that replaces it
+   * waits twice as long. Default: 30,000.
    */
   readonly outageLimitMs?: number | undefined;
 };

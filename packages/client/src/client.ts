@@ -194,7 +194,10 @@ export class Client implements AsyncDisposable {
     return kv.compact(this.caller, revision, options);
   }
 
-  /** Watches keys. Errors are thrown by the iteration. */
+  /**
+   * Watches the keys that the options select: `{ key }`, `{ prefix }` or `{ from, to }`. Iterate over the result to get the changes.
+   * The iteration throws any errors.
+   */
   watch(options: WatchOptions): Watch {
     checkWatchOptions(options);
     return new Watch(this.watches, options);
@@ -221,7 +224,7 @@ export class Client implements AsyncDisposable {
     this.watches.requestProgress();
   }
 
-  /** Grants a lease and keeps it alive until it is revoked, lost, or the client closed. */
+  /** Grants a lease, and keeps it alive until it is revoked or lost, or the client is closed. */
   async lease(options: LeaseOptions): Promise<Lease> {
     checkOptions("lease", options, leaseRules);
     rule.integer("the option ttlSeconds of lease", options.ttlSeconds);
@@ -252,15 +255,17 @@ export class Client implements AsyncDisposable {
     return revokeLease(this.caller, id, options);
   }
 
-  /** Acquires a distributed lock. Resolves when the lock is held. */
+  /**
+   * Waits for a lock that `etcdctl` and other etcd clients can share, and resolves when the lock is held. The lock is not reentrant.
+   */
   lock(name: Bytes, options: LockOptions = {}): Promise<Lock> {
     // oxlint-disable-next-line prefer-rest-params -- as in `get`
     return lock(this.deps, name, Array.isArray(arguments[2]) ? {} : options);
   }
 
   /**
-   * Runs `work` while holding a lock. Rejects with the error of `work`, or with `lease-lost` if the lock was lost
-   * before `work` finished.
+   * Runs `work` while holding a lock. Rejects with the error of `work`, or with `lease-lost` if the lock was lost before `work`
+   * finished.
    */
   withLock<T>(name: Bytes, work: (lock: Lock) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
     return withLock(this.deps, name, work, options);
@@ -276,22 +281,24 @@ export class Client implements AsyncDisposable {
     return leader(this.deps, name, options);
   }
 
-  /** Yields the current leader and every change of it; null while there is no leader. */
+  /** Yields the current leader, and then each change of the leader. The value is null while there is no leader. */
   observe(name: Bytes, options: ObserveOptions = {}): AsyncGenerator<KeyValue | null, void, undefined> {
     return observe(this.deps, name, options);
   }
 
   /**
-   * Runs a task on one replica at a time, until the singleton is stopped or the client closed. Returns at once; the
-   * replica keeps trying while there is no quorum.
+   * Runs a task on one replica at a time, until you stop the singleton or close the client. The task is a function that receives a
+   * `Hold`. If the task returns, its replica stays the holder. If the task throws, the next replica takes over. The call returns at
+   * once, and the replica keeps trying while there is no quorum.
    */
   singleton(name: string, task: SingletonTask, options: SingletonOptions = {}): Singleton {
     return new Singleton(this.coordinator, name, task, options);
   }
 
   /**
-   * Runs a job on one replica at each slot of a cron expression, which has five fields, or six with seconds in front.
-   * Returns at once; the replica keeps trying while there is no quorum.
+   * Runs a job on one replica at each slot, which is a time that matches the cron expression. The expression has five fields, or six
+   * with seconds in front. The job is a function that receives a `JobContext`. The call returns at once, and the replica keeps
+   * trying while there is no quorum.
    */
   schedule(name: string, cron: string, job: Job, options: ScheduleOptions = {}): Schedule {
     return new Schedule(this.coordinator, name, cron, job, options);
@@ -302,7 +309,10 @@ export class Client implements AsyncDisposable {
     return new Semaphore(this.coordinator, name, options);
   }
 
-  /** Loads a map that all replicas share, and keeps it up to date until it is closed. Rejects with `no-quorum`. */
+  /**
+   * Loads a map that all replicas share, and keeps it up to date until you close it. Values are JSON, and are frozen. Reads are
+   * local, and may lag behind the writes of other replicas. Rejects with `no-quorum` if no majority is reachable.
+   */
   map<Value = unknown, Input = Value>(
     name: string,
     options: SharedMapOptions<Value, Input> = {},
@@ -310,7 +320,7 @@ export class Client implements AsyncDisposable {
     return SharedMap.open(this.coordinator, name, options);
   }
 
-  /** Returns a counter that all replicas share. Calls with the same name return the same object. */
+  /** Returns an integer counter that all replicas share. A new counter is 0. Calls with the same name return the same object. */
   counter(name: string): Counter {
     return this.coordinator.share(
       this.coordinator.keyOf("counter", name),
@@ -380,10 +390,9 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Closes the client. Singletons, schedules and permits are stopped first, and pass to other replicas, and waiters
-   * leave the queues of locks and elections. Then watches end without an error and pending calls fail with `closed`.
-   * Leases from `lease` and those of held locks are not revoked. For a job or a singleton's task that awaits it, it
-   * resolves when the other schedules and singletons have stopped, and the client closes when the caller has ended.
+   * Closes the client. Singletons, schedules and permits stop first, and pass to other replicas. Then watches end, and pending calls
+   * fail with `closed`. Leases from `lease`, held locks and leaderships are not released: they expire after their TTL. A job or a
+   * task may await this call, which then resolves when the other schedules and singletons have stopped.
    */
   async close(): Promise<void> {
     const stopping = this.coordinator.stop(this.deps.leasePool);

@@ -8,10 +8,9 @@ import { Client } from "./client.ts";
 import { type ClientOptions, resolveSettings } from "./settings.ts";
 
 /**
- * Creates a client, connects it to one of the endpoints and, if credentials are given, authenticates.
- *
- * @throws {ClientError} `invalid` for invalid options, `unavailable` if no endpoint accepts a connection within
- * `dialTimeoutMs`, `unauthenticated` if the credentials are wrong.
+ * Connects to a separate Quorate or etcd cluster, and returns a client. With `credentials`, the client also authenticates.
+ * @throws {ClientError} `invalid` for invalid options, `unavailable` if no endpoint accepts a connection within `dialTimeoutMs`, or
+ * `unauthenticated` if the credentials are wrong.
  */
 export async function connect(options: ClientOptions): Promise<Client> {
   const client = createClient(options);

@@ -17,19 +17,25 @@ import { type FormerClock, toClock } from "./former-clock.ts";
 
 /** TLS certificates and server verification. Certificates and keys are PEM, as text or bytes. */
 export type TlsOptions = {
-  /** CA certificates to trust. Default: the system's. */
+  /** The CA certificates to trust, in PEM format. Default: those that Node trusts. */
   readonly ca?: string | Uint8Array;
-  /** The client's own certificate with its chain, and its key: for mutual TLS. */
+  /** The client's own certificate with its chain, in PEM format, for mutual TLS. Default: none. */
   readonly certificate?: string | Uint8Array;
+  /** The private key of `certificate`, in PEM format. Default: none. */
   readonly key?: string | Uint8Array;
   /** The name to verify in the server's certificate. Default: the endpoint's host. */
   readonly serverName?: string;
-  /** Skips verification of the server's certificate, which permits man-in-the-middle attacks. Default false. */
+  /** Skips verification of the server's certificate, which permits man-in-the-middle attacks. Default: `false`. */
   readonly isServerUnchecked?: boolean;
 };
 
 /** A user of the cluster. */
-export type Credentials = { readonly username: string; readonly password: string };
+export type Credentials = {
+  /** The user's name. */
+  readonly username: string;
+  /** The user's password. */
+  readonly password: string;
+};
 
 /** A background event, for logs and metrics. */
 export type ClientEvent =
@@ -44,53 +50,73 @@ export type ClientEvent =
 
 /** What a client's coordination primitives have in common. */
 export type CoordinationOptions = {
-  /** The start of all their keys, which separates applications that share a cluster; default `/quorate/`. */
+  /**
+   * The start of all keys of the primitives. Give each application that shares a cluster its own prefix. With authentication, the
+   * application's user must be allowed to read and write these keys. Default: `/quorate/`.
+   */
   readonly prefix?: string;
-  /** This process in the dashboard and in lists of holders and runs. Default: the host name and the process ID. */
+  /**
+   * The name of this process in the dashboard and in lists of holders and runs. Default: the `name` given to `join`, or else the
+   * host name and the process ID.
+   */
   readonly replica?: string;
-  /** How long a replica that has died keeps its roles, runs and permits; default 10. */
+  /**
+   * How long a replica that has died keeps its singletons, runs and permits. Your event loop renews them, so keep this value well
+   * above the loop's longest stall. Default: 10.
+   */
   readonly ttlSeconds?: number;
   /**
-   * Makes this client compact the history of the whole store, for all its users, to about this many revisions. For clusters
-   * that run without automatic compaction. Default: the client never compacts.
+   * Makes this client compact the store's history to about this many revisions, at least 100. Compaction affects all users of the
+   * cluster. Set this option for a separate cluster that runs without automatic compaction. Default: 10,000 with `join`; no
+   * compaction with `connect`.
    */
   readonly keepRevisions?: number;
   /**
-   * For metrics: called with a schedule's name for each attempt that has succeeded or failed on this replica, and for the lost
-   * attempts and skipped slots that it records. So each is reported by one replica.
+   * Called with a schedule's name and a run that has ended, for your metrics. Only one replica reports each run, so add up the
+   * counts of all replicas. One call stands for consecutive skipped slots. A `lost` or `skipped` run can go unreported if a response
+   * from the cluster is lost. Default: none.
    */
   readonly onRun?: (schedule: string, run: ScheduleRun) => unknown;
 };
 
 /** Options of `connect`. */
 export type ClientOptions = {
-  /** URLs of members: `http://host:port`, `https://host:port`, `unix:///path`; a bare `host:port` is http. */
+  /**
+   * The URLs of the members: `http://host:port`, `https://host:port` or `unix:///path`. A bare `host:port` uses http, unless `tls`
+   * is set.
+   */
   readonly endpoints: readonly string[];
-  /** Options for https; giving any makes bare endpoints https. */
+  /** Certificates for https endpoints. Setting this option makes a bare `host:port` use https. Default: none. */
   readonly tls?: TlsOptions;
-  /** Authenticate as this user. */
+  /** The user to authenticate as, if the cluster has authentication enabled. Default: none. */
   readonly credentials?: Credentials;
-  /** Timeout for establishing a connection; default 5,000. */
+  /** How long the client waits for a connection to open. Default: 5,000. */
   readonly dialTimeoutMs?: number;
-  /** Timeout of a call, including retries and backoff; default 10,000, because etcd's own timeout is 7,000. */
+  /** How long a call may take, including its retries. Keep it above 7,000, which is etcd's own timeout. Default: 10,000. */
   readonly requestTimeoutMs?: number;
-  /** Idle time before a keepalive ping; default 10,000. etcd requires at least 5,000. */
+  /** How long a connection is idle before the client sends a keepalive ping. etcd requires at least 5,000. Default: 10,000. */
   readonly keepaliveTimeMs?: number;
-  /** Closes a connection whose ping gets no response within this time; default 5,000. */
+  /** How long the client waits for the response to a ping before it closes the connection. Default: 5,000. */
   readonly keepaliveTimeoutMs?: number;
-  /** Watches fail over from a member that has no leader; default true. */
+  /** Whether watches move to another member when their member has no leader. Default: `true`. */
   readonly watchRequiresLeader?: boolean;
-  /** Limit of a watch's buffer in events; default 10,000. */
+  /** How many unread events a watch buffers. A watch with a full buffer pauses until its reader has caught up. Default: 10,000. */
   readonly watchBufferEventsMax?: number;
-  /** Limit of a watch's buffer in bytes of keys and values; default 16 MiB. */
+  /** How many bytes of unread keys and values a watch buffers. Default: 16 MiB. */
   readonly watchBufferBytesMax?: number;
-  /** Options of `singleton`, `schedule`, `semaphore`, `map`, `counter` and `rateLimit`. */
+  /**
+   * Options that `singleton`, `schedule`, `semaphore`, `map`, `counter` and `rateLimit` share. `lock` and `campaign` ignore them.
+   * Default: see its fields.
+   */
   readonly coordination?: CoordinationOptions;
-  /** Receives background events. Errors that it throws are ignored. */
+  /**
+   * Receives background events, such as a failed endpoint or a lost lease. Errors that the function throws are ignored. Default:
+   * none.
+   */
   readonly onEvent?: (event: ClientEvent) => void;
-  /** Only schedules and rate limits read its wall clock. Default: the system clock. */
+  /** The source of time and timers, for simulation. Only schedules and rate limits read its wall clock. Default: the system clock. */
   readonly clock?: Clock | FormerClock;
-  /** Default: `Math.random`. */
+  /** The source of random numbers, for simulation. Default: `Math.random`. */
   readonly random?: Random;
   /** Creates the connection to an endpoint, for simulation. Default: gRPC. */
   readonly dial?: (url: string) => Connection;

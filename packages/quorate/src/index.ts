@@ -51,9 +51,10 @@ export type { StartServerSettings };
 
 /**
  * Makes this process a member of a cluster, and returns a client with singletons, schedules, semaphores, maps, counters and rate
- * limits. The member runs in a worker thread, finds the other replicas through `peers`, and keeps the process alive until the client
- * is closed. Resolves when it has caught up with a majority. Without `dataDir` it is a temporary replica, and without `peers` a cluster of its own.
- * @throws JoinError that names the input and the remedy; ClientError for the client's options. Nothing is running then
+ * limits. The member runs in a worker thread, and keeps the process alive until you close the client. The promise resolves when the
+ * member has the cluster's current data. Unknown options are rejected. After a failed start, nothing is left running.
+ * @throws JoinError with a `code` such as `bad-configuration`, `address-in-use`, `data-locked` or `timeout`, or ClientError for an
+ * invalid option of the client.
  */
 export async function join(options: JoinOptions = {}): Promise<JoinedCluster> {
   const { joinCluster } = await import("./join/join.ts");

@@ -34,17 +34,20 @@ import { within } from "./within.ts";
 
 /** Options that every call takes. */
 export type CallOptions = {
-  /** Cancels the call. The outcome of a write is then unknown. */
+  /** Cancels the call. The outcome of a write is then unknown. Default: none. */
   readonly signal?: AbortSignal | undefined;
-  /** Timeout for all attempts together; default: the client's `requestTimeoutMs`. Infinity: no limit. */
+  /** How long the call may take, including its retries. `Infinity` sets no limit. Default: the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number | undefined;
-  /** Use only this endpoint. */
+  /** Sends the call only to this endpoint. Default: the client chooses. */
   readonly endpoint?: string | undefined;
-  /** Never retry. */
+  /** Sends the request once, without retries. Default: `false`. */
   readonly once?: boolean | undefined;
-  /** Declares the request idempotent, so that it is also retried after an unknown outcome. */
+  /**
+   * Declares that the request is idempotent, so that the client also retries it after an unknown outcome. Default: `true` for
+   * requests that are safe to repeat, such as reads.
+   */
   readonly repeatable?: boolean | undefined;
-  /** Makes a member without a leader reject the call immediately. Default: true for calls that need a leader. */
+  /** Makes a member without a leader reject the call immediately. Default: `true` for calls that need a leader. */
   readonly requiresLeader?: boolean | undefined;
 };
 

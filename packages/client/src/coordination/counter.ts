@@ -14,7 +14,7 @@ import { busyError, explain } from "./errors.ts";
 
 /** Options of a counter's `next`. */
 export type NextOptions = {
-  /** How many numbers to reserve when this process has none left; default 1,000. */
+  /** How many numbers to reserve when this process has none left. Default: 1,000. */
   readonly batchSize?: number;
 };
 
@@ -28,6 +28,7 @@ const stopTimeoutMs = 5_000;
 
 /** An integer that all replicas share. It starts at 0. */
 export class Counter {
+  /** The counter's name. */
   readonly name: string;
   private readonly coordinator: Coordinator;
   private readonly subject: string;
@@ -51,8 +52,8 @@ export class Counter {
   }
 
   /**
-   * Adds an integer, which may be negative, and resolves to the value just after this addition once it is durable.
-   * @throws {ClientError} `no-quorum`, whose `outcome` says whether the addition may have happened; `busy`, `invalid`
+   * Adds an integer, which may be negative. Resolves to the value just after this addition, once the addition is durable.
+   * @throws {ClientError} `no-quorum`, `busy` or `invalid`. If the error's `outcome` is `unknown`, the addition may have happened.
    */
   async add(amount = 1): Promise<number> {
     checkInteger("the amount", amount, Number.MIN_SAFE_INTEGER);
@@ -81,10 +82,9 @@ export class Counter {
   }
 
   /**
-   * Returns a number that no other call returns, mostly from memory. The numbers of one process increase. Numbers are
-   * reserved by adding a batch to the counter, so there are gaps, and a counter for `next` must never be lowered.
-   * Numbers repeat if the store loses the counter, as when temporary replicas without an archive start empty.
-   * @throws {ClientError} as `add` does
+   * Returns a number that no other call returns, for use as an ID. Each process reserves a batch of numbers, so the numbers have
+   * gaps and increase only within one process. Never lower a counter that you use with `next`. Numbers repeat if the store loses
+   * writes, as when temporary replicas start empty. Throws as `add` does.
    */
   async next(options: NextOptions = {}): Promise<number> {
     checkOptions("a counter's next", options, { batchSize: true });

@@ -18,15 +18,21 @@ import { lostError } from "./errors.ts";
  */
 export type Hold = {
   /**
-   * Aborted when the work must stop. The reason is a ClientError: `lost`, or `closed` after a stop or a release.
-   * Locks, elections and registry roles report a loss as `lease-lost`, and the first two a release as well.
+   * Aborted when the work must stop. The reason is a ClientError with the code `lost`, or `closed` after a stop or a release. Locks,
+   * elections and registry roles use `lease-lost` instead of `lost`. Locks and elections also use `lease-lost` after a release.
    */
   readonly signal: AbortSignal;
-  /** Higher than that of every earlier holder of the same name. A resource can reject tokens below the highest it has seen. */
+  /**
+   * A number that is higher than the token of every earlier holder of the same name. Your database can reject a write whose token is
+   * below the highest that it has seen.
+   */
   readonly fencingToken: number;
-  /** A comparison for `client.txn().if(held)` that is true until the store has ended the hold. */
+  /** A condition for `client.txn().if(held)`. The store then applies the transaction only while this hold lasts. */
   readonly held: Compare;
-  /** Throws such an error if the hold has ended. Reads the clock, so it is correct even if timers are delayed. */
+  /**
+   * Throws the signal's error if the hold has ended. The function reads the clock, so it notices a pause of the process before the
+   * signal does.
+   */
   readonly throwIfLost: () => void;
 };
 

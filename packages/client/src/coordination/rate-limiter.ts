@@ -24,31 +24,40 @@ import { counterPrefix } from "./key-layout.ts";
 
 /** Options of `rateLimit`. */
 export type RateLimitOptions = {
-  /** Permits per window and key, for all replicas together. */
+  /** How many permits each key gets per window, for all replicas together. A request costs one permit unless you pass a `cost`. */
   readonly limit: number;
-  /** The length of a window, at least 100. Windows begin at its multiples since 1970, by each replica's clock. */
+  /**
+   * The length of a window, from 100 ms to 366 days. Windows are fixed: with 60,000, one begins at each full minute, by each
+   * replica's own clock.
+   */
   readonly windowMs: number;
   /**
-   * The most permits that a replica takes in advance. Requests can be rejected while each other replica still holds one
-   * less than this, and one replica less than the cost of a request that it rejected. So 1 makes the limit exact for
-   * requests that cost 1. Default: a tenth of the limit.
+   * How many permits a replica takes in advance, so that it can decide most requests from memory. A replica can reject a request
+   * while each other replica still has up to `batchSize` − 1 unused permits. A replica can also keep a remainder that was too small
+   * for a costly request. A `batchSize` of 1 makes the limit exact for requests that cost 1, but needs a write for each allowed
+   * request. Default: a tenth of `limit`, rounded up.
    */
   readonly batchSize?: number;
-  /** Distinct keys per window on this replica, which bounds memory and the store. A further key fails with `busy`; default 100,000. */
+  /** How many different keys this replica accepts per window. A request for a further key fails with `busy`. Default: 100,000. */
   readonly keysMax?: number;
-  /** How long a request waits for the store before it fails with `no-quorum`, or with `busy` in a long queue; default 2,000. */
+  /**
+   * How long a request waits for the cluster before it fails with `no-quorum`. The code is `busy` if the request spent most of that
+   * time behind other writes. Default: 2,000.
+   */
   readonly timeoutMs?: number;
 };
 
 /** The decision on a request. */
 export type RateLimitResult = {
+  /** Whether the request is within the limit. */
   readonly isAllowed: boolean;
+  /** The number of permits per window. */
   readonly limit: number;
-  /** At most this many permits are left in the window. Other replicas may have used some since this one asked. */
+  /** At most this many permits are left in the window. Other replicas may have used some of them. */
   readonly remaining: number;
   /** The end of the window, in milliseconds since 1970. */
   readonly resetAtMs: number;
-  /** Milliseconds until the window ends; 0 if the request is allowed. */
+  /** The time until the window ends, or 0 if the request is allowed. */
   readonly retryAfterMs: number;
 };
 
@@ -113,8 +122,11 @@ type Bucket = {
 
 /** A limit that all replicas share. It never allows more than `limit` in a window. */
 export class RateLimiter {
+  /** The rate limit's name. */
   readonly name: string;
+  /** The number of permits per key and window. */
   readonly limit: number;
+  /** The length of a window. */
   readonly windowMs: number;
   /**
    * Whether refunded permits go back to the store once they exceed a batch, or `keptShare` of a key's permits are taken.
@@ -163,8 +175,9 @@ export class RateLimiter {
   }
 
   /**
-   * Requests `cost` permits of a key, such as a user or an address. A rejected request uses none.
-   * @throws {ClientError} `no-quorum` if the decision needs the store and cannot reach it; `busy`, `invalid`, `closed`
+   * Requests `cost` permits for a key, such as a user or an address. A rejected request uses no permits.
+   * @throws {ClientError} `no-quorum` if the decision needs the cluster and no majority is reachable, or `busy`, `invalid` or
+   * `closed`.
    */
   async consume(key = "", cost = 1): Promise<RateLimitResult> {
     checkInteger("the cost", cost, 1);
@@ -190,7 +203,7 @@ export class RateLimiter {
     return result.promise;
   }
 
-  /** Gives back permits that this replica has used in the current window, for its own later requests. */
+  /** Gives back permits that this replica has used in the current window. Only this replica can use them again. */
   refund(key = "", cost = 1): void {
     checkInteger("the cost", cost, 1);
     const bucket = this.current().get(storedKey(key));
@@ -202,7 +215,10 @@ export class RateLimiter {
       this.returnLater(bucket);
   }
 
-  /** Starts the current window of a key afresh, here at once and on other replicas shortly. Throws ClientError `no-quorum`. */
+  /**
+   * Clears a key's count for the current window. This replica sees the reset at once, and the others shortly afterwards. Throws
+   * ClientError `no-quorum`.
+   */
   async reset(key = ""): Promise<void> {
     const bucket = this.bucketOf(storedKey(key));
     const seenRevision = bucket.revision;

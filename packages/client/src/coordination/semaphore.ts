@@ -16,27 +16,34 @@ import { callTimeoutMsMin, SemaphoreQueue } from "./semaphore-queue.ts";
 
 /** Options of `semaphore`. */
 export type SemaphoreOptions = {
-  /** The number of permits. While replicas disagree, the lowest limit among the holders applies. */
+  /**
+   * The number of permits, for all replicas together. While replicas use different limits, the lowest limit among the holders
+   * applies.
+   */
   readonly limit: number;
-  /** How long the permits of a replica that has died stay taken. Default: the client's `coordination.ttlSeconds`, 10. */
+  /**
+   * How long permits stay taken after their replica has died. A running replica renews its permits for as long as it needs them.
+   * Default: `coordination.ttlSeconds`, which is 10.
+   */
   readonly ttlSeconds?: number;
 };
 
 /** Options of `acquire` and `run`. */
 export type AcquireOptions = {
-  /** The number of permits to take at once; default 1. */
+  /** The number of permits to take at once, up to `limit`. Default: 1. */
   readonly weight?: number;
-  /** How long to wait for other holders before failing with `busy`; 0: not at all. Default: no limit. */
+  /** How long to wait for other holders before the call fails with `busy`. 0 tries once. Default: no limit. */
   readonly waitMs?: number;
-  /** Cancels the wait with ClientError `canceled`. */
+  /** Cancels the wait with ClientError `canceled`. Default: none. */
   readonly signal?: AbortSignal;
 };
 
 /** Permits that this process holds. Disposing of them releases them. */
 export type Permit = Hold &
   AsyncDisposable & {
+    /** The number of permits that were taken. */
     readonly weight: number;
-    /** Returns the permits. Never rejects: without a quorum the client repeats the release until it succeeds. */
+    /** Gives the permits back. Never rejects: without a quorum, the client repeats the release until it succeeds. */
     release(): Promise<void>;
   };
 
@@ -51,7 +58,9 @@ const stopTimeoutMs = 5_000;
  * client with a long or overloaded queue takes turns with the others.
  */
 export class Semaphore {
+  /** The semaphore's name. */
   readonly name: string;
+  /** The number of permits. */
   readonly limit: number;
   private readonly coordinator: Coordinator;
   private readonly subject: string;
@@ -72,16 +81,16 @@ export class Semaphore {
   }
 
   /**
-   * Waits for permits. Closing the client releases them.
-   * @throws {ClientError} `busy` after `waitMs`, `no-quorum`, `canceled`, `closed`, `invalid`
+   * Waits for permits, which you must release. Closing the client releases them too. Permits are not reentrant.
+   * @throws {ClientError} `busy` after `waitMs`, or `no-quorum`, `canceled`, `closed` or `invalid`.
    */
   async acquire(options: AcquireOptions = {}): Promise<Permit> {
     return (await this.take(options, null)).permit;
   }
 
   /**
-   * Runs `work` with permits, and releases them afterwards.
-   * @throws the error of `work`; ClientError as `acquire` does, or `lost` if the permits were lost before `work` ended
+   * Runs `work` with permits, and releases them afterwards. Rejects with the error of `work`, or as `acquire` does. Rejects with
+   * `lost` if the permits were lost before `work` ended, because another holder may have run at the same time.
    */
   async run<Result>(
     work: (permit: Permit) => Result | Promise<Result>,
@@ -116,7 +125,7 @@ export class Semaphore {
   }
 
   /**
-   * Lists the requests of all replicas in the store, oldest first, and then those that wait in this client. Throws
+   * Lists the requests of all replicas, oldest first. Requests that still wait in this process's memory come last. Throws
    * ClientError `no-quorum`.
    */
   async requests(): Promise<readonly SemaphoreRequest[]> {

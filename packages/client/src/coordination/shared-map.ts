@@ -23,26 +23,44 @@ import { WriteOrder } from "./write-order.ts";
 
 /** Options of `map`. */
 export type SharedMapOptions<Value, Input = Value> = {
-  /** Validates values before they are written and when they arrive. A stored value that fails counts as missing. */
+  /**
+   * A Standard Schema, such as one from Zod, Valibot or ArkType, that validates the values and gives the map its type. An invalid
+   * write fails with `invalid`. An invalid stored value counts as missing, and is reported to `onError`. Default: any JSON value.
+   */
   readonly schema?: StandardSchema<Input, Value>;
-  /** The lifetime of an entry after its latest write. Default: no limit. */
+  /**
+   * How long an entry lives after its latest write. The timer does not run while the cluster is down, and a failover can restart it.
+   * Default: no limit.
+   */
   readonly ttlSeconds?: number;
-  /** The map is stale when it may lack changes that are older than this; default 5,000. */
+  /**
+   * How long this replica may fail to confirm its copy with a majority before `isStale` becomes true. The minimum is 300. Default:
+   * 5,000.
+   */
   readonly staleAfterMs?: number;
-  /** Receives invalid stored values and the errors of listeners. Default: the client's `onEvent`, or a process warning. */
+  /**
+   * Receives an error for each invalid stored value, and the errors that listeners throw. Default: the client's `onEvent`, or else a
+   * process warning.
+   */
   readonly onError?: ErrorListener;
 };
 
 /** Options of a map's `set` and `update`. */
 export type MapWriteOptions = {
-  /** The entry's lifetime from now. Default: the map's; without one, `update` keeps the entry's and `set` removes it. */
+  /**
+   * How long the entry lives from now. If neither the write nor the map has a TTL, `set` makes the entry permanent, and `update`
+   * keeps its present lifetime. Default: the map's `ttlSeconds`.
+   */
   readonly ttlSeconds?: number;
 };
 
 /** A change of one entry. `value` is undefined if it was deleted, and `previous` if it is new. */
 export type MapChange<Value> = {
+  /** The entry's key. */
   readonly key: string;
+  /** The new value, or undefined if the entry was deleted. */
   readonly value: Value | undefined;
+  /** The former value, or undefined if the entry is new. */
   readonly previous: Value | undefined;
 };
 
@@ -64,6 +82,7 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
  * They throw ClientError `invalid`, `too-large`, `closed` or `no-quorum`, whose `outcome` says whether the write may have happened.
  */
 export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]>, AsyncDisposable {
+  /** The map's name. */
   readonly name: string;
   private readonly coordinator: Coordinator;
   private readonly subject: string;
@@ -119,31 +138,37 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     });
   }
 
-  /** Whether the map may lack changes that are older than `staleAfterMs`. It still returns the last values that it saw. */
+  /** Whether the map may be more than `staleAfterMs` behind the cluster. A stale map still returns the last values that it saw. */
   get isStale(): boolean {
     return this.freshMs() <= 0;
   }
 
+  /** The number of entries in the local copy. */
   get size(): number {
     return this.cache.size;
   }
 
+  /** Returns a value from the local copy, or undefined if the key has no entry. */
   get(key: string): Value | undefined {
     return this.cache.get(key);
   }
 
+  /** Whether the local copy has an entry for the key. */
   has(key: string): boolean {
     return this.cache.has(key);
   }
 
+  /** Iterates over the keys of the local copy. */
   keys(): IterableIterator<string> {
     return this.cache.keys();
   }
 
+  /** Iterates over the values of the local copy. */
   values(): IterableIterator<Value> {
     return this.cache.values();
   }
 
+  /** Iterates over the keys and values of the local copy. */
   entries(): IterableIterator<[string, Value]> {
     return this.cache.entries();
   }
@@ -152,7 +177,10 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     return this.cache.entries();
   }
 
-  /** Writes an entry. */
+  /**
+   * Writes an entry, and resolves when the write is durable. A value that JSON cannot represent, such as a `Map` or `NaN`, is
+   * rejected. A `Date` becomes its ISO text. Throws ClientError `invalid`, `too-large`, `closed` or `no-quorum`.
+   */
   set(key: string, value: Input, options: MapWriteOptions = {}): Promise<void> {
     return this.write(key, async (storeKey) => {
       checkOptions("a map's set", options, { ttlSeconds: true });
@@ -184,11 +212,11 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   }
 
   /**
-   * Replaces an entry atomically, and resolves to its new value. `change` gets the store's current value, and returns
-   * undefined to delete the entry. It is called again if another replica wrote in between, so it must have no side effects.
-   * `change` must not wait for another update of the same key. A set or a delete of the key goes first if `change` makes it, or
-   * has taken 5 s.
-   * @throws the error of `change`; ClientError `busy` if other writers prevail for the client's `requestTimeoutMs`
+   * Replaces an entry atomically, and resolves to its new value. `change` gets the current value, and returns the new one, or
+   * undefined to delete the entry. `change` is called again if another replica wrote in between, so it must have no side effects. It
+   * must not wait for another `update` of the same key. This replica's later sets and deletes of the key wait for up to 5 s, unless
+   * `change` itself makes them. Rejects with the error of `change`, or with `busy` if other writers keep winning for
+   * `requestTimeoutMs`.
    */
   async update(
     key: string,
@@ -218,8 +246,8 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   }
 
   /**
-   * Calls the listener after each change, of any replica. After an interruption or a delay, only the difference may be
-   * reported. Returns the function that removes the listener.
+   * Calls the listener after each change by any replica. After an interruption or a delay, several changes of a key may be reported
+   * as one. Returns a function that removes the listener.
    */
   onChange(listener: (change: MapChange<Value>) => unknown): () => void {
     checkFunction("the listener", listener);
@@ -234,7 +262,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     return () => this.staleListeners.delete(listener);
   }
 
-  /** Stops following the store. The map keeps its values and is stale from now on. */
+  /** Stops updating the local copy. The map keeps its values, and is stale from then on. */
   close(): void {
     this.mirror.close();
   }

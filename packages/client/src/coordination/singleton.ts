@@ -20,13 +20,22 @@ export type SingletonTask = (hold: Hold) => unknown;
 
 /** Options of `singleton`. */
 export type SingletonOptions = {
-  /** How long a replica that has died blocks the others. Default: the client's `coordination.ttlSeconds`, 10. */
+  /**
+   * How long the other replicas wait before they take over from a replica that has died. Default: `coordination.ttlSeconds`, which
+   * is 10.
+   */
   readonly ttlSeconds?: number;
-  /** The wait after the task has failed. It doubles with each failure in a row, up to 30 s; default 500. */
+  /**
+   * How long this replica waits after its task has thrown, before it competes again. The wait doubles with each failure in a row, up
+   * to 30 s. Default: 500.
+   */
   readonly restartDelayMs?: number;
-  /** How long a stop waits for the task to end before another replica may take over; default 5,000. */
+  /** How long `stop()` and `close()` wait for the task to end before another replica may take over. Default: 5,000. */
   readonly stopTimeoutMs?: number;
-  /** Receives the task's errors, `lost` and `no-quorum`. Default: the client's `onEvent`, or a process warning. */
+  /**
+   * Receives the task's errors, and ClientErrors such as `lost` and `no-quorum`. Default: the client's `onEvent`, or else a process
+   * warning.
+   */
   readonly onError?: ErrorListener;
 };
 
@@ -45,6 +54,7 @@ const restartDelayMsMax = 30_000;
  * returns keeps its replica the holder and is not called again until the role comes back. A task that throws gives up the role.
  */
 export class Singleton implements AsyncDisposable {
+  /** The singleton's name. */
   readonly name: string;
   private readonly coordinator: Coordinator;
   private readonly subject: string;
@@ -75,14 +85,14 @@ export class Singleton implements AsyncDisposable {
     this.running = this.run().finally(remove);
   }
 
-  /** Whether this replica holds the role now. Reads the clock. */
+  /** Whether this replica is the holder now. The value stays correct after a pause of the process. */
   get isActive(): boolean {
     return this.position?.isHeld() ?? false;
   }
 
   /**
-   * Aborts the task's signal, waits for the task to end, and hands over to the next replica. If the task itself awaits it, it
-   * resolves at once, and the handover follows when the task has ended, or after `stopTimeoutMs`. Never rejects.
+   * Aborts the task's signal, waits for the task to end, and hands over to the next replica. If the task itself awaits this call,
+   * the call resolves at once. The handover then follows when the task has ended, or after `stopTimeoutMs`. Never rejects.
    */
   stop(): Promise<void> {
     return this.coordinator.jobs.waitUnlessAwaited(this.end(), this);

@@ -20,14 +20,13 @@ import { LeaseStream } from "./lease-stream.ts";
 
 /** Options of `lease`. */
 export type LeaseOptions = CallOptions & {
-  /** Time to live without a renewal. The server may grant a longer one. */
+  /** How long the lease lives without a renewal. The server may grant a longer time. */
   readonly ttlSeconds: number;
-  /** A specific lease ID. With it, the grant is not retried after an unknown outcome. */
+  /** The ID that the lease should have. With this option, the grant is not retried after an unknown outcome. Default: a new ID. */
   readonly id?: bigint;
   /**
-   * After a loss, the client grants a new lease as soon as possible and passes it to this callback, which should put
-   * the keys again. If the callback fails, the client revokes the new lease and starts over. Default: a lost lease is
-   * not replaced.
+   * Makes the client replace a lost lease as soon as possible, and call this function, which should put the keys again. If the
+   * function fails, the client revokes the new lease and starts over. Default: a lost lease is not replaced.
    */
   readonly onRegrant?: (next: Lease, lost: Lease) => void | Promise<void>;
 };
@@ -50,6 +49,7 @@ export type SuspendedLease = {
 
 /** A lease that this client keeps alive. */
 export class Lease implements AsyncDisposable {
+  /** The lease's ID. Pass it as the option `lease` of `put` to attach a key. */
   readonly id: bigint;
   /** The time to live that the server granted. */
   readonly ttlSeconds: number;

@@ -21,15 +21,17 @@ export type CampaignOptions = QueueOptions;
 
 /** Options of `observe`. */
 export type ObserveOptions = {
-  /** Ends the observation without an error. */
+  /** Ends the observation without an error. Default: none. */
   readonly signal?: AbortSignal;
 };
 
 /** Held leadership, which is also a `Hold`. As with locks, only the fencing token guarantees exclusion; the signal is advisory. */
 export type Leadership = QueuePosition & {
-  /** Changes the value without resigning. Throws ClientError, `not-elected` if leadership was lost. */
+  /** Changes the value that observers see, without resigning. Throws ClientError `not-elected` if the leadership was lost. */
   proclaim(value: Bytes, options?: CallOptions): Promise<void>;
-  /** Gives up leadership. Throws ClientError, in which case the client repeats the request until it succeeds. */
+  /**
+   * Gives up the leadership. If the call throws a ClientError, the client repeats the request in the background until it succeeds.
+   */
   resign(): Promise<void>;
 };
 

@@ -21,9 +21,7 @@ export type LockOptions = QueueOptions;
  * with `guard`, or pass `fencingToken` to the resource so that it can compare tokens.
  */
 export type Lock = QueuePosition & {
-  /**
-   * Releases the lock. Throws ClientError, in which case the client repeats the release until it succeeds.
-   */
+  /** Releases the lock. If the call throws a ClientError, the client repeats the release in the background until it succeeds. */
   release(): Promise<void>;
 };
 

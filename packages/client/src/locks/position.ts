@@ -18,26 +18,24 @@ import { type QueueKey, watchAfterMs } from "./queue-key.ts";
 
 /** The first position in a queue: a held lock or leadership. Disposing of it leaves the queue. */
 export type QueuePosition = AsyncDisposable & {
-  /** The key that represents the position. */
+  /** The key in the store that represents this hold. */
   readonly key: Uint8Array;
   /**
-   * The key's create revision, which is higher than that of every earlier holder. A resource should reject requests
-   * with a lower token than the highest that it has seen.
+   * The key's create revision, which is higher than that of every earlier holder. Your database can reject a write whose token is
+   * below the highest that it has seen.
    */
   readonly fencingToken: number;
-  /** The lease of the key. Attach other keys to it that should be deleted with it. */
+  /** The lease of the key. Other keys that you attach to this lease are deleted when the lease ends. */
   readonly lease: Lease;
-  /** Aborted when the position may have been lost or was released. The reason is a ClientError. */
+  /** Aborted when the hold was released or may have been lost. The reason is a ClientError. */
   readonly signal: AbortSignal;
-  /**
-   * A comparison that is true while the position is held, so that the store itself rejects a former holder's writes.
-   */
+  /** A condition for `client.txn().if(held)`. The store then applies the transaction only while this hold lasts. */
   readonly held: Compare;
-  /** Whether the position is still held, as far as this process can know. Reads the clock. */
+  /** Whether the hold still lasts, as far as this process can know. The result stays correct after a pause of the process. */
   isHeld(): boolean;
-  /** Throws ClientError `lease-lost` unless the position is still held. */
+  /** Throws ClientError `lease-lost` if the hold has ended. */
   throwIfLost(): void;
-  /** Returns the transaction with {@link held} added to its comparisons. */
+  /** Returns the transaction with {@link held} added to its conditions. */
   guard<Then extends readonly Operation<unknown>[], Else extends readonly Operation<unknown>[]>(
     txn: Txn<Then, Else>,
   ): Txn<Then, Else>;

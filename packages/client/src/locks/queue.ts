@@ -39,16 +39,19 @@ export type QueueDeps = PositionDeps & {
 
 /** Options for waiting in the queue of a lock or an election. */
 export type QueueOptions = {
-  /** How long the queue position outlives this process; default 15. */
+  /** How long the lock or the leadership stays taken after this process has died. Default: 15. */
   readonly ttlSeconds?: number;
-  /** An existing lease to use instead of a new one. It is not revoked afterwards. */
+  /**
+   * A lease of your own to hold the lock or the leadership with. The client does not revoke your lease afterwards. Default: a lease
+   * that the client manages.
+   */
   readonly lease?: Lease;
   /**
-   * Maximum time to wait; 0: do not wait. Default: no limit. While nobody is known to be ahead, each request to the
-   * cluster gets this time, up to 2 s.
+   * How long to wait for other holders. 0 tries once. While no other holder is known, each request to the cluster may take this
+   * long, up to 2 s. Default: no limit.
    */
   readonly waitMs?: number;
-  /** Cancels the wait with ClientError `canceled`. */
+  /** Cancels the wait with ClientError `canceled`. Default: none. */
   readonly signal?: AbortSignal;
 };
 

@@ -16,22 +16,23 @@ import { isSelection, type Selection, selectionRules, toWireRange } from "../key
 
 /** The keys to watch, and the options of the watch. */
 export type WatchOptions = Selection & {
-  /** The first revision to watch; default: changes from now on. */
+  /** The first revision to watch. Default: changes from now on. */
   readonly startRevision?: number;
-  /** Also report the previous key-value pairs. */
+  /** Adds the key's previous value to each event. Default: `false`. */
   readonly withPrevious?: boolean;
-  /** Kinds of events to leave out. */
+  /** The kind of events to leave out. Default: all events are reported. */
   readonly without?: "puts" | "deletes";
   /**
-   * Also yield `progress` batches while there are no events. The server sends them every few minutes and on request.
+   * Also yields `progress` batches while there are no events. The server sends them every few minutes, and on request. Default:
+   * `false`.
    */
   readonly withProgress?: boolean;
   /**
-   * What to do when required revisions have been compacted. `fail` (default) throws ClientError `compacted`. `restart`
-   * yields a `gap` batch and continues after the gap.
+   * What happens when the watch needs revisions that have been compacted. `fail` throws ClientError `compacted`. `restart` yields a
+   * `gap` batch, and continues after the gap. Default: `"fail"`.
    */
   readonly onCompacted?: "fail" | "restart";
-  /** Closes the watch without an error. */
+  /** Closes the watch without an error. Default: none. */
   readonly signal?: AbortSignal;
 };
 
@@ -52,12 +53,13 @@ export function checkWatchOptions(options: WatchOptions): void {
 
 /** One change of one key. */
 export type WatchEvent = {
+  /** Whether the key was written or deleted. */
   readonly type: "put" | "delete";
-  /** For a deletion, only the key and the revision are set. */
+  /** The key and its new value. For a deletion, only the key and the revision are set. */
   readonly keyValue: KeyValue;
   /** The previous key-value pair, if requested and not compacted. */
   readonly previous: KeyValue | null;
-  /** The key did not exist before. */
+  /** Whether the key did not exist before. */
   readonly isCreation: boolean;
 };
 

@@ -8,33 +8,42 @@ import type { Member, PeerStatus, Prospects } from "@quorate/member";
 
 /** One member of a {@link ClusterStatus}. Replicas that act as clients are not listed. */
 export type ReplicaStatus = {
+  /** The member's `name`. */
   readonly name: string;
-  /** A standby has all data, but does not vote. */
+  /** A standby has all the data, but does not vote. */
   readonly role: "voter" | "standby";
-  /** `stopping` and `stopped` follow a `close()`. An `unreachable` member is silent without having announced that. */
+  /** A member is `stopping` and then `stopped` after its `close()`. An `unreachable` member has fallen silent without a `close()`. */
   readonly state: "running" | "stopping" | "stopped" | "unreachable";
+  /** Whether the member runs without a `dataDir`. */
   readonly isTemporary: boolean;
 };
 
 /** The health of the cluster, as this replica sees it. */
 export type ClusterStatus = {
-  /** `degraded`: a voter is down or behind, an election is in progress, or a second cluster serves. `unavailable`: writes fail until something is done. */
+  /**
+   * `degraded` means that a voter is down or behind, an election is in progress, or a second cluster is serving. `unavailable` means
+   * that writes fail, because the cluster has no quorum or has lost its lease on the archive.
+   */
   readonly state: "healthy" | "degraded" | "unavailable";
-  /** What is wrong and, if the cluster is unavailable, the way out. Empty if it is healthy. */
+  /** What is wrong and, if the cluster is unavailable, the remedy. The text is empty while the cluster is healthy. */
   readonly message: string;
-  /** The code for `message`, if the member is kept out of its cluster or has found a second one; see docs/reference/log-events.md. */
+  /**
+   * A code for `message`, if the member is kept out of its cluster or has found a second one. The codes are in
+   * docs/reference/log-events.md.
+   */
   readonly reason?: LifeCycleReason;
-  /** The role of the member that this process runs or shares; `client` if there is none. */
+  /** The role of the member that this process runs or shares. A process without a member is a `client`. */
   readonly role: "leader" | "voter" | "standby" | "client";
-  /** The leader's name; null while there is none. */
+  /** The leader's name, or null while there is no leader. */
   readonly leader: string | null;
   /** How many more voters may crash before the cluster is unavailable. */
   readonly failureTolerance: number;
-  /** By name. */
+  /** The cluster's members, sorted by name. */
   readonly members: readonly ReplicaStatus[];
   /**
-   * How and when, in milliseconds since 1970, the store of temporary replicas has begun: `empty`, or from the data of a `survivor`, which
-   * may lack the last writes before that. Absent with an archive, if `recoverAfterMs` is infinite, and while the replica reaches no member.
+   * How and when the store of temporary replicas began. The store began `empty`, or from the data of a `survivor`, which may lack
+   * the last writes. `atMs` counts milliseconds since 1970. The field is absent with an archive, with an infinite `recoverAfterMs`,
+   * and while the replica reaches no member.
    */
   readonly origin?: { readonly kind: "empty" | "survivor"; readonly atMs: number };
   /** For the clients of all processes that the member serves. Applications do not see it. @internal */

@@ -22,73 +22,97 @@ type GivenClientOptions = Pick<
 >;
 
 /** Options of `join`. Every replica can use the same ones. */
-export type JoinOptions = GivenClientOptions & {
+export type JoinOptions = {
   /**
-   * Where the replicas are: `HOST` or `HOST:PORT`, as a list or separated by commas. A name stands for all its A, AAAA
-   * or SRV records, and may include this replica. Default: none, which makes this member a cluster of its own.
+   * Where the replicas are: `HOST` or `HOST:PORT`, as a list or separated by commas. A DNS name stands for all its A, AAAA or SRV
+   * records. The list may include this replica. Default: none; this replica is a cluster of its own.
    */
   readonly peers?: string | readonly string[] | undefined;
-  /** The number of replicas that bootstrap the cluster and vote; usually 3. A new value takes effect when all running replicas have it. Without it a replica only joins an existing cluster. */
+  /**
+   * How many replicas start the cluster and vote, from 1 to 9. Use 3 unless you have a reason. Further replicas do not vote, but
+   * work the same for your code. A new value takes effect when all running replicas have it. Default: none; this replica only joins
+   * a cluster that exists.
+   */
   readonly expect?: number | undefined;
   /**
-   * This replica's directory, with which it stays a member across restarts. Processes that name the same one share its member. Without
-   * it the replica is temporary: it leaves at the close, and its data is removed. After a crash, a restart with the same
-   * options, host name and temporary folder resumes it.
+   * The directory for this replica's data, with which it stays a member across restarts. Processes that name the same directory
+   * share one member. Without this option the replica is temporary: `close()` takes it out of the cluster and removes its data.
+   * After a crash, a temporary replica finds its data again if it restarts with the same options, host name and `TMPDIR`. Default: a
+   * temporary directory.
    */
   readonly dataDir?: string | undefined;
   /**
-   * Continuous backup: `s3://BUCKET/PREFIX`, a directory, or that with further settings. With `autoRecover`, the data outlive even
-   * temporary replicas. See docs/archive.md. Default: none.
+   * Where to keep a continuous backup: `s3://BUCKET/PREFIX`, a directory, or an object with the fields below. With `autoRecover`,
+   * the data outlive even temporary replicas. See docs/archive.md. Default: no backup.
    */
   readonly archive?: StartServerSettings["archive"];
   /**
-   * For scripts, migrations and consoles: this process sends its calls through a replica, and never holds data or a vote. It opens no
-   * port and no directory, and ignores the options for those. Requires `peers`. Default false.
+   * Makes this process send its calls through a replica, and never hold data or a vote. Use it for scripts, migrations and consoles.
+   * The process opens no port and no directory, and ignores the options for those. Requires `peers`. Default: `false`.
    */
   readonly clientOnly?: boolean | undefined;
   /**
-   * How long a majority of temporary voters must be gone before the best survivor continues without them, or the replicas start empty.
-   * At least 14000; `Infinity` turns that off, and so does an `archive`. See docs/guarantees.md for what it assumes of
-   * `peers`; setting it vouches for that. Default 35000, and a survivor must then also have seen the voters' processes end.
+   * For temporary replicas: how long a majority of the voters must be gone before the other replicas continue without them. The
+   * survivor with the most recent data continues; if there is no survivor, the store starts empty. While this option is unset, a
+   * survivor must also have seen the voters' connections close. Setting any number, even 35,000, drops that condition: a silent
+   * voter then counts as gone once DNS stops listing it. So set a number only if your DNS meets the assumptions in
+   * docs/guarantees.md#assumptions. The minimum is 14,000. `Infinity` turns this recovery off, and so does an `archive`. Default:
+   * unset, which waits 35,000.
    */
   readonly recoverAfterMs?: number | undefined;
   /**
-   * A random text of at least 16 characters that authenticates and encrypts the links between replicas. Required beyond loopback.
-   * Several, as an array or one per line, are all accepted; see "Rotating secrets" in docs/security.md.
+   * A random text of at least 16 characters that authenticates and encrypts the links between replicas. Replicas beyond loopback
+   * need a secret or `server.peerTls`. To change the secret, give several, as an array or one per line; see
+   * docs/security.md#rotating-secrets. Default: none.
    */
   readonly secret?: string | readonly string[] | undefined;
-  /** The port for the other replicas. Default 2380, or a free one without `peers`. */
+  /** The port to which the other replicas connect. Default: 2380, or a free port without `peers`. */
   readonly port?: number | undefined;
   /** The address on which `port` is opened. Default: all IPv4 interfaces with `peers` and a secret, otherwise 127.0.0.1. */
   readonly host?: string | undefined;
-  /** This member's name, unique in the cluster. Default: the host name, followed by `port` if that is given, and by a random suffix for a temporary replica. */
+  /**
+   * This member's name, which must be unique in the cluster. The default name includes `port` if you set that option, and ends in a
+   * random suffix for a temporary replica. Default: the host name, or `local` without `peers`.
+   */
   readonly name?: string | undefined;
-  /** A failure domain, such as an availability zone. Voters are spread over zones. Default: none. */
+  /** This replica's failure domain, such as an availability zone. The cluster spreads its voters over the zones. Default: none. */
   readonly zone?: string | undefined;
   /**
-   * Serves the dashboard, the metrics and etcd's API on this port; 0 chooses a free one. Default: no such port. Web pages of other
-   * origins are rejected unless `server.corsOrigins` names them.
+   * A port that serves the dashboard, the metrics and etcd's API; 0 chooses a free one. `cluster.urls` has its URL. Requests from
+   * web pages of other origins are rejected unless `server.corsOrigins` names them. Default: no such port.
    */
   readonly clientPort?: number | undefined;
-  /** The address on which `clientPort` is opened; default 127.0.0.1. Enable authentication before you widen it. */
+  /**
+   * The address on which `clientPort` is opened. Enable authentication before you open the port to other machines. Temporary
+   * replicas lose their users when the store starts empty, so protect their port with client certificates. Default: 127.0.0.1.
+   */
   readonly clientHost?: string | undefined;
-  /** Receives the member's log lines from the level `info`; `console` and a pino logger work too.
-   * Default: warnings, errors and what the start waits for go to standard error. */
+  /**
+   * Receives the member's log lines from the level `info` upwards. Pass `console`, a pino logger, or an object with `write(level,
+   * message, fields)`. Default: standard error gets warnings, errors and what the start is waiting for.
+   */
   readonly log?: ServerLog | LevelLog | undefined;
   /**
-   * Called if the member fails after its start, for example on a disk error. The client is closed by then, and all its
-   * signals are aborted. Default: the error is thrown as an uncaught exception, so that a supervisor restarts the process.
+   * Called if the member fails after its start, for example on a disk error. The client is closed by then, and all its signals are
+   * aborted. Default: an uncaught exception, so that a supervisor restarts the process.
    */
   readonly onError?: ((error: JoinError) => void) | undefined;
-  /** Called after the start whenever the result of `status()` changes. */
+  /** Called after the start, whenever the result of `status()` changes. Default: none. */
   readonly onStatus?: ((status: ClusterStatus) => void) | undefined;
-  /** Cancels the start. */
+  /** Cancels the start. Default: none. */
   readonly signal?: AbortSignal | undefined;
-  /** How long the start may wait for a majority. Below 90 s, it also shortens the founders' wait for a cluster at silent addresses. Default: no limit. */
+  /**
+   * How long the start may wait for a majority before `join` rejects with `timeout`. Before they start a new cluster, replicas wait
+   * for addresses in `peers` that do not respond. A value below 90,000 shortens that wait too. Default: no limit.
+   */
   readonly startTimeoutMs?: number | undefined;
-  /** Further settings of the member, as for `startServer`. They override what the other options imply. */
+  /**
+   * Further settings of the member, which override what the other options imply. The last column of docs/reference/configuration.md
+   * has their names. Setting `autoCompaction` replaces the compaction of `join`; include `onQuota: true` to keep compacting when the
+   * store is nearly full. Default: none.
+   */
   readonly server?: Omit<StartServerSettings, "peers" | "join" | "dataDir"> | undefined;
-};
+} & GivenClientOptions;
 
 const optionNames: OptionNames<JoinOptions> = {
   ...{

@@ -25,16 +25,17 @@ export type { JoinOptions } from "./join-options.ts";
 
 /** A client of the member that runs in this process. Closing it also stops the member. */
 export type JoinedCluster = Client & {
-  /** The health of the cluster, as last seen. It needs no quorum. */
+  /** Returns the health of the cluster, as this replica last saw it. The call needs no quorum. */
   status(): ClusterStatus;
   /**
-   * Stops singletons and schedules, hands this member's vote and leadership over, and stops it. A temporary replica leaves the cluster,
-   * and with `leave` so does one with a `dataDir`.
-   * @throws JoinError `handover` if it has left with its vote, so that the others may have no quorum, or if the last temporary
-   * replica could not archive its writes, and has kept its directory. It is closed all the same
+   * Stops this replica's schedules and singletons, releases its permits, hands its vote to another member, and stops its member. A
+   * temporary replica leaves the cluster. A replica with a `dataDir` stays a member unless `leave` is true. The handover may take 10
+   * s for a replica that leaves, and 5 s for one that stays. The replica is closed even if the call rejects.
+   * @throws JoinError `handover` if the replica has left with its vote, so that the others may have no quorum. The last temporary
+   * replica also throws that error if it could not archive its writes; it then keeps its directory.
    */
   close(options?: { readonly leave?: boolean }): Promise<void>;
-  /** The URLs of the dashboard and of etcd's API; empty without `clientPort`. */
+  /** The URLs of the dashboard and of etcd's API. The list is empty without `clientPort`. */
   readonly urls: readonly string[];
 };
 

@@ -14,9 +14,12 @@ import type { ActiveRun, RunStatus } from "./schedule-state.ts";
 
 /** What a scheduled job gets. */
 export type JobContext = Hold & {
-  /** The planned time, or that of `runNow`. It is the same in every attempt, so it can serve as an idempotency key. */
+  /**
+   * The time for which the run was planned, or the time of the `runNow` request. Every attempt of a run has the same slot, so use it
+   * as an idempotency key.
+   */
   readonly slot: Date;
-  /** From 1. Only `at-least-once` has further attempts. */
+  /** The number of this attempt, starting at 1. Only `at-least-once` makes further attempts. */
   readonly attempt: number;
 };
 

@@ -9,35 +9,49 @@ import { Slots } from "./slots.ts";
 
 /** Options of `schedule`. */
 export type ScheduleOptions = {
-  /** The IANA time zone of the expression. Default `UTC`, so that replicas agree. */
+  /**
+   * The IANA time zone of the expression, such as `Europe/Paris`. If daylight saving time skips a fixed time, the job runs at the
+   * moment of the change. If a fixed time occurs twice, the job runs once. Default: `"UTC"`.
+   */
   readonly timezone?: string;
   /**
-   * `at-most-once` (default) never repeats a slot, even if its run is interrupted. `at-least-once` repeats it until it
-   * succeeds, up to `attemptsMax`: at once if its replica died, and after 1 s, 2 s, … 60 s if the job threw.
+   * What happens when a run fails or is interrupted. `at-most-once` never repeats the slot. `at-least-once` repeats the slot until a
+   * run succeeds, up to `attemptsMax` times. After the job throws, the next attempt waits 1 s, and each further wait doubles, up to
+   * 60 s. After a replica dies, the next attempt starts when `ttlSeconds` have passed. Default: `"at-most-once"`.
    */
   readonly delivery?: "at-most-once" | "at-least-once";
   /**
-   * What happens to slots that no replica could run in time. `skip` runs only the latest, if it is within `graceMs`;
-   * `latest` runs the latest, however old; `all` runs each in order. Default `skip`, or `all` with `at-least-once`.
+   * What happens to slots that no replica could run in time. `skip` runs only the latest slot, and only if it is at most `graceMs`
+   * late. `latest` runs only the latest slot, however late it is. `all` runs every slot, in order. Default: `"skip"`, or `"all"`
+   * with `at-least-once`.
    */
   readonly missed?: "skip" | "latest" | "all";
   /**
-   * What happens to a slot that is due during a run. `skip` drops it; `wait` treats it as missed; `allow` runs up to 64 at
-   * once. Default `skip`, or `wait` with `at-least-once`.
+   * What happens to a slot that is due while a run is in progress or waits for another attempt. `skip` drops the slot. `wait` treats
+   * the slot as missed when the run has ended. `allow` starts the slot, up to 64 runs at once. Default: `"skip"`, or `"wait"` with
+   * `at-least-once`.
    */
   readonly overlap?: "skip" | "wait" | "allow";
-  /** How late a slot may start with `missed: "skip"`; default 60,000. */
+  /** How late a slot may start with `missed: "skip"`. Default: 60,000. */
   readonly graceMs?: number;
-  /** Attempts per slot with `at-least-once`; default 10. */
+  /** How many attempts a slot gets with `at-least-once`. Default: 10. */
   readonly attemptsMax?: number;
-  /** How long the run of a replica that has died counts as running. Default: the client's `coordination.ttlSeconds`, 10. */
+  /** How long a run still counts as running after its replica has died. Default: `coordination.ttlSeconds`, which is 10. */
   readonly ttlSeconds?: number;
-  /** Aborts the signal of a run that takes longer, and records it as failed, so that later slots can run. Default: no limit. */
+  /**
+   * How long a run may take. After this time its signal is aborted, and the run is recorded as `failed`. Later slots can then start,
+   * even if the job ignores the signal. Default: no limit.
+   */
   readonly timeoutMs?: number;
-  /** How long a stop lets running jobs finish before it aborts their signals; default 5,000. */
+  /**
+   * How long `stop()` and `close()` let a running job finish before they abort its signal. A job that returns after the abort is
+   * recorded as `lost`. Default: 5,000.
+   */
   readonly stopTimeoutMs?: number;
-  /** Receives the job's errors, `lost`, `no-quorum`, `timeout`, and `busy` for a long run that holds up slots.
-   * Default: the client's `onEvent`, or a process warning. */
+  /**
+   * Receives the job's errors, and ClientErrors such as `lost`, `no-quorum` and `timeout`. The code `busy` reports a run that has
+   * taken over a minute and holds up a later slot. Default: the client's `onEvent`, or else a process warning.
+   */
   readonly onError?: ErrorListener;
 };
 

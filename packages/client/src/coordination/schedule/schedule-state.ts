@@ -33,16 +33,19 @@ export type PastRun = {
 
 /** One attempt of a slot, or slots that were skipped. */
 export type ScheduleRun = {
+  /** The time for which the run was planned. */
   readonly slot: Date;
-  /** From 1; 0 for skipped slots. */
+  /** The number of the attempt, starting at 1. Skipped slots have 0. */
   readonly attempt: number;
-  /** The `coordination.replica` of its client. */
+  /** The replica that ran the attempt, by its `coordination.replica`. */
   readonly replica: string;
-  /** `lost`: its replica died or was stopped, so the job may have done any part of its work. */
+  /** `lost` means that the replica died or was stopped, so the job may have done any part of its work. */
   readonly status: "running" | "succeeded" | "failed" | "lost" | "skipped";
+  /** When the attempt started. */
   readonly startedAt: Date;
+  /** When the attempt ended, or null while it is running. */
   readonly endedAt: Date | null;
-  /** The error of a failed attempt, or why slots were skipped; otherwise empty. */
+  /** The error of a failed attempt, or the reason why slots were skipped. */
   readonly detail: string;
 };
 

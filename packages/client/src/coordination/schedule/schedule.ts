@@ -27,9 +27,9 @@ import type { Slots } from "./slots.ts";
 
 /** The state of a schedule across all replicas. */
 export type ScheduleStatus = {
-  /** The first slot that is not claimed yet; null if the expression has no more. */
+  /** The next slot that no replica has started, or null if the expression has no further slots. */
   readonly next: Date | null;
-  /** Whether `pause` keeps slots from starting. */
+  /** Whether the schedule is paused. */
   readonly isPaused: boolean;
   /** The running attempts and the last ten that have ended, newest first. */
   readonly runs: readonly ScheduleRun[];
@@ -37,6 +37,7 @@ export type ScheduleStatus = {
 
 /** This replica's part in a schedule. */
 export class Schedule implements AsyncDisposable {
+  /** The schedule's name. */
   readonly name: string;
   private readonly coordinator: Coordinator;
   private readonly subject: string;
@@ -61,7 +62,7 @@ export class Schedule implements AsyncDisposable {
     });
   }
 
-  /** Reads the next slot and the last runs of all replicas. Throws ClientError `no-quorum`, `closed`. */
+  /** Reads the next slot and the last runs of all replicas. Throws ClientError `no-quorum` or `closed`. */
   async status(): Promise<ScheduleStatus> {
     const { runner, coordinator } = this;
     const {
@@ -85,9 +86,9 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Requests an extra run on one of the replicas, also during a pause. It waits for a run in progress unless `overlap` is
-   * `allow`, and requests that wait together share one run. Resolves to the run's `slot` once the request is stored.
-   * Throws ClientError `no-quorum`, `busy`, `closed`.
+   * Requests one extra run on one of the replicas, even during a pause. Resolves to the run's `slot` when the request is stored,
+   * without waiting for the job. The extra run follows `delivery`, and waits for a run in progress unless `overlap` is `allow`.
+   * Requests that wait together share one run. Throws ClientError `no-quorum`, `busy` or `closed`.
    */
   async runNow(): Promise<Date> {
     let first: ScheduleState | undefined;
@@ -101,21 +102,24 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Keeps all replicas from claiming slots and further attempts until `resume`, also across restarts. Running jobs continue.
-   * Throws ClientError `no-quorum`, `busy`, `closed`.
+   * Pauses the schedule on all replicas until `resume`, even across restarts. No slot and no further attempt starts, except for runs
+   * from `runNow`. Running jobs continue. Throws ClientError `no-quorum`, `busy` or `closed`.
    */
   async pause(): Promise<void> {
     await this.update((state) => withPause(state, true));
   }
 
-  /** Ends a pause. `missed` decides about the slots that were due during it. Throws ClientError `no-quorum`, `busy`, `closed`. */
+  /**
+   * Ends a pause. The slots of the pause count as missed, so with `missed: "all"` each of them runs. Throws ClientError `no-quorum`,
+   * `busy` or `closed`.
+   */
   async resume(): Promise<void> {
     await this.update((state) => withPause(state, false, this.coordinator.wallMs()));
   }
 
   /**
-   * Claims no more slots on this replica, and lets running jobs finish for `stopTimeoutMs` before aborting them. For one of
-   * these jobs that awaits it, it resolves at once, and the stop continues in the background. Never rejects.
+   * Stops the schedule on this replica only. Running jobs get `stopTimeoutMs` to finish, and then their signals are aborted. If one
+   * of those jobs awaits this call, the call resolves at once. Never rejects.
    */
   stop(): Promise<void> {
     return this.coordinator.jobs.waitUnlessAwaited(this.runner.stop(), this);
