@@ -1,7 +1,9 @@
 /**
  * Preloaded into a process on Linux, this makes Node behave as it does on the platform that `EMULATED_PLATFORM` names, `win32` or
  * `darwin`, in the ways listed in docs/platforms.md. Quorate's own code runs unchanged. Dependencies and Node itself still see
- * Linux, because their native code is for Linux.
+ * Linux, because their native code is for Linux. So LMDB, SQLite, sockets and the console are not tested for those platforms.
+ *
+ * To pass, code must use `syncDirectory`, `renameFile` and `replaceFile` of `quorate/storage`, and close a file before it replaces it.
  */
 
 import { ChildProcess } from "node:child_process";
