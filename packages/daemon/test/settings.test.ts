@@ -275,10 +275,6 @@ test("an invalid value is rejected with the flag, the value and the remedy", () 
       "--auto-compaction-mode revision --auto-compaction-retention 5m",
       "--auto-compaction-retention 5m: the value must be a number of revisions, because --auto-compaction-mode is revision",
     ],
-    [
-      "--feature-gates Frob=true",
-      '--feature-gates Frob=true: "Frob=true" must be NAME=true or NAME=false; the gates are InitialCorruptCheck, LeaseCheckpoint, AllAlpha, AllBeta, CompactHashCheck, FastLeaseKeepAlive, LeaseCheckpointPersist, SetMemberLocalAddr, StopGRPCServiceOnDefrag, TxnModeWriteWithSharedBuffer',
-    ],
   ];
   for (const [args, expected] of table) assert.equal(refusal({ args }), expected, args);
 });
@@ -479,4 +475,33 @@ test("--memory-budget takes bytes and units, and must hold the largest request",
     /--memory-budget 256 is too small .* at least 48MiB/,
   );
   assert.match(refusal({ args: "--memory-budget 1GiB --max-request-bytes 104857600" }), /at least 3200MiB/);
+});
+
+test("feature gates: a gate of etcd 3.7 without an effect is accepted", () => {
+  assert.deepEqual(settings({ args: "--feature-gates PriorityRequest=true" }).notices, [
+    {
+      level: "info",
+      text: "accepted for compatibility with etcd, but ignored: feature gates PriorityRequest",
+    },
+  ]);
+});
+
+test("feature gates: an unknown gate gets a warning, and the known gates beside it keep their effect", () => {
+  const args = "--feature-gates Frob=true,InitialCorruptCheck=true,leasecheckpoint=false";
+  assert.deepEqual(settings({ args }).notices, [
+    {
+      level: "warn",
+      text: "ignored unknown feature gates: Frob, leasecheckpoint; the gates with an effect are InitialCorruptCheck, LeaseCheckpoint, AllAlpha",
+    },
+  ]);
+  assert.equal(server(args).initialCorruptCheck, true);
+});
+
+test("feature gates: a malformed gate stops the start", () => {
+  for (const gate of ["Frob", "Frob=", "Frob=maybe", "=true", "Fr/ob=true", "AllAlpha=true=false"]) {
+    assert.equal(
+      refusal({ args: `--feature-gates ${gate}` }),
+      `--feature-gates ${gate}: "${gate}" must be NAME=true or NAME=false, as in InitialCorruptCheck=true`,
+    );
+  }
 });

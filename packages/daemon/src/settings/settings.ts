@@ -313,6 +313,7 @@ const ignoredGates = [
   "CompactHashCheck",
   "FastLeaseKeepAlive",
   "LeaseCheckpointPersist",
+  "PriorityRequest",
   "SetMemberLocalAddr",
   "StopGRPCServiceOnDefrag",
   "TxnModeWriteWithSharedBuffer",
@@ -337,24 +338,31 @@ function readGatedFeatures(
   };
 }
 
+/** An unknown gate only gets a warning, because etcd adds gates with every release. @throws DaemonError for a malformed gate */
 function readGates(values: FlagValues, notices: Notice[]): ReadonlyMap<string, boolean> {
-  const known = [...effectiveGates, ...ignoredGates];
   const gates = new Map<string, boolean>();
   for (const gate of values.list("feature-gates")) {
-    const [name = "", text = ""] = gate.split("=");
+    const [, name = "", text = ""] = /^([\w.-]+)=(.*)$/.exec(gate) ?? [];
     const isOn = parseSwitch(text);
-    if (isOn === null || !known.includes(name)) {
+    if (isOn === null) {
       throw configError(
-        `${values.shown("feature-gates")}: "${gate}" must be NAME=true or NAME=false; the gates are ${known.join(", ")}`,
+        `${values.shown("feature-gates")}: "${gate}" must be NAME=true or NAME=false, as in InitialCorruptCheck=true`,
       );
     }
     gates.set(name, isOn);
   }
-  const ignored = [...gates.keys()].filter((name) => ignoredGates.includes(name));
+  const withoutEffect = [...gates.keys()].filter((name) => !effectiveGates.includes(name));
+  const ignored = withoutEffect.filter((name) => ignoredGates.includes(name));
+  const unknown = withoutEffect.filter((name) => !ignoredGates.includes(name));
   if (ignored.length > 0)
     notices.push({
       level: "info",
       text: `accepted for compatibility with etcd, but ignored: feature gates ${ignored.join(", ")}`,
+    });
+  if (unknown.length > 0)
+    notices.push({
+      level: "warn",
+      text: `ignored unknown feature gates: ${unknown.join(", ")}; the gates with an effect are ${effectiveGates.join(", ")}`,
     });
   return gates;
 }
