@@ -45,8 +45,8 @@ describe("a member agrees with Consul", { skip: skipWithoutConsul }, () => {
   }
 });
 
-test("the manual lists the same intended differences", async () => {
-  const manual = await readFile(new URL("../../docs/consul.md", import.meta.url), "utf8");
+test("the package's README lists the same intended differences", async () => {
+  const manual = await readFile(new URL("../../packages/consul/README.md", import.meta.url), "utf8");
   const section = manual.split(/^## /m).find((text) => text.startsWith("Differences from Consul")) ?? "";
   const names = [...section.matchAll(/^\| \*\*(.+?)\*\* \|/gm)].map(([, name]) => name);
   assert.deepEqual(names, Object.keys(intendedDifferences));

@@ -178,6 +178,12 @@ export class Member<Result> {
   /**
    * Runs `query` when the state machine is as recent as the consistency level requires. `query` must be synchronous and
    * must not change the state.
+   *
+   * A `lease` read is as recent as a linearizable one if no two clocks drift apart by more than the margin, 10 % by default,
+   * during one election timeout.
+   * After a start, a `stale` read waits until the committed entries of the local log are applied; at a joining member, until
+   * its own addition is applied. The commit index reaches the disk a moment after an acknowledgement. So after a crash of all
+   * members, a stale read may lack the last writes until a leader is elected.
    */
   read<Value>(query: () => Value, options: ReadOptions = {}): Promise<Value> {
     return this.readAt(options.consistency ?? "linearizable", query, options);
@@ -234,7 +240,11 @@ export class Member<Result> {
     }
   }
 
-  /** Opens a session, whose commands take effect exactly once. */
+  /**
+   * Opens a session, whose commands take effect exactly once. It lasts at most as long as this member object. An unused session is
+   * evicted by log position, not by time, so all members drop it at the same entry. Every commit rewrites a session table that has
+   * changed, so thousands of busy sessions with large results slow commits down.
+   */
   async openSession(options: CallOptions = {}): Promise<Session<Result>> {
     const timeoutMs = options.timeoutMs ?? this.engine.limits.requestTimeoutMs;
     const result = await untilAborted(
@@ -246,7 +256,10 @@ export class Member<Result> {
 
   // --- views
 
-  /** The full status, for operators and metrics. It allocates, so use the getters for single values on a hot path. */
+  /**
+   * The full status, for operators and metrics. `peers[].trouble` explains why a peer is unreachable. The call allocates, so use the
+   * getters for single values on a hot path.
+   */
   status(): MemberStatus {
     return describeStatus(this.engine, this.name);
   }
@@ -390,7 +403,8 @@ export class Member<Result> {
 
   /**
    * Runs `work` whenever this member is the leader; see `Leadership`. Resolves when `signal` is aborted or the member
-   * stops.
+   * stops. The work is aborted before another leader can be elected, if clocks drift by less than 10 %. After a leadership
+   * transfer, it may overlap with the next leader's work by one message delay.
    */
   runWhileLeader(work: (leadership: Leadership) => Promise<void>, signal: AbortSignal): Promise<void> {
     return runWhileLeader(this.engine, work, signal);
@@ -448,7 +462,15 @@ export class Member<Result> {
 
   // --- membership
 
-  /** Adds a member as a learner and, unless `as` says otherwise, promotes it to a voter when it has caught up. */
+  /**
+   * Adds a member as a learner and, unless `as` says otherwise, promotes it to a voter when it has caught up. With `strictReconfig`,
+   * the started, reachable voters must be a quorum of the new size, in which pending promotions count; one member may always grow
+   * to two.
+   *
+   * The member must advertise exactly the addresses given here, because they are compared as text. If its name is taken, it runs
+   * without one, reports that once, and keeps trying. The roster records that it has taken part up to 100 ms after its first
+   * acknowledgement. If it loses its disk in that moment and the leader crashes too, it could be admitted again without data.
+   */
   addMember(member: NewMember, options: AddOptions = {}): Promise<ConfState> {
     const { as = "voter", learnersMax } = options;
     return this.change({ kind: "add", member, as, learnersMax }, options);
@@ -459,7 +481,10 @@ export class Member<Result> {
     return this.change({ kind: "promote", id }, options);
   }
 
-  /** Removes a member, if the remaining members keep a quorum. */
+  /**
+   * Removes a member, if the remaining members keep a quorum. The removed member stops accepting requests and emits a `membership`
+   * event with the step `removed`; its application must stop it.
+   */
   removeMember(id: NodeId, options: ChangeOptions = {}): Promise<ConfState> {
     return this.change({ kind: "remove", id }, options);
   }
@@ -474,7 +499,10 @@ export class Member<Result> {
     return this.change({ kind: "swap", old, id }, options);
   }
 
-  /** Changes a member's addresses. */
+  /**
+   * Changes a member's addresses. Until that member restarts with the new ones, its handshakes carry the old ones, which only
+   * members that do not know it yet use.
+   */
   updateMember(
     { id, addresses }: Pick<MemberInfo, "id" | "addresses">,
     options: ChangeOptions = {},
@@ -544,7 +572,7 @@ export class Member<Result> {
 
   /**
    * Stops the member. A leader first transfers leadership if it can do so immediately, and a voter gives its vote to a standby. Safe
-   * to call twice.
+   * to call twice. If the state machine has a disk of its own, close that disk afterwards.
    */
   stop(): Promise<void> {
     this.stopping ??= this.stopOnce();

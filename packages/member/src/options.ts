@@ -36,7 +36,10 @@ export type MemberLimits = {
   readonly catchUpEntries: number;
   /** For a durable state machine: bytes of log kept behind a light snapshot for slightly lagging followers; 64 MiB. */
   readonly catchUpBytes: number;
-  /** Bytes of log kept for a follower that is known to need them or is receiving a snapshot; 1 GiB. */
+  /**
+   * Bytes of log kept for a follower that is known to need them or is receiving a snapshot. If more is written during the
+   * transfer, the follower needs another snapshot; 1 GiB.
+   */
   readonly laggardBytesMax: number;
   /** Entries, or bytes, applied since a durable state machine's last commit that trigger the next; 10 000, 16 MiB. */
   readonly flushEntries: number;

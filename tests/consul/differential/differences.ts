@@ -1,5 +1,5 @@
 /**
- * The intended differences from Consul. docs/consul.md has the same list, and a test compares the two.
+ * The intended differences from Consul. packages/consul/README.md has the same list, and a test compares the two.
  */
 
 import type { Json } from "./normal-form.ts";

@@ -64,7 +64,12 @@ export type Machine<State, Commands> = MachineVersion & {
    * that log position. `commands` is the complete new set; write `...previous.commands` to keep the former ones.
    *
    * A `migrate` function blocks the member until it returns. For a large state, write a generator that yields after each record and
-   * returns the new state; the member does other work in between.
+   * returns the new state; the member can do other work at every 128th `yield`. A function suits up to about 50,000 records. Either
+   * form gets its own copy of the state, which it may change and return.
+   *
+   * Before the switch, each member tries `migrate` while commands wait. If a member fails meanwhile, commands resume after about
+   * 2.5 s. A failed trial is repeated every 5 s; `waitForVersion` reports the reason, and `read` throws what `migrate` throws. If
+   * `migrate` passes the trial but throws at the switch, the member stops at that entry: restart it with the code that passed.
    * @throws MemberError `invalid`
    */
   upgrade<NextCommands extends object, Next = State>(next: {
@@ -80,7 +85,10 @@ export type MachineSpec<State, Commands> = {
   /** The state of a new cluster, at most 64 KiB when encoded. It is copied, and ignored once the cluster has applied a command. */
   readonly initial: State;
   readonly commands: Commands;
-  /** Default 1. Set it to remove the code of earlier versions, after the cluster has switched to this one. */
+  /**
+   * Default 1. Set it to remove the code of earlier versions, after the cluster has switched to this one. A member whose data still
+   * need an earlier version rejects this code at its start.
+   */
   readonly version?: number;
 };
 
@@ -89,6 +97,14 @@ const versionMax = 1_000_000;
 /**
  * Defines a replicated state machine whose encoding, snapshots and types are derived from its initial state and commands. States, inputs
  * and results consist of primitives (bigint included), plain objects, arrays, `Map`, `Set`, `Date` and `Uint8Array`.
+ *
+ * - A `Buffer` becomes a `Uint8Array`. The order of keys, shared references and cycles survive a snapshot.
+ * - Functions, symbols, class instances, holes in arrays, and objects as `Map` keys or `Set` elements are rejected with their path. A
+ *   command that stores or returns one fails like a command that throws.
+ * - The state is behind proxies, which `structuredClone` and `Object.freeze` reject. They stop working when the command or query
+ *   returns, also as properties of a thrown error.
+ * - Copy a module's constant before a command stores and changes it.
+ * - Keep large collections in a `Map`, `Set` or array, because JavaScript lists the keys of a plain object in one slow step.
  * @throws MemberError `invalid`
  */
 export function defineMachine<State extends object, Commands extends MachineCommands<State>>(

@@ -20,7 +20,10 @@ export type ProposeArguments<Command, Options = CallOptions> =
 
 /** A session of a typed machine. Its commands are retried until their outcome is known, and take effect once. */
 export type MachineSession<Commands> = AsyncDisposable & {
-  /** Like {@link MachineMember.propose}. @throws MemberError also `session-expired` */
+  /**
+   * Like {@link MachineMember.propose}. If a repeated command had thrown, its error has only the message.
+   * @throws MemberError also `session-expired`
+   */
   propose<Name extends keyof Commands & string>(
     name: Name,
     ...rest: ProposeArguments<Commands[Name], Pick<CallOptions, "timeoutMs">>
