@@ -308,7 +308,7 @@ function readAutoCompaction(values: FlagValues): ServerSettings["autoCompaction"
 }
 
 const effectiveGates = ["InitialCorruptCheck", "LeaseCheckpoint", "AllAlpha"];
-const ignoredGates = [
+const ignoredGates = new Set([
   "AllBeta",
   "CompactHashCheck",
   "FastLeaseKeepAlive",
@@ -317,7 +317,7 @@ const ignoredGates = [
   "SetMemberLocalAddr",
   "StopGRPCServiceOnDefrag",
   "TxnModeWriteWithSharedBuffer",
-];
+]);
 
 /** The features that either a flag or one of etcd's feature gates enables. Both are alpha features in etcd. */
 function readGatedFeatures(
@@ -352,8 +352,8 @@ function readGates(values: FlagValues, notices: Notice[]): ReadonlyMap<string, b
     gates.set(name, isOn);
   }
   const withoutEffect = [...gates.keys()].filter((name) => !effectiveGates.includes(name));
-  const ignored = withoutEffect.filter((name) => ignoredGates.includes(name));
-  const unknown = withoutEffect.filter((name) => !ignoredGates.includes(name));
+  const ignored = withoutEffect.filter((name) => ignoredGates.has(name));
+  const unknown = withoutEffect.filter((name) => !ignoredGates.has(name));
   if (ignored.length > 0)
     notices.push({
       level: "info",
