@@ -9,7 +9,8 @@ import { followLauncher } from "./follow-launcher.ts";
 import { reportFailure } from "./report-failure.ts";
 import { writeError } from "./terminal-text.ts";
 
-const description = "An etcd-compatible distributed key-value store. Run members and manage a cluster.";
+const description =
+  "Consensus for TypeScript. Run an etcd-compatible cluster, manage it, or operate an application that calls join().";
 
 const examples = `
 Examples:
@@ -17,10 +18,12 @@ Examples:
   $ quorate serve --name a …              one member; accepts etcd's flags
   $ quorate put greeting hello            write a key
   $ quorate get greeting                  read it
+  $ quorate holders                       who holds an application's locks
   $ quorate help serve                    help for a command
 
 Exit codes:
-  0 success   1 failure   2 invalid usage   70 a member failed`;
+  0 success   1 failure   2 invalid usage   70 a member failed
+  Client commands use etcdctl's codes, such as 128 for invalid arguments.`;
 
 /** An empty program; commands are registered with it. */
 export function makeProgram(): Command {
@@ -34,11 +37,11 @@ export function makeProgram(): Command {
     .showSuggestionAfterError()
     .configureHelp({
       subcommandTerm: (command) => command.name(),
-      // The connection's flags are many; every client command's own help lists them.
+      // The connection's flags are many, and would bury a list of commands. Every client command's own help lists them.
       visibleOptions: (command) =>
         new Help()
           .visibleOptions(command)
-          .filter((option) => command.parent !== null || option.helpGroupHeading === undefined),
+          .filter((option) => command.commands.length === 0 || option.helpGroupHeading === undefined),
     })
     .configureOutput({
       writeErr: writeError,

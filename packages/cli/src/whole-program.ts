@@ -19,9 +19,9 @@ export function makeWholeProgram(): Command {
   registerCluster(program);
   registerSim(program);
   registerLab(program);
-  registerCompletion(program);
   rejectInvalidText(program.commands);
   registerClientCommands(program);
+  registerCompletion(program);
   registerVersion(program);
   return program;
 }

@@ -9,10 +9,13 @@ import { ignoredFlags, rejectedFlags } from "../src/config/unsupported-flags.ts"
 
 const introduction = `# Configuration
 
-<!-- Generated from packages/daemon/src/config/schema.ts by: QUORATE_UPDATE=1 npm test -- packages/daemon/test/help.test.ts -->
+This page lists every setting of a member that you run with \`quorate serve\`. For \`join()\`, see [its options](options.md#join).
+\`QUORATE_UPDATE=1 npm test -- packages/daemon/test/help.test.ts\` generates the page from the definitions of the flags.
 
-\`quorate serve\` takes etcd's flags, with etcd's names and defaults. Flags marked † exist only in Quorate. Flags marked ‡ also work
-with the prefix \`experimental-\`.
+The flags have etcd's names and defaults. Flags marked † exist only in Quorate. Flags marked ‡ also work with the prefix
+\`experimental-\`. An unknown flag stops the start, and the error suggests the closest known name.
+
+## Setting a flag
 
 | source | example | precedence |
 |---|---|---|
@@ -21,12 +24,19 @@ with the prefix \`experimental-\`.
 | environment | \`QUORATE_SNAPSHOT_COUNT=5000\` | overrides the \`ETCD_\` variable |
 | environment, etcd's names | \`ETCD_SNAPSHOT_COUNT=5000\` | lowest |
 
-Lists are separated by commas, and may be sequences in YAML. A bare number for a duration in YAML counts nanoseconds, as in etcd.
-The file may use etcd's sections \`client-transport-security\` and \`peer-transport-security\`.
+- Separate the items of a list with commas. In YAML, you can also write a sequence.
+- Give every duration a unit, as in \`300ms\`, \`5s\` or \`1h30m\`. In YAML, a duration without a unit counts nanoseconds, as in etcd.
+- A value that still has quotes around it is rejected. A shell removes quotes, but \`docker run --env-file\` does not.
+- The member logs each variable that is unknown or overridden, and starts anyway.
+- The YAML file is read as etcd reads it: \`yes\` is true, and \`010\` is 8. The file may have etcd's sections
+  \`client-transport-security\` and \`peer-transport-security\`.
 
-A program that embeds a member passes the options in the last column to \`startServer\` from \`quorate\`. Options that end in \`Ms\` are
-numbers of milliseconds. An omitted option has the value that \`quorate serve\` uses without flags, except that
-\`advertiseClientUrls\` defaults to \`listenClientUrls\`.
+## Setting an option in a program
+
+The last column of each table names the option that corresponds to the flag. Pass these options to \`startServer\`, or as \`server\`
+to \`join\`. An option that ends in \`Ms\` is a number of milliseconds.
+
+\`startServer\` has the defaults of the tables, except that \`advertiseClientUrls\` defaults to \`listenClientUrls\`.
 `;
 
 const kindNames: Readonly<Record<FlagKind, string>> = {
@@ -52,7 +62,7 @@ export function referencePage(): string {
   return [
     introduction,
     ...sections,
-    `## Ignored flags\n\nThese etcd flags are accepted and have no effect. The log names those that are set.\n\n${reasons(ignoredFlags)}`,
+    `## Ignored flags\n\nThese etcd flags are accepted and have no effect. The member logs the ones that you have set.\n\n${reasons(ignoredFlags)}`,
     `## Unsupported flags\n\nThe member does not start if one of these etcd flags is enabled.\n\n${reasons(rejectedFlags)}`,
     `## Notes on timing, signals and exit codes\n\n\`\`\`text\n${helpNotes}\`\`\`\n`,
   ].join("\n");

@@ -46,7 +46,8 @@ export type CommandDefinition<F extends Flags> = {
   run(input: CommandInput<F>, context: CommandContext): Promise<void>;
 };
 
-const globalGroup = "Flags of all client commands:";
+/** The heading of the connection flags in the help. */
+export const globalGroup = "Flags of all client commands:";
 
 /** The position of `--` in each command's arguments; set during parsing, read when the command runs. */
 const dashPlaces = new WeakMap<Command, number>();
@@ -83,8 +84,8 @@ export function defineCommand<const F extends Flags>(
   const { name, usage, summary, details, flags } = definition;
   const command = parent.command(name).summary(summary).usage(`[flags] ${usage}`.trimEnd());
   const sentence = `${summary.charAt(0).toUpperCase()}${summary.slice(1)}.`;
-  // The lines of a paragraph are joined, because the help wraps them to the terminal's width.
-  const paragraphs = details?.replaceAll(/(?<!\n)\n(?!\n)/g, " ");
+  // The lines of a paragraph are joined, because the help wraps them to the terminal's width. An indented line stays.
+  const paragraphs = details?.replaceAll(/(?<!\n)\n(?![\n ])/g, " ");
   command.description(paragraphs === undefined ? sentence : `${sentence}\n\n${paragraphs}`);
   command.argument("[args...]").allowExcessArguments();
   command.configureHelp({ visibleArguments: () => [] });

@@ -29,16 +29,16 @@ export const connectionFlags = {
     initial: true,
   }),
   "insecure-skip-tls-verify": toggle("do not verify server certificates (for tests only)"),
-  "insecure-discovery": toggle("accept SRV records without TLS", { initial: true }),
-  "discovery-srv": text("domain", "discover the endpoints from the DNS SRV records of this domain", {
+  "insecure-discovery": toggle("has no effect; accepted for etcdctl scripts", { initial: true }),
+  "discovery-srv": text("domain", "not implemented; use --endpoints", {
     short: "d",
   }),
-  "discovery-srv-name": text("name", "service name in the SRV records"),
+  "discovery-srv-name": text("name", "has no effect; accepted for etcdctl scripts"),
   cacert: text("file", "verify server certificates with this CA bundle"),
   cert: text("file", "client certificate"),
   key: text("file", "private key of the client certificate"),
   user: text("name[:password]", "user to authenticate as; prompts for the password if none is given"),
-  password: text("password", "password of --user, which must then not include one"),
+  password: text("password", "password, if --user has only a name"),
   "write-out": text("format", "output format: simple, json, table, fields or protobuf", {
     short: "w",
     initial: "simple",

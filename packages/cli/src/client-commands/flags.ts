@@ -102,7 +102,8 @@ function plainOption(flags: string, help?: string): Option {
 /** The flag for the parser. */
 export function toOption(name: string, flag: Flag): Option {
   const short = flag.short === undefined ? "" : `-${flag.short}, `;
-  if (flag.kind === "switch") return plainOption(`${short}--${name}`, flag.help);
+  if (flag.kind === "switch")
+    return plainOption(`${short}--${name}`, flag.initial ? `${flag.help} (default: true)` : flag.help);
   const option = plainOption(`${short}--${name} <${flag.holder}>`, flag.help + initialText(flag));
   return option.argParser((value: string, previous: unknown) => {
     const parsed = parseFlagValue(flag, value);

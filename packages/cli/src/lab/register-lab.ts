@@ -105,7 +105,11 @@ function registerSoak(lab: Command): void {
     )
     .addOption(timeOption("--duration <time>", "start no round after this time", "10m"))
     .addOption(timeOption("--round <time>", "length of the faults and workloads of a round", "30s"))
-    .option("--seed <n>", "draws the features, flags, faults and calls (default: random)", wholeNumber)
+    .option(
+      "--seed <n>",
+      "the seed that chooses the features, flags, faults and calls (default: random)",
+      wholeNumber,
+    )
     .option("--members <n>", "number of members at the start", memberCount, 3)
     .option("--workload <name>", "run only this workload or operator; may be repeated", collect)
     .option("--no-tls", "use plain connections between members and for clients")

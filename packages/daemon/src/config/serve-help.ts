@@ -51,16 +51,17 @@ Examples:
 
 /** The part of the help that follows the flags. The reference page includes it too. */
 export const helpNotes = `Timing:
-  Without --heartbeat-interval and --election-timeout, the leader sends a
-  heartbeat every 50 ms and election timeouts are random between 150 and 300 ms
-  (--timing-profile). If either flag is set, etcd's rules apply: the other flag
-  has etcd's default, and timeouts are random between the election timeout and
-  twice that. In both cases the range grows while links or disks are slow.
+  By default, the leader sends a heartbeat every 50 ms, and election timeouts
+  are random between 150 and 300 ms (--timing-profile). If you set either
+  --heartbeat-interval or --election-timeout, the other flag gets etcd's
+  default. Timeouts are then random between the election timeout and twice that.
+  In both cases, timeouts grow while links or disks are slow.
 
 Joining:
-  With --join, --name defaults to the host name, and the advertised URLs to
-  those that the member listens on, with this machine's address for a wildcard.
-  With --peer-secret-file too, peers are served on http://0.0.0.0:2380.
+  --join changes some defaults. The member's name is the host name. The member
+  advertises the URLs that it listens on, with this machine's address in place
+  of 0.0.0.0. If --peer-secret-file is set too, the member listens for its peers
+  on http://0.0.0.0:2380.
 
 Syntax:
   --flag VALUE, --flag=VALUE or -flag VALUE. A switch: --flag or --flag=false.
@@ -77,7 +78,8 @@ Signals:
 
 Running as a service:
   Start this command directly, not through npx or a shell. The member supports
-  systemd's Type=notify and WatchdogSec=.
+  systemd's Type=notify and WatchdogSec=. The client ports open before the
+  member is ready, so test readiness with /readyz.
 
 Exit codes:
   0   graceful shutdown, or the member was removed from the cluster

@@ -10,9 +10,13 @@ import { text } from "../flags.ts";
 import type { GoJson } from "../output/go-json.ts";
 
 export const prefixFlags = {
-  prefix: text("prefix", "the application's coordination.prefix (default: the replica's, or /quorate/)", {
-    isNeverEmpty: true,
-  }),
+  prefix: text(
+    "prefix",
+    "the application's coordination.prefix (default: that of the local replica, or /quorate/)",
+    {
+      isNeverEmpty: true,
+    },
+  ),
 } as const;
 
 /** A key of a primitive, and the part of it after the primitive's name. */

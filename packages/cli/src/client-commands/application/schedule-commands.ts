@@ -47,12 +47,12 @@ const changes = {
     apply: (state: ScheduleState) => withRequest(state, Date.now()),
   },
   pause: {
-    summary: "start no further runs of a job; running ones continue",
+    summary: "pause a schedule on all replicas; running jobs continue",
     done: "Paused",
     apply: (state: ScheduleState) => withPause(state, true),
   },
   resume: {
-    summary: "end a pause; the option missed decides about the slots that it covered",
+    summary: "end a pause; the slots that were due during it count as missed",
     done: "Resumed",
     apply: (state: ScheduleState) => withPause(state, false, Date.now()),
   },

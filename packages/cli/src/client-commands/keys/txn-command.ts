@@ -16,8 +16,11 @@ import { readTxnScript } from "./txn-script.ts";
 const details = `Standard input has three sections, each ended by an empty line: the comparisons, the requests to run if all
 comparisons succeed, and the requests to run otherwise.
 
-  value("key") = "text"     also mod, create, version, and lease (in hexadecimal); also !=, < and >
-  put key "a value"         also get and del, with their flags
+  value("key") = "text"     a comparison
+  put key "a value"         a request
+
+A comparison tests value, mod, create, version or lease (in hexadecimal) with =, !=, < or >. A request is a put, get or del, with
+that command's flags.
 
 Strings in double quotes use Go's escapes: \\n, \\", \\x00.`;
 

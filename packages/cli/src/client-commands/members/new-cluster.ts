@@ -20,7 +20,7 @@ export const newClusterFlags = {
   "bump-revision": integer(
     "number",
     1_000_000_000,
-    "revisions to skip, so that none is issued twice; compacts the history. 0 keeps both",
+    "revisions to skip, so that none is issued twice; any number but 0 also compacts the history",
   ),
   yes: toggle("confirm that the old cluster's majority is permanently lost, without a prompt"),
   "despite-answers": toggle("continue even if something responds at the address of another old member"),
