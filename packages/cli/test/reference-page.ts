@@ -18,8 +18,8 @@ This page lists every command of \`quorate\`, with its flags and their defaults.
 
 const clientNotes = `## Client commands
 
-The commands with \`[flags]\` in their usage are client commands, and take the flags below. They work against Quorate or etcd, except
-for those that need a feature of Quorate. Scripts for etcdctl keep working, with [a few differences](../../packages/cli/README.md#differences-from-etcdctl-34).
+The commands with \`[flags]\` in their usage are client commands, and take the flags below. The commands that etcdctl also has work with
+Quorate or etcd. Scripts for etcdctl keep working, with [a few differences](../../packages/cli/README.md#differences-from-etcdctl-34).
 
 Write these flags before or after the command, or set them in the environment. \`QUORATE_DIAL_TIMEOUT\` or \`ETCDCTL_DIAL_TIMEOUT\` sets
 \`--dial-timeout\`, and the other variables are named in the same way. A flag overrides both variables, and \`QUORATE_…\` overrides \`ETCDCTL_…\`.
@@ -73,7 +73,6 @@ export function referencePage(): string {
       ["Topic", "Commands"],
       groups.map(([heading, commands]) => [heading, commands.map(link).join(", ")]),
     ),
-    "The [flags of all client commands](#client-commands) and the [exit codes](#exit-codes) come first.",
     clientNotes,
     ...flagTable(program, program.options.filter(isGlobal)),
     "## Exit codes",
@@ -99,10 +98,15 @@ function section(command: Command, shown: readonly Option[]): string[] {
   const isClient = command.options.some(isGlobal);
   if (isClient && command.commands.length > 0) {
     const [first = [], ...others] = command.commands.map(ownFlags);
-    const shared = first.filter((flag) => others.every((flags) => includes(flags, flag)));
+    const common = first.filter((flag) => others.every((flags) => includes(flags, flag)));
+    const shared = ownFlags(command).length > 0 ? ownFlags(command) : common;
+    const exceptions = command.commands
+      .filter((each) => !shared.every((flag) => includes(each.options, flag)))
+      .map((each) => `\`${each.name()}\``);
+    const who = exceptions.length === 0 ? "They" : `All but ${exceptions.join(" and ")}`;
     return [
       heading,
-      `These commands ${prose(command.description())}.${shared.length === 0 ? "" : " They share these flags:"}`,
+      `These commands ${prose(command.description())}.${shared.length === 0 ? "" : ` ${who} take these flags:`}`,
       ...flagTable(command, shared),
       ...command.commands.flatMap((each) => section(each, shared)),
     ];
@@ -121,11 +125,12 @@ function section(command: Command, shown: readonly Option[]): string[] {
   ];
 }
 
-/** The preformatted text at the end of a command's help. */
+/** The preformatted text at the end of a command's help, without the examples. */
 function helpAfterFlags(command: Command): string {
   let help = "";
   command.configureOutput({ writeOut: (text) => void (help += text) }).outputHelp();
-  return help.slice(command.helpInformation().length).trim();
+  const paragraphs = help.slice(command.helpInformation().length).trim().split("\n\n");
+  return paragraphs.filter((text) => !text.startsWith("Examples:")).join("\n\n");
 }
 
 function flagTable(command: Command, flags: readonly Option[]): string[] {

@@ -70,10 +70,10 @@ results.`,
     .option("--no-faults", "inject no faults")
     .option(
       "--flavour <name>",
-      "stack, coordination, core, one situation for every plan, or none (default: random)",
+      "the kind of run: stack, coordination, core, the name of one situation, or none (default: random)",
     )
-    .option("--twice", "run every seed twice to check determinism (default: one in 21)")
-    .option("--search", "check every core-only history for linearizability (default: one in 15)")
+    .option("--twice", "run every seed twice to check determinism (default: one seed in 21)")
+    .option("--search", "check every core-only history for linearizability (default: one history in 15)")
     .option("--keep-going", "continue after a failure")
     .option("--no-shrink", "do not shrink failures")
     .option("--shrink-runs <n>", "maximum number of runs to shrink a failure", wholeNumber, 400)

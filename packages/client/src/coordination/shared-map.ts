@@ -29,8 +29,8 @@ export type SharedMapOptions<Value, Input = Value> = {
    */
   readonly schema?: StandardSchema<Input, Value>;
   /**
-   * How long an entry lives after its latest write. The timer does not run while the cluster is down, and a failover can restart it.
-   * Default: no limit.
+   * How long an entry lives after its latest write. The timer does not run while the cluster is down. A failover or an exit without
+   * `close()` can restart the timer. Default: no limit.
    */
   readonly ttlSeconds?: number;
   /**
@@ -178,8 +178,9 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   }
 
   /**
-   * Writes an entry, and resolves when the write is durable. A value that JSON cannot represent, such as a `Map` or `NaN`, is
-   * rejected. A `Date` becomes its ISO text. Throws ClientError `invalid`, `too-large`, `closed` or `no-quorum`.
+   * Writes an entry. When the call resolves, the write is durable, and the local copy has it unless the map is stale. Writes of one
+   * key take effect in the order of the calls. A value that JSON cannot represent, such as a `Map` or `NaN`, is rejected. A `Date`
+   * becomes its ISO text. Throws ClientError `invalid`, `too-large`, `closed` or `no-quorum`.
    */
   set(key: string, value: Input, options: MapWriteOptions = {}): Promise<void> {
     return this.write(key, async (storeKey) => {

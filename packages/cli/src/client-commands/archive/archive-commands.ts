@@ -122,7 +122,7 @@ function addVerify(group: Command, io: CommandIo): void {
     name: "verify",
     usage: "<archive>",
     summary: "restore an archive temporarily, and compare it with the cluster's digests",
-    details: `Downloads the last snapshot before the moment, applies the log, and compares the store with every digest
+    details: `Downloads the last snapshot before the moment that --to names, applies the log, and compares the store with every digest
 that the cluster recorded on the way. It changes nothing.`,
     examples: ["quorate archive verify s3://backups/quorate"],
     flags: { ...momentFlag, ...secretFlag, ...scratchFlag },
@@ -157,8 +157,9 @@ join it with empty directories.
 With --export, it writes the keys to a file for 'quorate import', and leaves the archive and its cluster alone. Use that
 to bring a deleted prefix back, or to make a staging copy.
 
-With neither, it leaves the moment in the archive, and the next node with automatic recovery continues from it. Use that for
-replicas without disks. Without --to, that node may have another cluster secret.`,
+With neither flag, the command marks the chosen moment in the archive. The next node with automatic recovery continues from that
+moment. Use that for
+replicas without disks. If you omit --to, that node's cluster secret may differ from the old one.`,
     examples: [
       "quorate archive restore s3://backups/quorate --data-dir /var/lib/quorate --name a --initial-advertise-peer-urls http://10.0.0.1:2380",
       "quorate archive restore s3://backups/quorate --to 2027-01-05T09:30:00Z --prefix config/ --export config.jsonl",

@@ -47,7 +47,7 @@ Exit codes: 0 the cluster is healthy, 8 a problem was found.`,
       "ramp-seconds": integer(
         "seconds",
         -1,
-        "extra time for the ramp from 1 writer to --workers; 0 for no ramp, -1 for the first half of --seconds, at most 5",
+        "extra time in which the load grows from 1 writer to --workers; 0 skips this ramp, and -1 uses the first half of --seconds (at most 5s)",
       ),
       seconds: integer("seconds", 10, "duration of the load"),
       workers: integer("number", 50, "number of concurrent writers"),
