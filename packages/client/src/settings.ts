@@ -67,8 +67,8 @@ export type CoordinationOptions = {
   readonly ttlSeconds?: number;
   /**
    * Makes this client compact the store's history to about this many revisions, at least 100. Compaction affects all users of the
-   * cluster. Set this option for a separate cluster that runs without automatic compaction. Default: 10,000 with `join`; no
-   * compaction with `connect`.
+   * cluster. Set this option for a separate cluster that runs without automatic compaction. Default: off with `connect`; 10,000 with
+   * `join`, unless you set `credentials` or `server.autoCompaction`.
    */
   readonly keepRevisions?: number;
   /**
