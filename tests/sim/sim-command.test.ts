@@ -67,6 +67,62 @@ test("scenarios are listed, and run by name", () => {
   assert.match(stdout, /^bridge: pass, as expected, after \d+\.\d virtual seconds; hash \d+\n$/);
 });
 
+test("a scenario reports its faults, elections, commits and checks, and a command that opens it", () => {
+  const { stderr } = sim("--scenario", "leader-lost");
+  const [, first, killed, second] =
+    /(\w) becomes the leader in term 2\n.* 2\.000 s {2}(\w) is killed\n.*(\w) becomes the leader in term 3\n/s.exec(
+      stderr,
+    ) ?? assert.fail(stderr);
+  assert.equal(killed, first);
+  assert.notEqual(second, first);
+  assert.match(
+    stderr,
+    new RegExp(`${second} commits its first entry of term 3; the commit index is \\d+\\n`),
+  );
+  assert.match(stderr, new RegExp(`${killed} runs again\\n`));
+  assert.match(stderr, /^Committed: [1-9]\d* log entries\./m);
+  assert.match(stderr, /^Checked, among others:\n {2}S1 /m);
+  const [, words = ""] = /^ {2}(?:npx )?quorate (sim --open .*)$/m.exec(stderr) ?? assert.fail(stderr);
+  const opened = spawnSync(process.execPath, [program, ...words.split(" ")], {
+    cwd: folder,
+    encoding: "utf8",
+  });
+  assert.match(
+    readFileSync(new URL(opened.stdout.trim()), "utf8"),
+    /<meta name="run" content="[^"]*leader-lost/,
+  );
+});
+
+test("a scenario's timeline names the sides of a partition, and the invariants that it waives", () => {
+  const { stderr } = sim("--scenario", "clock-beyond-bound");
+  assert.match(stderr, /the network is partitioned: \w \| \w( \w)+\n/);
+  assert.match(stderr, /^Not checked in this scenario: R3 \(lease read\)$/m);
+});
+
+test("in the scenario split-vote, a term has several candidates and no leader", () => {
+  const { stderr } = sim("--scenario", "split-vote");
+  const [, term] =
+    /requests votes in term (\d+)\n.* requests votes in term \1\n/.exec(stderr) ?? assert.fail(stderr);
+  assert.doesNotMatch(stderr, new RegExp(`becomes the leader in term ${term}\\n`));
+});
+
+test("a registry scenario, which the playground cannot show, points to the report", () => {
+  const { stderr } = sim("--scenario", "registry-last-instance");
+  assert.match(stderr, /quorate sim --scenario registry-last-instance --report report\n$/);
+});
+
+test("a long timeline is shortened, and a scenario from standard input gets no command that cannot work", () => {
+  const { stderr } = spawnSync(process.execPath, [program, "sim", "--scenario", "-"], {
+    input:
+      "name: storm\nmembers: 3\nsafetyMs: 3000\nfaults: [{kind: x-restart-storm, atMs: 100, everyMs: 100}]",
+    encoding: "utf8",
+  });
+  assert.match(stderr, /\(\d+ more events\)/);
+  assert.ok(stderr.split("\n").length < 50, stderr);
+  assert.doesNotMatch(stderr, /--open -/);
+  assert.match(stderr, /save the scenario as a file/);
+});
+
 test("a failure is reported, shrunk and saved, and the file replays it", () => {
   const path = join(folder, "stuck.yaml");
   const faults = "faults:\n  - {kind: network-delay, atMs: 100, latencyMs: 20}\n";

@@ -23,16 +23,20 @@ import {
 import { usageError } from "../command-error.ts";
 import { isStandardInput } from "../file-arguments.ts";
 import { progressBar } from "../terminal/progress.ts";
+import { encodeLines } from "../terminal-text.ts";
 import { worse } from "./campaign-tally.ts";
 import { missingTrace, type SimTask } from "./experiment.ts";
 import { reportFailure } from "./failure-report.ts";
 import { logFiles } from "./member-logs.ts";
 import { readScenarioFile } from "./scenario-file.ts";
+import { nextStep, ScenarioStory } from "./scenario-story.ts";
 import { moduleFlags } from "./sim-options.ts";
 import { print, SimSession } from "./sim-session.ts";
 
 /** With more plans than this, the report has charts only for the failed runs and the slowest one. */
 const picturesMax = 12;
+/** With more plans than this, only the first run and the failed runs are described. */
+const storiesMax = 3;
 
 /** Runs all plans of a name or file; returns the exit code. */
 export async function runScenarios(source: string, task: SimTask): Promise<number> {
@@ -78,11 +82,13 @@ class ScenarioCommand {
     const { options, experiment, takeStrays } = this.task;
     const { recordStore, tally, progress } = this.session;
     const hasThresholds = Object.keys(thresholds).length > 0;
+    const story = new ScenarioStory(scenario, experiment);
     const run = await runSeed(plan.seed, {
       ...experiment.run,
       makePlan: () => plan,
       repeatsEvery: 1,
       takeStrays,
+      observe: story.observe,
       measures: hasThresholds || options.report !== undefined,
       ...(options.search === true ? { searches: true } : {}),
       ...(options.logs === undefined ? {} : { listen: logFiles(options.logs, this.scenarios.length > 1) }),
@@ -95,6 +101,8 @@ class ScenarioCommand {
     progress.clear();
     const seconds = (report.virtualUs / 1_000_000).toFixed(1);
     const told = `${expect.verdict}, as expected, after ${seconds} virtual seconds; hash ${report.hash}`;
+    if (problem !== null || this.scenarios.length <= storiesMax || scenario === this.scenarios[0])
+      printForPeople([...story.lines(report), ""]);
     print([...missingTrace(options, plan), `${plan.name}: ${problem ?? told}`]);
     if (problem !== null) await this.tellFailure(scenario, run);
     return problem === null;
@@ -124,7 +132,14 @@ class ScenarioCommand {
       ...(this.task.options.coverage === true ? session.tally.markLines() : []),
     ]);
     print(await session.report(`scenario ${title}`, 1));
+    const [first] = scenarios;
+    const step = first === undefined ? [] : nextStep(source, first.plan, this.task.options, scenarios.length);
+    if (step.length > 0) printForPeople(["", ...step]);
   }
+}
+
+function printForPeople(lines: readonly string[]): void {
+  process.stderr.write(encodeLines(`${lines.join("\n")}\n`, process.stderr.isTTY));
 }
 
 /** Reads a file, or else a built-in scenario, adapted to the simulated state machine. */

@@ -6,7 +6,9 @@ import { errorStack } from "@quorate/foundation";
 import type { Verdict } from "../invariants/verdict.ts";
 import type { RunMeasurement } from "../measure/measurement.ts";
 import { RunMeter } from "../measure/run-meter.ts";
+import { owedBy } from "../plan/contract.ts";
 import type { Plan } from "../plan/plan.ts";
+import type { World } from "../world/world.ts";
 import { type RunOptions, type RunReport, Simulation } from "./simulation.ts";
 
 /** Options of a campaign. */
@@ -17,6 +19,12 @@ export type CampaignOptions = RunOptions & {
    * @internal
    */
   readonly makeRun?: (plan: Plan, options: RunOptions) => Run | null;
+  /**
+   * Called before a run starts, but not before its repetition, so that the caller can subscribe to its observations.
+   * `isChecked` returns whether the plan's contract includes an invariant.
+   * @internal
+   */
+  readonly observe?: ((world: World, isChecked: (invariant: string) => boolean) => void) | undefined;
   /** Generates the plan of a seed. `flavour` overrides the flavour that the seed would choose. */
   readonly makePlan: (seed: number, flavour?: string) => Plan;
   /** One seed in this many is run twice to check determinism; 0: never. */
@@ -54,7 +62,7 @@ export async function runSeed(
   const { repeatsEvery } = options;
   if (report.verdict.kind !== "pass" || repeatsEvery === 0 || seed % repeatsEvery !== 0)
     return { seed, plan, report, measurement };
-  const again = await runPlan(plan, { ...options, measures: false });
+  const again = await runPlan(plan, { ...options, measures: false, observe: undefined });
   if (again.hash === report.hash) return { seed, plan, report, measurement };
   const text = `seed ${seed} gave hash ${report.hash} after ${report.figures.observations} observations, and then ${again.hash} after ${again.figures.observations}`;
   return { seed, plan, report: { ...report, verdict: { kind: "nondeterminism", text } }, measurement };
@@ -67,13 +75,14 @@ export async function runPlan(plan: Plan, options: OneRun): Promise<RunReport> {
 
 async function measurePlan(
   plan: Plan,
-  { takeStrays = () => [], measures = false, makeRun, ...options }: OneRun,
+  { takeStrays = () => [], measures = false, makeRun, observe, ...options }: OneRun,
 ): Promise<{ readonly report: RunReport; readonly measurement: RunMeasurement | null }> {
   const other = makeRun?.(plan, options) ?? null;
   const simulation = other ?? new Simulation(plan, options);
   const { world } = simulation;
   const meter = measures && other === null ? new RunMeter(plan, (node) => world.nameOf(node)) : null;
   if (meter !== null) world.witness.subscribe(meter.take);
+  observe?.(world, owedBy(plan).invariant);
   const report = await judge(simulation, takeStrays);
   return { report, measurement: meter?.finish(report.virtualUs) ?? null };
 }
