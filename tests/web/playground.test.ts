@@ -103,6 +103,12 @@ describe("the playground", { skip: noChromium }, () => {
     await browser.sees(/truncated or damaged/, ".caption");
   });
 
+  test("opens a scenario shortly before its first fault, with a leader to lose", async () => {
+    await openAnew(address);
+    await browser.sees(/The leader is killed and restarts/, ".caption");
+    assert.ok(Number.parseFloat(await browser.text(".clock")) >= 1.9, await browser.text(".clock"));
+  });
+
   test("opens a buggy build's failing run at its violation, with the entry marked", async () => {
     const bug = JSON.parse(
       readFileSync(new URL("../mutation/mutants/21-ack-before-durable.json", import.meta.url), "utf8"),

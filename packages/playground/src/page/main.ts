@@ -54,11 +54,12 @@ async function openLink(fields: URLSearchParams): Promise<void> {
   });
 }
 
-/** A scenario that records a failure opens at the time of the failure. */
+/** A scenario opens shortly before its first fault, or at the time of the failure that it records. */
 async function openScenario(text: string): Promise<void> {
   const { plan, description, expect } = firstScenario(text);
   const isFailure = expect.verdict !== "pass" || /^(?:violation of|no progress|crash at) /.test(description);
-  await player.open(plan, isFailure ? Number.POSITIVE_INFINITY : 1000);
+  const firstFaultMs = plan.faults.length === 0 ? 0 : Math.min(...plan.faults.map(({ atMs }) => atMs));
+  await player.open(plan, isFailure ? Number.POSITIVE_INFINITY : Math.max(1, firstFaultMs - 100) * 1000);
   if (!isFailure) player.set({ notice: description, isPlaying: mayMove });
   else if (player.run.verdict?.kind === "pass")
     player.set({
