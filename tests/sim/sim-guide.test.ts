@@ -48,7 +48,7 @@ test("the guide's commands print what it shows", () => {
   for (const [, command = "", expected = ""] of steps) {
     // Outside drills, one passing campaign and one failure are enough.
     if (!isDrill && /--seeds 1\.\.2|--no-shrink|restart-storm/.test(command)) continue;
-    const [, words = ""] = /^npm run quorate -- (.*)$/.exec(command) ?? [];
+    const [, words = ""] = /^npx quorate (.*)$/.exec(command) ?? [];
     const args = words.replaceAll("./", `${folder}/`).split(" ");
     const { status, stdout, stderr } = run(args);
     assertPrinted(stdout, expected);

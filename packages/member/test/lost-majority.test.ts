@@ -1,4 +1,4 @@
-/** The rules for a lost majority, explored exhaustively within bounds. docs/simulation.md describes the model. */
+/** The rules for a lost majority, explored exhaustively within bounds. exploration/README.md describes the model. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
