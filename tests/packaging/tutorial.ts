@@ -23,7 +23,7 @@ function stepsOf(page: string): { readonly kind: string; readonly text: string }
 
 /** Matches the line that the page shows, with any process ID and column widths. */
 function patternOf(shown: string): RegExp {
-  const words = shown.split(/ +/).map((word) => (word === "PID" ? "(\\d+)" : RegExp.escape(word)));
+  const words = shown.split(/ +/).map((word) => (word === "PID" ? "(\\d+)" : word.replaceAll(".", "\\.")));
   return new RegExp(`^${words.join(" +")}$`, "m");
 }
 
