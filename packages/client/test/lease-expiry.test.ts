@@ -127,3 +127,33 @@ test("a group of renewals spans a quarter of a second at most, so that it fits a
     assert.equal(Math.max(...Array.from(groups.values(), ({ length }) => length)), 250);
   }
 });
+
+test("a lost lease names the event loop only if a stall has used up the time for its renewal", () => {
+  const blocked = /event loop was blocked.* at least \d+ ms.*ttlSeconds/;
+  const messageAfter = (events: (held: ReturnType<typeof hold>) => void): string => {
+    const held = hold();
+    events(held);
+    held.clock.advanceSync(9_000);
+    return (held.expiry.signal.reason as ClientError).message;
+  };
+  const beyondTtl = messageAfter(({ clock }) => clock.freeze(10_000));
+  assert.match(beyondTtl, blocked);
+  const untilJustBefore = messageAfter(({ clock, expiry }) => {
+    clock.freeze(8_990);
+    clock.advanceSync(1);
+    expiry.sent();
+  });
+  assert.match(untilJustBefore, blocked);
+  const atEndOfOutage = messageAfter(({ clock }) => {
+    clock.advanceSync(8_900);
+    clock.freeze(20_000);
+  });
+  assert.doesNotMatch(atEndOfOutage, /event loop/);
+  const beforeLastRenewal = messageAfter(({ clock, expiry }) => {
+    clock.freeze(8_000);
+    clock.advanceSync(1);
+    expiry.sent();
+    expiry.answered(9);
+  });
+  assert.doesNotMatch(beforeLastRenewal, /event loop/);
+});

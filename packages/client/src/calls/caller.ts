@@ -21,6 +21,7 @@ import { hasFakeTimers, responseMs, setWaitTimer } from "../former-clock.ts";
 import type { Settings } from "../settings.ts";
 import { ShortLivedSet } from "../short-lived.ts";
 import { Balancer } from "./balancer.ts";
+import { explainFailure } from "./call-failure.ts";
 import type { CallMetadata, DuplexStream } from "./connection.ts";
 import { canceledError, type Endpoint, encodeToBuffer } from "./endpoint.ts";
 import { EntryWindow } from "./entry-window.ts";
@@ -189,7 +190,11 @@ export class Caller {
         this.ownDeletions.report(method, request, response);
         return response;
       } catch (cause) {
-        const error = toClientError(cause);
+        const error = explainFailure(
+          toClientError(cause),
+          !isRepeatable(method, request),
+          -this.leftMs(plan),
+        );
         options.onFailure?.(error);
         wasUnknown ||= error.outcome === "unknown";
         if (wasUnknown) options.onUnknown?.();
@@ -472,7 +477,9 @@ export class Caller {
     const late = new AbortController();
     const timeoutMs = this.timeoutOf(options);
     const signal = AbortSignal.any(options.signal ? [options.signal, late.signal] : [late.signal]);
-    let last = new ClientError("timeout", `${name} timed out after ${timeoutMs} ms`, { isTransient: true });
+    let last = new ClientError("timeout", `${name} timed out after ${Math.max(0, timeoutMs)} ms`, {
+      isTransient: true,
+    });
     const onFailure = (error: ClientError): void => {
       if (!signal.aborted) last = error;
     };

@@ -7,6 +7,7 @@ import { decode, encode, type Method, RpcCode } from "@quorate/etcd-api";
 import type { Clock } from "@quorate/foundation";
 import { ClientError } from "../client-error.ts";
 import { ShortLivedSet } from "../short-lived.ts";
+import { withinText } from "./call-failure.ts";
 import type {
   CallLimits,
   CallMetadata,
@@ -84,7 +85,7 @@ export class ChannelConnection implements Connection {
     const attempt = (this.attempt ??= this.connect());
     const { promise, resolve, reject } = Promise.withResolvers<string | null>();
     const release = this.limit(limits, (reason) => {
-      if (reason === "timeout") resolve(`no response within ${Math.round(limits.timeoutMs)} ms`);
+      if (reason === "timeout") resolve(`no response ${withinText(limits.timeoutMs)}`);
       else reject(new ClientError(reason, `${reason} while connecting`, { endpoint }));
     });
     void attempt.then(resolve);

@@ -8,6 +8,7 @@
 import type { Clock } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import { ClientError } from "../client-error.ts";
+import { withinText } from "./call-failure.ts";
 import { canceledError } from "./endpoint.ts";
 
 /** Enough for efficient batches, and served within a small part of a TTL. */
@@ -43,7 +44,7 @@ export class EntryWindow {
     const admit = (): void => resolve(endMs());
     const fail = (error: ClientError): unknown => this.waiting.delete(admit) && reject(error);
     const check = (): void => {
-      const text = `the cluster has not responded to this client's earlier requests for ${Math.round(timeoutMs)} ms`;
+      const text = `the cluster has not responded to this client's earlier requests ${withinText(timeoutMs)}`;
       if (clock.now() < endMs()) cancelTimer = clock.setTimer(check, endMs() - clock.now());
       else fail(new ClientError("timeout", text, { isTransient: true }));
     };

@@ -20,6 +20,7 @@ import { systemClock } from "@quorate/foundation/system-clock";
 import { ClientError, closedError } from "../client-error.ts";
 import type { EndpointAddress, Settings } from "../settings.ts";
 import { ShortLivedSet } from "../short-lived.ts";
+import { withinText } from "./call-failure.ts";
 import type {
   CallLimits,
   CallMetadata,
@@ -83,7 +84,7 @@ class GrpcConnection implements Connection {
       }
       const leftMs = endMs - this.settings.clock.now();
       if (leftMs <= 0) {
-        const text = `no connection to ${this.url} within ${Math.round(timeoutMs)} ms`;
+        const text = `no connection to ${this.url} ${withinText(timeoutMs)}`;
         const remedy = "check the address and the network";
         throw new ClientError("unavailable", text, { endpoint: this.url, remedy, isTransient: true });
       }
@@ -393,9 +394,8 @@ function closedDuringCall(): ClientError {
 }
 
 function timeoutError(method: { readonly name: string }, timeoutMs: number, endpoint: string): ClientError {
-  const text = `${method.name} got no response within ${Math.round(timeoutMs)} ms (${endpoint})`;
-  const remedy = "it may have happened: read before you try again";
-  return new ClientError("timeout", text, { outcome: "unknown", endpoint, remedy, isTransient: true });
+  const text = `${method.name} got no response ${withinText(timeoutMs)} (${endpoint})`;
+  return new ClientError("timeout", text, { outcome: "unknown", endpoint, isTransient: true });
 }
 
 function channelCredentials(

@@ -23,9 +23,9 @@ function refusedForNow(code: ClientErrorCode, remedy = ""): Meaning {
   return { code, outcome: "refused", isTransient: true, remedy };
 }
 
+/** The remedy depends on whether the call is a write, which `call-failure.ts` knows. */
 function unknown(code: ClientErrorCode): Meaning {
-  const remedy = "it may have happened: read before you try again";
-  return { code, outcome: "unknown", isTransient: true, remedy };
+  return { code, outcome: "unknown", isTransient: true, remedy: "" };
 }
 
 const checkCluster = "check the cluster's health: it needs a majority of its members";

@@ -4,10 +4,10 @@
 
 import { inspect } from "node:util";
 import { isError } from "@quorate/foundation";
+import { unknownOutcomeRemedy } from "../calls/call-failure.ts";
 import { ClientError, isUnreachable, problemOf, toClientError } from "../client-error.ts";
 
 const causesMax = 4;
-const checkCluster = "check the cluster's health, and the connections to its members";
 
 /**
  * Reports every way in which a majority can be out of reach as `no-quorum`, and names the primitive, `subject`, if a
@@ -23,7 +23,7 @@ export function explain(cause: unknown, subject: string, { isWrite = false } = {
     return new ClientError(code, `${subject} cannot use its keys: ${problem}`, details);
   }
   if (!isUnreachable(error)) return error;
-  const remedy = outcome === "unknown" && !isWrite ? checkCluster : error.remedy;
+  const remedy = outcome === "unknown" ? unknownOutcomeRemedy(isWrite) : error.remedy;
   const details = { outcome, endpoint, remedy, isTransient: true, cause: error };
   return new ClientError(
     "no-quorum",

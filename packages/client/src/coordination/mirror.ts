@@ -8,6 +8,7 @@
 import { pause } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import { backOffMs } from "../backoff.ts";
+import { withinText } from "../calls/call-failure.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import type { PeriodicChecks } from "../calls/periodic-checks.ts";
 import { waitTimeout, within } from "../calls/within.ts";
@@ -129,7 +130,7 @@ export class Mirror {
       if (this.revision >= target) return;
       const leftMs = endMs - clock.now();
       if (leftMs <= 0 || this.revision === 0)
-        throw this.error ?? waitTimeout(`no current data after ${timeoutMs} ms`, caller.balancer);
+        throw this.error ?? waitTimeout(`no current data ${withinText(timeoutMs)}`, caller.balancer);
       const { revision } = this;
       const storeRevision = await (this.size < sharedProbeKeysMin
         ? this.probe(leftMs, signal)
@@ -254,7 +255,7 @@ export class Mirror {
       return this.probe(Math.max(timeoutMs, caller.settings.requestTimeoutMs), undefined);
     });
     this.lastProbe = this.nextProbe.catch(() => null);
-    return within(caller, this.nextProbe, `no current data after ${Math.round(timeoutMs)} ms`, {
+    return within(caller, this.nextProbe, `no current data ${withinText(timeoutMs)}`, {
       timeoutMs,
       signal,
     });

@@ -8,6 +8,7 @@
 
 import type { Clock } from "@quorate/foundation";
 import { ClientError } from "../client-error.ts";
+import { StallRecord, stallRemedy } from "../stall.ts";
 
 /** The callbacks of a {@link LeaseExpiry}. */
 export type LeaseExpiryListener = {
@@ -50,6 +51,7 @@ export class LeaseExpiry {
   private readonly owner: LeaseExpiryListener;
   private readonly controller = new AbortController();
   private readonly trustedShare: number;
+  private readonly stalls = new StallRecord();
   private ttlMs: number;
   /** When the request that holds now was sent. */
   heldSinceMs: number;
@@ -86,7 +88,9 @@ export class LeaseExpiry {
     if (this.signal.aborted) return 0;
     const leftMs = this.heldSinceMs + this.ttlMs - this.clock.now();
     if (leftMs > 0) return leftMs;
-    this.lose("its time to live has passed without a response");
+    const stall = this.stalls.explain(this.clock.now(), this.heldSinceMs, this.ttlMs);
+    if (stall === null) this.lose("its time to live has passed without a response");
+    else this.lose(`it was not renewed within its TTL, because ${stall}`, stallRemedy);
     return 0;
   }
 
@@ -137,8 +141,9 @@ export class LeaseExpiry {
   }
 
   /** Ends the lease, and notifies the owner. */
-  lose(why: string): void {
-    const remedy = "another client may now hold what the lease protected";
+  lose(why: string, advice?: string): void {
+    const danger = "another client may now hold what the lease protected";
+    const remedy = advice === undefined ? danger : `${danger}; ${advice}`;
     const error = new ClientError("lease-lost", `lease ${this.id.toString(16)} is lost: ${why}`, { remedy });
     this.release(error);
     this.owner.onLost(this, error);
@@ -151,6 +156,7 @@ export class LeaseExpiry {
     if (!this.isDue) times.push(this.dueAtMs());
     if (this.sentMs !== null) times.push(this.silentAtMs);
     const delayMs = Math.max(0, Math.min(...times) - this.clock.now());
+    this.stalls.noteTimer(this.clock.now(), Math.min(...times), this.heldSinceMs);
     this.cancelTimer = this.clock.setTimer(() => this.tick(), delayMs);
   }
 

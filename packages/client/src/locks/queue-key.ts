@@ -152,6 +152,8 @@ export class QueueKey {
 
   /** Reports the loss of the key, unless it is being removed. */
   lose(reason = goneError(this.key)): void {
+    // After a stall, the key's deletion can arrive before the lease's timer runs. The lease knows the cause, and reports it first.
+    if (!this.isLeaving) this.lease.isHeld();
     if (this.isLeaving || this.lostWith !== null) return;
     this.lostWith = reason;
     this.stopChecks();

@@ -126,7 +126,7 @@ function checkQueueOptions(options: QueueOptions): void {
 function lateError(waitMs: number): ClientError {
   return new ClientError(
     "lock-timeout",
-    `not first in the queue after ${waitMs} ms: another client is ahead, or the cluster is slow to respond`,
+    `not first in the queue after ${Math.max(0, waitMs)} ms: another client is ahead, or the cluster is slow to respond`,
   );
 }
 

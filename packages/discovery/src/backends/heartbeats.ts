@@ -9,6 +9,7 @@
  */
 
 import { ClientError, type Random, type SessionStream, type StreamSession } from "@quorate/client";
+import { StallRecord } from "@quorate/client/stall";
 import {
   type RegisteredInstance,
   ReportRequest,
@@ -187,6 +188,7 @@ class ReportedIncarnation implements Incarnation {
   private readonly intervalMs: number;
   private readonly clock: Clock;
   private readonly heartbeats: Heartbeats;
+  private readonly stalls = new StallRecord();
   private readonly controller = new AbortController();
   private status: Health;
   private output: string;
@@ -287,8 +289,10 @@ class ReportedIncarnation implements Incarnation {
   private isOver(): boolean {
     if (this.signal.aborted) return true;
     if (this.clock.now() < this.heldSinceMs + this.holdMs) return false;
+    const stall = this.stalls.explain(this.clock.now(), this.heldSinceMs, this.holdMs);
+    const why = stall === null ? "" : `, because ${stall}`;
     this.lose(
-      `${this.id} may be gone from the registry: no report was acknowledged for ${Math.round(this.holdMs)} ms`,
+      `${this.id} may be gone from the registry: no report was acknowledged for ${Math.round(this.holdMs)} ms${why}`,
     );
     return true;
   }
@@ -309,6 +313,7 @@ class ReportedIncarnation implements Incarnation {
     const lastSentMs = this.sentMs.at(-1);
     const nextMs = lastSentMs === undefined ? this.dueMs : lastSentMs + this.patienceMs;
     const waitMs = Math.min(nextMs, this.heldSinceMs + this.holdMs) - this.clock.now();
+    this.stalls.noteTimer(this.clock.now(), this.clock.now() + waitMs, this.heldSinceMs);
     this.cancelTimer = this.clock.setTimer(() => this.tick(), Math.max(0, waitMs));
   }
 

@@ -83,7 +83,10 @@ export class LeasedIncarnation implements Incarnation {
     const over = AbortSignal.any([this.signal, lease.signal]);
     do await pause(context.clock, this.expiresAtMs - stopMs - context.clock.now(), over);
     while (!over.aborted && lease.remainingMs() > stopMs);
-    const late = new ClientError("lease-lost", `${id} may expire soon: its lease was not renewed in time`);
+    const late = new ClientError(
+      "lease-lost",
+      `${id} may expire soon: its lease was not renewed in time; the cluster was out of reach, or the event loop was blocked`,
+    );
     await this.lose(lease.signal.aborted ? (lease.signal.reason as ClientError) : late);
   }
 

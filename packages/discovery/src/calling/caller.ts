@@ -156,7 +156,7 @@ function canceled(signal: AbortSignal): ClientError {
 }
 
 function tooLate({ id, host }: ServiceInstance, timeoutMs: number): ClientError {
-  const text = `${id} (${host}) did not respond within ${timeoutMs} ms`;
+  const text = `${id} (${host}) did not respond within ${Math.max(0, timeoutMs)} ms`;
   return new ClientError("timeout", text, { outcome: "unknown", isTransient: true });
 }
 

@@ -216,7 +216,10 @@ export class Registration implements AsyncDisposable {
       throwIfLost() {
         signal.throwIfAborted();
         if (clock.now() >= incarnation.expiresAtMs - stopMs)
-          throw new ClientError("lease-lost", `${id} has not renewed the role ${role} in time`);
+          throw new ClientError(
+            "lease-lost",
+            `${id} has not renewed the role ${role} in time; the cluster was out of reach, or the event loop was blocked`,
+          );
       },
     };
   }

@@ -201,7 +201,9 @@ async function createClient(
     // A job's own failure is reported with its error.
     if (status !== "failed" && isFailure(run)) {
       const what =
-        status === "lost" ? "was lost with its replica or its lease" : `was skipped: ${run.detail}`;
+        status === "lost"
+          ? "was lost: its replica stopped, lost contact with the cluster, or blocked its event loop beyond ttlSeconds"
+          : `was skipped: ${run.detail}`;
       member.log("warn", `the run of the schedule ${schedule} for ${slot.toISOString()} ${what}`, {
         event: "job-missed",
         schedule,

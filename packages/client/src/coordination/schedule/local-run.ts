@@ -70,6 +70,8 @@ export class LocalRun {
 
   /** Aborts the job's signal. */
   abort(reason: ClientError): void {
+    // After a stall, the claim's removal can arrive before the lease's timer runs. The lease knows the cause, and reports it first.
+    if (reason.code === "lost") this.lease.isHeld();
     this.owned.end(reason);
   }
 
