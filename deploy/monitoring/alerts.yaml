@@ -1,4 +1,4 @@
-# Alerts and recording rules for Quorate. docs/reference/metrics.md explains them; alerts.test.yaml tests them.
+# Alerts and recording rules for Quorate. alerts.test.yaml tests them, and docs/reference/metrics.md is generated from them.
 #
 # critical: writes fail, or are about to. warning: investigate today. info: investigate this week.
 groups:
@@ -27,7 +27,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has no leader: writes and linearizable reads fail there."
+          summary: "{{ $labels.instance }} has no leader: writes and linearizable reads fail on this member."
           description: "The cluster has no quorum, or this member is partitioned from it. Start the members that are down. To find them: quorate doctor --endpoints {{ $labels.instance }}"
 
       - alert: QuorateRequestsSlow
@@ -45,7 +45,7 @@ groups:
         expr: quorate_member_hash_mismatch == 1
         labels: { severity: critical }
         annotations:
-          summary: "The data of member {{ $labels.member }} differ from the others'."
+          summary: "The data of member {{ $labels.member }} differ from the other members' data."
           description: "Compare the members first: etcdctl endpoint hashkv --cluster. Then replace the one that differs from the majority. For the evidence: quorate doctor --endpoints {{ $labels.instance }}"
 
       - alert: QuorateNoSpace
@@ -53,7 +53,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The database quota is exhausted: writes are rejected until space is freed."
-          description: "In this order: etcdctl compact REVISION; etcdctl defrag, one member at a time; etcdctl alarm disarm."
+          description: "Delete the keys that you do not need. Then run, in this order: etcdctl compact REVISION; etcdctl defrag, on one member at a time; etcdctl alarm disarm."
 
       - alert: QuorateArchiveLeaseEnds
         # The leader renews the lease when a quarter of it has passed.
@@ -80,7 +80,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is unreachable."
-          description: "The cluster tolerates one failure less; in a cluster of three, another failure stops writes. For the other members' view: quorate doctor --endpoints ADDRESS of another member"
+          description: "In a cluster of three, one more failure stops writes. Diagnose from a member that is still up: quorate doctor --endpoints ADDRESS"
 
       - alert: QuorateCallsFail
         expr: quorate:failed_calls:ratio_rate5m > 0.01
@@ -96,7 +96,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Members start elections {{ $value | humanize }} times a minute."
-          description: "This counts failed elections too. The usual cause is a leader with late heartbeats or a one-way link; the candidate is seldom at fault: quorate doctor --endpoints ADDRESS"
+          description: "The count includes failed elections. The usual cause is a leader with late heartbeats, or a link that works in only one direction. To find the cause: quorate doctor --endpoints ADDRESS"
 
       - alert: QuorateElectionSlow
         expr: |
@@ -129,7 +129,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has received nothing from member {{ $labels.peer }} for {{ $value | humanizeDuration }} ({{ $labels.direction }})."
-          description: "Both directions: the member is down. One direction: a firewall, a switch, or an address that others cannot reach. quorate doctor --endpoints {{ $labels.instance }}"
+          description: "If both directions are silent, the member is down. If only one is silent, check firewalls, switches and the member's advertised address. For details: quorate doctor --endpoints {{ $labels.instance }}"
 
       - alert: QuorateMemberLags
         expr: quorate_peer_replication_lag_entries > 10000
@@ -137,7 +137,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Member {{ $labels.To }} lags {{ $value | humanize }} entries behind the leader."
-          description: "Its disk or its link is too slow for the load. If it gets one snapshot after another, keep more of the log (--snapshot-catchup-entries). quorate doctor --endpoints {{ $labels.instance }}"
+          description: "The member's disk or link is too slow for the load. If the member gets one snapshot after another, keep more of the log (--snapshot-catchup-entries). For details: quorate doctor --endpoints {{ $labels.instance }}"
 
       - alert: QuorateLeaderLate
         expr: increase(etcd_server_heartbeat_send_failures_total[5m]) > 0 and on (job, instance) quorate_leader_info and on (job, instance) etcd_server_is_leader == 1
@@ -168,7 +168,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The WAL disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a sync."
-          description: "Put the WAL on a dedicated disk (--wal-dir). If several members are slow at the same time, they share a host or its storage. quorate doctor --endpoints ADDRESS,ADDRESS,ADDRESS"
+          description: "Put the WAL on a dedicated disk (--wal-dir). If several members are slow at the same time, they probably share a host or its storage. For details: quorate doctor --endpoints ADDRESS,ADDRESS,ADDRESS"
 
       - alert: QuorateClockOffset
         expr: abs(quorate_peer_clock_offset_seconds) > 0.05
@@ -198,14 +198,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has found a copy of a member, or a second cluster."
-          description: "Clients of the two sides may see different data. It is harmless when a former member returns after an automatic recovery. Its log has the details: quorate doctor --endpoints {{ $labels.instance }}"
+          description: "Clients of the two sides may see different data. The alert is harmless when a former member returns after an automatic recovery. The member's log has the details: quorate doctor --endpoints {{ $labels.instance }}"
 
       - alert: QuorateBackupFailed
         expr: increase(quorate_backups_total{result="failed"}[30m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} cannot save its backup."
-          description: "Its log has the reason: most often the directory of --backup-dir is full or not writable. Until it works again: quorate snapshot save FILE --endpoints {{ $labels.instance }}"
+          description: "The member's log has the reason. Most often, the directory of --backup-dir is full or not writable. Meanwhile, save backups by hand: quorate snapshot save FILE --endpoints {{ $labels.instance }}"
 
       - alert: QuorateArchiveBehind
         # A member without a leader does not learn what is archived.
@@ -215,7 +215,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The oldest write that is not archived is {{ $value | humanizeDuration }} old: the loss of all disks would lose the writes since."
+          summary: "The oldest write that is not archived is {{ $value | humanizeDuration }} old. Losing all disks would lose that write and all later ones."
           description: "The bucket is slow, unreachable or denies access, or belongs to another cluster. For the reason: quorate doctor --endpoints ADDRESS"
 
       - alert: QuorateScheduleFails
@@ -223,7 +223,7 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "The schedule {{ $labels.schedule }} is failing: its latest run, or half of its last ten, did not succeed, or no replica runs it."
+          summary: "The schedule {{ $labels.schedule }} is failing: its latest run or half of its last ten did not succeed, a run is stuck, or no replica has the job."
           description: "Run `quorate schedule list` beside a replica for the runs and their errors."
 
   - name: quorate-info
@@ -234,7 +234,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.instance }} has been isolated by an operator for an hour."
-          description: "It serves no requests and its vote does not count, so the cluster tolerates one failure less. When it is healthy: quorate member reinstate NAME"
+          description: "An isolated member serves no requests and does not vote, so the cluster tolerates one failure less. When the member is healthy again: quorate member reinstate NAME"
 
       - alert: QuorateMemoryHigh
         expr: process_resident_memory_bytes / quorate_memory_limit_bytes > 0.85
@@ -242,4 +242,4 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit."
-          description: "The usual causes are watches, large reads or a growing queue: queue_size, etcd_debugging_mvcc_pending_events_total. quorate doctor --endpoints {{ $labels.instance }}"
+          description: "The usual causes are watches, large reads or a growing queue. Check the metrics queue_size and etcd_debugging_mvcc_pending_events_total. For details: quorate doctor --endpoints {{ $labels.instance }}"

@@ -1,4 +1,4 @@
-/** Checks docs/reference/metrics.md, and the dashboard and alerts of deploy/monitoring, against running members. */
+/** Generates docs/reference/metrics.md from running members, and checks the dashboard and alerts of deploy/monitoring against them. */
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -8,11 +8,11 @@ import { join, resolve } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { op } from "@quorate/client";
 import { findFlag } from "@quorate/daemon/config";
-import { readMetrics } from "@quorate/doctor";
 import { connect, startServer } from "@quorate/quorate";
 import type { Server } from "@quorate/server";
-import { freePorts } from "@quorate/testkit";
+import { assertFileHolds, freePorts } from "@quorate/testkit";
 import { makeWholeProgram } from "../../packages/cli/src/whole-program.ts";
+import { type Metric, metricsOf, metricsPage } from "./metrics-page.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 const monitoring = join(root, "deploy/monitoring");
@@ -62,22 +62,8 @@ function isRareCode(line: string): boolean {
   );
 }
 
-/** A metric in comparable form: a histogram under its base name, with sorted labels. */
-type Metric = { readonly type: string; readonly labels: string };
-
-function metricsOf(text: string): ReadonlyMap<string, Metric> {
-  const blocks = text.matchAll(/^# TYPE (\S+) (\S+)\n((?:[^#\n].*\n)*)/gm);
-  return new Map(
-    Array.from(blocks, ([, name = "", type = "", series = ""]) => {
-      const labels = [...readMetrics(series).values()].flat().flatMap((sample) => Object.keys(sample.labels));
-      const names = new Set(labels.filter((label) => label !== "le"));
-      return [name, { type, labels: [...names].toSorted().join(",") }];
-    }),
-  );
-}
-
 /** The rows of the documented table. A trailing star in a name is a wildcard. */
-function documented(): ReadonlyMap<string, Metric> {
+function documented(): ReadonlyMap<string, Omit<Metric, "help">> {
   const rows = readFileSync(join(root, "docs/reference/metrics.md"), "utf8").matchAll(
     /^\| `([\w*]+)(?:\{([\w,]+)\})?` \| (gauge|counter|histogram|any) \|/gm,
   );
@@ -91,6 +77,13 @@ describe("monitoring", () => {
   after(stopMembers);
 
   describe("metrics", () => {
+    test("and alerts have an up-to-date reference page", async () => {
+      const command = "npm test -- tests/deployment/monitoring.test.ts";
+      const alerts = readFileSync(join(monitoring, "alerts.yaml"), "utf8");
+      const page = metricsPage(await scrape(members[0]), alerts, command);
+      assertFileHolds(new URL("../../docs/reference/metrics.md", import.meta.url), page, command);
+    });
+
     test("in the docs are exactly those that a member exports", async () => {
       const told = metricsOf(await scrape(members[0]));
       const table = documented();
@@ -197,7 +190,10 @@ describe("monitoring", () => {
     test("use only metrics that exist", () => {
       const table = documented();
       const rules = new Set(Array.from(alerts.matchAll(/record: (\S+)/g), ([, name = ""]) => name));
-      const named = [...queries, alerts].flatMap((text) =>
+      const guides = ["docs/monitoring.md", "deploy/monitoring/README.md"].map((path) =>
+        readFileSync(join(root, path), "utf8"),
+      );
+      const named = [...queries, alerts, ...guides].flatMap((text) =>
         Array.from(text.matchAll(/\b(?:etcd|quorate|raft|grpc|process|os)_[a-z_]+/g), ([name]) => name),
       );
       const unknown = named

@@ -15,12 +15,12 @@ export class BackupMetrics {
   constructor(metricSet: MetricSet) {
     metricSet.counter(
       "quorate_backups_total",
-      "Backups that this member made, or failed to make.",
+      "Scheduled backups of this member. The result is made, for a backup that was saved and read back, or failed.",
       () => this.counts,
     );
     metricSet.gauge(
       "quorate_backup_last_timestamp_seconds",
-      "Start time of the last successful backup; 0 if there has been none since the start.",
+      "Unix time at which the last successful backup began; 0 if there has been none since the member started.",
       () => this.last.atMs / 1000,
     );
     metricSet.gauge(
@@ -28,7 +28,7 @@ export class BackupMetrics {
       "Size of the last successful backup.",
       () => this.last.bytes,
     );
-    metricSet.gauge("quorate_backup_last_failed", "1 if the last attempt at a backup has failed.", () =>
+    metricSet.gauge("quorate_backup_last_failed", "Whether the last attempt at a backup failed.", () =>
       Number(this.hasFailed),
     );
   }

@@ -31,7 +31,7 @@ export function exportBudget(metricSet: MetricSet, budget: MemoryBudget): void {
   metricSet.gauge("quorate_memory_budget_bytes", "The member's memory budget.", () => shares.totalBytes);
   metricSet.gauge(
     "quorate_budget_share_bytes",
-    "The budget's shares for requests, responses and open watches.",
+    "Memory that is reserved for requests, responses and open watches. Each of them may borrow more.",
     () => [
       [{ share: "requests" }, shares.requestBytes + shares.essentialBytes],
       [{ share: "responses" }, shares.responseBytes],
@@ -55,7 +55,7 @@ export function exportBudget(metricSet: MetricSet, budget: MemoryBudget): void {
   );
   metricSet.counter(
     "quorate_budget_rejections_total",
-    "Calls that the budget rejected, without effect.",
+    "Calls that were rejected because the memory budget was full. These calls had no effect.",
     () => byClass(budget.statistics().rejections),
   );
   metricSet.counter(
@@ -70,7 +70,7 @@ export function exportBudget(metricSet: MetricSet, budget: MemoryBudget): void {
   );
   metricSet.gauge(
     "quorate_client_work_per_second",
-    "Recent work of each of the heaviest clients, in requests, keys or 2 KiB.",
+    "Recent work of each of the heaviest clients. One unit is a request, a key, or 2 KiB of data.",
     byClient("workPerSecond"),
   );
   metricSet.gauge(

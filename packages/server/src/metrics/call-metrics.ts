@@ -212,13 +212,17 @@ export class CallMetrics implements CallObserver {
   private export(metricSet: MetricSet): void {
     const perMethod = (name: string, help: string, value: (counts: MethodCounts) => number): void =>
       metricSet.counter(name, help, () => this.all().map((counts) => [counts.labels, value(counts)]));
-    perMethod("grpc_server_started_total", "Calls started.", ({ started }) => started);
-    perMethod("grpc_server_msg_received_total", "Messages received.", (counts) => counts.messagesReceived);
-    perMethod("grpc_server_msg_sent_total", "Messages sent.", (counts) => counts.messagesSent);
-    metricSet.counter("grpc_server_handled_total", "Calls completed, by status.", () => this.handled());
+    perMethod("grpc_server_started_total", "gRPC calls started.", ({ started }) => started);
+    perMethod(
+      "grpc_server_msg_received_total",
+      "gRPC messages received.",
+      (counts) => counts.messagesReceived,
+    );
+    perMethod("grpc_server_msg_sent_total", "gRPC messages sent.", (counts) => counts.messagesSent);
+    metricSet.counter("grpc_server_handled_total", "gRPC calls completed, by status.", () => this.handled());
     metricSet.histogram(
       "grpc_server_handling_seconds",
-      "Time from the first bytes of a call to its status.",
+      "Time from the first bytes of a call to its status. A method appears after its first call. Streams appear only with --metrics=extensive.",
       () =>
         this.all().flatMap(({ labels, handling }) =>
           handling === null || handling.count === 0 ? [] : [[labels, handling] as const],
@@ -226,7 +230,7 @@ export class CallMetrics implements CallObserver {
     );
     metricSet.histogram(
       "etcd_server_request_duration_seconds",
-      "Time from the arrival of a request to its response.",
+      "Time from the arrival of a request to its response. The type Txn includes read-only transactions.",
       () => this.requests,
     );
     metricSet.histogram(
@@ -244,17 +248,17 @@ export class CallMetrics implements CallObserver {
     );
     metricSet.counter(
       "etcd_network_server_stream_failures_total",
-      "Streams that ended with an error.",
+      "Streams that ended with an error. The direction is unknown, so it is reported as any.",
       () => this.streamFailures,
     );
     metricSet.counter(
       "etcd_network_client_grpc_received_bytes_total",
-      "Bytes of requests.",
+      "Bytes of requests received from clients.",
       () => this.receivedBytes,
     );
     metricSet.counter(
       "etcd_network_client_grpc_sent_bytes_total",
-      "Bytes of responses.",
+      "Bytes of responses sent to clients.",
       () => this.sentBytes,
     );
   }

@@ -234,19 +234,27 @@ export class MemberMetrics {
     const { metricSet, counts, ownSnapshots, takenSnapshots } = this;
     metricSet.histogram(
       "etcd_disk_wal_fsync_duration_seconds",
-      "Duration of syncing a batch to the write-ahead log.",
+      "Time to sync a batch of the write-ahead log, until this process sees the completion.",
       () => this.fsync,
     );
     metricSet.histogram(
       "etcd_disk_wal_write_duration_seconds",
-      "Duration of writing a batch to the write-ahead log.",
+      "Time to write a batch to the write-ahead log, before the sync.",
       () => this.write,
     );
-    metricSet.gauge("etcd_disk_wal_write_bytes_total", "Bytes written to the log.", () => counts.walBytes);
-    metricSet.counter("quorate_wal_entries_total", "Entries written to the log.", () => counts.walEntries);
+    metricSet.gauge(
+      "etcd_disk_wal_write_bytes_total",
+      "Bytes written to the write-ahead log.",
+      () => counts.walBytes,
+    );
+    metricSet.counter(
+      "quorate_wal_entries_total",
+      "Entries written to the write-ahead log.",
+      () => counts.walEntries,
+    );
     metricSet.histogram(
       "etcd_disk_backend_commit_duration_seconds",
-      "Duration of committing a batch to the backend.",
+      "Time to commit a batch of changes to the database file.",
       () => this.commit,
     );
     metricSet.histogram(
@@ -280,7 +288,11 @@ export class MemberMetrics {
     const { metricSet, counts } = this;
     const counter = (name: string, help: string, read: () => number): void =>
       metricSet.counter(name, help, read);
-    counter("raft_election_attempts_total", "Elections started by this member.", () => counts.attempts);
+    counter(
+      "raft_election_attempts_total",
+      "Elections that this member started, whether it won them or not.",
+      () => counts.attempts,
+    );
     counter("raft_leader_changes_total", "Leader changes seen by this member.", () => counts.leaderChanges);
     counter(
       "etcd_server_leader_changes_seen_total",
@@ -289,7 +301,7 @@ export class MemberMetrics {
     );
     counter(
       "etcd_server_proposals_failed_total",
-      "Proposals that were dropped.",
+      "Proposed writes that were dropped, usually because there was no leader.",
       () => counts.failedProposals,
     );
     counter(
@@ -304,12 +316,12 @@ export class MemberMetrics {
     );
     counter(
       "etcd_server_slow_read_indexes_total",
-      "Read index requests that were retried after no response.",
+      "Requests to confirm a linearizable read that got no response and were retried.",
       () => counts.slowReads,
     );
     counter(
       "etcd_server_read_indexes_failed_total",
-      "Reads that no quorum confirmed.",
+      "Linearizable reads that failed because no majority confirmed them.",
       () => counts.failedReads,
     );
     counter(
@@ -324,27 +336,37 @@ export class MemberMetrics {
     );
     metricSet.histogram(
       "raft_election_duration_seconds",
-      "Time from losing a leader, or the first campaign, until this member sees a new leader.",
+      "Time that this member was without a leader, for each election.",
       () => this.elections,
     );
-    metricSet.counter("quorate_leader_lost_total", "Leaders lost, by reason.", () => this.losses);
+    metricSet.counter(
+      "quorate_leader_lost_total",
+      "How often this member lost its leader. The reason is heartbeat_timeout, higher_term, no_quorum, stepdown or transfer.",
+      () => this.losses,
+    );
   }
 
   private exportVotes(): void {
     const { metricSet, counts } = this;
-    metricSet.counter("quorate_votes_refused_total", "Votes and pre-votes that this member refused.", () =>
-      this.refusedVotes(),
+    metricSet.counter(
+      "quorate_votes_refused_total",
+      "Votes and pre-votes that this member refused. The reason lease means that this member still had contact with a leader.",
+      () => this.refusedVotes(),
     );
     metricSet.counter(
       "quorate_prevote_rejected_total",
       "This member's vote and pre-vote requests that others refused.",
       () => counts.preVotesRefusedHere,
     );
-    metricSet.gauge("quorate_cert_expiry_timestamp_seconds", "Expiry time of a certificate in use.", () => {
-      const ends = new Map(this.certificates);
-      for (const { file, notAfterMs } of this.clientCertificates()) ends.set(file, notAfterMs);
-      return Array.from(ends, ([file, endMs]) => [{ file }, endMs / 1000] as const);
-    });
+    metricSet.gauge(
+      "quorate_cert_expiry_timestamp_seconds",
+      "Unix time at which a certificate in use expires. A file with several CAs reports the first expiry.",
+      () => {
+        const ends = new Map(this.certificates);
+        for (const { file, notAfterMs } of this.clientCertificates()) ends.set(file, notAfterMs);
+        return Array.from(ends, ([file, endMs]) => [{ file }, endMs / 1000] as const);
+      },
+    );
   }
 
   private refusedVotes(): typeof this.refusals {
@@ -367,10 +389,15 @@ export class MemberMetrics {
       facts.version,
     );
     const majorMinor = facts.clusterVersion.split(".", 2).join(".");
-    fact("etcd_cluster_version", "The version of the cluster.", "cluster_version", majorMinor);
+    fact(
+      "etcd_cluster_version",
+      "The etcd version of the cluster, as MAJOR.MINOR.",
+      "cluster_version",
+      majorMinor,
+    );
     metricSet.gauge(
       "etcd_server_quota_backend_bytes",
-      "Storage quota in bytes; 0 if there is none.",
+      "Storage quota in bytes; 0 or less if there is none.",
       () => facts.quotaBytes,
     );
     metricSet.gauge("etcd_server_feature_enabled", "Whether an etcd feature is enabled.", () => [
@@ -385,7 +412,7 @@ export class MemberMetrics {
         const status = this.status();
         return status === null ? 0 : value(status);
       });
-    gauge("etcd_server_has_leader", "Whether a leader is known.", ({ lead }) => Number(lead !== 0));
+    gauge("etcd_server_has_leader", "Whether this member knows a leader.", ({ lead }) => Number(lead !== 0));
     gauge("etcd_server_is_leader", "Whether this member is the leader.", ({ role }) =>
       Number(role === "leader"),
     );
@@ -401,31 +428,33 @@ export class MemberMetrics {
     );
     gauge(
       "etcd_server_proposals_pending",
-      "Entries not committed yet.",
+      "Log entries that are written but not yet committed.",
       ({ lastIndex, commit }) => lastIndex - commit,
     );
-    gauge("raft_term", "Term of this member.", ({ term }) => term);
+    gauge("raft_term", "The Raft term of this member.", ({ term }) => term);
     gauge(
       "quorate_apply_lag",
-      "Committed entries not applied here.",
+      "Committed log entries that this member has not yet applied.",
       ({ commit, applied }) => commit - applied,
     );
-    gauge("quorate_quorum_lost", "Whether the cluster has lost its quorum.", (status) =>
-      Number(status.hasLostQuorum),
+    gauge(
+      "quorate_quorum_lost",
+      "Whether this member has been unable to reach a majority for a while.",
+      (status) => Number(status.hasLostQuorum),
     );
     metricSet.gauge(
       "quorate_failure_tolerance",
-      "How many more voters may fail without loss of the quorum.",
+      "How many more voters may fail before the cluster loses its majority. Only healthy voters count. The value is 0 without a leader.",
       () => (this.storeMember === null ? null : failureTolerance(this.storeMember.member.health())),
     );
     metricSet.gauge(
       "quorate_scrub_last_timestamp_seconds",
-      "When the last scan for damage ended; 0 before the first.",
+      "Unix time at which the last scan for damage ended; 0 before the first scan.",
       () => this.lastScrub.atMs / 1000,
     );
     metricSet.gauge(
       "quorate_scrub_damaged",
-      "In how many of the log, the snapshot and the database the last scan found damage.",
+      "The number of damaged parts that the last scan found. The three parts are the log, the snapshot and the database.",
       () => this.lastScrub.damaged,
     );
     metricSet.counter(
@@ -433,7 +462,9 @@ export class MemberMetrics {
       "How often this member has repaired its data, over all its restarts.",
       () => this.storeMember?.member.repairCount ?? null,
     );
-    gauge("quorate_disk_stalled", "Whether the disk has stalled.", (status) => Number(status.isDiskStalled));
+    gauge("quorate_disk_stalled", "Whether the disk has stopped responding.", (status) =>
+      Number(status.isDiskStalled),
+    );
     gauge("quorate_isolated", "Whether an operator isolated this member.", ({ isIsolated }) =>
       Number(isIsolated),
     );

@@ -152,7 +152,7 @@ export class PeerMetrics {
     );
     metricSet.counter(
       "etcd_network_peer_sent_failures_total",
-      "Messages for a member that were dropped.",
+      "Messages for a member that were dropped, because there was no connection or the queue was full.",
       () => this.perLink("To", ({ droppedMessages }) => droppedMessages),
     );
     metricSet.counter(
@@ -202,8 +202,10 @@ export class PeerMetrics {
       metricSet.gauge(`${name}_inflights_total`, `Snapshots that are being ${direction}.`, () =>
         this.perLink(label, (_link, counts) => Number(counts[direction].isUnderWay)),
       );
-      metricSet.histogram(`${name}_total_duration_seconds`, `Time until a snapshot was ${direction}.`, () =>
-        this.perLink(label, (_link, counts) => counts[direction].durations),
+      metricSet.histogram(
+        `${name}_total_duration_seconds`,
+        `Time from the first attempt until a snapshot was ${direction}.`,
+        () => this.perLink(label, (_link, counts) => counts[direction].durations),
       );
     }
   }
@@ -223,7 +225,7 @@ export class PeerMetrics {
       });
     perPeer(
       "quorate_peer_replication_lag_entries",
-      "Entries by which a member lags behind, as seen by the leader.",
+      "Log entries by which a member lags behind the leader. Only the leader reports this metric.",
       ({ match }, { lastIndex }) => (match === null ? null : lastIndex - match),
     );
     perPeer(
@@ -231,10 +233,13 @@ export class PeerMetrics {
       "How far a member's clock is ahead of this member's.",
       (peer) => (peer.clockOffsetMs === null ? null : peer.clockOffsetMs / 1000),
     );
-    this.metricSet.gauge("quorate_peer_departed", "1 for each standby that has stopped in order.", () =>
-      (this.member?.members() ?? []).flatMap(({ id }) =>
-        this.member?.hasDeparted(id) ? [[{ peer: hexOf(id) }, 1] as const] : [],
-      ),
+    this.metricSet.gauge(
+      "quorate_peer_departed",
+      "1 for each standby that has shut down gracefully. Other metrics of peers omit such a standby.",
+      () =>
+        (this.member?.members() ?? []).flatMap(({ id }) =>
+          this.member?.hasDeparted(id) ? [[{ peer: hexOf(id) }, 1] as const] : [],
+        ),
     );
     perPeer("quorate_peer_round_trip_seconds", "Smoothed round-trip time to a member.", (peer) =>
       peer.roundTripMs === null ? null : peer.roundTripMs / 1000,

@@ -87,10 +87,14 @@ export class ProcessMetrics {
       "Requests over any protocol. The code is the gRPC status for API calls and the HTTP status otherwise.",
       () => apiRequests(requests, rpc),
     );
-    metricSet.gauge("queue_size", "Queue sizes: calls in flight, and buffered request bytes.", () => [
-      [{ queue: "calls" }, rpc.runningCalls()],
-      [{ queue: "request_bytes" }, rpc.bufferedRequestBytes()],
-    ]);
+    metricSet.gauge(
+      "queue_size",
+      "Calls in progress (queue=calls), and the bytes of their buffered requests (queue=request_bytes).",
+      () => [
+        [{ queue: "calls" }, rpc.runningCalls()],
+        [{ queue: "request_bytes" }, rpc.bufferedRequestBytes()],
+      ],
+    );
     metricSet.gauge("quorate_client_connections", "Open client connections.", () => rpc.connections());
   }
 
@@ -125,18 +129,22 @@ export class ProcessMetrics {
     const delay = new EventLoopDelay().start();
     this.delay = delay;
     let stalls: { readonly atMs: number; readonly ms: number }[] = [];
-    metricSet.gauge("event_loop_delay_seconds", "Event-loop delay since the last scrape.", () => {
-      const delays = [50, 99, 100].map((quantile) => ({ quantile, ms: delay.percentileMs(quantile) }));
-      delay.reset();
-      const nowMs = performance.now();
-      stalls = stalls.filter(({ atMs }) => nowMs - atMs < stallShownMs);
-      stalls.push({ atMs: nowMs, ms: delays[2]?.ms ?? 0 });
-      return delays.map(({ quantile, ms }) => [{ quantile: String(quantile / 100) }, ms / 1000]);
-    });
+    metricSet.gauge(
+      "event_loop_delay_seconds",
+      "Event-loop delay since the last scrape by any client.",
+      () => {
+        const delays = [50, 99, 100].map((quantile) => ({ quantile, ms: delay.percentileMs(quantile) }));
+        delay.reset();
+        const nowMs = performance.now();
+        stalls = stalls.filter(({ atMs }) => nowMs - atMs < stallShownMs);
+        stalls.push({ atMs: nowMs, ms: delays[2]?.ms ?? 0 });
+        return delays.map(({ quantile, ms }) => [{ quantile: String(quantile / 100) }, ms / 1000]);
+      },
+    );
     // Must be read after the gauge above, which samples for both.
     metricSet.gauge(
       "quorate_event_loop_stall_seconds",
-      "Longest event-loop stall in the last minute, or since the scrape before that.",
+      "Longest event-loop stall in about the last minute. The value can be up to 0.1 s too low if the process was idle before the stall.",
       () => Math.max(0, ...stalls.map(({ ms }) => ms)) / 1000,
     );
   }

@@ -49,17 +49,25 @@ export class RegistryMetrics {
       metricSet.counter(`quorate_registry_${name}_total`, help, () => counts);
     counter(
       "events",
-      "Instances that became registered, protected or suppressed by flap damping.",
+      "How often a service instance was registered, was protected from removal, or began flapping.",
       this.events,
     );
-    counter("health_changes", "Health changes detected by this member.", this.changes);
-    counter("removals", "Instances that this member removed, by reason.", this.removals);
-    counter("heartbeats", "Instance reports received by this member.", this.reports);
-    counter("checks", "Health checks, by result.", this.checks);
-    counter("exchanges", "Requests to other members about the registry.", this.exchanges);
+    counter(
+      "health_changes",
+      "Changes in the health of service instances that this member detected.",
+      this.changes,
+    );
+    counter("removals", "Service instances that this member removed, by reason.", this.removals);
+    counter("heartbeats", "Heartbeats of service instances that this member received.", this.reports);
+    counter("checks", "Health checks of service instances, by result.", this.checks);
+    counter(
+      "exchanges",
+      "Gossip requests that this member's registry sent to other members.",
+      this.exchanges,
+    );
     metricSet.histogram(
       "quorate_registry_check_duration_seconds",
-      "Duration of a health check.",
+      "Duration of a service instance's health check.",
       () => this.checkDurations,
     );
   }
@@ -108,7 +116,7 @@ export class RegistryMetrics {
     this.follow(node.directory);
     const gauge = (name: string, help: string, value: () => number): void =>
       this.metricSet.gauge(`quorate_registry_${name}`, help, value);
-    gauge("owned_instances", "Instances owned by this member.", () => node.counts.owned);
+    gauge("owned_instances", "Service instances whose health this member tracks.", () => node.counts.owned);
     gauge(
       "remembered_removals",
       "Tombstones that keep delayed updates from restoring removed instances.",
@@ -138,16 +146,19 @@ export class RegistryMetrics {
 
   private exportTallies(): void {
     const { metricSet, tallies } = this;
-    metricSet.gauge("quorate_registry_instances", "Instances by health, as this member knows them.", () =>
-      Array.from(tallies, ([namespace, tally]) =>
-        healths.map((health) => [{ namespace, health }, tally[health]] as const),
-      ).flat(),
+    metricSet.gauge(
+      "quorate_registry_instances",
+      "Service instances that this member knows, by health.",
+      () =>
+        Array.from(tallies, ([namespace, tally]) =>
+          healths.map((health) => [{ namespace, health }, tally[health]] as const),
+        ).flat(),
     );
     const kept = (state: "protected" | "flapping", help: string): void =>
       metricSet.gauge(`quorate_registry_${state}_instances`, help, () =>
         Array.from(tallies, ([namespace, tally]) => [{ namespace }, tally[state]] as const),
       );
     kept("protected", "Silent instances whose removal is delayed because many went silent together.");
-    kept("flapping", "Instances suppressed by flap damping.");
+    kept("flapping", "Service instances that are held back because their health changes too often.");
   }
 }

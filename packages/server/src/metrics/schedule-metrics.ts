@@ -37,12 +37,12 @@ export class ScheduleMetrics {
     this.now = now;
     metricSet.counter(
       "quorate_schedule_runs_total",
-      "Attempts of scheduled jobs that have ended, and skips.",
+      "Runs of scheduled jobs on this replica. The status is succeeded, failed, lost or skipped.",
       () => this.runs,
     );
     metricSet.gauge(
       "quorate_schedule_failing",
-      "Whether a schedule's latest run, or half of its last ten, did not succeed, or no replica runs it.",
+      "Whether a schedule is failing: its latest run or half of its last ten did not succeed, a run is stuck, or no replica has the job.",
       () =>
         [...new Set([...this.names, ...this.unreported])].map((schedule) => [
           { schedule },
@@ -54,7 +54,7 @@ export class ScheduleMetrics {
     );
     metricSet.histogram(
       "quorate_schedule_lateness_seconds",
-      "Time from a slot until the start of its first attempt.",
+      "Time from a job's scheduled time until its first attempt started on this replica.",
       () => this.lateness,
     );
   }

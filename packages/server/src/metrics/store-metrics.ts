@@ -110,12 +110,12 @@ export class StoreMetrics {
     );
     metricSet.histogram(
       "etcd_server_apply_duration_seconds",
-      "Duration of applying a command.",
+      "Time to apply a committed command to the store.",
       () => this.applied,
     );
     metricSet.histogram(
       "etcd_server_range_duration_seconds",
-      "Duration of reading a range.",
+      "Time to read a range of keys, without the round trip to the leader.",
       () => this.ranges,
     );
     metricSet.histogram(
@@ -125,12 +125,12 @@ export class StoreMetrics {
     );
     metricSet.histogram(
       "etcd_disk_backend_defrag_duration_seconds",
-      "Defragmenting.",
+      "Duration of a defragmentation.",
       () => this.defragments,
     );
     metricSet.histogram(
       "etcd_disk_backend_snapshot_duration_seconds",
-      "Duration of sending a snapshot to a client.",
+      "Time to send a snapshot to a client, as for snapshot save.",
       () => this.snapshots,
     );
     metricSet.histogram(
@@ -166,7 +166,7 @@ export class StoreMetrics {
     );
     metricSet.histogram(
       "etcd_debugging_lease_ttl_total",
-      "TTLs of leases, in seconds.",
+      "TTLs of the granted leases, in seconds.",
       () => this.leaseTtls,
     );
   }
@@ -177,24 +177,24 @@ export class StoreMetrics {
     gauge("etcd_server_is_learner", "Whether this member is a learner.", ({ isLearner }) =>
       Number(isLearner),
     );
-    gauge("etcd_mvcc_db_total_size_in_bytes", "Size of the store's file.", ({ dbSizeBytes }) => dbSizeBytes);
+    gauge("etcd_mvcc_db_total_size_in_bytes", "Size of the database file.", ({ dbSizeBytes }) => dbSizeBytes);
     gauge(
       "etcd_mvcc_db_total_size_in_use_in_bytes",
-      "Bytes in use in the store's file.",
+      "Bytes in use in the database file.",
       ({ dbInUseBytes }) => dbInUseBytes,
     );
     gauge("etcd_debugging_mvcc_current_revision", "Current revision.", ({ revision }) => revision);
     gauge(
       "etcd_debugging_mvcc_compact_revision",
-      "Compacted revision; -1 before the first compaction.",
+      "Revision of the last compaction; -1 before the first compaction.",
       ({ compactRevision }) => compactRevision,
     );
     gauge("etcd_debugging_mvcc_watcher_total", "Open client watches.", ({ watches }) => watches);
-    gauge("quorate_leases", "Current leases.", ({ leases }) => leases);
+    gauge("quorate_leases", "Leases that exist.", ({ leases }) => leases);
     gauge("quorate_alarms", "Active alarms.", ({ alarms }) => alarms.length);
     gauge(
       "quorate_durable_index",
-      "Index up to which the state is durable.",
+      "Index of the last log entry whose changes are in the database file.",
       ({ durableIndex }) => durableIndex,
     );
   }
@@ -207,15 +207,19 @@ export class StoreMetrics {
     counter("etcd_mvcc_put_total", "Puts, including those in transactions.", () => store.figures().puts);
     counter(
       "etcd_mvcc_range_total",
-      "Range reads, including those in transactions.",
+      "Range reads, including those in transactions and the server's own. A long range counts once per page.",
       () => store.figures().ranges,
     );
     counter(
       "etcd_mvcc_delete_total",
-      "Deletions, including those in transactions.",
+      "Deletions, including those in transactions and the keys of revoked or expired leases.",
       () => store.figures().deletes,
     );
-    counter("etcd_mvcc_txn_total", "Transactions with more than one operation.", () => store.figures().txns);
+    counter(
+      "etcd_mvcc_txn_total",
+      "Transactions with more than one operation. A revoked or expired lease with several keys counts as one.",
+      () => store.figures().txns,
+    );
     counter(
       "etcd_debugging_mvcc_events_total",
       "Events delivered to watches.",
@@ -226,10 +230,14 @@ export class StoreMetrics {
       "Bytes of the keys and values that were put.",
       () => store.figures().putBytes,
     );
-    metricSet.gauge("etcd_debugging_mvcc_keys_total", "Current keys.", () => store.figures().keys);
+    metricSet.gauge(
+      "etcd_debugging_mvcc_keys_total",
+      "Keys that exist. The value is absent while a member counts its keys after a start.",
+      () => store.figures().keys,
+    );
     metricSet.gauge(
       "etcd_debugging_mvcc_slow_watcher_total",
-      "Watches that lag.",
+      "Watches that are behind the current revision.",
       () => store.watches.figures().lagging,
     );
     metricSet.gauge(
@@ -242,7 +250,7 @@ export class StoreMetrics {
       "Read transactions held open by reads, hashes and snapshots.",
       () => store.figures().openReads,
     );
-    metricSet.gauge("etcd_disk_defrag_inflight", "Whether the file is being defragmented.", () =>
+    metricSet.gauge("etcd_disk_defrag_inflight", "Whether the database file is being defragmented.", () =>
       Number(store.figures().isDefragmenting),
     );
     metricSet.gauge(
@@ -257,16 +265,19 @@ export class StoreMetrics {
       Number(store.alarms.some((raised) => raised.alarm === type && raised.memberId === BigInt(memberId)));
     const perMember = (line: (id: number) => readonly (readonly [Labels, number])[]): Series<number> =>
       member.members().flatMap(({ id }) => line(id));
-    this.metricSet.gauge("etcd_debugging_server_alarms", "Whether an alarm is active for a member.", () =>
-      perMember((id) =>
-        alarmNames.map(
-          ([name, type]) => [{ server_id: hexOf(id), alarm_type: name }, isOn(id, type)] as const,
+    this.metricSet.gauge(
+      "etcd_debugging_server_alarms",
+      "Whether the NOSPACE or CORRUPT alarm is active for a member.",
+      () =>
+        perMember((id) =>
+          alarmNames.map(
+            ([name, type]) => [{ server_id: hexOf(id), alarm_type: name }, isOn(id, type)] as const,
+          ),
         ),
-      ),
     );
     this.metricSet.gauge(
       "quorate_member_hash_mismatch",
-      "Whether a member's data differs from the others', until the alarm is disarmed; ID 0 if the member is unknown.",
+      "Whether a member's data differed from the other members' data, and the alarm is still active. Member 0 means that no majority agreed.",
       () => [
         ...member.members().map(({ id }) => [{ member: hexOf(id) }, isOn(id, AlarmType.corrupt)] as const),
         [{ member: "0" }, isOn(0, AlarmType.corrupt)],

@@ -53,6 +53,7 @@ const overlapReason = "the previous run had not ended";
 const pauseReason = "the schedule was paused";
 /** A shorter run is never taken for a hung one. Before the first success nothing is known of the job, so that limit is longer. */
 const hungMsMin = 60_000;
+/** A run counts as stuck after this long if no success is recorded to compare it with. */
 const firstRunMsMax = 600_000;
 const historyMax = 10;
 /** A longer gap between two runs is an outage. */
