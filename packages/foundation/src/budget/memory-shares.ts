@@ -1,5 +1,5 @@
 /**
- * Divides a member's memory budget. Every bound on memory derives from this table; docs/limits.md explains it to operators.
+ * Divides a member's memory budget. Every bound on memory derives from this table; the package's README explains it.
  */
 
 const mebibyte = 1024 * 1024;

@@ -2,7 +2,17 @@
  * Records what a member does on one timeline, in the Trace Event JSON format that Perfetto and Chrome open.
  *
  * A trace holds only fixed names and numbers, so it reveals no keys or values. Events are encoded as they occur, because encoding a
- * whole trace at its end would stall the member.
+ * whole trace at its end would stall the member. `go tool trace` does not open this format. Durations are wall-clock time.
+ *
+ * The entries of each track:
+ * - loop: an iteration of the member's loop, with the Raft `messages` received, the entries `appended` and `applied`, and the applied
+ *   `index`. `busyBeforeUs` is the time that the thread spent on other work, such as requests, since the previous iteration.
+ * - garbage collection: a pause of the member's thread, named by its kind.
+ * - log writes: a write to the log until it is durable, with its `entries`.
+ * - state commits: a commit of the store to its file, with the durable `index`.
+ * - events: any other event of the member, with its numeric fields.
+ *
+ * A trace that reaches its size limit ends early, with an event that reports this, and with `otherData.truncated` set.
  */
 
 import { constants, type PerformanceEntry, PerformanceObserver } from "node:perf_hooks";

@@ -2,6 +2,15 @@
  * Serves on-demand profiles at `/debug/pprof/`, for `go tool pprof`, Chrome's developer tools or Perfetto.
  *
  * The routes must be enabled in the settings, because profiling costs time and reveals what the process does.
+ *
+ * - `profile?seconds=30`: CPU time by function. It slows the process by a few percent. A second one meanwhile gets 409.
+ * - `heap`: live allocations, which are sampled, so small amounts are approximate. `?gc=1` collects garbage first, which pauses the
+ *   process. `?seconds=30` has only the allocations of that time.
+ * - `goroutine`: running and waiting work by kind, such as calls, entries, sockets and timers.
+ * - `trace?seconds=5`: an {@link ExecutionTrace}. It can run beside a CPU profile, and costs nothing until it is requested.
+ *
+ * `?format=pprof` is for `go tool pprof`, speedscope, Pyroscope and Parca; `?format=cpuprofile` is V8's JSON, for Chrome. With
+ * authentication, `root` passes a token, or a name and password as in `http://root:PASSWORD@HOST:2379/debug/pprof/heap`.
  */
 
 import { Session } from "node:inspector/promises";

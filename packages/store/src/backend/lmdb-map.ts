@@ -1,5 +1,9 @@
 /**
  * The size of LMDB's memory map. A map costs only address space, unless the process has a limit on that.
+ *
+ * A fixed map raises the NOSPACE alarm when the file reaches half of it. Measured with Node 24 on x86-64 Linux: under `ulimit -v 2000000`
+ * a member does not start; under 2400000 it rejects writes at 32 MiB, and under 12000000 at 1,750 MiB. `qemu-aarch64` refuses a large
+ * map without reporting a limit.
  */
 
 import { StoreError } from "../store-error.ts";
