@@ -5,13 +5,13 @@
  */
 
 import { createHash } from "node:crypto";
-import { type ClientRequest, request as httpRequest, type IncomingHttpHeaders } from "node:http";
+import { type ClientRequest, request as httpRequest } from "node:http";
 import { request as httpsRequest } from "node:https";
-import { errorMessage } from "@quorate/foundation";
 import { AwsV4Signer } from "aws4fetch";
 import { ArchiveError } from "../archive-error.ts";
 import { type Bucket, type StoredObject, silenceMsMin } from "./bucket.ts";
 import type { CredentialSource, Environment } from "./s3-credentials.ts";
+import { codeOf, connectionError, elementOf, responseError, type S3Response } from "./s3-errors.ts";
 
 const parameters = new Set(["endpoint", "region", "addressing", "sse", "sse-key"]);
 const silenceMsMax = 10_000;
@@ -25,8 +25,6 @@ type Request = {
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
 };
-
-type Response = { readonly status: number; readonly headers: IncomingHttpHeaders; readonly body: Buffer };
 
 export type S3Options = {
   /** Cancels reads. A write always waits for its outcome. */
@@ -156,21 +154,24 @@ export class S3Bucket implements Bucket {
     return `${this.bucketUrl}/${this.prefix}${key}`;
   }
 
-  private etagOf(response: Response): string {
+  private etagOf(response: S3Response): string {
     const { etag } = response.headers;
     if (response.status !== 200 || etag === undefined) throw this.errorOf(response);
     return etag.replace(/^W\//, "").replaceAll('"', "");
   }
 
   /** A request that was denied has had no effect, so it can be repeated with fresh credentials. */
-  private async send(request: Request): Promise<Response> {
+  private async send(request: Request): Promise<S3Response> {
     const response = await this.sendOnce(request, false);
     this.isMinio ||= /^minio/i.test(response.headers.server?.toString() ?? "");
     const mayHaveExpired = response.status === 403 || /Token/.test(codeOf(response));
     return mayHaveExpired ? this.sendOnce(request, true) : response;
   }
 
-  private async sendOnce({ method, url, headers, body }: Request, wereRejected: boolean): Promise<Response> {
+  private async sendOnce(
+    { method, url, headers, body }: Request,
+    wereRejected: boolean,
+  ): Promise<S3Response> {
     const { accessKeyId, secretAccessKey, sessionToken } = await this.credentials(wereRejected);
     if (this.signingKeys.size > 1) this.signingKeys.clear();
     const sign = async () =>
@@ -192,57 +193,22 @@ export class S3Bucket implements Bucket {
     // A large body may be on its way behind a proxy's buffers.
     const isSmall = (body?.length ?? 0) <= smallBodyBytes;
     const silenceMs = (isSmall ? this.briefSilenceMs : null) ?? this.silenceMs;
-    return exchange(
+    const signature = signed.headers.get("authorization")?.split("Signature=")[1];
+    const secrets = [accessKeyId, secretAccessKey, sessionToken ?? "", signature ?? ""];
+    const response = await exchange(
       body === undefined ? sent : { ...sent, body },
       silenceMs,
       isSmall ? this.pending : null,
       signal,
     ).catch((cause: unknown) => {
       this.briefSilenceMs = null;
-      const reason = errorMessage(cause).trim() || String((cause as NodeJS.ErrnoException).code);
-      const text = `${this.name} cannot be reached at ${signed.url.host}: ${reason}; check the network and the endpoint`;
-      throw new ArchiveError("unreachable", text, { cause });
+      throw connectionError({ name: this.name, host: signed.url.host, secrets }, cause);
     });
+    return { ...response, secrets };
   }
 
-  private errorOf(response: Response): ArchiveError {
-    const { status, headers } = response;
-    const code = codeOf(response);
-    const what = `${this.name} responded with HTTP ${status}${code === "" ? "" : ` (${code})`}`;
-    if (code === "NoSuchBucket")
-      return new ArchiveError(
-        "no-bucket",
-        `the bucket of ${this.name} does not exist; create it, or correct the URL`,
-      );
-    const region = headers["x-amz-bucket-region"] ?? elementOf(response.body.toString(), "Region");
-    if (typeof region === "string" && /^[\w-]+$/.test(region) && region !== this.region)
-      return new ArchiveError("invalid", `${what}; add region=${region} to the URL's parameters`);
-    if (code === "RequestTimeTooSkewed")
-      return new ArchiveError("denied", `${what}; correct this machine's clock`);
-    if (code === "InvalidObjectState")
-      return new ArchiveError(
-        "unsupported",
-        `${what}, because an object is in cold storage; restore the objects under this prefix, and exclude it from the lifecycle rules`,
-      );
-    if (status === 401 || status === 403 || /Token/.test(code))
-      return new ArchiveError(
-        "denied",
-        `${what}; check the credentials, and that they may get, put, list and delete objects there${status === 403 && code === "AccessDenied" ? ". If the bucket requires an encryption header, add sse=AES256 or sse=aws:kms to the URL's parameters" : ""}`,
-      );
-    if (status === 413)
-      return new ArchiveError(
-        "unsupported",
-        `${what}; let the server and its proxies accept bodies of at least 4 MiB`,
-      );
-    if (status === 501)
-      return new ArchiveError("unsupported", `${what}; use a server that supports conditional writes`);
-    if (
-      status >= 500 ||
-      [408, 409, 429].includes(status) ||
-      /^(?:RequestTimeout|SlowDown)$|Digest/.test(code)
-    )
-      return new ArchiveError("unreachable", `${what}; it may be overloaded`);
-    return new ArchiveError("invalid", `${what}; check the URL's endpoint and region`);
+  private errorOf(response: S3Response): ArchiveError {
+    return responseError({ name: this.name, region: this.region }, response);
   }
 }
 
@@ -287,7 +253,7 @@ function exchange(
   silenceMs: number,
   pending: Set<ClientRequest> | null,
   signal: AbortSignal | undefined,
-): Promise<Response> {
+): Promise<Omit<S3Response, "secrets">> {
   const request = url.startsWith("https:") ? httpsRequest : httpRequest;
   return new Promise((resolve, reject) => {
     const outgoing = request(url, { method, headers, timeout: silenceMs, signal }, (incoming) => {
@@ -320,20 +286,6 @@ function exchange(
     outgoing.on("error", reject);
     outgoing.end(body);
   });
-}
-
-/** S3's error code; empty if there is none. */
-function codeOf({ status, body }: Response): string {
-  return status < 300 ? "" : (/<Code>(\w{1,64})<\/Code>/.exec(body.toString("latin1", 0, 4096))?.[1] ?? "");
-}
-
-const entities: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
-
-function elementOf(xml: string, name: string): string {
-  const text = new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1] ?? "";
-  return text.replaceAll(/&(#?\w+);/g, (whole, entity: string) =>
-    entity.startsWith("#") ? String.fromCharCode(Number(`0${entity.slice(1)}`)) : (entities[entity] ?? whole),
-  );
 }
 
 function invalid(what: string): ArchiveError {

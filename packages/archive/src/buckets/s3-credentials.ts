@@ -6,6 +6,7 @@ import { createRequire } from "node:module";
 import { errorMessage } from "@quorate/foundation";
 import { ArchiveError } from "../archive-error.ts";
 import type { ArchiveCredentials } from "../settings.ts";
+import { safeText } from "./foreign-text.ts";
 
 /** Called for every request, because credentials expire. `wereRejected`: do not return cached ones. @throws ArchiveError */
 export type CredentialSource = (wereRejected: boolean) => Promise<ArchiveCredentials>;
@@ -30,7 +31,7 @@ export function findCredentials(
   return async (wereRejected) => {
     if (provider === null || wereRejected) provider = loadProvider();
     return provider().catch((cause: unknown) => {
-      const reason = errorMessage(cause).replaceAll(/\s+/g, " ");
+      const reason = safeText(errorMessage(cause));
       throw new ArchiveError("denied", `AWS's credential provider found no credentials: ${reason}`, {
         cause,
       });
