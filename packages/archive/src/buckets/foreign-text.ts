@@ -13,8 +13,9 @@ const fragmentLength = 16;
 /** Returns one line of bounded length, without control characters, the given secrets or the passwords of URLs. */
 export function safeText(text: string, secrets: readonly string[] = []): string {
   const forms = secrets
-    .filter((secret) => secret.length >= secretLengthMin)
-    .flatMap((secret) => [secret, encodeURIComponent(secret.toWellFormed())])
+    .flatMap((secret) =>
+      secret.length < secretLengthMin ? [] : [secret, encodeURIComponent(secret.toWellFormed())],
+    )
     .sort((one, other) => other.length - one.length);
   // Secrets are hidden before the text is shortened, which could leave a part of one.
   const line = forms
