@@ -52,7 +52,10 @@ export function judge(found: readonly Finding[], allDoubts: readonly Doubt[] = [
     collect: [...new Set(doubts.flatMap(({ collect }) => collect))],
   };
   if (worst !== undefined) {
-    const more = others.length === 0 ? "" : `, and ${others.length} more`;
+    const more =
+      others.length === 0
+        ? ""
+        : ` (and ${others.length} more ${others.length === 1 ? "problem" : "problems"})`;
     return { outcome: "problem", severity: worst.severity, verdict: `${worst.title}${more}`, ...rest };
   }
   const [doubt] = doubts;

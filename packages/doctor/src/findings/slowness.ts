@@ -7,7 +7,7 @@ import type { EventKind, LogEvent } from "../event.ts";
 import { countOf, type LogFinding, listOf, makeFinding, maxOf, mergeRepeats, spanOf } from "../finding.ts";
 import type { History } from "../history/history.ts";
 import { around, firstIn, groupsWithin, momentsOf } from "../history/spans.ts";
-import { clientOf } from "../problems/remedies.ts";
+import { clientOf, stepDown } from "../problems/remedies.ts";
 import { Explained } from "./rule.ts";
 
 /** Slow writes of several members within this time have one cause. */
@@ -67,7 +67,7 @@ function slowDisk(history: History, name: string, writes: readonly LogEvent[]): 
     remedy: [
       "iostat -x 1   # on its machine: what else writes",
       diskCheck,
-      `${clientOf(history.product)} move-leader ID   # if ${name} is the leader: to a faster member`,
+      `${stepDown(history.product)}   # if ${name} is the leader: to a faster member`,
     ],
     evidence: [...writes, ...late, ...loss],
   });
@@ -135,7 +135,7 @@ export function slowLeader(history: History, earlier: readonly LogFinding[]): re
         remedy: [
           "iostat -x 1; vmstat 1   # on its machine",
           diskCheck,
-          `${clientOf(history.product)} move-leader ID   # to another member`,
+          `${stepDown(history.product)}   # to another member`,
         ],
         evidence: [...signs, ...loss],
       });

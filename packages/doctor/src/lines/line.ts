@@ -44,6 +44,7 @@ export function parseLine(content: string | LineFields, level = ""): Line | null
   if (text.startsWith("quorate: ") || /^FATAL ERROR: .*JavaScript heap/.test(text))
     return { ...etcdLine("unknown", null, "fatal", text), product: "quorate" };
   return (
+    parseCallerFirst(text) ??
     parsePlain(text) ??
     parseQuorateText(text) ??
     parseZapConsole(text) ??
@@ -111,6 +112,27 @@ function parseZapConsole(text: string): Line | null {
   const match = zapConsole.exec(text);
   if (match === null) return null;
   const [, time, level = "", caller, rest = ""] = match;
+  return consoleLine(time, level, caller, rest);
+}
+
+const callerFirst =
+  /^(?:\[?(\d[\d/-]{9}[T ][\d:.,]+(?:Z|[+-]\d\d:?\d\d)?)\]?\s+)?\[([\w.@/-]+\.go:\d+)\]\s*\[?(debug|info|notice|warn(?:ing)?|error|d?panic|fatal|[CEWNIDT](?= \|))(?:\]|:| \||(?=\s))(.*)$/is;
+
+/** `2026-12-20 00:32:20.123 [server.go:77] WARN message`, with the level in brackets or in capnslog's form too. */
+function parseCallerFirst(text: string): Line | null {
+  const match = callerFirst.exec(text);
+  if (match === null) return null;
+  const [, time, caller, level = "", rest = ""] = match;
+  return consoleLine(time, level, caller, rest.trimStart().replace(packagePrefix, ""));
+}
+
+/** `rest` is the message, and perhaps its fields as JSON. */
+function consoleLine(
+  time: string | undefined,
+  level: string,
+  caller: string | undefined,
+  rest: string,
+): Line {
   const at = rest.search(/\s\{"/);
   const fields = { caller, ...(at < 0 ? noFields : parseJsonFields(rest.slice(at + 1))) };
   return etcdLine("member", parseTime(time), level, at < 0 ? rest : rest.slice(0, at).trimEnd(), fields);

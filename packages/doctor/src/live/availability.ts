@@ -170,9 +170,11 @@ export function downMembers(cluster: Cluster): readonly Draft[] {
   const silent = gone.filter((member) => member.state === "silent" && !hangsUp(cluster, member));
   const isAll = responding.length === 0;
   const direct = Array.from(
-    Map.groupBy(silent, ({ error }) =>
-      error.includes("socket hang up") ? "closed" : connectionErrorOf(error),
-    ),
+    Map.groupBy(silent, ({ error, endpoint }) => {
+      // The replica that relays the request reports a timeout, whatever the cause.
+      if (endpoint.startsWith("replica://")) return "other";
+      return error.includes("socket hang up") ? "closed" : connectionErrorOf(error);
+    }),
     ([kind, group]): Draft => {
       const [cause, step] = connectionCauses[kind] ?? [
         unknownCause,

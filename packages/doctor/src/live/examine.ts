@@ -3,6 +3,7 @@
  */
 
 import { type Doubt, type Judgement, judge } from "../judgement.ts";
+import { addressAdvice, addressFinding } from "./addressed-advice.ts";
 import { hangsUp } from "./availability.ts";
 import { handshakeAdvice } from "./certificates.ts";
 import {
@@ -28,15 +29,11 @@ export type Examination = Judgement & { readonly readings: readonly Reading[] };
 export function examine(readings: readonly Reading[], members: number, nowMs: number): Examination {
   const cluster = clusterOf(readings, members, nowMs);
   const { findings, doubts } = withRecentLogs(cluster, applyRules(cluster));
-  return {
-    ...judge(findings, [
-      ...accessDoubts(cluster),
-      ...readDoubts(cluster),
-      ...coverageDoubts(cluster),
-      ...doubts,
-    ]),
-    readings,
-  };
+  const judgement = judge(
+    findings.map((finding) => addressFinding(cluster, finding)),
+    [...accessDoubts(cluster), ...readDoubts(cluster), ...coverageDoubts(cluster), ...doubts],
+  );
+  return { ...judgement, collect: addressAdvice(cluster, judgement.collect), readings };
 }
 
 /** The caller's credentials or TLS flags keep it from examining members. */

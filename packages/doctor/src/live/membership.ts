@@ -32,7 +32,7 @@ export function twoLeaders({ client, responding }: Cluster): readonly Draft[] {
         members: apart,
         cause: "it was bootstrapped with a different --initial-cluster, or with --force-new-cluster",
         remedy: [
-          `${client} member list   # at each leader: decide which cluster to keep`,
+          `${client} member list --endpoints ADDRESS   # at each leader: decide which cluster to keep`,
           `${client} snapshot save FILE --endpoints ${shellWord(apart[0]?.endpoint ?? "")}   # keeps what was written only there`,
           `then move the data directory of ${namesOf(apart)} aside, and let it join that cluster`,
         ],
@@ -54,7 +54,10 @@ export function twoLeaders({ client, responding }: Cluster): readonly Draft[] {
         ? "they are separate clusters with the same token, or a member voted twice"
         : "one of them was partitioned and has not noticed yet, which is normal for one election timeout",
       remedy: isSameTerm
-        ? [`${client} member list   # at each leader: compare the lists`, readLogsStep(responding)]
+        ? [
+            `${client} member list --endpoints ADDRESS   # at each leader: compare the lists`,
+            readLogsStep(responding),
+          ]
         : [`${client} endpoint status --cluster   # again in a moment`],
       evidence: leaders.map((leader) => [leader, "status", `is the leader in term ${leader.status?.term}`]),
     },
@@ -78,7 +81,7 @@ export function foreignMembers({ client, foreign, listed, responding }: Cluster)
         ? "it was bootstrapped again instead of joining, or it has the data directory of another cluster"
         : "the endpoints are not all of one cluster, or this member was bootstrapped with other settings",
       remedy: [
-        `${client} member list   # at each endpoint: compare the lists`,
+        `${client} member list --endpoints ADDRESS   # at each endpoint: compare the lists`,
         `check --initial-cluster, --initial-cluster-token and the data directory of ${member.name}`,
       ],
       evidence: [member, ...responding.slice(0, 1)].map((one) => [

@@ -3,6 +3,8 @@
  */
 
 import { spanOf } from "../finding.ts";
+import { profilingSetting, stepDown } from "../problems/remedies.ts";
+import { endpointsFlag } from "./addressed-advice.ts";
 import { type Cluster, type Draft, type Member, namesOf, readLogsStep } from "./cluster.ts";
 import { quantileMsOf, sampleOf, sumOf } from "./metrics.ts";
 import { thresholds } from "./thresholds.ts";
@@ -16,7 +18,7 @@ function hoursOf({ uptimeMs }: Member): number {
 }
 
 /** Disks that are stalled now, or slow at the p99. */
-export function slowDisks({ client, product, responding }: Cluster): readonly Draft[] {
+export function slowDisks({ product, responding }: Cluster): readonly Draft[] {
   const histograms = [
     [syncMetric, thresholds.syncMs],
     // Quorate commits its database in the background, where no write waits for it.
@@ -52,7 +54,7 @@ export function slowDisks({ client, product, responding }: Cluster): readonly Dr
       cause: "the disk is too slow, failing, or busy with other work",
       remedy: [
         "iostat -x 1   # on its machine",
-        `${client} move-leader ID   # if it is the leader: to a faster member`,
+        `${stepDown(product)}   # if it is the leader: to a faster member`,
       ],
       evidence: shown.map(({ member, name, text }) => [member, name, text]),
     },
@@ -60,7 +62,7 @@ export function slowDisks({ client, product, responding }: Cluster): readonly Dr
 }
 
 /** Members that sent heartbeats late. It matters only while they are the leader. */
-export function slowLeaders({ client, responding, size }: Cluster): readonly Draft[] {
+export function slowLeaders({ product, responding, size }: Cluster): readonly Draft[] {
   const name = "etcd_server_heartbeat_send_failures_total";
   return responding.flatMap((member): readonly Draft[] => {
     const late = sumOf(member.metrics, name) ?? 0;
@@ -76,7 +78,7 @@ export function slowLeaders({ client, responding, size }: Cluster): readonly Dra
         cause: "its disk or CPU is too busy for a leader",
         remedy: [
           "top   # on its machine",
-          ...(isLeader ? [`${client} move-leader ID   # to another member`] : []),
+          ...(isLeader ? [`${stepDown(product, endpointsFlag(member))}   # to another member`] : []),
         ],
         evidence: [[member, name, `${late} since it started`]],
       },
@@ -174,14 +176,15 @@ export function laggingMembers({ client, responding }: Cluster): readonly Draft[
 /** Processes that stalled in the last minute, or whose event loop is often late. */
 export function stalledProcesses({ responding }: Cluster): readonly Draft[] {
   const [stall, delay] = ["quorate_event_loop_stall_seconds", "event_loop_delay_seconds"];
-  const fields = {
-    cause: "the process was paused, swapped out, short of CPU, or busy with one long task",
-    remedy: [
-      "quorate profile   # shows what it is busy with",
-      "vmstat 1   # on its machine: swapping (si, so) and stolen time (st)",
-    ],
-  };
   return responding.flatMap((member): readonly Draft[] => {
+    const fields = {
+      cause: "the process was paused, swapped out, short of CPU, or busy with one long task",
+      remedy: [
+        "vmstat 1   # on its machine: swapping (si, so) and stolen time (st)",
+        `if the stalls continue, restart it with ${profilingSetting}, and record a profile:`,
+        `quorate profile cpu ${endpointsFlag(member)}`,
+      ],
+    };
     const stallMs = 1000 * (sumOf(member.metrics, stall) ?? 0);
     const delayMs = 1000 * (sampleOf(member.metrics, delay, { quantile: "0.99" }) ?? 0);
     const members = [member];

@@ -3,6 +3,7 @@
  */
 
 import type { Evidence, Finding } from "../finding.ts";
+import { addressFinding } from "./addressed-advice.ts";
 import { expiredLeases, lateArchive } from "./archive.ts";
 import {
   downMembers,
@@ -135,7 +136,8 @@ export function applyRules(cluster: Cluster): readonly Finding[] {
 
 /** The findings for readings, without their logs and without a verdict. `nowMs` is the wall clock. */
 export function checkReadings(readings: readonly Reading[], nowMs: number): readonly Finding[] {
-  return applyRules(clusterOf(readings, readings.length, nowMs));
+  const cluster = clusterOf(readings, readings.length, nowMs);
+  return applyRules(cluster).map((finding) => addressFinding(cluster, finding));
 }
 
 /** A response as it is shown. */

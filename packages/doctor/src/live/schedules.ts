@@ -2,16 +2,23 @@
  * The rule about the scheduled jobs of `join()` replicas.
  */
 
+import { shellWord } from "@quorate/foundation";
 import type { Cluster, Draft } from "./cluster.ts";
 
 const metric = "quorate_schedule_failing";
 const namesMax = 5;
+/** Stands for the schedules beyond the metric's limit of labels. */
+const unnamed = "(others)";
+
+function argumentOf(name: string): string {
+  return name === unnamed ? "NAME" : shellWord(name);
+}
 
 /** Schedules whose latest run, or at least half of whose recent ones, did not succeed. */
 export function failingSchedules({ responding }: Cluster): readonly Draft[] {
   const found = responding.flatMap((member) =>
     (member.metrics?.get(metric) ?? []).flatMap(({ labels, value }) =>
-      value > 0 ? [{ member, name: labels["schedule"] || "(others)" }] : [],
+      value > 0 ? [{ member, name: labels["schedule"] || unnamed }] : [],
     ),
   );
   const schedules = [...Map.groupBy(found, ({ name }) => name)].slice(0, namesMax);
@@ -24,8 +31,8 @@ export function failingSchedules({ responding }: Cluster): readonly Draft[] {
     cause:
       "its latest run, or at least half of its last ten, has failed, was lost or was missed; a run hangs and holds up the next; or no running replica has the job",
     remedy: [
-      "quorate schedule list   # the runs and their errors",
-      "quorate schedule pause NAME   # only if the job was removed on purpose",
+      `quorate schedule list ${argumentOf(name)}   # the runs and their errors`,
+      `quorate schedule pause ${argumentOf(name)}   # only if the job was removed on purpose`,
     ],
     evidence: reports.map(({ member }) => [member, metric, `${name} is failing`] as const),
   }));

@@ -10,6 +10,14 @@ export function clientOf(product: Product): string {
   return product === "etcd" ? "etcdctl" : "quorate";
 }
 
+/** The command that makes another member the leader. etcdctl must send it to the leader. */
+export function stepDown(product: Product, leaderEndpoints = "--endpoints ADDRESS"): string {
+  return product === "etcd" ? `etcdctl move-leader ID ${leaderEndpoints}` : "quorate step-down --to NAME";
+}
+
+/** What a member needs before `quorate profile` works. */
+export const profilingSetting = "--enable-pprof, or server: { pprof: true } in join()";
+
 /**
  * Steps that give a member new data when its own cannot be trusted. They discard that member's data, so below high
  * confidence only the checks are returned.

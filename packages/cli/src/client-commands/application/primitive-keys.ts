@@ -4,7 +4,8 @@
 
 import type { KeyValue } from "@quorate/client";
 import { completePrefix, unescapeName } from "@quorate/client/key-layout";
-import { type Column, columnTable, framed, type RowColour, styleOf } from "../../terminal/table.ts";
+import { type Column, columnTable, framed, paint, type RowColour, styleOf } from "../../terminal/table.ts";
+import { escapeText } from "../../terminal-text.ts";
 import type { CommandContext } from "../command-context.ts";
 import { text } from "../flags.ts";
 import type { GoJson } from "../output/go-json.ts";
@@ -57,15 +58,37 @@ export function showRows<Row extends GoJson>(
     readonly rows: readonly Row[];
     readonly whenEmpty: string;
     readonly colourOf?: (row: Row) => RowColour;
+    /** A last column whose text may have several lines. They are printed below the row, indented. */
+    readonly errorColumn?: Column<Row>;
   },
 ): void {
-  const { columns, rows, whenEmpty, colourOf } = table;
+  const { columns, rows, whenEmpty, colourOf, errorColumn } = table;
+  const errorLines = (row: Row): readonly string[] =>
+    errorColumn?.cell(row).trimEnd().replaceAll("\t", "  ").split(/\r?\n/) ?? [];
+  const withError = (cell: (row: Row) => string): readonly Column<Row>[] =>
+    errorColumn === undefined ? columns : [...columns, { ...errorColumn, cell }];
   output.show({
     simple() {
-      if (rows.length === 0) io.stderr.write(`${whenEmpty}\n`);
-      else for (const line of columnTable(columns, rows, styleOf(io), colourOf)) output.line(line);
+      if (rows.length === 0) return void io.stderr.write(`${whenEmpty}\n`);
+      const style = styleOf(io);
+      const shown = withError((row) => errorLines(row)[0] ?? "");
+      for (const [at, line] of columnTable(shown, rows, style, colourOf).entries()) {
+        output.line(line);
+        const row = rows[at - 1];
+        if (row === undefined) continue;
+        for (const further of errorLines(row).slice(1))
+          output.line(paint(`    ${escapeText(further)}`, colourOf?.(row) ?? null, style));
+      }
     },
-    table: () => framed(columns, rows),
+    table: () =>
+      framed(
+        withError((row) =>
+          errorLines(row)
+            .map((line) => line.trim())
+            .join(" "),
+        ),
+        rows,
+      ),
     json: () => rows,
   });
 }

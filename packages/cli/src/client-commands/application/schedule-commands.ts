@@ -71,15 +71,18 @@ const scheduleColumns: readonly Column<ScheduleRow>[] = [
   },
   { title: "LAST", cell: ({ runs }) => runs[0]?.status ?? "-" },
   { title: "FAILED", cell: (row) => `${ended(row).filter(hasFailed).length} of ${ended(row).length}` },
-  { title: "LAST ERROR", cell: ({ runs }) => runs.find(hasFailed)?.detail ?? "" },
 ];
+
+const lastErrorColumn: Column<ScheduleRow> = {
+  title: "LAST ERROR",
+  cell: ({ runs }) => runs.find(hasFailed)?.detail ?? "",
+};
 
 const runColumns: readonly Column<RunRow>[] = [
   { title: "SLOT", cell: ({ slot }) => seconds(slot) },
   { title: "ATTEMPT", isNumber: true, isExtra: true, cell: ({ attempt }) => String(attempt) },
   { title: "REPLICA", cell: ({ replica }) => replica },
   { title: "STATUS", cell: ({ status }) => status },
-  { title: "DETAIL", cell: ({ detail }) => detail },
 ];
 
 /** Adds the commands. */
@@ -103,12 +106,19 @@ export function addScheduleCommands(program: Command, io: CommandIo): void {
       const [name] = args;
       if (name === undefined) {
         const whenEmpty = `There are no schedules under ${prefix}`;
-        return showRows(context, { columns: scheduleColumns, rows, whenEmpty, colourOf });
+        return showRows(context, {
+          columns: scheduleColumns,
+          rows,
+          whenEmpty,
+          colourOf,
+          errorColumn: lastErrorColumn,
+        });
       }
       const row = rows.find((one) => one.name === name);
       if (row === undefined) throw unknownSchedule(name);
       showRows(context, {
         ...{ columns: runColumns, rows: row.runs, whenEmpty: `The schedule ${name} has not run yet` },
+        errorColumn: { title: "DETAIL", cell: ({ detail }) => detail },
         colourOf: (run) => (hasFailed(run) ? "bad" : null),
       });
     },

@@ -28,9 +28,17 @@ import type { Connection } from "../connection.ts";
 import { bytesOf } from "../keys/key-range.ts";
 import { hex } from "../output/go-text.ts";
 
+/** A reading, with the facts that only the report's table shows. */
+export type MemberReading = Reading & {
+  /** The version of Quorate that the member runs; `status.version` is that of etcd's API. */
+  readonly release?: string;
+  /** Its process as `HOST:PID`, which is how a replica of `join()` without a `name` appears as a holder. */
+  readonly process?: string;
+};
+
 /** A reading without its name and hash. */
 export type Collected = {
-  readonly reading: Reading;
+  readonly reading: MemberReading;
   /** Whether calls in the user's name work. */
   readonly isLoggedIn: boolean;
   /** The revision of its store; 0 if that is not known. */
@@ -99,12 +107,12 @@ async function collect(context: CommandContext, probed: Probe): Promise<Collecte
   const mayBeRoot = metrics?.has("raft_term") === true && !isRejected;
   const [members, report] = await Promise.all([
     calls?.members ?? (mayBeRoot ? listNodes(context, endpoint) : undefined),
-    mayBeRoot ? getJson<Pick<Reading, "log" | "limits">>(context, endpoint, "/debug/report") : null,
+    mayBeRoot ? getJson<Report>(context, endpoint, "/debug/report") : null,
   ]);
   const urls = await context.endpointsOf(members ?? []);
   // A user without access to the key was served by a working member too.
   const isDenied = readError.includes("permission denied") && status !== null && status.leader !== "";
-  const reading: Reading = {
+  const reading: MemberReading = {
     ...failed.reading,
     error: "",
     status,
@@ -114,11 +122,26 @@ async function collect(context: CommandContext, probed: Probe): Promise<Collecte
     ...(members === undefined
       ? {}
       : { members: members.map((member, at) => ({ ...member, clientUrls: urls[at] ?? [] })) }),
-    ...(report === null ? {} : { log: report.log ?? [], limits: report.limits ?? [] }),
+    ...(report === null ? {} : reportedFields(report)),
     ...(page?.certificateExpiryMs === undefined ? {} : { certificateExpiryMs: page.certificateExpiryMs }),
     ...(page?.dateMs === undefined ? {} : { clock: clockOf(page.dateMs, startMs, page.endMs) }),
   };
   return { reading, isLoggedIn: calls?.isLoggedIn === true, revision: calls?.status.header?.revision ?? 0 };
+}
+
+/** The body of `/debug/report`. Each release may leave fields out. */
+type Report = Pick<MemberReading, "log" | "limits" | "release" | "process">;
+
+function reportedFields({ log = [], limits = [], release, process }: Report): Report {
+  // A server also logs its release at the start.
+  const logged = log.findLast((line) => /"event":"starting"/.test(line))?.match(/"quorate":"([^"]+)"/)?.[1];
+  const known = logged ?? release;
+  return {
+    log,
+    limits,
+    ...(known === undefined ? {} : { release: known }),
+    ...(process === undefined ? {} : { process }),
+  };
 }
 
 type Calls = {

@@ -81,11 +81,12 @@ async function fromLogs(
 async function fromMembers(isCluster: boolean, context: CommandContext): Promise<Examination> {
   const { examineCluster } = await import("./query-members.ts");
   const examination = await examineCluster(context, isCluster);
+  const { usesTls, user } = context.settings;
   const { examinationLines } = await import("./report.ts");
   const { examinationJson } = await import("./report-json.ts");
   show(
     context.output,
-    () => examinationLines(examination, context.io),
+    () => examinationLines(examination, context.io, usesTls || user !== null),
     () => examinationJson(examination),
   );
   return examination;

@@ -7,17 +7,25 @@ import { HashKVRequest, maintenanceService } from "@quorate/etcd-api";
 import type { CommandContext } from "../command-context.ts";
 import { replicaScheme } from "../connection-flags.ts";
 import { queryEach } from "../members/endpoint-selection.ts";
-import { type Collected, collectReadings } from "./collect-readings.ts";
+import { type Collected, collectReadings, type MemberReading } from "./collect-readings.ts";
+
+/** An examination whose readings have the facts for the table. */
+export type ClusterExamination = Omit<Examination, "readings"> & {
+  readonly readings: readonly MemberReading[];
+};
 
 /** Examines the endpoints, and every member that they list if asked to, or if a replica of `join()` serves the command. */
-export async function examineCluster(context: CommandContext, asksForAll: boolean): Promise<Examination> {
+export async function examineCluster(
+  context: CommandContext,
+  asksForAll: boolean,
+): Promise<ClusterExamination> {
   const endpoints = await context.endpoints();
   const isCluster = asksForAll || endpoints.some((endpoint) => endpoint.startsWith(replicaScheme));
   const given = await collectReadings(context, endpoints);
   const collected = isCluster ? await withOtherMembers(context, given) : given;
   const hashes = await confirmedHashes(context, collected);
   const readings = collected.map(
-    ({ reading }): Reading => ({
+    ({ reading }): MemberReading => ({
       ...reading,
       name: nameOf(reading, collected),
       hash: hashes.get(reading.endpoint) ?? null,
@@ -29,7 +37,7 @@ export async function examineCluster(context: CommandContext, asksForAll: boolea
     const examined = `only ${readings.length} of ${size} members were examined`;
     context.io.stderr.write(`Warning: ${examined}; add --cluster to examine all\n`);
   }
-  return examine(readings, size, Date.now());
+  return { ...examine(readings, size, Date.now()), readings };
 }
 
 async function withOtherMembers(

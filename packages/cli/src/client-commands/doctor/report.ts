@@ -2,11 +2,14 @@
  * The doctor's report for people, wrapped to the width of the terminal.
  */
 
-import type { Diagnosis, Evidence, Examination, Finding, Judgement, Reading } from "@quorate/doctor";
+import type { Diagnosis, Evidence, Finding, Judgement } from "@quorate/doctor";
 import { type Column, columnTable, paint, styleOf, type TableStyle } from "../../terminal/table.ts";
 import { escapeText } from "../../terminal-text.ts";
 import type { CommandIo } from "../command-io.ts";
+import { replicaScheme } from "../connection-flags.ts";
 import { byteSize } from "../output/go-text.ts";
+import type { MemberReading } from "./collect-readings.ts";
+import type { ClusterExamination } from "./query-members.ts";
 import { termLines, timelineLines, timeText } from "./timeline.ts";
 
 const colours = { critical: "bad", warning: "warn", info: "dim" } as const;
@@ -24,15 +27,20 @@ export function diagnosisLines(diagnosis: Diagnosis, io: CommandIo): readonly st
     ...timelineLines(diagnosis, width, style),
     ...termLines(diagnosis, style),
     ...findingsLines(diagnosis, width, style),
+    ...endpointsHint(diagnosis, width),
   ];
 }
 
 /** The lines of the report on a running cluster. */
-export function examinationLines(examination: Examination, io: CommandIo): readonly string[] {
+export function examinationLines(
+  examination: ClusterExamination,
+  io: CommandIo,
+  needsCredentials: boolean,
+): readonly string[] {
   const { style, width } = page(io);
   const { readings } = examination;
   const nameOf = (id: string): string => readings.find(({ status }) => status?.id === id)?.name ?? id;
-  const columns: readonly Column<Reading>[] = [
+  const columns: readonly Column<MemberReading>[] = [
     { title: "member", cell: ({ name }) => name },
     { title: "leader", cell: ({ status }) => (status === null ? "-" : nameOf(status.leader) || "none") },
     { title: "term", isNumber: true, cell: ({ status }) => String(status?.term ?? "-") },
@@ -54,7 +62,10 @@ export function examinationLines(examination: Examination, io: CommandIo): reado
       isExtra: true,
       cell: ({ hash }) => (hash === null ? "not known" : String(hash.hash)),
     },
-    { title: "version", isExtra: true, cell: ({ status }) => status?.version ?? "-" },
+    { title: "version", isExtra: true, cell: versionOf },
+    ...(readings.some(({ endpoint, process }) => endpoint.startsWith(replicaScheme) && process !== undefined)
+      ? [{ title: "process", cell: ({ process }: MemberReading) => process ?? "-" }]
+      : []),
   ];
   const table = columnTable(columns, readings, style, ({ status }) => (status === null ? "bad" : null));
   return [
@@ -62,7 +73,28 @@ export function examinationLines(examination: Examination, io: CommandIo): reado
     ...table.map((line) => `  ${line}`),
     "",
     ...findingsLines(examination, width, style),
+    ...(needsCredentials && examination.findings.some(({ remedy }) => remedy.length > 0)
+      ? [...wrap("Give these commands the same --user and TLS flags as the doctor.", width, "", 0), ""]
+      : []),
   ];
+}
+
+/** A member of Quorate reports the version of etcd's API in its status, which would mislead here. */
+function versionOf({ status, metrics, release }: MemberReading): string {
+  if (status === null) return "-";
+  if (metrics?.has("go_goroutines") === true) return `etcd ${status.version}`;
+  return release ?? "not known";
+}
+
+/** Logs do not show at which address the reader can reach a member. */
+function endpointsHint({ findings, members }: Diagnosis, width: number): readonly string[] {
+  if (!findings.some(({ remedy }) => remedy.some((step) => /\b(?:quorate|etcdctl) [a-z]/.test(step))))
+    return [];
+  const replicas = members.some(({ product }) => product === "quorate")
+    ? `, or --endpoints ${replicaScheme} where a replica of join() runs`
+    : "";
+  const hint = `For a command that connects to the cluster, add --endpoints with the address of a running member${replicas}.`;
+  return [...wrap(hint, width, "", 0), ""];
 }
 
 /** The evidence on which logs are called healthy. */
@@ -89,7 +121,15 @@ function verdictLines(
 ): readonly string[] {
   const [sign, colour] = outcome === "problem" ? [headings[severity], colours[severity]] : headlines[outcome];
   const text = verdict.replace(/^cannot tell: /, "");
-  return [...wrap(text, width, `${paint(sign, colour, style)}  `, sign.length + 2), ""];
+  return [
+    ...(outcome === "problem" ? wrapLines : wrap)(
+      text,
+      width,
+      `${paint(sign, colour, style)}  `,
+      sign.length + 2,
+    ),
+    "",
+  ];
 }
 
 function findingsLines(judgement: Judgement, width: number, style: TableStyle): readonly string[] {
@@ -127,6 +167,15 @@ function wrap(text: string, width: number, mark: string, indent: number): readon
   return lines.map((line, at) => (at === 0 ? mark : " ".repeat(indent)) + line);
 }
 
+/** Wraps a text that may have several lines, such as an error. Further lines are indented, so none can pass for a line of the report. */
+function wrapLines(text: string, width: number, mark: string, indent: number): readonly string[] {
+  const [first = "", ...rest] = text.trimEnd().replaceAll("\t", " ").split(/\r?\n/);
+  return [
+    ...wrap(first, width, mark, indent),
+    ...rest.flatMap((line) => wrap(line, width, " ".repeat(indent + 2), indent + 2)),
+  ];
+}
+
 function findingLines(
   { severity, confidence, title, members, rule, cause, remedy, evidence, fromMs }: Finding,
   number: number,
@@ -135,7 +184,7 @@ function findingLines(
 ): readonly string[] {
   const mark = `${number}. ${headings[severity]}`;
   return [
-    ...wrap(
+    ...wrapLines(
       title,
       width,
       `${number}. ${paint(headings[severity], colours[severity], style)}  `,
@@ -147,9 +196,12 @@ function findingLines(
       width,
       style,
     ),
-    ...labelled("cause", cause, width, style),
+    ...wrapLines(cause, width, labelText("cause", style), labelWidth),
     ...evidence.flatMap((each, at) => evidenceLines(each, at === 0 ? "evidence" : "", width, style)),
-    ...remedy.map((line, at) => labelText(at === 0 ? "do" : "", style) + line),
+    // A command is not wrapped, so that it can be copied.
+    ...remedy
+      .flatMap((step) => step.split(/\r?\n/))
+      .map((line, at) => labelText(at === 0 ? "do" : "", style) + line),
     "",
   ];
 }
@@ -178,9 +230,9 @@ function evidenceLines(
   style: TableStyle,
 ): readonly string[] {
   const head = escapeText(`${place}  ${[...timeOf(atMs), member].join(" ")}:`);
-  const shown = text.replaceAll(/[\t\r\n]+/g, " ");
+  const shown = text.trimEnd().replaceAll(/\t+/g, " ");
   const start = labelText(label, style) + paint(head, "dim", style);
-  if (labelWidth + head.length + 1 + escapeText(shown).length <= width)
+  if (!shown.includes("\n") && labelWidth + head.length + 1 + escapeText(shown).length <= width)
     return [`${start} ${escapeText(shown)}`];
-  return [start, ...wrap(shown, width, " ".repeat(labelWidth + 2), labelWidth + 2)];
+  return [start, ...wrapLines(shown, width, " ".repeat(labelWidth + 2), labelWidth + 2)];
 }
