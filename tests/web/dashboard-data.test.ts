@@ -273,12 +273,15 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
         "report",
         "* * * * * *",
         async ({ signal }) => {
-          if (++runs === 1) throw new Error("disk <full>");
+          if (++runs === 1) throw new Error("disk <full>\nat /data");
           await once(signal, "abort");
         },
         { overlap: "wait", missed: "all", stopTimeoutMs: 0 },
       );
-      await sees("Schedules", /report[^]* running\s+web-1[^]* failed\s+web-1 · .* · .*disk <full>/);
+      await sees(
+        "Schedules",
+        /report[^]* running\s+web-1[^]* failed\s+web-1 · .* · .*disk <full>\nat \/data/,
+      );
       await sees("Schedules", /yearly\s+[^\n]*:00 in [^\n]*\s+0 2 1 7 \* Europe\/Paris[^]*none\s+none/);
     });
 

@@ -17,7 +17,7 @@ import {
   thresholds,
   usageOf,
 } from "@quorate/doctor";
-import { bytesText } from "@quorate/foundation";
+import { bytesText, shellWord } from "@quorate/foundation";
 import type {
   ClusterView,
   EventView,
@@ -160,9 +160,28 @@ function readingsOf(cluster: ClusterView): readonly Reading[] {
 }
 
 /**
- * The headline. The doctor's rules run here on the latest data; `fetched` adds the findings that need metrics, which the member
- * computes less often.
+ * The findings of the banner and of the list below it, the worst first. The doctor's rules run here on the latest data; `fetched` adds
+ * the findings that need metrics, which the member computes less often. An isolated member has no data about the others.
  */
+export function findingsOf(cluster: ClusterView, fetched: readonly FindingView[]): readonly FindingView[] {
+  const fresh = checkReadings(readingsOf(cluster), cluster.nowMs);
+  if (cluster.members.some((member) => member.id === cluster.self && isIsolated(member)))
+    return fresh.filter(({ rule }) => rule === "isolated");
+  const further = fetched.filter(
+    ({ rule }) => !stateRules.has(rule) && !fresh.some((one) => one.rule === rule),
+  );
+  return (["critical", "warning", "info"] as const).flatMap((level) =>
+    [...fresh, ...further].filter(({ severity }) => severity === level),
+  );
+}
+
+/** The flag with which a command reaches the member that serves the page. A replica of `join()` has no client URL. */
+export function endpointsFlagOf(cluster: ClusterView): string {
+  const url = cluster.members.find(({ id }) => id === cluster.self)?.clientUrls[0];
+  return `--endpoints ${shellWord(url ?? `replica://${nameOf(cluster, cluster.self)}`)}`;
+}
+
+/** The headline: the first of {@link findingsOf}, or that all is well. */
 export function judge(cluster: ClusterView, fetched: readonly FindingView[] = []): Verdict {
   const self = cluster.members.find(({ id }) => id === cluster.self);
   if (self !== undefined && isIsolated(self))
@@ -173,14 +192,8 @@ export function judge(cluster: ClusterView, fetched: readonly FindingView[] = []
         "An operator disconnected it from clients and members. Reinstate it, or open another member.",
       ],
     };
-  const fresh = checkReadings(readingsOf(cluster), cluster.nowMs);
-  const further = fetched.filter(
-    ({ rule }) => !stateRules.has(rule) && !fresh.some((one) => one.rule === rule),
-  );
-  const [worst, ...rest] = (["critical", "warning"] as const).flatMap((level) =>
-    [...fresh, ...further]
-      .filter(({ severity }) => severity === level)
-      .map((finding) => ({ ...finding, level })),
+  const [worst, ...rest] = findingsOf(cluster, fetched).flatMap(({ severity, title, cause }) =>
+    severity === "info" ? [] : [{ level: severity, title, cause }],
   );
   const leader = leaderOf(cluster);
   const leads = `${nameOf(cluster, leader?.id ?? "")} is the leader`;
@@ -205,6 +218,9 @@ export function judge(cluster: ClusterView, fetched: readonly FindingView[] = []
   };
 }
 
+/** The shortest election timeout of the default timing. */
+const slowRoundTripMs = 150;
+
 /** A link in one direction. */
 export type LinkState = {
   /** `works`: the sender's messages arrive; `silent`: they do not; `unknown`: neither end has current data. */
@@ -213,6 +229,8 @@ export type LinkState = {
   readonly silentMs: number | null;
   /** The round-trip time, as measured by the sender. */
   readonly roundTripMs: number | null;
+  /** Whether the round trip is long enough to cause elections with the default timing. */
+  readonly isSlow: boolean;
   /** How old the reading is. */
   readonly ageMs: number | null;
 };
@@ -224,9 +242,11 @@ export function linkState(cluster: ClusterView, from: string, to: string): LinkS
     member?.view?.links.find((link) => link.to === peer);
   const atSender = sender !== undefined && isFresh(sender) ? linkOf(sender, to) : undefined;
   const atReceiver = receiver !== undefined && isFresh(receiver) ? linkOf(receiver, from) : undefined;
+  const roundTripMs = linkOf(sender, to)?.roundTripMs ?? null;
   return {
     ...directionOf(atSender, atReceiver),
-    roundTripMs: linkOf(sender, to)?.roundTripMs ?? null,
+    roundTripMs,
+    isSlow: roundTripMs !== null && roundTripMs >= slowRoundTripMs,
     ageMs: (atReceiver === undefined ? sender : receiver)?.ageMs ?? null,
   };
 }

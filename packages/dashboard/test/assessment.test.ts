@@ -5,6 +5,7 @@ import { describe, test } from "node:test";
 import {
   archiveOf,
   effectOf,
+  findingsOf,
   judge,
   lastLoss,
   leaderOf,
@@ -286,4 +287,39 @@ test("the archive is shown as the leader sees it, with a level for its lag, its 
     "warning",
     "critical",
   ]);
+});
+
+describe("the banner and the list of findings", () => {
+  const fetched = (rule: string, severity: "warning" | "critical") =>
+    ({ rule, severity, title: rule, members: ["c"], cause: "", remedy: [], evidence: [] }) as const;
+  const severities = (cluster: ClusterView, ...all: Parameters<typeof fetched>[]) => {
+    const findings = all.map((one) => fetched(...one));
+    return [judge(cluster, findings).level, ...findingsOf(cluster, findings).map(({ severity }) => severity)];
+  };
+
+  test("agree after a quorum has returned", () => {
+    assert.deepEqual(severities(clusterOf(3, { c: dead }), ["no-quorum", "critical"]), [
+      "warning",
+      "warning",
+    ]);
+    assert.deepEqual(severities(clusterOf(3), ["no-quorum", "critical"]), ["good"]);
+  });
+
+  test("both put a critical finding from metrics first", () => {
+    const found = severities(clusterOf(3, { c: dead }), ["certificate", "critical"]);
+    assert.deepEqual(found, ["critical", "critical", "warning"]);
+  });
+
+  test("agree on an isolated member", () => {
+    const cluster = clusterOf(3, { a: { isIsolated: true }, b: dead, c: dead });
+    assert.deepEqual(severities(cluster, ["down", "critical"]), ["warning", "warning"]);
+  });
+});
+
+test("a link with a long round trip is slow", () => {
+  const isSlow = (roundTripMs: number): boolean => {
+    const links = (clusterOf(2).members[0]?.view?.links ?? []).map((link) => ({ ...link, roundTripMs }));
+    return linkState(clusterOf(2, { a: { view: { links } } }), "a", "b").isSlow;
+  };
+  assert.deepEqual([0.5, 40, 1400].map(isSlow), [false, false, true]);
 });

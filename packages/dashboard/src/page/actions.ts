@@ -4,7 +4,7 @@
  */
 
 import { errorMessage } from "@quorate/foundation";
-import { type Effect, effectOf, isIsolated, leaderOf, nameOf } from "../assessment.ts";
+import { type Effect, effectOf, endpointsFlagOf, isIsolated, leaderOf, nameOf } from "../assessment.ts";
 import type { ClusterView, KnownMember } from "../view.ts";
 import type { Api } from "./api.ts";
 import { type Child, h, type View, valueOf } from "./dom.ts";
@@ -70,6 +70,8 @@ export class Actions {
   private isRunning = false;
   private failure = "";
   private fields: Record<string, string> = {};
+  /** Completes the command that the open dialog shows. */
+  private endpointsFlag = "";
   /** The result of the last action. */
   private news = "";
   /** The element that had the focus before the dialog opened. */
@@ -133,7 +135,7 @@ export class Actions {
 
   /** Adds a member. */
   add(cluster: ClusterView): void {
-    this.plan({
+    this.plan(cluster, {
       title: "Add a member",
       effect: effectOf(cluster, "add", ""),
       command: "quorate member add NAME --peer-urls URL",
@@ -145,7 +147,7 @@ export class Actions {
 
   /** Saves the whole state as a file. */
   snapshot(cluster: ClusterView): void {
-    this.plan({
+    this.plan(cluster, {
       title: "Download a snapshot",
       effect: {
         isDangerous: false,
@@ -167,7 +169,7 @@ export class Actions {
 
   /** Disarms an alarm. */
   disarm(cluster: ClusterView, member: string, alarm: string): void {
-    this.plan({
+    this.plan(cluster, {
       title: `Disarm ${alarm}`,
       effect: {
         isDangerous: false,
@@ -263,7 +265,7 @@ export class Actions {
           ),
       ],
       all.map((field) => this.fieldView(field)),
-      h("p", { class: "command" }, "Equivalent command: ", h("code", {}, command)),
+      h("p", { class: "command" }, "Equivalent command: ", h("code", {}, `${command} ${this.endpointsFlag}`)),
       this.failure !== "" &&
         h("p", { class: "failure", role: "alert" }, levelSign("critical"), ` ${this.failure}`),
       h(
@@ -324,7 +326,8 @@ export class Actions {
     this.redraw();
   }
 
-  private plan(plan: Plan): void {
+  private plan(cluster: ClusterView, plan: Plan): void {
+    this.endpointsFlag = endpointsFlagOf(cluster);
     this.show({ kind: "plan", plan });
   }
 
@@ -360,7 +363,7 @@ export class Actions {
         return on ? `${name} is isolated.` : `${name} was reinstated.`;
       },
     };
-    this.plan(plan);
+    this.plan(cluster, plan);
     if (!on || effect.isDangerous) return;
     // The member's own checks are more accurate than the page's.
     this.api.get<{ reasons: readonly string[] }>(`/nodes/${id}/status`).then(
@@ -382,7 +385,7 @@ export class Actions {
         return `${nameOf(cluster, leader)} transferred its leadership to ${nameOf(cluster, answer.leader.id)}.`;
       },
     };
-    this.plan(plan);
+    this.plan(cluster, plan);
     this.api.get<StepDown>("/raft/stepdown", longMs).then(
       ({ to, reasons, canForce }) =>
         this.applyCheck(plan, {
@@ -407,7 +410,7 @@ export class Actions {
 
   private promote(cluster: ClusterView, id: string): void {
     const name = nameOf(cluster, id);
-    this.plan({
+    this.plan(cluster, {
       title: `Promote ${name}`,
       effect: effectOf(cluster, "promote", id),
       command: `quorate member promote ${id}`,
@@ -422,7 +425,7 @@ export class Actions {
   private remove(cluster: ClusterView, id: string): void {
     const name = nameOf(cluster, id);
     const effect = effectOf(cluster, "remove", id);
-    this.plan({
+    this.plan(cluster, {
       title: `Remove ${name}`,
       effect,
       command: `quorate member remove ${id}`,
@@ -440,7 +443,7 @@ export class Actions {
     const name = nameOf(cluster, id);
     const learners = cluster.members.filter(({ role, awaitsVote }) => role === "learner" && !awaitsVote);
     if (learners.length === 0) {
-      this.plan({
+      this.plan(cluster, {
         title: `Replace ${name}: the first step`,
         effect: {
           isDangerous: false,
@@ -453,13 +456,13 @@ export class Actions {
       });
       return;
     }
-    this.plan({
+    this.plan(cluster, {
       title: `Replace ${name}`,
       effect: {
         isDangerous: false,
         text: `The learner gets the vote of ${name} in one step, so fault tolerance is never reduced. ${name} is permanently removed.`,
       },
-      command: `quorate member replace ${argumentOf(name, id)} NEW`,
+      command: `quorate member replace ${argumentOf(name, id)} NEW --peer-urls URL`,
       verb: `Replace ${name}`,
       fields: [
         {

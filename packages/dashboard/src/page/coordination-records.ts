@@ -162,7 +162,7 @@ function runOf(run: ActiveRun | PastRun): Run {
     startedAtMs: timeOf(run.startedAt),
     endedAtMs: timeOf(endedAt),
     status: textOf(status),
-    detail: textOf(detail),
+    detail: linesOf(detail),
   };
 }
 
@@ -173,6 +173,11 @@ function valueText(key: KeyJson | null | undefined): string {
 /** One line with invisible characters escaped. An object must never reach `h`, which would take it for an element. */
 function textOf(value: unknown): string {
   return typeof value === "string" ? keyText(bytesOf(value.slice(0, textLengthMax))) : "";
+}
+
+/** Like {@link textOf}, for an error: its lines stay lines. */
+function linesOf(value: unknown): string {
+  return typeof value === "string" ? value.slice(0, textLengthMax).split(/\r?\n/).map(textOf).join("\n") : "";
 }
 
 /** Formatting a time outside the range of `Date` would throw. */

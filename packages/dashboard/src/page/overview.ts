@@ -5,6 +5,7 @@
 import { isLagging } from "@quorate/doctor";
 import {
   archiveOf,
+  findingsOf,
   type Headroom,
   isIsolated,
   judge,
@@ -84,7 +85,7 @@ export class Overview {
             `Leader since ${timeText(Date.now() - sinceMs)} (${spanText(sinceMs)}). `,
           loss !== null &&
             `${leader === null ? "The last leader" : "The previous leader"} was lost ${spanText(loss.agoMs)} ago: ${loss.text}. `,
-          this.feed.findings?.length === 0 && "The doctor finds nothing wrong.",
+          level === "good" && this.feed.findings?.length === 0 && "The doctor finds nothing wrong.",
         ),
         cluster.alarms.map(({ member, alarm }) =>
           h(
@@ -105,8 +106,8 @@ export class Overview {
   }
 
   private findings(cluster: ClusterView): Child {
-    const { findings } = this.feed;
-    if (findings === null || findings.length === 0) return null;
+    const findings = findingsOf(cluster, this.feed.findings ?? []);
+    if (findings.length === 0) return null;
     return h(
       "section",
       { key: "findings", "aria-labelledby": "findings-title" },
@@ -284,7 +285,7 @@ function findingView(
   return h(
     "li",
     { key: `${rule} ${title}`, class: level },
-    levelSign(level),
+    severity === "info" ? h("span", { class: "quiet" }, "note") : levelSign(level),
     h(
       "details",
       { open: severity === "critical" },
@@ -370,7 +371,7 @@ function isNumbered({ members }: ClusterView): boolean {
 
 function linkCell(cluster: ClusterView, from: string, to: string): View {
   if (from === to) return h("td", { key: to, class: "self", "aria-label": "itself" }, "·");
-  const { state, silentMs, roundTripMs, ageMs } = linkState(cluster, from, to);
+  const { state, silentMs, roundTripMs, isSlow, ageMs } = linkState(cluster, from, to);
   const names = `${nameOf(cluster, from)} to ${nameOf(cluster, to)}`;
   const age = ageMs === null ? "" : `, read ${spanText(ageMs)} ago`;
   const isOld = ageMs === null || ageMs > greyMs;
@@ -395,7 +396,9 @@ function linkCell(cluster: ClusterView, from: string, to: string): View {
   }
   const text =
     roundTripMs === null ? "✓" : roundTripMs < 10 ? roundTripMs.toFixed(1) : String(Math.round(roundTripMs));
-  return h("td", { key: to, class: `works ${isOld ? "old" : ""}`, title: `${names}: works${age}` }, text);
+  const title = `${names}: ${isSlow ? "works, but slowly" : "works"}${age}`;
+  const kind = `works ${isSlow ? "slow" : ""} ${isOld ? "old" : ""}`;
+  return h("td", { key: to, class: kind, title }, isSlow ? `! ${text}` : text);
 }
 
 /** The headroom of each limited resource. Members with equal values share a line. */

@@ -138,7 +138,14 @@ export class Leases {
           : [
               table(
                 ["Lease", "Time left", "Keys"],
-                leases.map(({ id, ttl, keys }) => [id, [h("code", {}, id), ttl, keys.join(", ") || "none"]]),
+                leases.map(({ id, ttl, keys }) => [
+                  id,
+                  [
+                    h("code", { class: "unbroken" }, id),
+                    h("span", { class: "unbroken" }, ttl),
+                    keys.join(", ") || "none",
+                  ],
+                ]),
               ),
               count > leases.length &&
                 h(
@@ -166,7 +173,7 @@ export class Leases {
       const ttl = `${spanText(Number(TTL) * 1000)} of ${spanText(Number(grantedTTL) * 1000)}`;
       return { id, ttl, keys: keys.map((key) => keyText(fromBase64(key))) };
     } catch {
-      return { id, ttl: "not known without a leader", keys: [] };
+      return { id, ttl: "not known without a leader", keys: ["not known"] };
     }
   }
 }
@@ -343,9 +350,9 @@ function instanceTable(instances: readonly InstanceJson[]): Child {
         return [
           id,
           [
-            id,
+            h("span", { class: "unbroken" }, id),
             [levelSign(level), ` ${states.filter((state) => state !== "").join("; ")}`],
-            `${address}:${port}`,
+            h("span", { class: "unbroken" }, `${address}:${port}`),
             owner || "–",
             said.join(", ") || "–",
           ],
