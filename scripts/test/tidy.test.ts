@@ -373,8 +373,15 @@ describe("file content", () => {
   });
 
   test("must not have broken links", () => {
-    const text = "[a](../README.md#b) [c](../packages/raft/) [d](https://example.org)\n[e](gone.md)\n";
+    const text =
+      "[a](../packages/raft/README.md#the-core) [c](../packages/raft/) [d](https://example.org)\n[e](gone.md)\n";
     assert.deepEqual(findIn({ "docs/notes.md": text }), ["docs/notes.md:2 link"]);
+  });
+
+  test("must not link to a missing heading", () => {
+    const headings = "# A `b()`, c\n## D\n## D\n```\n# code\n```\n";
+    const text = `${headings}[a](#a-b-c) [b](notes.md#d-1)\n[c](#code)\n[d](../packages/raft/README.md#gone)\n`;
+    assert.deepEqual(findIn({ "docs/notes.md": text }), ["docs/notes.md:8 link", "docs/notes.md:9 link"]);
   });
 
   test("must include a lockfile that npm ci accepts", () => {

@@ -42,29 +42,33 @@ export function checkContent(tree: Tree): Finding[] {
   );
 }
 
-/** Findings about links between documents that lead nowhere. */
+/** Findings about links between documents that lead to no file, or to no heading. */
 export function checkLinks(tree: Tree): Finding[] {
   const known = new Set(tree.files.flatMap((file) => [file, ...parents(file)]));
-  return tree.files
-    .filter((file) => file.endsWith(".md"))
-    .flatMap((file) =>
-      tree
-        .textOf(file)
-        .split("\n")
-        .flatMap((text, index) =>
-          [...text.matchAll(/\]\(([^)\s]+)\)/g)]
-            .map((match) => match[1] as string)
-            .filter((link) => !/^(?:[a-z]+:|#)/.test(link))
-            .filter((link) => !known.has(resolveLink(file, link)))
-            .map((link) => ({
-              file,
-              line: index + 1,
-              rule: "link",
-              message: `link to "${link}" leads nowhere.`,
-              remedy: "correct it.",
-            })),
-        ),
-    );
+  const documents = tree.files.filter((file) => file.endsWith(".md"));
+  const anchors = new Map(documents.map((file) => [file, anchorsOf(tree.textOf(file))]));
+  const isAlive = (file: string, link: string): boolean => {
+    const [path = "", anchor] = link.split("#");
+    const target = path === "" ? file : resolveLink(file, path);
+    return known.has(target) && (anchor === undefined || (anchors.get(target)?.has(anchor) ?? true));
+  };
+  return documents.flatMap((file) =>
+    tree
+      .textOf(file)
+      .split("\n")
+      .flatMap((text, index) =>
+        [...text.matchAll(/\]\(([^)\s]+)\)/g)]
+          .map((match) => match[1] as string)
+          .filter((link) => !/^[a-z]+:/.test(link) && !isAlive(file, link))
+          .map((link) => ({
+            file,
+            line: index + 1,
+            rule: "link",
+            message: `link to "${link}" leads nowhere.`,
+            remedy: "correct it.",
+          })),
+      ),
+  );
 }
 
 /** Findings about packages that the lockfile lacks. */
@@ -80,8 +84,20 @@ export function checkLockfile(tree: Tree): Finding[] {
   }));
 }
 
-function resolveLink(file: string, link: string): string {
-  const path = link.replace(/#.*$/, "");
+/** The anchors that GitHub gives the headings of a document. A repeated heading gets a number. */
+function anchorsOf(markdown: string): Set<string> {
+  const anchors = new Set<string>();
+  for (const [, heading = ""] of markdown.replaceAll(/^```.*?^```/gms, "").matchAll(/^#+ (.*)$/gm)) {
+    const text = heading.replaceAll(/\]\([^)]*\)/g, "").toLowerCase();
+    const slug = text.replaceAll(/[^\p{L}\p{N}_ -]/gu, "").replaceAll(" ", "-");
+    let anchor = slug;
+    for (let count = 1; anchors.has(anchor); count++) anchor = `${slug}-${count}`;
+    anchors.add(anchor);
+  }
+  return anchors;
+}
+
+function resolveLink(file: string, path: string): string {
   return posix.join(posix.dirname(file), path).replace(/\/$/, "");
 }
 

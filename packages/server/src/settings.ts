@@ -50,7 +50,7 @@ export type ServerSettings = HandedSettings &
     readonly advertiseClientUrls: readonly string[];
     /** Separate URLs for HTTP clients; the client URLs then serve only gRPC. Default none. */
     readonly listenClientHttpUrls?: readonly string[];
-    /** Where only /metrics and /health are served, besides the client URLs. */
+    /** Where only /metrics and the health checks are served, besides the client URLs. */
     readonly listenMetricsUrls: readonly string[];
     readonly heartbeatMs: number;
     /** Election timeouts are drawn from [min, max]. */

@@ -748,7 +748,7 @@ export const schema = [
       name: "listen-metrics-urls",
       kind: "urls",
       feeds: "listenMetricsUrls",
-      help: "additional URLs that serve only /metrics and /health",
+      help: "additional URLs that serve only /metrics, /health, /livez and /readyz",
     },
     {
       name: "enable-pprof",
