@@ -2,9 +2,11 @@
  * Assembles a server's HTTP handlers and metrics from its settings.
  */
 
+import { hostname } from "node:os";
 import { TLSSocket } from "node:tls";
 import type { Archiver } from "@quorate/archive";
 import { channelBindingHeader, channelBindingOf } from "@quorate/foundation";
+import { packagedBuild } from "@quorate/foundation/packaged-build";
 import type { Member } from "@quorate/member";
 import type { HttpContext, HttpHandlers, RpcEventSink, RpcServer } from "@quorate/rpc";
 import { Gateway, type HttpHandler, type HttpRequest, RpcCode, RpcError, respondText } from "@quorate/rpc";
@@ -154,7 +156,12 @@ export class ServerHttp {
         clock,
         service: () => this.operator,
         origins,
-        report: () => ({ log: this.recentLog(), limits: this.dashboard.limits() }),
+        report: () => ({
+          log: this.recentLog(),
+          limits: this.dashboard.limits(),
+          release: packagedBuild?.version ?? "checkout",
+          process: `${hostname()}:${process.pid}`,
+        }),
         admit: (admitted) => this.administer(admitted),
       }),
       origins,
