@@ -497,8 +497,12 @@ test("feature gates: an unknown gate gets a warning, and the known gates beside 
   assert.equal(server(args).initialCorruptCheck, true);
 });
 
+test("feature gates: text after a second equals sign is ignored, as in earlier releases", () => {
+  assert.equal(server("--feature-gates InitialCorruptCheck=true=false").initialCorruptCheck, true);
+});
+
 test("feature gates: a malformed gate stops the start", () => {
-  for (const gate of ["Frob", "Frob=", "Frob=maybe", "=true", "Fr/ob=true", "AllAlpha=true=false"]) {
+  for (const gate of ["Frob", "Frob=", "Frob=maybe", "=true", "Fr/ob=true"]) {
     assert.equal(
       refusal({ args: `--feature-gates ${gate}` }),
       `--feature-gates ${gate}: "${gate}" must be NAME=true or NAME=false, as in InitialCorruptCheck=true`,

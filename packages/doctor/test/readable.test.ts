@@ -7,6 +7,8 @@ import { test } from "node:test";
 import { blankReading, examine, type Reading, readMetrics } from "../src/index.ts";
 import { parseLine } from "../src/lines/line.ts";
 import { unwrap } from "../src/lines/unwrap.ts";
+import { addressAdvice } from "../src/live/addressed-advice.ts";
+import type { Cluster } from "../src/live/cluster.ts";
 
 function reading(name: string, metrics = ""): Reading {
   const status = { id: name, leader: "a", term: 2, index: 9, dbBytes: 1, version: "3.7.4", errors: [] };
@@ -38,6 +40,14 @@ test("advice goes to a member that responds, and a profile to the member that st
   assert.ok(down?.remedy.includes("quorate endpoint status --cluster --endpoints a:2379"));
   assert.ok(down?.remedy.includes("quorate doctor --logs FILE…   # the log of c"));
   assert.match(stall?.remedy.join("\n") ?? "", /--enable-pprof[^]*quorate profile cpu --endpoints b:2379$/m);
+});
+
+test("advice never goes to the member at fault while another responds, even if only that one serves reads", () => {
+  const responding = [reading("a"), { ...reading("b"), readMs: null }];
+  assert.deepEqual(
+    addressAdvice({ responding } as unknown as Cluster, ["quorate snapshot save FILE"], ["a"]),
+    ["quorate snapshot save FILE --endpoints b:2379"],
+  );
 });
 
 for (const header of [

@@ -342,7 +342,7 @@ function readGatedFeatures(
 function readGates(values: FlagValues, notices: Notice[]): ReadonlyMap<string, boolean> {
   const gates = new Map<string, boolean>();
   for (const gate of values.list("feature-gates")) {
-    const [, name = "", text = ""] = /^([\w.-]+)=(.*)$/.exec(gate) ?? [];
+    const [, name = "", text = ""] = /^([\w.-]+)=([^=]*)/.exec(gate) ?? [];
     const isOn = parseSwitch(text);
     if (isOn === null) {
       throw configError(

@@ -22,14 +22,14 @@ export function addressFinding(cluster: Cluster, finding: Finding): Finding {
   return { ...finding, remedy: addressAdvice(cluster, finding.remedy, finding.members) };
 }
 
-/** The steps, with every command addressed to a member that responds: one that serves reads and is not at fault, if possible. */
+/** The steps, with every command addressed to a member that responds: if possible one that is not at fault, whose data may be wrong, and that serves reads. */
 export function addressAdvice(
   { responding }: Cluster,
   steps: readonly string[],
   atFault: readonly string[] = [],
 ): readonly string[] {
   const rank = ({ readMs, name }: Member): number =>
-    (readMs === null ? 2 : 0) + Number(atFault.includes(name));
+    (atFault.includes(name) ? 2 : 0) + Number(readMs === null);
   const [member] = responding.toSorted((one, other) => rank(one) - rank(other));
   if (member === undefined) return steps;
   return steps.map((step) =>
