@@ -72,7 +72,7 @@ function configOf(sidebar: readonly Group[], base: string): object {
     route: { cleanUrls: false },
     llms: false,
     sitemap: false,
-    markdown: { link: { checkDeadLinks: true, checkAnchors: true } },
+    markdown: { defaultWrapCode: true, link: { checkDeadLinks: true, checkAnchors: true } },
     builderConfig: {
       output: { cleanDistPath: false },
       performance: { printFileSize: false, buildCache: false },
