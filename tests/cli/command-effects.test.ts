@@ -413,7 +413,8 @@ describe("commands on a dedicated member", () => {
           .replaceAll(/\$\{client(?:Of\([\w.]+\))?\}/g, "quorate")
           .replaceAll(/\$\{history\.product === "etcd".*?\}/g, "")
           .replaceAll("${time}", "2026-12-20")
-          .replaceAll(/\$\{(?:shellWord|prefixIn)\(.*?\)\}(?= |`[,\]])/g, "NAME")
+          .replaceAll("${endpointsFlag(member)}", "--endpoints ADDRESS")
+          .replaceAll(/\$\{(?:shellWord|prefixIn|argumentOf)\(.*?\)\}(?= |`[,\]])/g, "NAME")
           .matchAll(/(?:["`]|: )quorate ([a-z][^"`#]*)/g),
         ([, command = ""]) => command.trim(),
       ),
@@ -443,7 +444,7 @@ describe("commands on a dedicated member", () => {
         .replace("add NAME", "add b")
         .replace("NAME", "a")
         .replace("URL", `http://127.0.0.1:${await freePort()}`)
-        .replace(/^profile$/, `profile --seconds 1 --output ${join(dir, "profile")}`)
+        .replace(/^profile cpu/, `profile cpu --seconds 1 --output ${join(dir, "profile")}`)
         .replace(/^check perf$/, "check perf --seconds 1");
     // A member's flags are checked in remedies.test.ts. Removing comes before adding, as in the remedy.
     const commands = suggested.filter((each) => !/^(?:serve|version)\b/.test(each));

@@ -3,7 +3,6 @@
  */
 
 import { shellWord } from "@quorate/foundation";
-import { profilingSetting } from "../problems/remedies.ts";
 import { blankReading } from "./reading.ts";
 import { checkReadings } from "./rules.ts";
 import type { MemberTimings } from "./timings.ts";
@@ -140,7 +139,7 @@ function moveLeader(members: readonly MemberTimings[], leader: MemberTimings): s
 }
 
 function profile({ endpoint }: MemberTimings): string {
-  return `quorate profile cpu --endpoints ${shellWord(endpoint)}   # needs ${profilingSetting}`;
+  return `quorate profile cpu --endpoints ${shellWord(endpoint)}`;
 }
 
 function sorted(shares: readonly Share[]): readonly Share[] {

@@ -11,7 +11,7 @@ export function reclaimSpace(product: Product, hasAlarm: boolean): readonly stri
   const client = clientOf(product);
   return [
     `${client} compaction REVISION   # the revision from: ${client} endpoint status -w json`,
-    `${client} defrag --endpoints ADDRESS   # one member at a time, the leader last`,
+    `${client} defrag   # on each member in turn, the leader last`,
     ...(hasAlarm ? [`${client} alarm disarm`] : []),
   ];
 }

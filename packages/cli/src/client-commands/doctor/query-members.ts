@@ -37,7 +37,19 @@ export async function examineCluster(
     const examined = `only ${readings.length} of ${size} members were examined`;
     context.io.stderr.write(`Warning: ${examined}; add --cluster to examine all\n`);
   }
-  return { ...examine(readings, size, Date.now()), readings };
+  const examination = examine(readings, size, Date.now());
+  const findings = examination.findings.map((finding) => ({
+    ...finding,
+    remedy: finding.remedy.map((step) => withoutImpliedEndpoint(step, context.io.env["QUORATE_ENDPOINTS"])),
+  }));
+  return { ...examination, findings, readings };
+}
+
+/** An advised command needs no `--endpoints` if the shell's variable names exactly that member. */
+function withoutImpliedEndpoint(step: string, implied: string | undefined): string {
+  return step.replaceAll(/ --endpoints ([^\s;]+)/g, (flag, endpoint: string) =>
+    endpoint === implied ? "" : flag,
+  );
 }
 
 async function withOtherMembers(
