@@ -164,6 +164,19 @@ describe("layering", () => {
     assert.deepEqual(found, ["packages/cellar/package.json:1 layering"]);
   });
 
+  test("keeps the member and other packages out of the plug-in for a lost majority", () => {
+    const found = findIn({
+      "packages/member/src/lost-majority/plug-in.ts": `import "./poll.ts";`,
+      "packages/member/src/lost-majority/poll.ts": "",
+      "packages/member/src/start.ts": `import "./lost-majority/poll.ts";`,
+      "packages/server/src/server.ts": `import "@quorate/member/lost-majority";`,
+    });
+    assert.deepEqual(
+      found.filter((one) => one.endsWith(" layering")),
+      ["packages/member/src/start.ts:1 layering", "packages/server/src/server.ts:1 layering"],
+    );
+  });
+
   test("forbids imports of packages in scripts", () => {
     const found = findIn({ "scripts/count.test.ts": `import "@quorate/raft";` });
     assert.deepEqual(found, ["scripts/count.test.ts:1 layering"]);

@@ -5,7 +5,7 @@
 import { isBuiltin } from "node:module";
 import { posix } from "node:path";
 import type { Finding } from "./finding.ts";
-import { layers, scope } from "./layering.ts";
+import { layers, plugIns, scope } from "./layering.ts";
 import { type Manifest, type Package, placeOf, type Tree } from "./tree.ts";
 
 type Import = { readonly file: string; readonly line: number; readonly specifier: string };
@@ -15,7 +15,7 @@ export function checkImports(tree: Tree): Finding[] {
   const findings: Finding[] = [];
   for (const [file, facts] of tree.sources) {
     for (const { specifier, line } of facts.imports) {
-      const finding = checkImport(tree, { file, line, specifier });
+      const finding = checkPlugIn({ file, line, specifier }) ?? checkImport(tree, { file, line, specifier });
       if (finding !== null) findings.push(finding);
     }
   }
@@ -54,6 +54,21 @@ function checkDependency(folder: string, name: string): string | null {
 /** The run-time dependencies of every kind. */
 export function dependenciesOf(manifest: Manifest): Readonly<Record<string, string>> {
   return { ...manifest.dependencies, ...manifest.peerDependencies, ...manifest.optionalDependencies };
+}
+
+function checkPlugIn(at: Import): Finding | null {
+  const { folder, area } = placeOf(at.file);
+  const target = posix.join(posix.dirname(at.file), at.specifier);
+  for (const [path, { specifier, loadedBy }] of area === "src" ? plugIns : []) {
+    const isOutsider =
+      at.specifier === specifier ? folder !== loadedBy : target.startsWith(path) && !at.file.startsWith(path);
+    if (isOutsider)
+      return {
+        ...describe(at, "layering", "reaches into a plug-in."),
+        remedy: "use the plug-in's interface.",
+      };
+  }
+  return null;
 }
 
 function checkImport(tree: Tree, at: Import): Finding | null {

@@ -66,6 +66,15 @@ export const layers: ReadonlyMap<string, Layer> = new Map(
   Object.entries({ ...libraries, cli: layer("", { imports: Object.keys(libraries) }) }),
 );
 
+/** Folders that the rest of their package knows only through an interface, each with the one package that may load it. */
+export const plugIns: ReadonlyMap<string, { readonly specifier: string; readonly loadedBy: string }> =
+  new Map([
+    [
+      "packages/member/src/lost-majority/",
+      { specifier: "@quorate/member/lost-majority", loadedBy: "store-member" },
+    ],
+  ]);
+
 /** The scope of the workspace's packages. */
 export const scope = "@quorate/";
 

@@ -6,6 +6,7 @@ import type { NodeId, Random } from "@quorate/raft";
 import type { IsolationMark, RecordFile } from "@quorate/storage";
 import { type Transport, TransportError, type TransportHandlers } from "@quorate/transport";
 import { type SelfForming, SelfManagement } from "./autopilot/self-management.ts";
+import { type Entrance, Newcomer } from "./bootstrap/newcomer.ts";
 import { type MemberClock, nextIteration } from "./clock.ts";
 import {
   Bootstrap,
@@ -19,18 +20,18 @@ import type { Inquired } from "./cluster/look-up.ts";
 import { PeerServer } from "./cluster/peer-server.ts";
 import { publish } from "./cluster/publisher.ts";
 import { sendRemovalNotice } from "./cluster/removal-notice.ts";
+import { decodePromises, decodeQuestion, encodeMessage } from "./discovery/messages.ts";
+import { type BootstrapGuard, type FormingSettings, namesToJoin } from "./discovery/settings.ts";
 import type { SourcedEvent } from "./event.ts";
-import type { IdentityGuard } from "./forming/identity-guard.ts";
-import { decodePromises, decodeQuestion, encodeMessage } from "./forming/messages.ts";
-import { type Entrance, Newcomer } from "./forming/newcomer.ts";
-import { type BootstrapGuard, type FormingSettings, namesToJoin } from "./forming/settings.ts";
-import { memberIdOf, voterListId } from "./identity.ts";
+import type { IdentityGuard } from "./identity/identity-guard.ts";
+import { memberIdOf, voterListId } from "./ids.ts";
 import { untilMayFound, whileEmpty } from "./life-cycle/entrance.ts";
 import type { Decision, LifeCycle } from "./life-cycle/life-cycle.ts";
 import { type MemberOutcome, RestartRequest } from "./life-cycle/outcome.ts";
 import { Engine } from "./loop/engine.ts";
 import { LinkErrors } from "./loop/link-errors.ts";
 import { Scrubber } from "./loop/scrubber.ts";
+import type { LostMajorityPlugIn } from "./lost-majority-plug-in.ts";
 import { Member } from "./member.ts";
 import { definiteError } from "./member-error.ts";
 import type { LogPlace, MemberLog } from "./member-log.ts";
@@ -142,6 +143,8 @@ export type MemberSeams = {
    * @internal
    */
   readonly onTemporaryFounding?: (foundedAtUs: number) => void;
+  /** Absent if lost members are never given up without an operator. @internal */
+  readonly lostMajority?: LostMajorityPlugIn | undefined;
   /** Absent if the member does not repair itself. @internal */
   readonly repairs?: RepairSeams | undefined;
 };
@@ -248,6 +251,7 @@ async function assemble<Result>(
             wallNow,
             signal: settings.signal,
             guard: settings.bootstrapGuard,
+            expiry: seams.lostMajority?.forNewcomer(forming.self) ?? null,
             onWaiting,
             emit: (event) => emit({ source: "member", event }),
           }),
@@ -314,8 +318,25 @@ async function assemble<Result>(
     void engine.conditions.removal.promise
       .then(() => sendRemovalNotice(engine))
       .then(() => outcome.resolve({ kind: "removed" }));
-    if (life !== undefined)
-      life.running = { isIsolated: () => engine.conditions.isIsolated, isDamaged: () => damage.isStopping };
+    const { guard = null, lostMajority } = seams;
+    const recovery =
+      (forming &&
+        life &&
+        guard &&
+        lostMajority?.forMember({
+          engine,
+          life,
+          forming,
+          wallNow,
+          isNew: guard.isNew,
+          ended: guard.ended,
+        })) ??
+      null;
+    life?.noteRunning({
+      isIsolated: () => engine.conditions.isIsolated,
+      isDamaged: () => damage.isStopping,
+      holds: recovery,
+    });
     tracer?.attach(id, (peer, type, bytes) => seams.transport.note(peer, type, bytes));
     const server = new PeerServer(
       engine,
@@ -325,7 +346,7 @@ async function assemble<Result>(
         mark,
         inquire: seams.inquire ?? inquireNobody,
       },
-      (deps) => new SelfManagement(deps, forming, seams.guard ?? null, life),
+      (deps) => new SelfManagement(deps, forming, guard, recovery),
       (request) => answerRepairRequest(engine, request),
     );
     const scrubber = new Scrubber(engine, (cause) => damage.stopFor(cause));

@@ -45,9 +45,7 @@ export { Session } from "./cluster/session.ts";
 export type { StepDownOptions, StepDownPlan } from "./cluster/step-down.ts";
 // oxlint-disable-next-line typescript/no-deprecated -- released names stay importable
 export { definitely, drawBirth, ownTurn, perhaps, type Tell } from "./deprecated.ts";
-export type { EventSink, MemberEvent, SourcedEvent } from "./event.ts";
-export { FormatError } from "./format.ts";
-export type { BootstrapGuard } from "./forming/settings.ts";
+export type { BootstrapGuard } from "./discovery/settings.ts";
 export {
   type AutopilotTiming,
   autopilotTimingDefault,
@@ -55,8 +53,10 @@ export {
   isNameToJoin,
   namesToJoin,
   type ReplicaRole,
-} from "./forming/settings.ts";
-export { clusterIdOf, memberIdOf, newMemberId } from "./identity.ts";
+} from "./discovery/settings.ts";
+export type { EventSink, MemberEvent, SourcedEvent } from "./event.ts";
+export { FormatError } from "./format.ts";
+export { clusterIdOf, memberIdOf, newMemberId } from "./ids.ts";
 export { LeaderLoss, type LeaderLossReason, type LostLeader } from "./leader-loss.ts";
 export type { ArchiveReport, LifeCycle, Prospects, Recovery } from "./life-cycle/life-cycle.ts";
 export { type MemberOutcome, RestartRequest } from "./life-cycle/outcome.ts";

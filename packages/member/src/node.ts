@@ -21,11 +21,11 @@ import { assembleMember, type MemberSeams, peerSpecs } from "./assemble.ts";
 import { randomIncarnation } from "./cluster/bootstrap.ts";
 import { type Inquired, type LookedUp, type LookUpQuestion, lookUp } from "./cluster/look-up.ts";
 import { type RescueReport, rescue } from "./cluster/rescue.ts";
-import { IdentityGuard } from "./forming/identity-guard.ts";
-import { newcomerId, openDiscovery, ownAddresses } from "./forming/node-forming.ts";
-import { readForming } from "./forming/settings.ts";
+import { newcomerId, openDiscovery, ownAddresses } from "./discovery/node-discovery.ts";
+import { readForming } from "./discovery/settings.ts";
 import { type Host, makeNodeHost } from "./host.ts";
-import { clusterIdOf, memberIdOf } from "./identity.ts";
+import { IdentityGuard } from "./identity/identity-guard.ts";
+import { clusterIdOf, memberIdOf } from "./ids.ts";
 import type { LifeCycle } from "./life-cycle/life-cycle.ts";
 import { LinkErrors } from "./loop/link-errors.ts";
 import { isMachine, type Machine } from "./machine/define-machine.ts";
@@ -64,10 +64,10 @@ export {
   type Sockets,
   subjectOf,
 } from "@quorate/transport";
-export { findRunningMember, openDiscovery } from "./forming/node-forming.ts";
-export { followOwnHost, waitForOwnHost } from "./forming/own-host.ts";
+export { findRunningMember, openDiscovery } from "./discovery/node-discovery.ts";
+export { followOwnHost, waitForOwnHost } from "./discovery/own-host.ts";
 /* oxlint-enable typescript/no-deprecated */
-export { storedRoster } from "./forming/stored-roster.ts";
+export { storedRoster } from "./replica/stored-roster.ts";
 export type { StartHooks } from "./start.ts";
 export type { NodeSettings, StartSettings, TlsFiles };
 export {
@@ -179,7 +179,7 @@ function pingIntervalMs({ profile = "default", timing, linkLimits }: NodeSetting
 /** {@link openNodeSeams} on the given host. */
 export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promise<MemberSeams> {
   const life = makeLifeCycle(host, settings, logOnly(host, settings));
-  life.contents = { ...life.contents, verdict: (await life.directory.read()).verdict };
+  life.noteContents({ verdict: (await life.directory.read()).verdict });
   return openSeams(host, settings, life);
 }
 
@@ -254,7 +254,7 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
   });
   discovery.mention(life.pollers);
   guard = new IdentityGuard({
-    ...{ id: memberId, isStatic: forming === null, life, transport, discovery, clock, wallNow },
+    ...{ id: memberId, life, transport, discovery, clock, wallNow },
     isNew: isNew || settings.origin !== undefined,
     expectsOthers: (forming?.placement.expect ?? 0) > 1,
     configuredPeers:

@@ -6,15 +6,15 @@ import type { NodeId } from "@quorate/raft";
 import type { DataDirectory, Identity, RecoveryNote } from "@quorate/storage";
 import type { MemberSeams } from "./assemble.ts";
 import { damageOf } from "./damage.ts";
-import { askBeforeStart } from "./forming/node-forming.ts";
-import { readForming } from "./forming/settings.ts";
+import { readForming } from "./discovery/settings.ts";
 import type { Host } from "./host.ts";
+import { askBeforeStart, awaitPollers } from "./identity/removal-check.ts";
 import type { Evidence } from "./life-cycle/decide.ts";
 import { type Decision, LifeCycle, type Recovery } from "./life-cycle/life-cycle.ts";
 import { RestartRequest } from "./life-cycle/outcome.ts";
+import type { LostMajorityPlugIn } from "./lost-majority-plug-in.ts";
 import { definiteError } from "./member-error.ts";
 import type { NodeSettings } from "./node-settings.ts";
-import { awaitPollers } from "./removed-seed.ts";
 import type { RepairSeams } from "./repair/damage-watch.ts";
 import { repairData } from "./repair/node-repair.ts";
 import { type PendingRepair, RepairHistory } from "./repair/repair-history.ts";
@@ -35,6 +35,8 @@ export type StartPlan<Settings extends NodeSettings, Started> = StartHooks & {
   readonly directory: DataDirectory;
   /** Null for a machine that is kept in snapshots. */
   readonly state: RepairableState | null;
+  /** Absent if lost members are never given up without an operator. */
+  readonly lostMajority?: LostMajorityPlugIn;
   /** Makes the data a cluster of one, whose voters have been gone for `goneMs`. Resolves to its first revision. */
   readonly continueAlone?: (goneMs: number) => Promise<number>;
   /** Assembles the member, and takes ownership of the seams. */
@@ -111,7 +113,7 @@ export class Start<Settings extends NodeSettings, Started> {
           await this.setAside(step);
           break;
         case "force":
-          life.settings = { ...life.settings, isForced: false };
+          life.noteForced();
           await plan.force?.();
           break;
         case "continue":
@@ -131,7 +133,7 @@ export class Start<Settings extends NodeSettings, Started> {
           try {
             return await this.open();
           } catch (error) {
-            life.running = null;
+            life.noteRunning(null);
             if (error instanceof RestartRequest) {
               step = life.next();
               continue;
@@ -162,7 +164,6 @@ export class Start<Settings extends NodeSettings, Started> {
     };
     const data = await readData();
     this.note = note;
-    life.waits = waits;
     this.hasDraft = hasDraft;
     if (given.autoRepair !== false)
       this.repairs = {
@@ -170,10 +171,8 @@ export class Start<Settings extends NodeSettings, Started> {
         damageOf: (error) => damageOf(error, (one) => state?.isDamage(one) ?? false),
       };
     const hasSuccessor = data === "member" && note?.action === "replace" && note.writeId === "";
-    life.contents = {
-      ...{ data, isIsolated, isDamaged: this.damage !== null, isRecovering: note !== null },
-      verdict: hasSuccessor ? "outdated" : verdict,
-    };
+    const found = { data, isIsolated, isDamaged: this.damage !== null, isRecovering: note !== null };
+    life.noteContents({ ...found, verdict: hasSuccessor ? "outdated" : verdict }, waits);
     return life.next();
   }
 
@@ -195,14 +194,15 @@ export class Start<Settings extends NodeSettings, Started> {
 
   private async askPeers(identity: Identity): Promise<void> {
     const { host, life } = this;
-    await askBeforeStart(host, this.given, identity, life);
-    if (life.contents.verdict !== "removed" || life.isRemovalProven) return;
+    const isProven = await askBeforeStart(host, this.given, identity, life);
+    life.noteRemoval(isProven);
+    if (life.contents.verdict !== "removed" || isProven) return;
     const seams = await this.openSeams({ ...(await this.settings()), id: identity.memberId }, life);
-    life.pollers = await awaitPollers(seams, this.signal, (event) =>
+    const pollers = await awaitPollers(seams, this.signal, (event) =>
       this.given.onEvent?.({ source: "member", event }),
     );
     // An archive does not count: the cluster may have left it, and a restore would then begin a second one.
-    life.isRemovalProven = life.pollers.length > 0;
+    life.noteRemoval(pollers.length > 0, pollers);
   }
 
   private async setAside({ reason }: Decision): Promise<void> {
@@ -233,7 +233,7 @@ export class Start<Settings extends NodeSettings, Started> {
     await this.plan.directory.writeNote(null);
     this.identified = null;
     this.found = null;
-    life.isRemovalProven = false;
+    life.noteRemoval(false);
     life.notePeers("peers-unknown");
     life.noteArchive(null);
   }
@@ -261,7 +261,8 @@ export class Start<Settings extends NodeSettings, Started> {
     this.note = null;
     life.noteArchive(null);
     const settings = await this.settings();
-    return plan.open(settings, { ...(await this.openSeams(settings, life)), repairs });
+    const seams = await this.openSeams(settings, life);
+    return plan.open(settings, { ...seams, repairs, lostMajority: plan.lostMajority });
   }
 
   /** Throws the error unless a repair may remedy it. */

@@ -7,7 +7,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { advance, type Founding, noVote, type Vote } from "../src/forming/agreement.ts";
+import { advance, noVote } from "../src/bootstrap/agreement.ts";
+import type { Founding, Vote } from "../src/discovery/messages.ts";
 
 type Model = {
   readonly nodes: number;

@@ -7,7 +7,7 @@ import { text } from "@quorate/testkit/fixtures/member/tally";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import type { StateDisk } from "@quorate/testkit/machine";
-import { memberIdOf } from "../src/identity.ts";
+import { memberIdOf } from "../src/ids.ts";
 
 const limits = { snapshotEntries: 50, catchUpEntries: 10, catchUpBytes: 0 };
 

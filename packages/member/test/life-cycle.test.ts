@@ -6,15 +6,7 @@ import { lifeCycleReasons } from "@quorate/foundation/log-events";
 import { DataDirectory, NodeDisk } from "@quorate/storage";
 import { decide, type Evidence, type Step } from "../src/life-cycle/decide.ts";
 import { LifeCycle, type Recovery } from "../src/life-cycle/life-cycle.ts";
-
-const both = [false, true];
-
-function product<Value>(choices: { [Key in keyof Value]: readonly Value[Key][] }): Value[] {
-  return Object.entries<readonly unknown[]>(choices).reduce<object[]>(
-    (rows, [key, values]) => rows.flatMap((row) => values.map((value) => ({ ...row, [key]: value }))),
-    [{}],
-  ) as Value[];
-}
+import { both, product } from "./inputs.ts";
 
 const directories = product<Evidence["directory"]>({
   data: ["none", "member", "unfinished-restore", "unfinished-download", "unfinished-set-aside"],

@@ -2,9 +2,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Census, type Counted } from "../src/forming/census.ts";
-import { addressesPolledMax, type Status } from "../src/forming/messages.ts";
-import { Tenure } from "../src/forming/tenure.ts";
+import { addressesPolledMax, type Status } from "../src/discovery/messages.ts";
+import type { Counted } from "../src/lost-majority/member-roll.ts";
+import { ServingLease } from "../src/lost-majority/serving-lease.ts";
+import { SurvivorPoll } from "../src/lost-majority/survivor-poll.ts";
 import { Processes } from "./exploration/processes.ts";
 import { type Bounds, explore } from "./exploration/search.ts";
 
@@ -117,9 +118,9 @@ test("two clusters grant if the name changes sides, and the successor cannot res
   assert.match(splits.join(), /relist A/);
 });
 
-test("a census that is restarted does not count the time in which another node has heard a leader", () => {
-  const observe = (census: Census, nowMs: number, heard: Status["heard"]): boolean =>
-    census.observe({
+test("a survivor poll that is restarted does not count the time in which another node has heard a leader", () => {
+  const observe = (survivors: SurvivorPoll, nowMs: number, heard: Status["heard"]): boolean =>
+    survivors.observe({
       ...{ atMs: nowMs, nowMs, graceMs: 35_000, self: { id: 2, addresses: ["b"] } },
       members: [{ id: 1, addresses: ["a"], loss: "name" }],
       listing: { atMs: nowMs, addresses: ["b", "c"], isComplete: true },
@@ -128,46 +129,46 @@ test("a census that is restarted does not count the time in which another node h
       ]),
     });
   const times = Array.from({ length: 40 }, (_, second) => 1000 * second);
-  const first = new Census();
+  const first = new SurvivorPoll();
   for (const nowMs of times) assert.equal(observe(first, nowMs, [{ id: 0, ageMs: 0 }]), false);
-  const second = new Census(first.waited);
+  const second = new SurvivorPoll(first.waited);
   assert.equal(
     times.find((nowMs) => observe(second, nowMs, [])),
     35_000,
   );
 });
 
-test("a lapsed tenure is not renewed by another cluster at a member's address", () => {
-  const tenures = (["other", "ours"] as const).map((contact) => {
-    const tenure = new Tenure(35_000);
-    tenure.observe({
+test("a lapsed serving lease is not renewed by another cluster at a member's address", () => {
+  const leases = (["other", "ours"] as const).map((contact) => {
+    const lease = new ServingLease(35_000);
+    lease.observe({
       ...{ atMs: 0, hasLeader: true, isBound: true, self: ["a"], members: ["b"], linked: [] },
       ...{ isExcused: () => false, givenUp: new Set(), contacts: new Map([["b", contact]]) },
       listing: { atMs: 0, addresses: [], isComplete: false },
     });
-    return tenure.untilMs;
+    return lease.untilMs;
   });
-  assert.deepEqual(tenures, [Number.NEGATIVE_INFINITY, 20_000]);
+  assert.deepEqual(leases, [Number.NEGATIVE_INFINITY, 20_000]);
 });
 
 test("a response from before a deploy does not keep the new replicas waiting for a dead one", () => {
   const resumes = [true, false].map((isListingOutdated) => {
-    const tenure = new Tenure(35_000);
+    const lease = new ServingLease(35_000);
     for (let atMs = 0; atMs <= 60_000; atMs += 1000)
-      tenure.observe({
+      lease.observe({
         ...{ atMs, hasLeader: true, isBound: true, self: ["new"], members: [], linked: [] },
         ...{ isExcused: (address) => address === "old", givenUp: new Set(), contacts: new Map() },
         listing: { atMs, addresses: [atMs < 20_000 ? "old" : "new", "dead"], isComplete: true },
         isListingOutdated: isListingOutdated && atMs < 20_000,
       });
-    return tenure.untilMs > 60_000;
+    return lease.untilMs > 60_000;
   });
   assert.deepEqual(resumes, [true, false]);
 });
 
-test("a census that is restarted does not count the time before a missing member last responded", () => {
-  const observe = (census: Census, nowMs: number, responses = new Map<string, Status>()): boolean =>
-    census.observe({
+test("a survivor poll that is restarted does not count the time before a missing member last responded", () => {
+  const observe = (survivors: SurvivorPoll, nowMs: number, responses = new Map<string, Status>()): boolean =>
+    survivors.observe({
       ...{ atMs: nowMs, nowMs, graceMs: 35_000, self: { id: 2, addresses: ["b"] }, responses },
       members: [{ id: 1, addresses: ["a"], loss: "name" }],
       listing: { atMs: nowMs, addresses: ["b"], isComplete: true },
@@ -177,10 +178,10 @@ test("a census that is restarted does not count the time before a missing member
     ...{ node: { id: 1, addresses: ["a"] }, contacts: [], founding: null, isRemoved: false, heard: [] },
   };
   const times = Array.from({ length: 40 }, (_, second) => 1000 * second);
-  const first = new Census();
+  const first = new SurvivorPoll();
   for (const nowMs of times.slice(0, 30)) observe(first, nowMs);
   observe(first, 30_000, new Map([["a", returned]]));
-  const second = new Census(first.waited);
+  const second = new SurvivorPoll(first.waited);
   assert.equal(
     times.find((nowMs) => observe(second, nowMs)),
     35_000,
@@ -209,16 +210,16 @@ test("an omitted voter grants nothing once a later, listed cluster has a leader,
 
 /** When the only listed node, at the address `b`, gives a missing member up; otherwise what prevents that. */
 function givenUpAt(missing: Counted): number | string | null {
-  const census = new Census();
+  const survivors = new SurvivorPoll();
   for (let nowMs = 0; nowMs <= 70_000; nowMs += 1000) {
-    const isGone = census.observe({
+    const isGone = survivors.observe({
       ...{ atMs: nowMs, nowMs, graceMs: 35_000, self: { id: 2, addresses: ["b"] } },
       ...{ responses: new Map(), members: [missing] },
       listing: { atMs: nowMs, addresses: ["b"], isComplete: true },
     });
     if (isGone) return nowMs;
   }
-  return census.obstacle;
+  return survivors.obstacle;
 }
 
 test("a member with a data directory is never given up, even by the node that has its address", () => {
@@ -235,12 +236,12 @@ test("a temporary member at a fixed address is given up by the node that has rep
   );
 });
 
-test("a census reports a bounded number of members, and drops the one that has been silent longest", () => {
-  const census = new Census();
+test("a survivor poll reports a bounded number of members, and drops the one that has been silent longest", () => {
+  const survivors = new SurvivorPoll();
   const ids = Array.from({ length: addressesPolledMax + 1 }, (_, at) => at + 1);
-  for (const id of ids) census.hear(id, false, id);
+  for (const id of ids) survivors.hear(id, false, id);
   assert.deepEqual(
-    census.report(ids.length).map(({ id }) => id),
+    survivors.report(ids.length).map(({ id }) => id),
     ids.slice(1),
   );
 });

@@ -6,18 +6,26 @@ import { DataDirectory, joinRecord, MemoryDisk, NodeDisk } from "@quorate/storag
 import { freePort } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
 import { TcpTransport } from "@quorate/transport";
+import { noVote } from "../src/bootstrap/agreement.ts";
+import { Newcomer } from "../src/bootstrap/newcomer.ts";
 import { datedIncarnation } from "../src/cluster/bootstrap.ts";
-import { noVote, type Vote } from "../src/forming/agreement.ts";
-import { Census } from "../src/forming/census.ts";
-import { Discovery } from "../src/forming/discovery.ts";
-import { IdentityGuard } from "../src/forming/identity-guard.ts";
-import { Leftover } from "../src/forming/leftover.ts";
-import { anyLeader, encodeMessage, type MemberStatusResponse, type Status } from "../src/forming/messages.ts";
-import { Newcomer } from "../src/forming/newcomer.ts";
-import { RivalWatch } from "../src/forming/rival-watch.ts";
-import { describeShortage } from "../src/forming/shortage.ts";
+import { Discovery } from "../src/discovery/discovery.ts";
+import {
+  anyLeader,
+  encodeMessage,
+  type MemberStatusResponse,
+  type Status,
+  type Vote,
+} from "../src/discovery/messages.ts";
+import { describeShortage } from "../src/discovery/shortage.ts";
+import { IdentityGuard } from "../src/identity/identity-guard.ts";
+import { RivalWatch } from "../src/identity/rival-watch.ts";
 import { autopilotTimingDefault } from "../src/index.ts";
-import { LifeCycle } from "../src/life-cycle/life-cycle.ts";
+import { LifeCycle, type Recovery } from "../src/life-cycle/life-cycle.ts";
+import { lostMajority } from "../src/lost-majority/plug-in.ts";
+import { ResumedDirectory } from "../src/lost-majority/resumed-directory.ts";
+import { SurvivorPoll } from "../src/lost-majority/survivor-poll.ts";
+import type { RecoveryDeps } from "../src/lost-majority-plug-in.ts";
 import { type Candidate, Roster } from "../src/replica/roster.ts";
 
 const ignore = (): void => undefined;
@@ -28,12 +36,16 @@ const self = {
 };
 
 /** The parts of a node whose name lists one other address, which responds with this status or not at all. */
-function nodeBeside(status: Status | null) {
-  return nodeAmong([own, other], () => status);
+function nodeBeside(status: Status | null, recovery: Recovery | null = null) {
+  return nodeAmong([own, other], () => status, { recovery });
 }
 
 /** The same for any addresses. Null stands for no response, and `absent` for a refused connection. */
-function nodeAmong(listed: readonly string[], statusAt: (address: string) => Status | "absent" | null) {
+function nodeAmong(
+  listed: readonly string[],
+  statusAt: (address: string) => Status | "absent" | null,
+  { isStatic = false, recovery = null as Recovery | null } = {},
+) {
   const clock = new TestClock();
   const discovery = new Discovery({
     ...{ names: ["app"], port: 2380, self, clock, process: 1, close: ignore },
@@ -49,7 +61,12 @@ function nodeAmong(listed: readonly string[], statusAt: (address: string) => Sta
     openTunnel: () => Promise.resolve(null),
   });
   const directory = new DataDirectory(new NodeDisk(), { dataDir: "unused" });
-  const life = new LifeCycle(clock, directory, { isStatic: false, isTemporary: true, isForced: false }, null);
+  const life = new LifeCycle(
+    clock,
+    directory,
+    { isStatic, isTemporary: !isStatic, isForced: false },
+    recovery,
+  );
   return { clock, discovery, life, wallNow: () => clock.now() };
 }
 
@@ -61,6 +78,7 @@ test("a node without data passes on the poll of a member as a sign of life, but 
     ...{ self, expect: 3, replica: undefined, timing: autopilotTimingDefault, signal: start.signal },
     ...{ emit: ignore, onWaiting: ignore, random: { below: () => 0 }, isIdGiven: false },
     record: joinRecord(new MemoryDisk(), "data"),
+    expiry: lostMajority.forNewcomer(self),
   });
   const ended = assert.rejects(newcomer.run(), { code: "aborted" });
   const question = { ask: "status", id: 3, at: [] } as const;
@@ -77,13 +95,20 @@ test("a node without data passes on the poll of a member as a sign of life, but 
 
 test("a member reports a second cluster under its name, unless the archive decides which one serves", async () => {
   for (const autoRecover of [false, true]) {
-    const node = nodeBeside({
-      stage: "member",
-      ...{ node: { id: 2, addresses: [other] }, hasLeader: true, incarnation: 8 },
-      ...{ founding: null, isRemoved: false, contacts: [], scope: { names: "app", addresses: [own, other] } },
-    });
+    const node = nodeBeside(
+      {
+        stage: "member",
+        ...{ node: { id: 2, addresses: [other] }, hasLeader: true, incarnation: 8 },
+        ...{
+          founding: null,
+          isRemoved: false,
+          contacts: [],
+          scope: { names: "app", addresses: [own, other] },
+        },
+      },
+      autoRecover ? ({ isAutomatic: true } as Recovery) : null,
+    );
     const { life, discovery } = node;
-    life.settings = { ...life.settings, autoRecover };
     const watch = new RivalWatch({ ...node, id: self.id, transport: { peers: () => [], stats: () => null } });
     const poll = await discovery.poll({ incarnation: 7, isForeign: () => true });
     await watch.observe(() => ({ roster: new Roster(), incarnation: 7 }), poll);
@@ -149,6 +174,7 @@ function newcomerOn(node: ReturnType<typeof nodeAmong>, placement: Candidate["pl
     },
     ...{ emit: ignore, onWaiting: ignore, random: { below: () => 0 }, isIdGiven: false },
     record: joinRecord(new MemoryDisk(), "data"),
+    expiry: lostMajority.forNewcomer({ ...self, placement }),
   });
 }
 
@@ -192,24 +218,32 @@ test("when the chosen founders are replaced before they start, a node agrees on 
   assert.deepEqual(founders(), [13, 14, 15]);
 });
 
+/** What the plug-in reads of a member of the cluster incarnation 8 that has resumed its directory. */
+function resumedDeps(
+  node: ReturnType<typeof nodeAmong>,
+  placement: Candidate["placement"],
+  transport: TcpTransport | null,
+): RecoveryDeps {
+  const { life, wallNow, clock, discovery } = node;
+  const settings = { names: ["app"], expect: 3, timing: autopilotTimingDefault, replica: undefined };
+  return {
+    ...{ life, wallNow, isNew: false, ended: new Set<number>() },
+    forming: { ...settings, placement, discovery, self: { ...self, placement } },
+    engine: { clock, transport, incarnationGuard: { incarnation: 8 } } as unknown as RecoveryDeps["engine"],
+  };
+}
+
 test("a resumed directory that can recover gives way only as the sole seed on loopback", async () => {
   for (const [address, placement, givesWay] of [
     ["127.0.0.1:2380", { expect: 1 }, true],
     ["127.0.0.1:2380", { expect: 1, trustsName: true }, false],
     [own, { expect: 1 }, false],
   ] as const) {
-    const poll = {
-      ...(await nodeAmong([own], () => null).discovery.poll()),
-      scope: { names: "app", addresses: [address] },
-    };
-    const forming = { names: ["app"], expect: 1, timing: autopilotTimingDefault, replica: undefined };
-    const leftover = new Leftover(
-      { ...forming, placement: { ...self.placement, ...placement } },
-      false,
-      () => 0,
-    );
+    const node = nodeAmong([own], () => null);
+    const poll = { ...(await node.discovery.poll()), scope: { names: "app", addresses: [address] } };
+    const directory = new ResumedDirectory(resumedDeps(node, { ...self.placement, ...placement }, null));
     assert.deepEqual(
-      [0, 30_000].map((atMs) => leftover.isInTheWay({ ...poll, atMs }, true, null)),
+      [0, 30_000].map((atMs) => directory.observe({ ...poll, atMs }, true, () => false) !== null),
       [false, givesWay],
     );
   }
@@ -258,7 +292,7 @@ test("a member gives way to an older cluster only if that one's name lists nodes
       [addressOf(5), { ...rival, node: { id: 5, addresses: [addressOf(5)] }, incarnation }],
     ]);
     const node = nodeAmong([1, 2, 3, 5].map(addressOf), (address) => statuses.get(address) ?? null);
-    node.life.tokens = { latest: () => 1, raise: () => Promise.resolve() };
+    node.life.useTokens({ latest: () => 1, raise: () => Promise.resolve() });
     const watch = new RivalWatch({ ...node, id: self.id, transport: { peers: () => [], stats: () => null } });
     const poll = await node.discovery.poll({ incarnation, isForeign: (_, status) => status.node.id === 2 });
     await watch.observe(() => ({ roster, incarnation }), poll);
@@ -286,9 +320,9 @@ test("a listed node of another deployment counts as foreign, unless it is a clie
 
 test("a member that has a leader is named as the obstacle to a recovery", async () => {
   const poll = await nodeBeside({ ...rival, heard: [] }).discovery.poll();
-  const census = new Census();
-  assert.equal(census.observe({ ...poll, nowMs: 0, graceMs: 35_000, self, members: [] }), false);
-  assert.equal(census.obstacle, `the member at ${other} has a leader`);
+  const survivors = new SurvivorPoll();
+  assert.equal(survivors.observe({ ...poll, nowMs: 0, graceMs: 35_000, self, members: [] }), false);
+  assert.equal(survivors.obstacle, `the member at ${other} has a leader`);
 });
 
 test("among many addresses, the member of the last poll is asked first", async () => {
@@ -313,13 +347,16 @@ test("the remedy for lost temporary voters is an empty store only if no member h
 
 test("a static member does not lead alone if any configured peer has committed more than it has", async (context) => {
   for (const commit of [10, 11]) {
-    const node = nodeAmong([], (address) => ({
-      ...rival,
-      node: { id: address === other ? 2 : 3, addresses: [address] },
-      commit: address === other ? 10 : commit,
-    }));
-    const { life, clock, wallNow } = node;
-    life.settings = { ...life.settings, isStatic: true, isTemporary: false };
+    const node = nodeAmong(
+      [],
+      (address) => ({
+        ...rival,
+        node: { id: address === other ? 2 : 3, addresses: [address] },
+        commit: address === other ? 10 : commit,
+      }),
+      { isStatic: true },
+    );
+    const { clock, wallNow } = node;
     const transport = await TcpTransport.listen({
       ...{ clusterId: 1n, self: self.id, incarnation: 1, clock, wallNow, random: { below: () => 0 } },
       listen: { host: "127.0.0.1", port: await freePort() },
@@ -327,7 +364,7 @@ test("a static member does not lead alone if any configured peer has committed m
     context.after(() => transport.close());
     const guard = new IdentityGuard({
       ...node,
-      ...{ id: self.id, isStatic: true, isNew: false, expectsOthers: false, transport },
+      ...{ id: self.id, isNew: false, expectsOthers: false, transport },
       ...{ configuredPeers: [other, addressOf(3)], emit: ignore, onRemoved: ignore },
     });
     const roster = new Roster();
@@ -356,19 +393,21 @@ async function resumedOn(context: TestContext, node: ReturnType<typeof nodeAmong
   transport.setPeers(new Map([[3, [`127.0.0.1:${await freePort()}`]]]));
   const guard = new IdentityGuard({
     ...node,
-    ...{ id: self.id, isStatic: false, isNew: false, expectsOthers: true, transport },
+    ...{ id: self.id, isNew: false, expectsOthers: true, transport },
     ...{ configuredPeers: [], emit: ignore, onRemoved: ignore },
   });
-  const forming = { names: ["app"], expect: 3, timing: autopilotTimingDefault, replica: undefined };
-  guard.leftover = new Leftover({ ...forming, placement: self.placement }, false, wallNow);
+  const recovery = lostMajority.forMember(resumedDeps(node, { zone: "", leaderPriority: 0 }, transport));
   const roster = new Roster();
   roster.learn(self);
-  guard.start(() => ({ roster, incarnation: 8, applied: 1, lastIndex: 1, hasLeader, hasLostQuorum: false }));
-  return guard;
+  guard.start(
+    () => ({ roster, incarnation: 8, applied: 1, lastIndex: 1, hasLeader, hasLostQuorum: false }),
+    recovery,
+  );
+  return { guard, recovery };
 }
 
 test("a resumed directory rejects only the polls of empty nodes of earlier releases", async (context) => {
-  const guard = await resumedOn(context, nodeBeside(null), false);
+  const { guard } = await resumedOn(context, nodeBeside(null), false);
   const question = { ask: "status", id: 2, at: [other] } as const;
   assert.throws(() => guard.answer(question, rival), { code: "refused" });
   for (const difference of [{ hasLeader: false }, { incarnation: 8 }, { at: [] }])
@@ -378,7 +417,7 @@ test("a resumed directory rejects only the polls of empty nodes of earlier relea
 test("a resumed directory may lead if most addresses refuse connections, but not if they are silent", async (context) => {
   for (const response of ["absent", null] as const) {
     const node = nodeAmong([own, other, addressOf(3)], () => response);
-    const guard = await resumedOn(context, node, false);
+    const { guard } = await resumedOn(context, node, false);
     await guard.poll();
     assert.equal(guard.mayResume(), response === "absent");
   }
@@ -386,8 +425,8 @@ test("a resumed directory may lead if most addresses refuse connections, but not
 
 test("a full stop is detected once there is a leader, although a peer has not returned", async (context) => {
   for (const hasLeader of [false, true]) {
-    const guard = await resumedOn(context, nodeBeside(null), hasLeader);
+    const { guard, recovery } = await resumedOn(context, nodeBeside(null), hasLeader);
     await guard.poll();
-    assert.equal(guard.leftover?.hadFullStop, hasLeader ? true : null);
+    assert.equal(recovery?.resumedAtMs, hasLeader ? 0 : undefined);
   }
 });

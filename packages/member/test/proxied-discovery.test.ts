@@ -10,7 +10,7 @@ import { test } from "node:test";
 import { freePort } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
-import { findRunningMember, openDiscovery } from "../src/forming/node-forming.ts";
+import { findRunningMember, openDiscovery } from "../src/discovery/node-discovery.ts";
 import { makeNodeHost } from "../src/host.ts";
 import { defineMachine } from "../src/machine/define-machine.ts";
 import { startMember } from "../src/node.ts";

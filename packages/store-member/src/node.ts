@@ -4,6 +4,7 @@
 
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { closeLinks, namesToJoin } from "@quorate/member";
+import { lostMajority } from "@quorate/member/lost-majority";
 import {
   exitWith,
   type NodeSettings,
@@ -124,6 +125,7 @@ export async function startStoreMemberOn(
     ...hooks,
     directory,
     state: repairableState(host, dataDir, settings),
+    lostMajority,
     continueAlone: (goneMs) => continueAsSurvivor(host, given, goneMs),
     async identify() {
       const names = namesToJoin(given.join);

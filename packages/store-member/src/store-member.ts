@@ -203,11 +203,10 @@ export class StoreMember {
     // A failed member needs no more maintenance.
     void member.failed.then(() => this.halt());
     this.lessor.noteLeadership();
-    if (member.life !== null)
-      member.life.tokens = {
-        latest: () => store.revision,
-        raise: (revision, history) => this.raiseRevision(revision, history === "keep"),
-      };
+    member.life?.useTokens({
+      latest: () => store.revision,
+      raise: (revision, history) => this.raiseRevision(revision, history === "keep"),
+    });
   }
 
   // --- writing

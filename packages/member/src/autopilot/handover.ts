@@ -7,7 +7,7 @@ import { errorMessage, pause } from "@quorate/foundation";
 import { majoritySize, type NodeId, none, Role } from "@quorate/raft";
 import type { ManagementDeps } from "../cluster/peer-server.ts";
 import { waitFor } from "../cluster/waiting.ts";
-import type { ReplicaRole } from "../forming/settings.ts";
+import type { ReplicaRole } from "../discovery/settings.ts";
 import { definiteError, MemberError } from "../member-error.ts";
 import { clientsDrainingText, drainingText, requestKind } from "../peer-requests.ts";
 import type { Candidate, Departure, MemberInfo } from "../replica/roster.ts";

@@ -5,16 +5,14 @@
 import { settingName } from "@quorate/foundation";
 import { none } from "@quorate/raft";
 import type { AutopilotRequest, Management, ManagementDeps } from "../cluster/peer-server.ts";
-import type { Discovery } from "../forming/discovery.ts";
-import type { IdentityGuard } from "../forming/identity-guard.ts";
-import { Leftover } from "../forming/leftover.ts";
-import { MajorityWatch } from "../forming/majority-watch.ts";
-import { type Admitted, decodeQuestion, encodeMessage } from "../forming/messages.ts";
-import { describeMembership, Presence } from "../forming/presence.ts";
-import type { Forming } from "../forming/settings.ts";
-import { describeShortage, findShortage, latestShortage } from "../forming/shortage.ts";
-import type { LifeCycle } from "../life-cycle/life-cycle.ts";
+import type { Discovery } from "../discovery/discovery.ts";
+import { type Admitted, decodeQuestion, encodeMessage } from "../discovery/messages.ts";
+import type { Forming } from "../discovery/settings.ts";
+import { describeShortage, findShortage, latestShortage } from "../discovery/shortage.ts";
+import type { IdentityGuard } from "../identity/identity-guard.ts";
+import { describeMembership, Presence } from "../identity/presence.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
+import type { MemberRecovery } from "../lost-majority-plug-in.ts";
 import { definiteError, type MemberError } from "../member-error.ts";
 import type { Candidate, ClientWhen } from "../replica/roster.ts";
 import { Autopilot } from "./autopilot.ts";
@@ -30,6 +28,7 @@ export class SelfManagement implements Management {
   readonly handover: Handover | null = null;
   private readonly deps: ManagementDeps;
   private readonly guard: IdentityGuard | null;
+  private readonly recovery: MemberRecovery | null;
   private heard = { messages: 0, atMs: 0 };
   /** With lease reads, Raft does not let a learner forget a silent leader. */
   private isLeaderSilent = false;
@@ -40,33 +39,28 @@ export class SelfManagement implements Management {
     deps: ManagementDeps,
     forming: SelfForming | null,
     guard: IdentityGuard | null,
-    life?: LifeCycle,
+    recovery: MemberRecovery | null,
   ) {
     this.deps = deps;
     this.guard = guard;
+    this.recovery = recovery;
     const { replica, incarnationGuard, node, conditions } = deps.engine;
-    guard?.start(() => ({
-      roster: replica.roster,
-      incarnation: incarnationGuard.incarnation,
-      applied: replica.applied,
-      lastIndex: node.lastIndex,
-      hasLeader: node.lead !== none && !this.isLeaderSilent,
-      hasLostQuorum: conditions.hasLostQuorum,
-    }));
+    guard?.start(
+      () => ({
+        roster: replica.roster,
+        incarnation: incarnationGuard.incarnation,
+        applied: replica.applied,
+        lastIndex: node.lastIndex,
+        hasLeader: node.lead !== none && !this.isLeaderSilent,
+        hasLostQuorum: conditions.hasLostQuorum,
+      }),
+      recovery,
+    );
     if (guard === null) return;
     conditions.mayCampaign = (isSoleVoter) =>
       guard.mayResume() && (!isSoleVoter || guard.mayLeadAlone(node.lastIndex));
     if (forming === null) return;
     const { self, discovery, timing, expect } = forming;
-    const { recoverAfterMs: graceMs } = self.placement;
-    if (graceMs !== undefined && life !== undefined)
-      guard.majority = new MajorityWatch({ ...deps, life, discovery, self, graceMs, guard });
-    if (life?.settings.isTemporary === true && !life.settings.autoRecover) {
-      const leftover = new Leftover(forming, guard.isNew, deps.wallNow);
-      guard.leftover = leftover;
-      life.resumedAtMs = () => leftover.resumedAtMs;
-      life.beforeServing = () => leftover.beforeServing(deps.engine, life.tokens);
-    }
     this.handover = new Handover(deps, self, forming.names, forming.replica);
     const isStopping = (): boolean => this.isStopping;
     this.parts = {
@@ -138,9 +132,9 @@ export class SelfManagement implements Management {
     if (this.deps.engine.conditions.hasLostQuorum)
       throw definiteError("no-quorum", this.describeOutage() ?? "its cluster has no quorum");
     // A new member that the name lists would let a side resume that has been given up.
-    if (this.guard?.majority) this.deps.engine.checkFence();
+    if (this.recovery?.leaseMs !== undefined) this.deps.engine.checkFence();
     const admitted = await this.register(question.candidate, question.asClient);
-    return encodeMessage({ ...admitted, tenureMs: this.guard?.majority?.tenureMs });
+    return encodeMessage({ ...admitted, tenureMs: this.recovery?.leaseMs });
   }
 
   hasRoom(): boolean {
@@ -153,9 +147,9 @@ export class SelfManagement implements Management {
     if (!engine.conditions.hasLostQuorum) return null;
     const own = { commit: engine.node.commit, shortage: findShortage(engine) };
     const shortage = latestShortage([own, ...(this.guard?.members ?? [])]);
-    const majority = this.guard?.majority ?? null;
-    const outlook = majority?.describeOutlook();
-    return shortage && describeShortage({ outlook, ...shortage }, engine.fence !== null && majority === null);
+    // Without a serving lease, a fence is that of an archive with automatic recovery.
+    const recovers = engine.fence !== null && this.recovery?.leaseMs === undefined;
+    return shortage && describeShortage({ outlook: this.recovery?.describeOutlook(), ...shortage }, recovers);
   }
 
   private async register(candidate: Candidate, asClient?: ClientWhen): Promise<Admitted> {

@@ -25,7 +25,7 @@ import { majoritySize, type NodeId, none, type Random } from "@quorate/raft";
 import { type Transport, TransportError } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import { ByteReader } from "../format.ts";
-import { voterListId } from "../identity.ts";
+import { voterListId } from "../ids.ts";
 import { definiteError, type MemberError } from "../member-error.ts";
 import { requestKind } from "../peer-requests.ts";
 import { throwIfAborted } from "../start-signal.ts";

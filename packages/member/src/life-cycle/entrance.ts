@@ -21,7 +21,7 @@ export async function whileEmpty<Value>(
   const end = (): void => over.abort();
   signal?.addEventListener("abort", end);
   // A log that was never written to counts as none.
-  life.contents = { ...life.contents, data: "none" };
+  life.noteContents({ data: "none" });
   life.notePeers("peers-unknown");
   try {
     await life.recovery?.watch(life, over.signal);

@@ -56,13 +56,28 @@ export type Tokens = {
 
 /** What a replica knows about the loss of its cluster's temporary members. @internal */
 export type Prospects = {
-  /** After how long, and on what evidence, they may be given up; undefined if never. */
-  readonly terms:
+  /** After how long, and on what evidence, they may be given up; absent if never. */
+  readonly terms?:
     | { readonly graceMs: number; readonly loss: "never" | "address" | "name"; readonly trustsName: boolean }
     | undefined;
-  /** Whether a successor could begin without this member, and so without knowing what its clients hold. */
-  readonly hasLapsed: boolean;
-  readonly origin: { readonly kind: "empty" | "survivor"; readonly atMs: number } | undefined;
+  /** Whether a successor cluster could begin without this member, and so without knowing what its clients hold. */
+  readonly hasLapsed?: boolean;
+  readonly origin?: { readonly kind: "empty" | "survivor"; readonly atMs: number } | undefined;
+};
+
+/** What the recovery of temporary replicas means for the application's holds. */
+export type HoldRecovery = {
+  /** When this member has started, in milliseconds since 1970, if all members had stopped. */
+  readonly resumedAtMs: number | undefined;
+  prospects(): Prospects;
+  beforeServing(): Promise<void>;
+};
+
+/** A member whose log is open. */
+type Running = {
+  readonly isIsolated: () => boolean;
+  readonly isDamaged: () => boolean;
+  readonly holds: HoldRecovery | null;
 };
 
 /** Longer than the pause between the polls of a node that waits, or that has found a conflict. */
@@ -72,32 +87,21 @@ const peersValidMs = 15_000;
 export class LifeCycle {
   readonly directory: DataDirectory;
   readonly recovery: Recovery | null;
-  settings: Evidence["settings"];
-  contents: Evidence["directory"] = {
+  /** Only the methods below change the evidence. */
+  private given: Evidence["settings"];
+  private stored: Evidence["directory"] = {
     data: "none",
     verdict: null,
     isIsolated: false,
     isDamaged: false,
     isRecovering: false,
   };
-  /** Set while the member's log is open. */
-  running: { readonly isIsolated: () => boolean; readonly isDamaged: () => boolean } | null = null;
-  isRemovalProven = false;
-  /** Members that have polled this node before it set its data aside. It joins through them. */
-  pollers: readonly string[] = [];
-  doubt: Evidence["doubt"] = null;
-  /** Null for a member without a store. */
-  tokens: Tokens | null = null;
-  /** See `Leftover.resumedAtMs`. */
-  resumedAtMs: (() => number | undefined) | null = null;
-  /** Null unless this is a replica that allows a recovery from a lost majority. */
-  prospects: (() => Prospects) | null = null;
-  /** Until when, on the monotonic clock, a new member may serve on the evidence with which it has entered. */
-  firstTenureUntilMs = Number.NEGATIVE_INFINITY;
-  /** A replica awaits this when its member has caught up. Never rejects. */
-  beforeServing = (): Promise<void> => Promise.resolve();
-  /** As last read from the disk, or passed to it. */
-  waits: Waits | null = null;
+  private storedWaits: Waits | null = null;
+  private member: Running | null = null;
+  private removal = { isProven: false, pollers: [] as readonly string[] };
+  private checking: Evidence["doubt"] = null;
+  private revisions: Tokens | null = null;
+  private leaseUntilMs = Number.NEGATIVE_INFINITY;
   private readonly clock: Pick<MemberClock, "now">;
   private peerReport = { finding: "peers-unknown" as PeerFinding, text: "", atMs: 0 };
   private archiveReport: (ArchiveReport & { readonly atMs: number }) | null = null;
@@ -112,7 +116,92 @@ export class LifeCycle {
     this.clock = clock;
     this.directory = directory;
     this.recovery = recovery;
-    this.settings = { ...settings, autoRecover: recovery?.isAutomatic ?? false };
+    this.given = { ...settings, autoRecover: recovery?.isAutomatic ?? false };
+  }
+
+  get settings(): Evidence["settings"] {
+    return this.given;
+  }
+
+  get contents(): Evidence["directory"] {
+    return this.stored;
+  }
+
+  /** As last read from the disk, or passed to it. */
+  get waits(): Waits | null {
+    return this.storedWaits;
+  }
+
+  /** Null for a member without a store. */
+  get tokens(): Tokens | null {
+    return this.revisions;
+  }
+
+  get running(): Running | null {
+    return this.member;
+  }
+
+  get doubt(): Evidence["doubt"] {
+    return this.checking;
+  }
+
+  get isRemovalProven(): boolean {
+    return this.removal.isProven;
+  }
+
+  /** Members that have polled this node before it set its data aside. It joins through them. */
+  get pollers(): readonly string[] {
+    return this.removal.pollers;
+  }
+
+  /** Until when, on the monotonic clock, a new member may serve on the evidence with which it has entered. */
+  get firstTenureUntilMs(): number {
+    return this.leaseUntilMs;
+  }
+
+  resumedAtMs(): number | undefined {
+    return this.member?.holds?.resumedAtMs;
+  }
+
+  prospects(): Prospects | undefined {
+    return this.member?.holds?.prospects();
+  }
+
+  /** A replica awaits this when its member has caught up. Never rejects. */
+  async beforeServing(): Promise<void> {
+    await this.member?.holds?.beforeServing();
+  }
+
+  noteServingLease(untilMs: number): void {
+    this.leaseUntilMs = untilMs;
+  }
+
+  useTokens(tokens: Tokens): void {
+    this.revisions = tokens;
+  }
+
+  /** Takes what was read from the directory. */
+  noteContents(contents: Partial<Evidence["directory"]>, waits = this.storedWaits): void {
+    this.stored = { ...this.stored, ...contents };
+    this.storedWaits = waits;
+  }
+
+  /** The operator's order for a new cluster has been carried out. */
+  noteForced(): void {
+    this.given = { ...this.given, isForced: false };
+  }
+
+  /** Null when the log is closed. */
+  noteRunning(running: Running | null): void {
+    this.member = running;
+  }
+
+  noteRemoval(isProven: boolean, pollers = this.pollers): void {
+    this.removal = { isProven, pollers };
+  }
+
+  noteDoubt(doubt: Evidence["doubt"]): void {
+    this.checking = doubt;
   }
 
   notePeers(finding: PeerFinding, text = ""): void {
@@ -132,21 +221,21 @@ export class LifeCycle {
   async noteVerdict(verdict: Verdict): Promise<void> {
     const former = this.contents.verdict;
     if (former === verdict || (verdict === "replaced" && former !== null)) return;
-    this.contents = { ...this.contents, verdict };
+    this.noteContents({ verdict });
     await this.directory.setVerdict(verdict, lifeCycleReasons[verdict]);
   }
 
   /** @throws DiskError */
   async noteWaits(waits: Waits | null): Promise<void> {
     if (JSON.stringify(waits) === JSON.stringify(this.waits)) return;
-    this.waits = waits;
+    this.storedWaits = waits;
     await this.directory.writeWaits(waits);
   }
 
   /** The member's own cluster has a leader after all. @throws DiskError */
   async revokeReplacement(): Promise<void> {
     if (this.contents.verdict !== "replaced") return;
-    this.contents = { ...this.contents, verdict: null };
+    this.noteContents({ verdict: null });
     await this.directory.clearVerdicts(["replaced"]);
   }
 

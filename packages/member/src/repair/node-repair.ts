@@ -6,7 +6,7 @@ import { asStorageError, DamagedLog, type Identity, joinPath, StorageError } fro
 import { closeLinks, type MemberSeams, type MemberSettings, peerSpecs } from "../assemble.ts";
 import type { MemberEvent } from "../event.ts";
 import type { Host } from "../host.ts";
-import { memberIdOf } from "../identity.ts";
+import { memberIdOf } from "../ids.ts";
 import { resolveTiming, tickMs } from "../timing.ts";
 import { readLocalData } from "./local-data.ts";
 import { Repair } from "./repair.ts";

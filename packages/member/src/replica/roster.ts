@@ -17,7 +17,7 @@ import {
   type NodeId,
 } from "@quorate/raft";
 import { decodeText, FormatError } from "../format.ts";
-import { voterListId } from "../identity.ts";
+import { voterListId } from "../ids.ts";
 import { definiteError, type MemberError } from "../member-error.ts";
 
 /** What the autopilot knows of a member that it manages. Every release stores the fields that it does not know unchanged. */

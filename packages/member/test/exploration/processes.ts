@@ -1,13 +1,13 @@
 /**
- * The processes of an exploration. Each runs the real `MajorityWatch`, with its `Tenure` and `Census`. What Raft, the transport and the
+ * The processes of an exploration. Each runs the real `MajorityWatch`, with its `ServingLease` and `SurvivorPoll`. What Raft, the transport and the
  * name server would tell it is an input, so that the search can choose it.
  */
 
-import { Census } from "../../src/forming/census.ts";
-import type { Failure, Listing, Poll } from "../../src/forming/discovery.ts";
-import { hasWaited, MajorityWatch } from "../../src/forming/majority-watch.ts";
-import type { Status, StatusQuestion } from "../../src/forming/messages.ts";
-import { findShortage } from "../../src/forming/shortage.ts";
+import type { Failure, Listing, Poll } from "../../src/discovery/discovery.ts";
+import type { Status, StatusQuestion } from "../../src/discovery/messages.ts";
+import { findShortage } from "../../src/discovery/shortage.ts";
+import { hasWaited, MajorityWatch } from "../../src/lost-majority/majority-watch.ts";
+import { SurvivorPoll } from "../../src/lost-majority/survivor-poll.ts";
 import { nowMs, StateTable } from "./state-table.ts";
 
 export const graceMs = 35_000;
@@ -42,7 +42,7 @@ type Member = {
   waits: MajorityWatch["waits"];
 };
 /** A process without data only responds to polls. */
-type Newcomer = { readonly census: Census; readonly id: number };
+type Newcomer = { readonly survivors: SurvivorPoll; readonly id: number };
 
 const placement = { isTemporary: true, isBound: true, isListed: true, names: "app", recoverAfterMs: graceMs };
 const blind: Sight = { hasLeader: false, linked: [], ended: [], listed: [], isComplete: false };
@@ -74,7 +74,7 @@ export class Processes {
   /** `previous` is the state of the process whose directory this one has. */
   start(id: number, cluster: Cluster | null, previous?: number): number {
     const { table } = this;
-    if (cluster === null) return table.add({ id, census: new Census() });
+    if (cluster === null) return table.add({ id, survivors: new SurvivorPoll() });
     const key = `${id} ${table.numberOf(cluster)}`;
     const deps = this.deps.get(key) ?? this.makeDeps(id, cluster);
     this.deps.set(key, deps);
@@ -83,8 +83,8 @@ export class Processes {
     const renewedAtMs =
       previous === undefined || this.forgetsRenewal
         ? Number.NEGATIVE_INFINITY
-        : this.asMember(previous, "renewal", ({ watch }) => watch["tenure"].lastRenewalAtMs - nowMs)[1];
-    deps.life.waits = { census: [], tenure: [], ...waits, renewedAtMs };
+        : this.asMember(previous, "renewal", ({ watch }) => watch["lease"].lastRenewalAtMs - nowMs)[1];
+    Object.assign(deps.life, { waits: { census: [], tenure: [], ...waits, renewedAtMs } });
     this.sight = blind;
     return table.add({ id, cluster, waits, watch: new MajorityWatch(deps), sight: table.constant(blind) });
   }
@@ -96,7 +96,7 @@ export class Processes {
   /** The process that starts next finds the renewal in its directory older. */
   ageWhileDown(state: number): number {
     return this.table.apply(state, "down", (process) => {
-      if ("watch" in process) process.watch["tenure"].inheritedAtMs -= tickMs;
+      if ("watch" in process) process.watch["lease"]["inheritedAtMs"] -= tickMs;
     })[0];
   }
 
@@ -130,12 +130,12 @@ export class Processes {
     return table.apply(state, `answer ${table.numberOf(question)}`, (process) => {
       const { id } = process;
       const addresses = [String(id)];
-      if ("census" in process) {
-        process.census.hear(question.id, question.hasLeader === true, nowMs);
+      if ("survivors" in process) {
+        process.survivors.hear(question.id, question.hasLeader === true, nowMs);
         return table.constant({
           stage: "newcomer",
           node: { id: id + newIds, addresses },
-          heard: process.census.report(nowMs),
+          heard: process.survivors.report(nowMs),
         }) as unknown as Status;
       }
       const { watch, sight, cluster } = process;
@@ -161,7 +161,12 @@ export class Processes {
       const responses = new Map<string, Status | Failure>();
       for (const [at, result] of results.entries()) {
         const address = String(targets[at]);
-        if (typeof result !== "string") watch.noteStatus(result, nowMs);
+        if (
+          typeof result !== "string" &&
+          result.stage === "member" &&
+          result.incarnation === member.cluster.incarnation
+        )
+          watch.noteStatus(result, nowMs);
         responses.set(
           address,
           typeof result === "string"
@@ -170,10 +175,10 @@ export class Processes {
         );
       }
       const poll: Partial<Poll> = { atMs: nowMs, listing: this.listing(), responses };
-      const verdict = watch.observe(poll as Poll, sight.hasLeader, ({ hasLeader }) => hasLeader === true);
+      const judgement = watch.observe(poll as Poll, sight.hasLeader, ({ hasLeader }) => hasLeader === true);
       const { census = [], tenure = [] } = watch.waits ?? {};
       member.waits = hasWaited({ census, tenure }) ? this.table.constant({ census, tenure }) : null;
-      return verdict;
+      return judgement?.verdict ?? null;
     });
   }
 
@@ -234,11 +239,9 @@ export class Processes {
       mention: (addresses: readonly string[]) => this.mentioned.push(...addresses.map(Number)),
       ...{ refreshedScope: () => undefined, wasListed: () => true },
     };
-    return Object.freeze({
+    const deps = {
       ...{ graceMs, self: infoOf(id), wallNow: () => 0 },
-      guard: Object.defineProperty({ isNew: false, leftover: null }, "ended", {
-        get: () => new Set(this.sight.ended),
-      }),
+      ...{ isNew: false, directory: null },
       life: { firstTenureUntilMs: Number.NEGATIVE_INFINITY, contents: { verdict: null }, tokens: null },
       discovery: Object.defineProperty(discovery, "listing", { get: () => this.listing() }),
       engine: {
@@ -247,6 +250,8 @@ export class Processes {
         transport: { stats: (peer: number) => ({ connected: isLinked(peer) }) },
         conditions: Object.defineProperty(conditions, "hasLostQuorum", { get: () => !this.sight.hasLeader }),
       },
-    }) as unknown as Deps;
+    };
+    Object.defineProperty(deps, "ended", { get: () => new Set(this.sight.ended) });
+    return Object.freeze(deps) as unknown as Deps;
   }
 }

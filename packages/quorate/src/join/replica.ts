@@ -309,13 +309,13 @@ export class Replica {
       (one, other) => order.indexOf(stateOf(one)) - order.indexOf(stateOf(other)),
     );
     this.tokenFloor = this.readTokenFloor();
-    const prospects = member.life?.prospects?.();
+    const prospects = member.life?.prospects();
     const origin = prospects?.origin;
     this.publish(
       {
         ...statusOf(member),
         ...(origin && { origin }),
-        holds: { tokenFloor: this.tokenFloor, resumedAtMs: member.life?.resumedAtMs?.(), ...prospects },
+        holds: { tokenFloor: this.tokenFloor, resumedAtMs: member.life?.resumedAtMs(), ...prospects },
       },
       byState.flatMap(({ addresses }) => addresses.slice(0, 1)),
     );

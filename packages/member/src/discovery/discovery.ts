@@ -91,7 +91,8 @@ export type PollOptions = {
   readonly signal?: AbortSignal | undefined;
 };
 
-const statusTimeoutMs = 1000;
+/** How long a node may take to respond to one request. */
+export const statusTimeoutMs = 1000;
 /** More addresses than this are polled a few at a time: each costs a TLS handshake, and all nodes may poll each other at once. */
 const parallelAddressesMax = 16;
 const turnsInParallel = 4;
@@ -121,7 +122,7 @@ export class Discovery {
   /** See `StatusQuestion`. */
   memberAt: number | undefined;
   hasLeader = false;
-  /** Whether this member is out of contact with a replica, so that only the name renews its tenure. */
+  /** Whether this member is out of contact with a replica, so that only the name renews its serving lease. */
   dependsOnName = false;
   listing: Listing = { atMs: Number.NEGATIVE_INFINITY, addresses: [], isComplete: false };
   /** What the names have shown about this node so far. */
@@ -497,6 +498,12 @@ export function membersAmong(
   return [...responses].flatMap(([address, one]) =>
     "stage" in one && one.stage === "member" ? [{ ...one, address }] : [],
   );
+}
+
+/** Whether the host at an address has reported that nothing listens there. */
+export function refuses(responses: Poll["responses"], address: string): boolean {
+  const response = responses.get(address);
+  return response !== undefined && "cause" in response && response.sign === "absent";
 }
 
 function isBusy({ cause }: Failure): boolean {

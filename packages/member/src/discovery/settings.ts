@@ -3,7 +3,7 @@
  */
 
 import { isAddress, type Tunnel } from "@quorate/transport";
-import { clusterIdOf } from "../identity.ts";
+import { clusterIdOf } from "../ids.ts";
 import { definiteError } from "../member-error.ts";
 import type { ClientWhen, Placement } from "../replica/roster.ts";
 import { addressesPolledMax, type Terms, votersMax } from "./messages.ts";

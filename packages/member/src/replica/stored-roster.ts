@@ -4,8 +4,8 @@
 
 import { type Identity, LogStore } from "@quorate/storage";
 import type { Host } from "../host.ts";
-import { Roster } from "../replica/roster.ts";
-import { latestSnapshot, readHead } from "../replica/state-loading.ts";
+import { Roster } from "./roster.ts";
+import { latestSnapshot, readHead } from "./state-loading.ts";
 
 /** Null if the member has received nothing from its cluster. @internal */
 export async function storedRoster(host: Host, logDir: string, identity: Identity): Promise<Roster | null> {

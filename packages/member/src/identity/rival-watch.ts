@@ -5,12 +5,18 @@
 
 import { raisedRevisionsVersion, type Transport } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
+import { type FoundMember, isOtherIncarnation } from "../discovery/affiliation.ts";
+import { type Discovery, membersAmong, type Poll } from "../discovery/discovery.ts";
+import {
+  decodeStatus,
+  membersMax,
+  type Scope,
+  type Standing,
+  type StatusQuestion,
+} from "../discovery/messages.ts";
+import { standingOf, tokenMargin, yieldsTo } from "../discovery/rivalry.ts";
 import type { LifeCycle } from "../life-cycle/life-cycle.ts";
 import type { Roster } from "../replica/roster.ts";
-import { type FoundMember, isOtherIncarnation } from "./affiliation.ts";
-import { type Discovery, membersAmong, type Poll } from "./discovery.ts";
-import { decodeStatus, membersMax, type Scope, type Standing, type StatusQuestion } from "./messages.ts";
-import { standingOf, tokenMargin, yieldsTo } from "./rivalry.ts";
 
 type RivalWatchDeps = {
   readonly id: number;

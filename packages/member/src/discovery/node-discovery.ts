@@ -4,7 +4,7 @@
 
 import { settingName } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
-import { type DataDirectory, type Identity, StorageError } from "@quorate/storage";
+import type { DataDirectory, Identity } from "@quorate/storage";
 import {
   formatAddress,
   Inquirer,
@@ -17,15 +17,12 @@ import {
   type TlsOptions,
 } from "@quorate/transport";
 import type { Host } from "../host.ts";
-import type { LifeCycle } from "../life-cycle/life-cycle.ts";
 import { definiteError } from "../member-error.ts";
 import type { NodeSettings } from "../node-settings.ts";
-import { Discovery, membersAmong, type Poll } from "./discovery.ts";
-import { isRemovalProven } from "./identity-rules.ts";
+import { Discovery, membersAmong, statusTimeoutMs } from "./discovery.ts";
 import { decodePromises } from "./messages.ts";
 import { waitForOwnHost } from "./own-host.ts";
-import { advertisedMax, type Forming, namesToJoin } from "./settings.ts";
-import { storedRoster } from "./stored-roster.ts";
+import { advertisedMax, type Forming } from "./settings.ts";
 
 /** The settings for a node's addresses and authentication. */
 export type PeerAccess = {
@@ -37,11 +34,7 @@ export type PeerAccess = {
 
 const portDefault = 2380;
 const listenDefault = `0.0.0.0:${portDefault}`;
-const tunnelTimeoutMs = 1000;
-const recheckTimeoutMs = 1000;
 const idMax = 2 ** 52 - 1;
-/** How long a start waits for a member to report whether this one was removed. */
-const removalCheckMs = 1000;
 
 /** The ID in the join record, or else a new one. An ID thus belongs to one disk, and dies with it. */
 export async function newcomerId({ random }: Host, { joinRecord }: DataDirectory): Promise<NodeId> {
@@ -106,7 +99,7 @@ export function openDiscovery(
     const other = { tls: null, secret: isSecured ? null : "not the secret of any cluster" };
     const inquirer = await Inquirer.open({ clusterId: 0n, sockets, clock, wallNow, ...other });
     const response = await inquirer
-      .ask(address, new Uint8Array(), recheckTimeoutMs)
+      .ask(address, new Uint8Array(), statusTimeoutMs)
       .finally(() => inquirer.close());
     return (
       response.ok ||
@@ -122,7 +115,7 @@ export function openDiscovery(
   ): Promise<InquiryResponse> => {
     let response = await inquirer.ask(address, question, timeoutMs);
     // A member that is starting or busy ends one connection too, and would log the other kind as a wrong secret.
-    if (!response.ok && response.sign === "mute" && timeoutMs <= recheckTimeoutMs)
+    if (!response.ok && response.sign === "mute" && timeoutMs <= statusTimeoutMs)
       response = await inquirer.ask(address, question, timeoutMs);
     if (response.ok || response.sign !== "mute" || !(await respondsOtherwise(address).catch(() => false)))
       return response;
@@ -147,7 +140,7 @@ export function openDiscovery(
       isClosed
         ? null
         : open().then(
-            (inquirer) => inquirer.tunnel(address, tunnelTimeoutMs),
+            (inquirer) => inquirer.tunnel(address, statusTimeoutMs),
             () => null,
           ),
     close() {
@@ -158,53 +151,6 @@ export function openDiscovery(
       );
     },
   });
-}
-
-/**
- * Polls the peers of a stopped member, and reports whether they prove its removal or have a leader. An ordinary start waits only for a
- * moment. If the member gets the proof later, it leaves a mark, and its next start waits here for all responses.
- * @throws DiskError
- */
-export async function askBeforeStart(
-  host: Host,
-  settings: PeerAccess & { readonly join?: boolean | string | readonly string[] },
-  identity: Identity,
-  life: LifeCycle,
-): Promise<void> {
-  const isMarked = life.contents.verdict === "removed";
-  const needsAll = isMarked || life.contents.isRecovering;
-  const discovery = openDiscovery(host, settings, namesToJoin(settings.join) ?? [], identity);
-  const { promise, resolve } = Promise.withResolvers<Poll | null>();
-  const cancel = host.clock.setTimer(() => resolve(null), removalCheckMs);
-  if (needsAll) cancel();
-  void discovery
-    .poll({
-      onStatus(status) {
-        if (status.stage !== "member" || needsAll) return;
-        if (status.isRemoved) cancel();
-        else resolve(null);
-      },
-    })
-    .then(resolve);
-  const members = membersAmong((await promise)?.statuses ?? []);
-  cancel();
-  discovery.close();
-  for (const { hasLeader, incarnation } of members)
-    if (hasLeader === true && incarnation !== undefined) life.noteLeader(incarnation);
-  try {
-    // A marked member with a disk keeps its data until there is a cluster to join. A successor may not know its ID.
-    life.isRemovalProven = isMarked
-      ? life.settings.isTemporary || members.some(({ isRemoved, hasLeader }) => isRemoved || hasLeader)
-      : members.some(({ isRemoved }) => isRemoved) &&
-        isRemovalProven(
-          (await storedRoster(host, life.directory.paths.logDir, identity))?.incarnation ?? null,
-          members,
-        );
-  } catch (error) {
-    // The start repairs or reports it.
-    if (!(error instanceof StorageError)) throw error;
-  }
-  life.notePeers(members.length > 0 ? "cluster-found" : "no-cluster");
 }
 
 /**

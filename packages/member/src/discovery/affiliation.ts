@@ -1,7 +1,7 @@
 /**
  * Decides which of the nodes that respond belong with this one. Two clusters may have the same token, secret and, after
  * a copy, even the same data. They then differ in their history, or in the addresses to which their `join` names
- * resolve. See "Identity rules" in the README.
+ * resolve. See "Identity" in the README.
  */
 
 import { settingName } from "@quorate/foundation";

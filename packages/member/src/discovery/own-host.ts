@@ -8,10 +8,10 @@ import { findOwnHost, isLoopback, makeNodeClock, parseAddress } from "@quorate/t
 import type { Host } from "../host.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { Member } from "../member.ts";
+import { storedRoster } from "../replica/stored-roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
 import { readMemberIdentityOn } from "../stored-identity.ts";
 import type { Forming } from "./settings.ts";
-import { storedRoster } from "./stored-roster.ts";
 
 const nameRetryMs = 500;
 const followEveryMs = 1000;

@@ -1,6 +1,6 @@
 /**
- * A node without data: it polls the other nodes, reports what they show to the life cycle, and joins or founds a cluster. See "Forming a
- * cluster" in the README.
+ * A node without data: it polls the other nodes, reports what they show to the life cycle, and joins or founds a cluster. See "Bootstrap"
+ * in the README.
  */
 
 import { pause, settingName } from "@quorate/foundation";
@@ -9,30 +9,32 @@ import type { RecordFile } from "@quorate/storage";
 import { isAddress, isLoopback, parseAddress } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import { datedIncarnation, randomIncarnation } from "../cluster/bootstrap.ts";
-import type { MemberEvent } from "../event.ts";
-import type { PeerFinding } from "../life-cycle/decide.ts";
-import { nextWhileEmpty } from "../life-cycle/entrance.ts";
-import type { Decision, LifeCycle } from "../life-cycle/life-cycle.ts";
-import { RestartRequest } from "../life-cycle/outcome.ts";
-import { definiteError } from "../member-error.ts";
-import type { Candidate } from "../replica/roster.ts";
-import { throwIfAborted } from "../start-signal.ts";
-import { chooseCluster, type FoundMember } from "./affiliation.ts";
-import { advance, type Founding, noVote, type Vote } from "./agreement.ts";
-import { type Discovery, type Failure, membersAmong, type Poll } from "./discovery.ts";
+import { chooseCluster, type FoundMember } from "../discovery/affiliation.ts";
+import { type Discovery, type Failure, membersAmong, type Poll } from "../discovery/discovery.ts";
 import {
   type Admitted,
   decodeAdmitted,
   decodePromises,
   encodeMessage,
+  type Founding,
   type NewcomerStatus,
   namesakeText,
   type Question,
+  type Vote,
   votersMax,
-} from "./messages.ts";
-import { SeenCluster } from "./seen-cluster.ts";
-import type { AutopilotTiming, BootstrapGuard, ReplicaRole } from "./settings.ts";
-import { describeShortage, latestShortage } from "./shortage.ts";
+} from "../discovery/messages.ts";
+import type { AutopilotTiming, BootstrapGuard, ReplicaRole } from "../discovery/settings.ts";
+import { describeShortage, latestShortage } from "../discovery/shortage.ts";
+import type { MemberEvent } from "../event.ts";
+import type { PeerFinding } from "../life-cycle/decide.ts";
+import { nextWhileEmpty } from "../life-cycle/entrance.ts";
+import type { Decision, LifeCycle } from "../life-cycle/life-cycle.ts";
+import { RestartRequest } from "../life-cycle/outcome.ts";
+import type { ClusterExpiry, Sighting } from "../lost-majority-plug-in.ts";
+import { definiteError } from "../member-error.ts";
+import type { Candidate } from "../replica/roster.ts";
+import { throwIfAborted } from "../start-signal.ts";
+import { advance, noVote } from "./agreement.ts";
 
 /** How a node became a member. */
 export type Entrance = Founding | Admitted;
@@ -48,6 +50,8 @@ export type NewcomerDeps = {
   readonly emit: (event: MemberEvent) => void;
   readonly life: LifeCycle;
   readonly guard?: BootstrapGuard | undefined;
+  /** Null if this node never forgets a cluster that it has seen. */
+  readonly expiry: ClusterExpiry | null;
   readonly wallNow: () => number;
   readonly discovery: Discovery;
   readonly record: RecordFile;
@@ -87,7 +91,8 @@ export class Newcomer {
   /** Null until the ID is durable. */
   private vote: Vote | null = null;
   private expect = 0;
-  private readonly seen: SeenCluster;
+  /** A cluster that may still exist. While there is one, this node founds no other. */
+  private seen: Sighting | null = null;
   /** The cluster incarnation of an agreement whose founders are gone. */
   private voided: number | null = null;
   private isClient = false;
@@ -110,25 +115,24 @@ export class Newcomer {
 
   constructor(deps: NewcomerDeps) {
     this.deps = deps;
-    this.seen = new SeenCluster(deps.self);
     if (deps.expect !== "all") this.expect = deps.expect;
   }
 
   /** The response to another node; null if this one cannot respond yet. */
   answer(question: Question): NewcomerStatus | null {
     const { vote, expect, seen } = this;
-    const { self, discovery, replica, clock } = this.deps;
+    const { self, discovery, replica, clock, expiry } = this.deps;
     if (vote === null || question.ask !== "status") return null;
     discovery.mention(question.at.slice(0, 1));
     if (question.incarnation !== undefined)
-      seen.census.hear(question.id, question.hasLeader === true, clock.now());
+      expiry?.hear(question.id, question.hasLeader === true, clock.now());
     return {
       stage: "newcomer",
       node: self,
       expect,
       vote,
-      hasSeenCluster: seen.exists || this.isRemovedSeed,
-      ...(self.placement.recoverAfterMs !== undefined && { heard: seen.census.report(clock.now()) }),
+      hasSeenCluster: seen !== null || this.isRemovedSeed,
+      ...(expiry && { heard: expiry.report(clock.now()) }),
       contacts: discovery.contacts,
       ...(this.isClient && { isClient: true, contacts: replica?.knownMembers() ?? [] }),
       scope: discovery.refreshedScope(),
@@ -140,7 +144,7 @@ export class Newcomer {
    * @throws MemberError `aborted`, `timeout`, `removed`, `refused`; RestartRequest, DiskError, StorageError
    */
   async run(): Promise<Entrance> {
-    const { life, discovery, record, clock, random, signal } = this.deps;
+    const { life, discovery, record, clock, random, signal, expiry } = this.deps;
     const unlock = await record.lock();
     try {
       await this.load();
@@ -152,7 +156,8 @@ export class Newcomer {
         const poll = await discovery.poll({ needsOneMember: true, signal });
         this.pollMs = Math.min(clock.now() - polledAtMs, pollGapMsMax);
         const members = this.observe(poll);
-        if (members === null && this.seen.expire(poll, clock.now())) await this.forgetCluster();
+        if (members === null && this.seen !== null && expiry?.isGone(this.seen, poll, clock.now()))
+          await this.forgetCluster();
         const step = nextWhileEmpty(life);
         const outcome =
           members === null
@@ -202,6 +207,7 @@ export class Newcomer {
   private async forgetCluster(): Promise<void> {
     const { self, emit } = this.deps;
     const { promised, accepted } = this.vote ?? noVote;
+    this.seen = null;
     this.isClient = false;
     this.voided = accepted?.founding.incarnation ?? this.voided;
     if (accepted !== null)
@@ -237,22 +243,11 @@ export class Newcomer {
       life.notePeers("ambiguous-cluster", members);
       return [];
     }
-    if (
-      members.every(
-        ({ rank, terms, isLeftover }) => rank?.length === 0 && terms === undefined && isLeftover !== true,
-      )
-    )
-      this.seen.noteEmptyMembers(members.flatMap(({ node }) => node.addresses.slice(0, 1)));
-    else if (members.some(({ isLeftover }) => isLeftover !== true))
-      this.seen.noteMembers(
-        members.flatMap(({ node, contacts }) => [...node.addresses.slice(0, 1), ...contacts]),
-        members.toSorted((one, other) => (other.commit ?? 0) - (one.commit ?? 0))[0]?.terms,
-        this.isClient,
-      );
-    for (const { node, hasLeader = false } of members)
-      this.seen.census.hear(node.id, hasLeader, this.deps.clock.now());
-    life.firstTenureUntilMs = Math.max(
-      ...members.map(({ tenureMs }) => (tenureMs ? poll.atMs + tenureMs : Number.NEGATIVE_INFINITY)),
+    this.noteMembers(members);
+    this.deps.life.noteServingLease(
+      Math.max(
+        ...members.map(({ tenureMs }) => (tenureMs ? poll.atMs + tenureMs : Number.NEGATIVE_INFINITY)),
+      ),
     );
     const canRespond = members.some(
       ({ hasLeader, founding, isRemoved }) => hasLeader || founding !== null || isRemoved,
@@ -261,6 +256,27 @@ export class Newcomer {
     if (shortage === null) life.notePeers("cluster-found");
     else life.notePeers("no-quorum", describeShortage(shortage, life.settings.autoRecover));
     return members;
+  }
+
+  /** Resumed directories that may be abandoned count as no cluster. */
+  private noteMembers(members: readonly FoundMember[]): void {
+    const { self, expiry, clock } = this.deps;
+    // Members that have received no data know no terms, so this node's own apply, unless it has learned others.
+    if (
+      members.every(({ rank, terms, isLeftover }) => rank?.length === 0 && terms === undefined && !isLeftover)
+    )
+      this.seen ??= {
+        members: members.flatMap(({ node }) =>
+          node.addresses.slice(0, 1).map((one) => ({ addresses: [one], placement: self.placement })),
+        ),
+      };
+    else if (members.some(({ isLeftover }) => isLeftover !== true))
+      this.seen = {
+        addresses: members.flatMap(({ node, contacts }) => [...node.addresses.slice(0, 1), ...contacts]),
+        terms: members.toSorted((one, other) => (other.commit ?? 0) - (one.commit ?? 0))[0]?.terms,
+        wasServed: this.isClient,
+      };
+    for (const { node, hasLeader = false } of members) expiry?.hear(node.id, hasLeader, clock.now());
   }
 
   private countQuorum(poll: Poll): void {
@@ -317,7 +333,8 @@ export class Newcomer {
 
   /** Looks for signs of a cluster, none of whose members has responded. */
   private findHiddenCluster(poll: Poll): [PeerFinding, string] {
-    const { discovery, clock, life } = this.deps;
+    const { discovery, clock, life, expiry } = this.deps;
+    const { seen } = this;
     const { failures, mayBeTruncated } = poll;
     void discovery.examineUnlessCongested(poll);
     const refusal = failures.find((failure) => failure.cause !== null && !discovery.isMute(failure));
@@ -328,10 +345,10 @@ export class Newcomer {
       return ["unidentified-peer", describeRefusal(refusal)];
     }
     const witness = [...newcomersIn(poll).values()].find(({ hasSeenCluster }) => hasSeenCluster)?.node.name;
-    if (this.seen.exists || witness !== undefined)
+    if (seen !== null || witness !== undefined)
       return [
         "cluster-seen",
-        `${this.seen.exists ? "this node" : witness} has seen a cluster, whose members do not respond now. Start them, or restart all waiting nodes to bootstrap a new cluster${this.seen.exists ? "" : `; if ${witness} still waits, follow the remedy in its log`}${this.seen.describeOutlook()}`,
+        `${seen === null ? witness : "this node"} has seen a cluster, whose members do not respond now. Start them, or restart all waiting nodes to bootstrap a new cluster${seen === null ? `; if ${witness} still waits, follow the remedy in its log` : (expiry?.describeOutlook(seen) ?? "")}`,
       ];
     if (this.isRemovedSeed)
       return [
@@ -398,7 +415,7 @@ export class Newcomer {
 
   /** A replica that is not needed as a member stays here, until a member reports room or none serves it. */
   private async askToJoin(first: string): Promise<Admitted | string> {
-    const { self, discovery, replica, life, clock } = this.deps;
+    const { self, discovery, replica, clock } = this.deps;
     const question = {
       ask: "join",
       candidate: self,
@@ -408,7 +425,7 @@ export class Newcomer {
       const askedAtMs = clock.now();
       const response: Admitted | Failure = await discovery.ask(address, question, decodeAdmitted);
       if ("cause" in response) return `the member at ${address} cannot add this node: ${response.text}`;
-      if (response.tenureMs) life.firstTenureUntilMs = askedAtMs + response.tenureMs;
+      if (response.tenureMs) this.deps.life.noteServingLease(askedAtMs + response.tenureMs);
       if (response.isClient !== true || replica === undefined) return response;
       const members = response.members.flatMap(({ addresses }) => addresses.slice(0, 1));
       this.isClient = true;
@@ -418,7 +435,7 @@ export class Newcomer {
       discovery.mention(replica.knownMembers());
       // The free place may be only for a listed replica.
       discovery.refreshedScope();
-      this.seen.noteMembers(replica.knownMembers(), replica.knownTerms?.(), true);
+      this.seen = { addresses: replica.knownMembers(), terms: replica.knownTerms?.(), wasServed: true };
     }
     return "no member serves this replica";
   }
@@ -471,10 +488,16 @@ export class Newcomer {
     }
     if (chosen === null) return objection ?? this.describeWait(poll, peers);
     if (chosen.founders.some(({ id }) => id === self.id)) {
-      this.deps.life.firstTenureUntilMs = poll.atMs + (self.placement.recoverAfterMs ?? 0) / 2;
+      this.deps.life.noteServingLease(poll.atMs + (self.placement.recoverAfterMs ?? 0) / 2);
       return chosen;
     }
-    this.seen.noteFounders(chosen.founders);
+    // Founders may crash before any of them has responded as a member. If they can be given up, that needs a record of them.
+    const placements = chosen.founders.map(({ placement }) => placement);
+    if (
+      placements.some((one) => one.isTemporary) &&
+      placements.every((one) => one.recoverAfterMs !== undefined)
+    )
+      this.seen ??= { members: chosen.founders };
     const names = chosen.founders.map(({ name }) => name).join(", ");
     return `the chosen founders (${names}) have not started the cluster yet. If they never do because their data is lost, ${self.placement.isTemporary ? "restart all replicas" : "empty this node's data directory too"}`;
   }

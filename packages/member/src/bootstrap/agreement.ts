@@ -2,23 +2,11 @@
  * The founders' agreement: single-decree Paxos (Lamport, "Paxos Made Simple") on the first members of a cluster.
  *
  * Nodes send each other no proposals. Each publishes one durable {@link Vote}, reads the others', and advances its own. A vote that
- * is read late or never is a delayed or lost message. See "Forming a cluster" in the README for the assumptions.
+ * is read late or never is a delayed or lost message. See "Bootstrap" in the README for the assumptions.
  */
 
 import type { NodeId } from "@quorate/raft";
-import type { Candidate } from "../replica/roster.ts";
-
-/** The value to agree on: the first voters, and the cluster incarnation. */
-export type Founding = { readonly founders: readonly Candidate[]; readonly incarnation: number };
-
-/** No two nodes use the same ballot, because an ID belongs to one disk. */
-export type Ballot = { readonly round: number; readonly leader: NodeId };
-
-/** What a node has promised and accepted. It must be durable before another node can read it. */
-export type Vote = {
-  readonly promised: Ballot;
-  readonly accepted: { readonly ballot: Ballot; readonly founding: Founding } | null;
-};
+import type { Ballot, Founding, Vote } from "../discovery/messages.ts";
 
 export const noVote: Vote = { promised: { round: 0, leader: 0 }, accepted: null };
 

@@ -4,18 +4,18 @@
 
 import { settingName } from "@quorate/foundation";
 import { none } from "@quorate/raft";
-import type { Engine } from "../loop/engine.ts";
-import { MemberError } from "../member-error.ts";
-import type { Candidate } from "../replica/roster.ts";
-import type { Discovery } from "./discovery.ts";
-import type { IdentityGuard } from "./identity-guard.ts";
+import type { Discovery } from "../discovery/discovery.ts";
 import {
   addressesPolledMax,
   decodeAdmitted,
   type MemberStatusResponse,
   type StatusQuestion,
-} from "./messages.ts";
-import { findShortage } from "./shortage.ts";
+} from "../discovery/messages.ts";
+import { findShortage } from "../discovery/shortage.ts";
+import type { Engine } from "../loop/engine.ts";
+import { MemberError } from "../member-error.ts";
+import type { Candidate } from "../replica/roster.ts";
+import type { IdentityGuard } from "./identity-guard.ts";
 
 const registerEveryMs = 1000;
 /** Members expect different numbers of voters for the length of a deploy. */

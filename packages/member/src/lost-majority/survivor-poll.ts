@@ -1,17 +1,14 @@
 /**
- * Establishes that the missing members of a cluster are gone for good. It has no I/O. See "A lost majority" in the README.
+ * Establishes that the missing members of a cluster are gone for good. It has no I/O.
  */
 
 import type { NodeId } from "@quorate/raft";
-import type { Placement } from "../replica/roster.ts";
-import type { Failure, Poll } from "./discovery.ts";
-import { addressesPolledMax, anyLeader, type Heard, type Loss, type Status, type Terms } from "./messages.ts";
-
-/** A member of the cluster. A node without data knows only its addresses. */
-export type Counted = { readonly id?: NodeId; readonly addresses: readonly string[]; readonly loss: Loss };
+import { type Poll, refuses } from "../discovery/discovery.ts";
+import { addressesPolledMax, anyLeader, type Heard, type Status } from "../discovery/messages.ts";
+import type { Counted } from "./member-roll.ts";
 
 /** One poll. Its responses are only those of this deployment's nodes. */
-export type CensusView = Pick<Poll, "atMs" | "listing" | "responses"> & {
+export type SurvivorView = Pick<Poll, "atMs" | "listing" | "responses"> & {
   readonly nowMs: number;
   readonly graceMs: number;
   /** See `Terms`. Addresses that refuse connections then need not be a minority. */
@@ -26,7 +23,7 @@ const gapMsMin = 3500;
 const gapPerAddressMs = 100;
 const never = Number.NEGATIVE_INFINITY;
 
-export class Census {
+export class SurvivorPoll {
   /** What the last poll has found in the way; null if the grace period is running or over. */
   obstacle: string | null = null;
   /** When this node has last heard each member, and when any node has. */
@@ -58,7 +55,7 @@ export class Census {
   }
 
   /** Returns whether every member that has not responded is gone, and no cluster has served for the grace period. */
-  observe(view: CensusView): boolean {
+  observe(view: SurvivorView): boolean {
     const { atMs, nowMs, graceMs, listing, responses } = view;
     const gapMs = Math.max(gapMsMin, graceMs / 7) + gapPerAddressMs * responses.size;
     const present = new Set([view.self.id]);
@@ -79,8 +76,7 @@ export class Census {
       return response?.sign !== "absent" || missing.some(({ addresses }) => addresses.includes(address));
     });
     const { waited } = this;
-    const isAbsent = (address: string): boolean =>
-      (responses.get(address) as Failure | undefined)?.sign === "absent";
+    const isAbsent = (address: string): boolean => refuses(responses, address);
     // One lost response is no reason to begin again, but the name may list a hidden cluster only now and then.
     const isHidden = (address: string): boolean =>
       [...waited.keys()].some((key) => key.split(",").includes(address)) ||
@@ -121,7 +117,7 @@ export class Census {
     return loss !== "never" && (addresses.length === 0 || addresses.some(isTaken));
   }
 
-  private findObstacle(view: CensusView, missing: readonly Counted[]): string | null {
+  private findObstacle(view: SurvivorView, missing: readonly Counted[]): string | null {
     const { listing, responses, self, trustsName } = view;
     for (const { addresses, loss } of missing) {
       const [address = "no address"] = addresses;
@@ -150,29 +146,12 @@ export class Census {
 }
 
 /** Why a listed address blocks the recovery, and the remedy. */
-function describeSilence(address: string, isRefusing: boolean, { members }: CensusView): string {
+function describeSilence(address: string, isRefusing: boolean, { members }: SurvivorView): string {
   const state = isRefusing ? "refuses connections" : "does not respond";
   const remedy = members.some(({ loss }) => loss === "address")
     ? "start a replica at that address, and keep peers as it is"
     : "start or delete that replica";
   return `${address} is listed among the replicas and ${state}; ${remedy}`;
-}
-
-/** `names` is the hash of the observer's names to join. */
-export function lossOf(placement: Placement | undefined, names: string | undefined): Loss {
-  if (placement?.isTemporary !== true || placement.recoverAfterMs === undefined) return "never";
-  return placement.isBound === true && placement.names === names ? "name" : "address";
-}
-
-/** The longest grace period and the strictest kind of loss among members. Undefined unless all allow a recovery, and one is temporary. */
-export function termsOf(
-  members: readonly (Counted & { readonly placement?: Placement })[],
-): Terms | undefined {
-  const graceMs = Math.max(...members.map(({ placement }) => placement?.recoverAfterMs ?? Number.NaN));
-  if (!Number.isFinite(graceMs) || members.every(({ loss }) => loss === "never")) return undefined;
-  const loss = (["never", "address"] as const).find((kind) => members.some((one) => one.loss === kind));
-  const trustsName = members.every(({ placement }) => placement?.trustsName === true);
-  return { graceMs, loss: loss ?? "name", trustsName };
 }
 
 /** Keeps the latest entries. */
