@@ -10,12 +10,13 @@ import type { MembershipChecks } from "../cluster/membership-checks.ts";
 import type { AutopilotRequest } from "../cluster/peer-server.ts";
 import { stepDown } from "../cluster/step-down.ts";
 import { waitFor } from "../cluster/waiting.ts";
-import { type Admitted, membersMax, namesakeText, votersMax } from "../discovery/messages.ts";
+import { type Admitted, membersMax, votersMax } from "../discovery/messages.ts";
 import type { AutopilotTiming } from "../discovery/settings.ts";
 import { addressKey } from "../loop/address-book.ts";
 import type { Engine } from "../loop/engine.ts";
 import { definiteError, MemberError } from "../member-error.ts";
 import { requestKind } from "../peer-requests.ts";
+import { namesakeText } from "../released-texts.ts";
 import type {
   AutopilotState,
   Candidate,

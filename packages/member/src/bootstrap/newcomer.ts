@@ -18,7 +18,6 @@ import {
   encodeMessage,
   type Founding,
   type NewcomerStatus,
-  namesakeText,
   type Question,
   type Vote,
   votersMax,
@@ -32,6 +31,7 @@ import type { Decision, LifeCycle } from "../life-cycle/life-cycle.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { ClusterExpiry, Sighting } from "../lost-majority-plug-in.ts";
 import { definiteError } from "../member-error.ts";
+import { namesakeText, parseOtherCluster } from "../released-texts.ts";
 import type { Candidate } from "../replica/roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
 import { advance, noVote } from "./agreement.ts";
@@ -588,8 +588,7 @@ function newcomersIn({ statuses }: Poll): ReadonlyMap<NodeId, NewcomerStatus> {
 }
 
 function describeRefusal({ address, text }: Failure): string {
-  // On the wire, the other cluster's ID is only in the refusal's text: "cluster OWN is not OTHER".
-  const otherCluster = /^cluster \w+ is not (\w+)$/.exec(text)?.[1];
+  const otherCluster = parseOtherCluster(text);
   return otherCluster === undefined
     ? `${address} accepts connections, and may belong to a cluster: ${text}`
     : `${address} has another cluster token; to join its cluster, use the same token or ${settingName("--initial-cluster-id")} ${otherCluster}`;

@@ -20,6 +20,7 @@
 import { type ConfState, type Entry, EntryType } from "@quorate/raft";
 import { definiteError } from "../member-error.ts";
 import type { MemberLog } from "../member-log.ts";
+import { rescueRequester } from "../released-texts.ts";
 import { decodeEnvelope } from "../replica/envelope.ts";
 import { flushed } from "../replica/first-state.ts";
 import { Replica } from "../replica/replica.ts";
@@ -128,7 +129,7 @@ export async function rescue<Result>(
   };
   const origin = { member: self.id, nonce: 0, serial: 0 };
   replica.beginAt(index, newTerm);
-  replica.noteChange(config, { members: [self], by: `rescue by ${self.name}`, atMs: 0, origin });
+  replica.noteChange(config, { members: [self], by: rescueRequester(self.name), atMs: 0, origin });
   if (beginning !== null) replica.roster.beginAnew(beginning.birth, beginning.former);
   const { roster } = replica;
   if (beginning?.continuedAtMs !== undefined && roster.autopilot !== null)

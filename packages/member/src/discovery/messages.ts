@@ -326,8 +326,3 @@ function parse(bytes: Uint8Array): Readonly<Record<string, unknown>> {
     throw error instanceof SyntaxError ? new FormatError("the message is not JSON") : error;
   }
 }
-
-/** Why a leader does not admit a node whose name a running member has. */
-export function namesakeText(addresses: readonly string[], name: string): string {
-  return `the member at ${addresses.join(", ")} is running under the name ${name}; give each its own`;
-}

@@ -19,6 +19,7 @@ import type { MemberStatusResponse, Scope, Status, StatusQuestion } from "../dis
 import { admissible, judgeEmptyMember } from "../life-cycle/identity-verdicts.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { Haste, MemberRecovery } from "../lost-majority-plug-in.ts";
+import { uninformedText } from "../released-texts.ts";
 import { ClaimWatch } from "./claim-watch.ts";
 import {
   ConflictLog,
@@ -41,9 +42,6 @@ export const seedSearchMs = 1500;
 
 /** A link that closes this soon after a message was working. It is longer than the pause between two pings. */
 const suddenMs = 2000;
-
-/** On the wire, only this text shows that a rejection is no evidence of a conflict. */
-const uninformedText = "a new member has not received the member list yet";
 
 /** These names are in the released types. */
 type ReleasedMajority = Record<

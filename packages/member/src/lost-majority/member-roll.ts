@@ -5,6 +5,7 @@
 import type { NodeId } from "@quorate/raft";
 import { leaversOf } from "../discovery/affiliation.ts";
 import type { Loss, Terms } from "../discovery/messages.ts";
+import { isRescueRequester } from "../released-texts.ts";
 import type { ConfigVersion, MemberInfo, Placement, Roster } from "../replica/roster.ts";
 
 /** A member of the cluster. A node without data may know only its addresses. */
@@ -81,7 +82,7 @@ export function addressesOf(members: readonly MemberInfo[]): readonly string[] {
 function givenUpIn(history: readonly ConfigVersion[]): Set<string> {
   const addresses = new Set<string>();
   for (const [at, { by, members }] of history.entries()) {
-    if (by.startsWith("rescue by"))
+    if (isRescueRequester(by))
       for (const one of addressesOf(history[at - 1]?.members ?? [])) addresses.add(one);
     for (const one of addressesOf(members)) addresses.delete(one);
   }
