@@ -7,11 +7,14 @@ import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { basename, join } from "node:path";
 import { test } from "node:test";
+import { guessProgram } from "@quorate/member/data-fate";
+import { NodeDisk } from "@quorate/storage";
 import { scratch } from "@quorate/testkit";
 import { removeAbandoned, removeSetAside, touchData } from "../src/join/clean-up.ts";
+import { leaveDirectory } from "../src/join/deletion.ts";
 import { HoldFile, readLeftHolds } from "../src/join/hold-files.ts";
-import { type JoinOptions, mayBeTest, placeOf, serverSettingsOf } from "../src/join/join-options.ts";
-import { markAsLeft, ResumableDirectory } from "../src/join/resumable-directory.ts";
+import { type JoinOptions, placeOf, serverSettingsOf } from "../src/join/join-options.ts";
+import { ResumableDirectory } from "../src/join/resumable-directory.ts";
 import { SharedDirectory } from "../src/join/shared-directory.ts";
 
 const common = { peers: "a.test,b.test", expect: 3, secret: "a secret of some length" };
@@ -190,7 +193,8 @@ test("data are kept if another program fills the volume, or if they do not fill 
 });
 
 test("only replicas on loopback without recoverAfterMs count as a test, whose last copy close() removes at once", () => {
-  const isTest = (options: JoinOptions) => mayBeTest(serverSettingsOf({ ...common, ...options }));
+  const isTest = (options: JoinOptions) =>
+    guessProgram(serverSettingsOf({ ...common, ...options })) === "test";
   assert.equal(isTest({ peers: ["127.0.0.1:7001", "localhost:7002", "[::1]:7003"] }), true);
   assert.equal(isTest({ peers: ["127.0.0.1:7001"], recoverAfterMs: 42_000 }), false);
   assert.equal(isTest({ peers: "app.internal" }), false);
@@ -198,7 +202,10 @@ test("only replicas on loopback without recoverAfterMs count as a test, whose la
 
 test("the mark of a replica that has handed its data over lasts until a later one is ready", async (context) => {
   const folder = scratch(context);
-  markAsLeft((await start(folder)).path);
+  const { path } = await start(folder);
+  await leaveDirectory({ action: "mark-until-exit", reason: "handed-over" }, new NodeDisk(), {
+    moveAway: () => Promise.resolve(path),
+  });
   const marks = [];
   for (const becomesReady of [false, true, false]) {
     const directory = choose(folder);

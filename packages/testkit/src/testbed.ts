@@ -96,6 +96,8 @@ export type Infrastructure = {
   closeConnectionsAtDeath(): void;
   /** Kills an application, and starts another at its address, with its files or with an empty disk. */
   restartApplication(application: Application, keepsFiles: boolean, moves?: boolean): Application;
+  /** The disk of a process that has been killed. */
+  diskAfter(application: Application): Application["host"]["disk"];
   /** Makes an application's monotonic clock run fast by this many parts per million, until a fault changes that. */
   setDrift(application: Application, ppm: number): void;
   isPaused(application: Application): boolean;

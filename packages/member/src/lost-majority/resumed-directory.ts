@@ -9,6 +9,7 @@ import { waitFor } from "../cluster/waiting.ts";
 import type { FoundMember } from "../discovery/affiliation.ts";
 import { membersAmong, type Poll } from "../discovery/discovery.ts";
 import type { MemberStatusResponse, StatusQuestion } from "../discovery/messages.ts";
+import { isSeedOfTest } from "../life-cycle/data-fate.ts";
 import type { Judgement } from "../life-cycle/identity-verdicts.ts";
 import { judgeResumption } from "../life-cycle/majority-verdicts.ts";
 import type { Haste, RecoveryDeps } from "../lost-majority-plug-in.ts";
@@ -130,17 +131,15 @@ export class ResumedDirectory {
 
   /** Whether the responding nodes would found a cluster if no directory had been resumed. */
   private blocksFounders({ statuses, named, scope }: Poll, isRecovering: boolean): boolean {
-    const { expect = 0, trustsName } = this.deps.forming.placement;
+    const { placement } = this.deps.forming;
+    const { expect = 0 } = placement;
     const nodes = [...statuses.values()];
-    // The next run of a test begins with its seed, and must not wait for the other replicas of the last run.
-    const isSeedOfTest =
-      expect === 1 &&
-      trustsName !== true &&
+    const isAloneOnLoopback =
       nodes.length === 0 &&
       !named.includes(null) &&
       scope.addresses.every((address) => isLoopback(parseAddress(address).host));
     return (
-      (!isRecovering || isSeedOfTest) &&
+      (!isRecovering || isSeedOfTest(placement, isAloneOnLoopback)) &&
       expect > 0 &&
       nodes.every((one) => (one.stage === "member" ? one.isLeftover === true : !one.hasSeenCluster)) &&
       new Set(nodes.map(({ node }) => node.id)).size + 1 >= expect &&

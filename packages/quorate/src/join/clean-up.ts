@@ -4,13 +4,12 @@
 
 import * as fs from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { DataPaths } from "@quorate/storage";
+import { decideFate, type Fate } from "@quorate/member/data-fate";
+import { DataPaths, NodeDisk } from "@quorate/storage";
+import { deleteData, leaveDirectory } from "./deletion.ts";
 import { namesIn, randomPrefix, resumablePrefix } from "./replica-directories.ts";
 import { closedPrefix, isPrivate, vacantName } from "./resumable-directory.ts";
 import { SharedDirectory } from "./shared-directory.ts";
-
-/** Far longer than a supervisor waits between two restarts. */
-const keptMs = 3_600_000;
 
 /**
  * Removes the abandoned directories beside the own one. The time of a resumable one counts from when it was first found without an
@@ -27,10 +26,17 @@ export async function removeAbandoned(own: string): Promise<void> {
     if (path === own || !isTemporary || !isPrivate(path)) continue;
     const other = new SharedDirectory(path);
     try {
-      const isDue = (): boolean =>
-        isRandom ? fs.existsSync(ownedMark(path)) : ageMs(vacantMark, "mtimeMs") > keptMs;
-      if ((!isDue() && (isRandom || fs.existsSync(vacantMark))) || !(await other.tryToOwn())) continue;
-      if (isDue()) await other.remove();
+      const judge = (): Fate =>
+        decideFate(
+          isRandom
+            ? { kind: "vacant-random", wasOwned: fs.existsSync(ownedMark(path)) }
+            : { kind: "vacant", vacantMs: ageMs(vacantMark, "mtimeMs") },
+        );
+      const needsMark = !isRandom && !fs.existsSync(vacantMark);
+      if ((judge().action === "keep" && !needsMark) || !(await other.tryToOwn())) continue;
+      // An owner may have come and gone before the lock was taken.
+      const fate = judge();
+      if (fate.action === "delete") await leaveDirectory(fate, new NodeDisk(), other);
       else fs.writeFileSync(vacantMark, "");
     } catch {
       // Its owner, or another neighbor, has just removed it.
@@ -45,9 +51,14 @@ export async function removeSetAside(dataDir: string, which: "all" | "old"): Pro
   const paths = [dataDir, new DataPaths({ dataDir }).logDir].flatMap((folder) =>
     namesIn(folder).flatMap((name) => (/^(?:removed|damaged)-/.test(name) ? join(folder, name) : [])),
   );
-  for (const path of paths)
-    if (which === "all" || ageMs(path, "ctimeMs") > keptMs)
-      await fs.promises.rm(path, { recursive: true, force: true }).catch(() => undefined);
+  for (const path of paths) {
+    const fate = decideFate({
+      kind: "set-aside",
+      isJustResumed: which === "all",
+      ageMs: ageMs(path, "ctimeMs"),
+    });
+    await deleteData(fate, new NodeDisk(), path).catch(() => undefined);
+  }
 }
 
 /** Marks the files in use as new, because systemd-tmpfiles and tmpwatch delete old ones, also under a running process. Never rejects. */

@@ -6,8 +6,9 @@
 
 import { renameSync } from "node:fs";
 import { createSystemClock } from "@quorate/foundation/system-clock";
+import { decideFate, type Fate, type Program, type Situation } from "@quorate/member/data-fate";
+import { deleteDataSync } from "./deletion.ts";
 import { atExit } from "./process-exit.ts";
-import { removeTree } from "./temporary-directory.ts";
 
 /** The time that the rest of the application's shutdown may take. */
 const keptMs = 30_000;
@@ -15,35 +16,37 @@ const clock = createSystemClock({ keepsAlive: false });
 /** By the directory that the data came from. Only its latest copy may return. */
 const discarders = new Map<string, () => void>();
 
-/**
- * `closedDir` has what remains of `dataDir`. If all peers are local, a process that runs out of work is taken for a test, whose runner sets
- * the exit code after any failure.
- */
-export function keepUntilExit(dataDir: string, closedDir: string, isLocal: boolean): void {
+/** `closedDir` has what remains of `dataDir`. */
+export function keepUntilExit(dataDir: string, closedDir: string, program: Program): void {
+  const fateAt = (event: (Situation & { kind: "closed" })["event"]): Fate =>
+    decideFate({ kind: "closed", event, program });
   discarders.get(dataDir)?.();
-  const discard = (): void => {
+  const settle = (fate: Fate): void => {
     discarders.delete(dataDir);
     cancelTimer();
     cancelExit();
-    process.off("beforeExit", discard);
+    process.off("beforeExit", onIdle);
     try {
-      removeTree(closedDir);
+      deleteDataSync(fate, closedDir);
     } catch {
       // A neighbor removes what is left.
     }
   };
-  const cancelTimer = clock.setTimer(discard, keptMs);
+  const onIdle = (): void => settle(fateAt("idle"));
+  const cancelTimer = clock.setTimer(() => settle(fateAt("timeout")), keptMs);
   const cancelExit = atExit({
     begin: () => undefined,
     finish(_, exitCode) {
+      const fate = fateAt(exitCode === 0 ? "success" : "failure");
       try {
-        // This fails if another replica has started in that place.
-        if (exitCode !== 0) renameSync(closedDir, dataDir);
-      } finally {
-        discard();
+        if (fate.action === "keep") renameSync(closedDir, dataDir);
+        settle(fate);
+      } catch {
+        // Another replica has started in that place.
+        settle(fateAt("superseded"));
       }
     },
   });
-  if (isLocal) process.once("beforeExit", discard);
-  discarders.set(dataDir, discard);
+  if (fateAt("idle").action === "delete") process.once("beforeExit", onIdle);
+  discarders.set(dataDir, () => settle(fateAt("superseded")));
 }

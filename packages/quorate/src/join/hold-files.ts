@@ -12,7 +12,6 @@ import { DataPaths } from "@quorate/storage";
 import type { LeftHolds } from "./messages.ts";
 import { namesIn } from "./replica-directories.ts";
 import { SharedDirectory } from "./shared-directory.ts";
-import { removeTree } from "./temporary-directory.ts";
 
 type HoldRecord = { readonly atMs: number; readonly holds: LeftHolds };
 
@@ -40,9 +39,7 @@ export class HoldFile {
   async close(isCrash: boolean): Promise<void> {
     if (this.guest === null || isCrash) return;
     await this.guest.directory.release();
-    await fs.promises
-      .rm(this.guest.directory.dataDir, { recursive: true, force: true })
-      .catch(() => undefined);
+    await removeGuest(this.guest.directory.dataDir);
   }
 }
 
@@ -55,9 +52,12 @@ export async function readLeftHolds(dataDir: string): Promise<HoldRecord | null>
 
 /** Never rejects. */
 export async function removeEndedGuests(dataDir: string): Promise<void> {
-  await findEndedGuests(dataDir)
-    .then((folders) => folders.forEach(removeTree))
-    .catch(() => undefined);
+  for (const folder of await findEndedGuests(dataDir).catch(() => [])) await removeGuest(folder);
+}
+
+/** A guest's folder has none of the member's data. */
+function removeGuest(folder: string): Promise<void> {
+  return fs.promises.rm(folder, { recursive: true, force: true }).catch(() => undefined);
 }
 
 function openGuest(dataDir: string): NonNullable<HoldFile["guest"]> {

@@ -214,19 +214,6 @@ export function placeOf(options: JoinOptions, settings: StartServerSettings): Pl
   };
 }
 
-/** Whether the peers are local, and no recovery is asked for. A test that has failed expects an empty store in its next run. */
-export function mayBeTest(settings: Pick<StartServerSettings, "join" | "autopilot">): boolean {
-  return settings.autopilot?.recoverAfterMs === undefined && arePeersLocal(settings);
-}
-
-/** Whether all peers are on loopback. */
-export function arePeersLocal({ join = [] }: Pick<StartServerSettings, "join">): boolean {
-  const names = [join].flat().flatMap((name) => name.split(","));
-  const isLocal = (name: string): boolean =>
-    /^\s*(?:\w+:\/\/)?(?:(?:[\w.-]+\.)?localhost|127\.[\d.]+|\[?::1\]?)(?::\d+)?\/?\s*$/i.test(name);
-  return names.every(isLocal);
-}
-
 /** In bytes; undefined if the size is unknown. */
 function halfOfVolume(folder: string): number | undefined {
   try {

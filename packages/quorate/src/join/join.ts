@@ -9,14 +9,16 @@ import { completePrefix, defaultPrefix } from "@quorate/client/key-layout";
 import { nodeVersionProblem } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { setFakeTimer, systemClock } from "@quorate/foundation/system-clock";
+import { decideFate } from "@quorate/member/data-fate";
 import { toServerLog } from "./application-log.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
+import { deleteDataSync } from "./deletion.ts";
 import { JoinError } from "./join-error.ts";
 import { type JoinOptions, keptRevisions, placeOf, serverSettingsOf } from "./join-options.ts";
 import { freeLeftHolds } from "./left-holds.ts";
 import { MemberHandle } from "./member-handle.ts";
 import { atExit } from "./process-exit.ts";
-import { keepUnsaved, makeRandomDirectory, removeTree, uselessDataCodes } from "./temporary-directory.ts";
+import { keepUnsaved, makeRandomDirectory, uselessDataCodes } from "./temporary-directory.ts";
 import { findThreadFile } from "./thread-file.ts";
 
 export type { ClusterStatus, ReplicaStatus } from "./cluster-status.ts";
@@ -70,7 +72,11 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
     finish(timeoutMs) {
       const hasFinished = !handsOver || member.blockUntilEnded(timeoutMs);
       if (randomDir === null) return;
-      if (hasFinished || settings.archive === undefined) return removeTree(randomDir);
+      const fate = decideFate({
+        kind: "random",
+        isUnarchived: !hasFinished && settings.archive !== undefined,
+      });
+      if (fate.action !== "keep-unsaved") return deleteDataSync(fate, randomDir);
       // A process warning would not be printed any more.
       const text = keepUnsaved(randomDir, "this replica exits, and its last writes may not be archived");
       writeSync(2, `quorate: ${text}\n`);
@@ -78,7 +84,8 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
   });
   const cleanUp = (): void => {
     cancelExit();
-    if (randomDir !== null) removeTree(randomDir);
+    // After a failed upload, the stop has already renamed the directory.
+    if (randomDir !== null) deleteDataSync(decideFate({ kind: "random", isUnarchived: false }), randomDir);
   };
   const stopMember = async (): Promise<void> => {
     await member.stop();

@@ -90,7 +90,7 @@ export class MemberHandle {
         else if (message.kind === "kept-vote") this.handoverFailure = message.message;
         else if (message.kind === "unsaved") this.unsaved = message;
         else if (message.kind === "closed")
-          keepUntilExit(message.dataDir, message.closedDir, message.isLocal);
+          keepUntilExit(message.dataDir, message.closedDir, message.program);
         else if (message.kind === "left") this.left = message;
         else this.channel.receive(message);
       }

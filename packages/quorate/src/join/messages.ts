@@ -5,6 +5,7 @@
 import type { MessagePort, Worker } from "node:worker_threads";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
 import { systemClock } from "@quorate/foundation/system-clock";
+import type { Program } from "@quorate/member/data-fate";
 import type { LogLevel, Server } from "@quorate/server";
 import type { ClusterStatus } from "./cluster-status.ts";
 import type { JoinErrorCode } from "./join-error.ts";
@@ -94,7 +95,7 @@ export type FromThread =
       readonly kind: "closed";
       readonly dataDir: string;
       readonly closedDir: string;
-      readonly isLocal: boolean;
+      readonly program: Program;
     }
   | { readonly kind: "kept-vote"; readonly message: string }
   | { readonly kind: "failed"; readonly reason: JoinErrorCode; readonly message: string };

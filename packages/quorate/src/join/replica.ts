@@ -7,6 +7,7 @@
 import { type Ending, supervise, untilCurrent } from "@quorate/daemon/embedded";
 import { type Clock, pause } from "@quorate/foundation";
 import type { Member, PeerStatus, ReplicaRole, SourcedEvent } from "@quorate/member";
+import type { RunRecord } from "@quorate/member/data-fate";
 import type { Server, ServerOptions } from "@quorate/server";
 import { departuresVersion } from "@quorate/transport";
 import type { Note } from "./call-link.ts";
@@ -24,6 +25,8 @@ export type ReplicaDeps = Pick<ReplicaRole, "isTemporary" | "asClient"> & {
   readonly name: string;
   readonly clock: Clock;
   readonly router: CallRouter;
+  /** The replica keeps it up to date. */
+  readonly record: RunRecord;
   /** The autopilot's stable time, in milliseconds. */
   readonly stableMs: number;
   /** Starts a server that does not exit on failure. */
@@ -46,10 +49,13 @@ const exitWaitMs = 200;
 /** Far less than any raise. While an entry is applied, the revision may be slightly ahead of the index. */
 const skipMin = 1000;
 
+/** The record of a replica that has not started. */
+export function newRunRecord(): RunRecord {
+  return { wasReady: false, hasVote: true, hadGuests: false, isStranded: false, cluster: "waits" };
+}
+
 export class Replica {
   readonly links: ServedLinks;
-  /** False once the member has stopped as a standby. */
-  mayHaveVote = true;
   private isExiting = false;
   private readonly deps: ReplicaDeps;
   private readonly stopping = new AbortController();
@@ -58,7 +64,6 @@ export class Replica {
   private server: Server | null = null;
   /** Whether that member has caught up. */
   private isCurrent = false;
-  private isReady = false;
   /** Null until the replica is about to stop; then whether it leaves for good. */
   private isLeaving: boolean | null = null;
   private client: ClientRole | null = null;
@@ -124,11 +129,17 @@ export class Replica {
     if (result.kind === "failed") await result.server.stop().catch(() => undefined);
     if ("error" in result) throw result.error;
     await this.links.dismiss();
+    this.deps.record.isStranded ||= this.handoverFailure !== null;
     return this.handoverFailure;
   }
 
   /** Begins the handover, while calls are still served. A member that other processes share leaves only if they all do. */
   depart(isPermanent: boolean): void {
+    this.deps.record.isStranded = this.status.state === "unavailable";
+    this.beginDeparture(isPermanent);
+  }
+
+  private beginDeparture(isPermanent: boolean): void {
     if (this.isLeaving === null) this.checkpointing = this.checkpointLeases();
     this.isLeaving ??= isPermanent;
     this.client?.announceClose();
@@ -149,7 +160,8 @@ export class Replica {
   }
 
   stop(): void {
-    this.depart(false);
+    this.deps.record.hadGuests = this.links.has("guest");
+    this.beginDeparture(false);
     this.stopping.abort();
     this.client?.end();
   }
@@ -239,7 +251,7 @@ export class Replica {
         member.handover?.begin(await this.links.untilGuestsLeave());
       this.handoverFailure = (await member.handover?.complete()) ?? null;
       const { voters, votersOutgoing } = member.status().config;
-      this.mayHaveVote = [...voters, ...votersOutgoing].includes(member.id);
+      this.deps.record.hasVote = [...voters, ...votersOutgoing].includes(member.id);
       await this.links.dismiss(this.isExiting ? exitWaitMs : undefined);
       const recorded = new AbortController();
       void this.checkpointing.then(() => recorded.abort());
@@ -283,8 +295,8 @@ export class Replica {
   }
 
   private reportReady(urls: readonly string[]): void {
-    if (this.isReady) return;
-    this.isReady = true;
+    if (this.deps.record.wasReady) return;
+    this.deps.record.wasReady = true;
     this.links.publish({ urls });
     this.deps.onReady(urls);
   }
@@ -327,6 +339,9 @@ export class Replica {
     if (text === this.published) return;
     this.published = text;
     this.status = status;
+    if (status.members.some(({ isTemporary }) => !isTemporary)) this.deps.record.cluster = "has-disks";
+    else if (status.members.length > 0)
+      this.deps.record.cluster = status.holds?.terms === undefined ? "waits" : "recovers";
     this.lapse.note(status);
     this.links.publish(members.length === 0 ? { status } : { status, members });
     this.deps.onStatus(status);

@@ -9,11 +9,13 @@
 import { pbkdf2Sync } from "node:crypto";
 import * as fs from "node:fs";
 import { basename, join } from "node:path";
+import { decideFate, failuresMax, type Stop } from "@quorate/member/data-fate";
 import { DataDirectory, DataPaths, NodeDisk } from "@quorate/storage";
+import { deleteData, leftName } from "./deletion.ts";
 import type { JoinErrorCode } from "./join-error.ts";
 import type { Place } from "./messages.ts";
 import { namesIn, resumablePrefix } from "./replica-directories.ts";
-import { removeTree, unusableFolder, uselessDataCodes } from "./temporary-directory.ts";
+import { unusableFolder, uselessDataCodes } from "./temporary-directory.ts";
 
 /** The start of the name of a directory that is about to be deleted. */
 export const closedPrefix = "quorate-closed-";
@@ -34,12 +36,8 @@ type OwnerRecord = {
 };
 
 const recordName = "replica.json";
-/** An empty file, which is all that remains of a replica that has handed its data over. */
-const leftName = "left";
-/** A kill while the data are opened counts as one, because it rarely has to do with the data. */
-const failuresMax = 12;
+/** The weight of a failure that the member has reported, towards `failuresMax`. */
 const reportedFailure = 4;
-const fullStopsMax = 3;
 const hashRounds = 10_000;
 
 export class ResumableDirectory {
@@ -121,20 +119,25 @@ export class ResumableDirectory {
     const { path, network, place } = this;
     const found = readRecord(path);
     const contents = await this.read();
-    const isUseless =
-      contents === null || (found?.failures ?? 0) >= failuresMax || (found?.fullStops ?? 0) >= fullStopsMax;
-    // A join record alone could bind this replica to founders that are gone.
-    this.isResumed = !isUseless && contents.hasLog;
-    if (isUseless) warn(`the data in ${path} cannot be resumed, so this replica starts without them`);
+    const fate = decideFate({
+      kind: "adoption",
+      contents: contents === null ? "damaged" : contents.hasLog ? "data" : "none",
+      failures: found?.failures ?? 0,
+      fullStops: found?.fullStops ?? 0,
+    });
+    this.isResumed = fate.action === "keep";
+    if (fate.reason === "useless")
+      warn(`the data in ${path} cannot be resumed, so this replica starts without them`);
     const { shareDir } = new DataPaths({ dataDir: path });
     // The start sets such data aside, together with the verdict.
     const isRemoved = contents?.verdict === "removed";
     if (isRemoved)
       await fs.promises.writeFile(join(path, leftName), "", { mode: 0o600 }).catch(() => undefined);
     this.hasLeftCopy = isRemoved || fs.existsSync(join(path, leftName));
-    for (const name of this.isResumed ? [vacantName] : namesIn(path))
+    fs.rmSync(join(path, vacantName), { force: true });
+    for (const name of namesIn(path))
       if (join(path, name) !== shareDir && name !== recordName && name !== leftName)
-        removeTree(join(path, name));
+        await deleteData(fate, new NodeDisk(), join(path, name));
     const {
       name = newName,
       program = place.program,
@@ -161,7 +164,7 @@ export class ResumableDirectory {
   noteReady(): void {
     this.failures = 0;
     this.save(0);
-    if (this.hasLeftCopy) removeTree(join(this.path, leftName));
+    if (this.hasLeftCopy) fs.rmSync(join(this.path, leftName), { force: true });
     this.hasLeftCopy = false;
   }
 
@@ -180,8 +183,12 @@ export class ResumableDirectory {
     );
   }
 
-  async hasData(): Promise<boolean> {
-    return (await this.read())?.hasLog !== false;
+  /** Damaged data count as data. */
+  contents(): Promise<Stop["contents"]> {
+    return this.read().then(
+      (found) => (found?.hasLog === false ? "none" : "data"),
+      () => "unreadable",
+    );
   }
 
   /** Null if the directory is damaged. @throws DiskError */
@@ -226,12 +233,6 @@ export function isPrivate(path: string): boolean {
   } catch {
     return false;
   }
-}
-
-/** Replaces the contents of a closed directory with the mark that its replica has handed its data over. */
-export function markAsLeft(closedDir: string): void {
-  for (const name of namesIn(closedDir)) removeTree(join(closedDir, name));
-  fs.writeFileSync(join(closedDir, leftName), "", { mode: 0o600 });
 }
 
 function prefixOf(key: string): string {

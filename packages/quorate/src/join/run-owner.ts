@@ -16,17 +16,18 @@ import { useJoinTerms } from "@quorate/foundation";
 import type { FailureReason } from "@quorate/foundation/log-events";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { autopilotTimingDefault, clusterIdOf, memberLimitsDefault } from "@quorate/member";
+import { decideFate, guessProgram } from "@quorate/member/data-fate";
 import { makeNodeHost, readMemberIdentityOn, storedRoster } from "@quorate/member/node";
 import { defaultMemoryBudgetBytes, loggerFor, type ServerLog } from "@quorate/server";
-import { DataPaths, startWriteThread } from "@quorate/storage";
+import { DataPaths, NodeDisk, startWriteThread } from "@quorate/storage";
 import type { CallRouter } from "./call-router.ts";
 import { removeAbandoned, removeSetAside, touchData } from "./clean-up.ts";
 import type { ReplicaStatus } from "./cluster-status.ts";
+import { leaveDirectory } from "./deletion.ts";
 import { readLeftHolds, removeEndedGuests } from "./hold-files.ts";
-import { arePeersLocal, mayBeTest } from "./join-options.ts";
 import type { FromThread, Outbox, ScheduleSample, ThreadData } from "./messages.ts";
-import { Replica, type ReplicaDeps } from "./replica.ts";
-import { markAsLeft, type ResumableDirectory } from "./resumable-directory.ts";
+import { newRunRecord, Replica, type ReplicaDeps } from "./replica.ts";
+import type { ResumableDirectory } from "./resumable-directory.ts";
 import { openOutsiderDiscovery } from "./run-client.ts";
 import type { SharedDirectory } from "./shared-directory.ts";
 
@@ -50,34 +51,13 @@ const remindEveryMs = 1000;
 const checkSchedulesEveryMs = 10_000;
 const cleanUpEveryMs = 600_000;
 
-/** What decides whether a temporary directory is still needed when its replica has ended. */
-type Run = {
-  wasReady: boolean;
-  hasVote: boolean;
-  hadGuests: boolean;
-  /** Whether all members are temporary, and a survivor would continue without the others. */
-  recovers: boolean;
-  /** Whether a member has a disk. It expects to find the cluster when it returns. */
-  hasDurablePeer: boolean;
-  /** Whether it has closed during an outage, or could not hand over. */
-  isStranded: boolean;
-  /** Why it may have the only copy of writes that belong in the archive. */
-  uploadFailure: string | null;
-};
-
 const events = new EventLog([]);
 const recent = new RecentLines();
 /** What the start last waited for. */
 let lastWaitingLine = "";
-const run: Run = {
-  wasReady: false,
-  hasVote: true,
-  hadGuests: false,
-  recovers: false,
-  hasDurablePeer: false,
-  isStranded: false,
-  uploadFailure: null,
-};
+const run = newRunRecord();
+/** Why this replica may have the only copy of writes that belong in the archive. */
+let uploadFailure: string | null = null;
 
 /** Creates the directories. @throws Error that names the directory and the remedy */
 export function prepare({ settings }: OwnerContext): Promise<void> {
@@ -90,7 +70,7 @@ export function reasonOf(error: unknown): FailureReason {
 
 /** Runs the replica until the application stops it. Throws the error of a failed start or a failed member. */
 export async function runOwner(context: OwnerContext, directory: SharedDirectory): Promise<void> {
-  const { settings, isTemporary, resumable, outbox } = context;
+  const { settings, resumable, outbox } = context;
   const { dataDir } = directory;
   startWriteThread();
   const warn = (message: string): void =>
@@ -106,45 +86,32 @@ export async function runOwner(context: OwnerContext, directory: SharedDirectory
     throw error;
   } finally {
     resumable?.noteEnd(failure);
-    if (run.uploadFailure !== null) Atomics.store(context.ended, 1, 1);
-    if (isTemporary && run.uploadFailure !== null && !run.hadGuests)
-      outbox.send({ kind: "unsaved", dataDir, message: run.uploadFailure });
+    if (uploadFailure !== null) Atomics.store(context.ended, 1, 1);
     // A neighbor removes what is left.
-    else if (resumable !== null)
-      await leaveDirectory(context, resumable, directory, failure !== null).catch(() => undefined);
+    await settleData(context, directory, failure === null ? "close" : "failure").catch(() => undefined);
   }
 }
 
-async function leaveDirectory(
-  context: OwnerContext,
-  resumable: ResumableDirectory,
+/** The application's thread renames unsaved data, and deletes what is kept until the exit. */
+async function settleData(
+  { settings, isTemporary, resumable, exit, outbox }: OwnerContext,
   directory: SharedDirectory,
-  hasFailed: boolean,
+  ending: "close" | "failure",
 ): Promise<void> {
-  const hasData = await resumable.hasData();
-  if (hasData && isNeeded(context, resumable, hasFailed)) return;
-  if (!run.wasReady && resumable.hasLeftCopy) return;
-  if (!(hasData && run.wasReady) || mayBeTest(context.settings)) return directory.remove();
-  const isLocal = arePeersLocal(context.settings);
-  if (isLocal && !run.hasVote) return directory.remove();
-  // With a vote it may be the last copy, which a crash of this process must not lose.
-  const closedDir = await directory.moveAway();
-  if (!run.hasVote) markAsLeft(closedDir);
-  context.outbox.send({ kind: "closed", dataDir: directory.dataDir, closedDir, isLocal });
-}
-
-/** Whether a later process should find the data. */
-function isNeeded(
-  { exit, settings }: OwnerContext,
-  resumable: ResumableDirectory,
-  hasFailed: boolean,
-): boolean {
-  if (exit.aborted || run.uploadFailure !== null) return true;
-  if (!run.wasReady) return resumable.isResumed;
-  if (hasFailed || (run.hasVote && (run.hadGuests || resumable.isBorrowed))) return true;
-  if (run.hasVote && run.hasDurablePeer && !mayBeTest(settings)) return true;
-  // Where no survivor continues by itself, its data would keep the next replicas from starting.
-  return run.isStranded && run.recovers;
+  const { dataDir } = directory;
+  const { isResumed = false, isBorrowed = false, hasLeftCopy = false } = resumable ?? {};
+  const contents = (await resumable?.contents()) ?? "data";
+  const program = guessProgram(settings);
+  const fate = decideFate({
+    ...{ ...run, contents, program, isResumed, isBorrowed, hasLeftCopy },
+    kind: "stop",
+    directory: resumable !== null ? "resumable" : isTemporary ? "random" : "data-dir",
+    ending: exit.aborted ? "exit" : ending,
+    isUnarchived: uploadFailure !== null,
+  });
+  if (fate.action === "keep-unsaved") outbox.send({ kind: "unsaved", dataDir, message: uploadFailure ?? "" });
+  const closedDir = await leaveDirectory(fate, new NodeDisk(), directory);
+  if (closedDir !== null) outbox.send({ kind: "closed", dataDir, closedDir, program });
 }
 
 async function runReplica(context: OwnerContext, directory: SharedDirectory): Promise<void> {
@@ -164,13 +131,12 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
   let isAvailable = false;
   let outage = "";
   const replica = new Replica({
-    ...{ name: settings.name, isTemporary, clock: systemClock, router },
+    ...{ name: settings.name, isTemporary, clock: systemClock, router, record: run },
     // Only a member can serve a client port.
     asClient: isTemporary && settings.listenClientUrls?.length === 0 ? "enough" : "full",
     stableMs: settings.autopilot?.stableMs ?? autopilotTimingDefault.stableMs,
     start: (options) => startServer(context, log, options),
     onReady(urls) {
-      run.wasReady = true;
       resumable?.noteReady();
       if (resumable?.isResumed === true) void removeSetAside(dataDir, "all");
       outbox.send({ kind: "ready", urls });
@@ -185,10 +151,6 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
           ...(resumable && { dataDir }),
         });
       outage = message;
-      if (status.members.length > 0) {
-        run.hasDurablePeer = status.members.some((one) => !one.isTemporary);
-        run.recovers = status.holds?.terms !== undefined && !run.hasDurablePeer;
-      }
       isAvailable = status.state !== "unavailable";
       outbox.send({ kind: "health", status });
     },
@@ -217,19 +179,11 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
   if (error !== null && (!isTemporary || resumable !== null))
     write("configuration-note", `other processes cannot share this member: ${error.message}`);
   context.samples.send = (sample) => replica.noteSample(sample);
-  void context.departure.then((isPermanent) => {
-    run.isStranded = !isAvailable;
-    replica.depart(isPermanent);
-  });
+  void context.departure.then((isPermanent) => replica.depart(isPermanent));
   context.exit.addEventListener("abort", () => replica.exit());
-  signal.addEventListener("abort", () => {
-    run.hadGuests = replica.links.has("guest");
-    replica.stop();
-  });
+  signal.addEventListener("abort", () => replica.stop());
   if (signal.aborted) return;
   const message = await replica.run();
-  run.hasVote = replica.mayHaveVote;
-  run.isStranded ||= message !== null;
   if (message !== null) outbox.send({ kind: "kept-vote", message });
 }
 
@@ -292,7 +246,7 @@ function openLog({ settings, outbox }: OwnerContext): ServerLog {
     write(level, message, fields = {}) {
       if (level === "debug") return;
       if (fields["event"] === "join-waiting") lastWaitingLine = message;
-      if (fields["event"] === "archive-failed" && fields["lastCopy"] === true) run.uploadFailure = message;
+      if (fields["event"] === "archive-failed" && fields["lastCopy"] === true) uploadFailure = message;
       const head = {
         level,
         time: new Date().toISOString(),

@@ -118,11 +118,6 @@ export class SharedDirectory {
     await lock?.release();
   }
 
-  /** Releases and deletes a temporary directory. It is moved first, so that no successor finds a part of it. */
-  async remove(): Promise<void> {
-    await fs.promises.rm(await this.moveAway(), { recursive: true, force: true, maxRetries: 3 });
-  }
-
   /** Renames a temporary directory under its lock, and releases it. Resolves to the new path. */
   async moveAway(
     path = join(dirname(this.dataDir), closedPrefix + randomBytes(6).toString("hex")),

@@ -4,7 +4,7 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, renameSync, rmSync } from "node:fs";
+import { mkdtempSync, renameSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { errorMessage } from "@quorate/foundation";
@@ -40,10 +40,6 @@ export function unusableFolder(folder: string, cause: unknown): JoinError {
     `a replica without dataDir needs a directory in ${folder} (${errorMessage(cause)}). Mount a writable volume there, such as an emptyDir, or set TMPDIR or dataDir`,
     { cause },
   );
-}
-
-export function removeTree(path: string): void {
-  rmSync(path, { recursive: true, force: true, maxRetries: 3 });
 }
 
 /** Renames a temporary directory, so that no replica cleans it up. Returns the remedy, which is also a process warning. */

@@ -178,6 +178,11 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     return this.startApplication(name, { ...(!moves && { ip }), ...(keepsFiles && { disk }) });
   }
 
+  diskAfter({ disk }: SimulatedApplication): SimulatedApplication["host"]["disk"] {
+    disk.kill(() => false);
+    return disk.attach(new ProcessGate());
+  }
+
   publish(name: string, addresses: readonly string[]): void {
     this.dns.set(name, addresses);
   }

@@ -114,16 +114,19 @@ export class Deployment {
     this.exitedAtMs.set(pod.name, this.round.nowMs);
     await pod.exit();
     this.crash(pod);
+    if (pod.hasData) pod.settleData("exit");
   }
 
-  /** Starts another process at a pod's address, or at a new one. A temporary replica's name lasts as long as its directory. */
-  restart(pod: Pod, keepsDirectory: boolean, moves = false): Pod {
+  /** Starts another process at a pod's address, or at a new one. `keepsVolume` is the platform's choice; what is on the volume is the pod's. */
+  restart(pod: Pod, keepsVolume: boolean, moves = false): Pod {
     if (pod.application.isAlive()) this.crash(pod);
-    const name = keepsDirectory || !pod.isTemporary ? pod.name : `pod-${++this.count}`;
+    // A temporary replica's name lasts as long as its directory.
+    const name = keepsVolume || !pod.isTemporary ? pod.name : `pod-${++this.count}`;
     const next = this.create(
       name,
       pod.isTemporary,
-      this.round.restartApplication(pod.application, keepsDirectory, moves),
+      this.round.restartApplication(pod.application, keepsVolume, moves),
+      keepsVolume && pod.hasData,
     );
     this.pods[this.pods.indexOf(pod)] = next;
     if (moves) this.publish();
@@ -179,6 +182,7 @@ export class Deployment {
       if (outcome !== null && this.serving.length > 0 && beganMs > this.work.faultUntilMs)
         round.fail("XO2", outcome ?? `${pod.name} does not stop`);
       this.remove(pod);
+      if (outcome !== undefined) pod.settleData("close");
     };
     await Promise.all(pods.map(stopOne));
   }
@@ -254,11 +258,12 @@ export class Deployment {
       if (round.nowMs > endMs) return round.fail(invariant, `after ${limitMs / 1000} s, ${findObstacle()}`);
   }
 
-  private create(name: string, isTemporary: boolean, application?: Application): Pod {
+  private create(name: string, isTemporary: boolean, application?: Application, isResumed = false): Pod {
     const { round, recoverAfterMs, peers } = this;
     const lookUp = (asking: Pod) => this.dns.lookUp(asking, this.dnsLagMs);
     const pod = new Pod(round, name, this.expect, this.hasArchive, isTemporary, {
       application,
+      isResumed,
       lookUp,
       recoverAfterMs,
       peers,

@@ -8,9 +8,13 @@ import { startSimulatedServer } from "@quorate/daemon/assembly";
 import { completeSettings } from "@quorate/daemon/embedded";
 import { pause } from "@quorate/foundation";
 import { autopilotTimingDefault, type Member } from "@quorate/member";
+import { decideFate, type Fate, guessProgram, type Program } from "@quorate/member/data-fate";
 import {
   CallRouter,
   type ClusterStatus,
+  deleteData,
+  leaveDirectory,
+  newRunRecord,
   Replica,
   serverSettingsOf,
   ThreadChannel,
@@ -30,6 +34,8 @@ const exitTimeoutMs = 5000;
 type PodOptions = {
   /** Default: a new process at a new address. */
   readonly application?: Application | undefined;
+  /** Whether that process finds a member's data. */
+  readonly isResumed?: boolean;
   /** Resolves the name of the pods. Default: the testbed's name server. */
   readonly lookUp?: (pod: Pod) => Promise<readonly string[]>;
   readonly recoverAfterMs?: number | undefined;
@@ -52,6 +58,13 @@ export class Pod {
   status: ClusterStatus | null = null;
   /** Null while it starts or acts as a client. */
   member: Member<unknown> | null = null;
+  /** Resolves when {@link settleData} has finished. */
+  settled: Promise<unknown> = Promise.resolve();
+  private readonly round: Round;
+  private readonly record = newRunRecord();
+  private readonly program: Program;
+  private readonly isResumed: boolean;
+  private isUnarchived = false;
   private readonly replica: Replica;
   private readonly running: Promise<string | null>;
 
@@ -68,6 +81,8 @@ export class Pod {
     const host = { ...application.host, ...(lookUp && !peers && { resolveName: () => lookUp(this) }) };
     this.isTemporary = isTemporary;
     this.name = name;
+    this.round = round;
+    this.isResumed = more.isResumed === true;
     this.application = application;
     this.address = `${ip}:2380`;
     // Simulated links have no TLS.
@@ -84,8 +99,10 @@ export class Pod {
     });
     const bucket = infrastructureOf(round.testbed).bucketFor(host, podArchive.url);
     const settings = completeSettings({ ...given, dataDir: application.directory });
+    this.program = guessProgram(given);
     const log = {
-      write: (level: string, text: string): void => {
+      write: (level: string, text: string, fields: Readonly<Record<string, unknown>> = {}): void => {
+        if (fields["event"] === "archive-failed" && fields["lastCopy"] === true) this.isUnarchived = true;
         if (
           !application.isAlive() ||
           (level !== "warn" && !/^(?:autopilot|waiting|the leader|restor)/.test(text))
@@ -116,6 +133,7 @@ export class Pod {
         name,
         clock,
         router,
+        record: this.record,
         isTemporary,
         asClient: isTemporary ? "enough" : "full",
         stableMs: autopilotTimingDefault.stableMs,
@@ -147,6 +165,57 @@ export class Pod {
     this.running.catch((error: unknown) => {
       if (application.isAlive()) round.fail("X4", `${name} failed: ${(error as Error).stack}`);
     });
+  }
+
+  /** Inferred, because a read of the disk would change the run's timing. */
+  get hasData(): boolean {
+    return this.isResumed || this.member !== null;
+  }
+
+  /**
+   * Keeps or deletes the directory as `join()` does, and marks each decision. Call when the process has ended, so that the platform does
+   * not wait for the disk. `status` is that with which it exits after `close()`.
+   */
+  settleData(ending: "close" | "exit", status: "success" | "failure" = "success"): void {
+    const { round, application, program, isResumed, isUnarchived } = this;
+    const mark = (fate: Fate): Fate => {
+      round.mark(`data: ${fate.action} (${fate.reason})`);
+      return fate;
+    };
+    const fate = mark(
+      decideFate({
+        ...{
+          ...this.record,
+          ending,
+          program,
+          isResumed,
+          isUnarchived,
+          isBorrowed: false,
+          hasLeftCopy: false,
+        },
+        kind: "stop",
+        directory: this.isTemporary ? "resumable" : "data-dir",
+        contents: this.hasData ? "data" : "none",
+      }),
+    );
+    if (fate.action === "keep") return;
+    const disk = infrastructureOf(round.testbed).diskAfter(application);
+    const moveAway = async (): Promise<string> => {
+      await disk.createDirectory(application.directory);
+      await disk.rename(application.directory, "closed");
+      return "closed";
+    };
+    this.settled = leaveDirectory(fate, disk, { moveAway })
+      .then((closedDir) => {
+        if (closedDir === null) return;
+        const last = mark(decideFate({ kind: "closed", event: status, program }));
+        return last.action === "keep"
+          ? disk.rename(closedDir, application.directory)
+          : deleteData(last, disk, closedDir);
+      })
+      .catch((error: unknown) =>
+        round.fail("X4", `${this.name} cannot leave its directory: ${String(error)}`),
+      );
   }
 
   /** Like the `exit` event, during which the application runs no more, and releases nothing. */
