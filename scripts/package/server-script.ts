@@ -14,7 +14,7 @@ import { lazyImports } from "./lazy-imports.ts";
 /** The modules that the script exports, by the name of their entry, and the functions that others import from them. */
 export const serverEntries = {
   serve: { source: "packages/cli/src/serve/run-serve.ts", functions: ["runServe", "runServeCommand"] },
-  "serve-member": { source: "packages/quorate/src/join/run-member.ts", functions: ["runMember"] },
+  "serve-member": { source: "packages/quorate/src/join/thread/run-member.ts", functions: ["runMember"] },
 } as const;
 
 /** `options` are those of the other bundles. Returns what the script was built from. */

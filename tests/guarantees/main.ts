@@ -20,7 +20,7 @@ function variablesOf(bug: Mutant): NodeJS.ProcessEnv {
   const thread = join(folder, "member-thread.mjs");
   const modules = [
     flag.replace("--import=", ""),
-    import.meta.resolve("../../packages/quorate/src/join/member-thread.ts"),
+    import.meta.resolve("../../packages/quorate/src/join/thread/member-thread.ts"),
   ];
   writeFileSync(thread, modules.map((url) => `await import(${JSON.stringify(url)});\n`).join(""));
   return { NODE_OPTIONS: flag, TESTED_QUORATE_THREAD: thread };

@@ -46,7 +46,7 @@ export type { Server, ServerOptions, ServerSettings } from "@quorate/server";
 export type { StoreMember } from "@quorate/store-member";
 export type { StartStoreSettings } from "@quorate/store-member/node";
 export type { ClusterStatus, JoinErrorCode, JoinedCluster, JoinOptions, ReplicaStatus } from "./join/join.ts";
-export { JoinError } from "./join/join-error.ts";
+export { JoinError } from "./join/protocol/join-error.ts";
 export type { StartServerSettings };
 
 /**

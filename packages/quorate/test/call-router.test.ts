@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { statusError } from "@quorate/client";
 import { kvService } from "@quorate/etcd-api";
 import { systemClock } from "@quorate/foundation/system-clock";
-import { CallRouter } from "../src/join/call-router.ts";
+import { CallRouter } from "../src/join/calls/call-router.ts";
 
 test("a call at a member that is dropped has an unknown outcome, and only a later one is rejected", () => {
   const router = new CallRouter(systemClock);

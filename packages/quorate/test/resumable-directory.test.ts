@@ -10,12 +10,12 @@ import { test } from "node:test";
 import { guessProgram } from "@quorate/member/data-fate";
 import { NodeDisk } from "@quorate/storage";
 import { scratch } from "@quorate/testkit";
-import { removeAbandoned, removeSetAside, touchData } from "../src/join/clean-up.ts";
-import { leaveDirectory } from "../src/join/deletion.ts";
-import { HoldFile, readLeftHolds } from "../src/join/hold-files.ts";
+import { removeAbandoned, removeSetAside, touchData } from "../src/join/directory/clean-up.ts";
+import { leaveDirectory } from "../src/join/directory/deletion.ts";
+import { ResumableDirectory } from "../src/join/directory/resumable-directory.ts";
+import { SharedDirectory } from "../src/join/directory/shared-directory.ts";
+import { HoldFile, readLeftHolds } from "../src/join/holds/hold-files.ts";
 import { type JoinOptions, placeOf, serverSettingsOf } from "../src/join/join-options.ts";
-import { ResumableDirectory } from "../src/join/resumable-directory.ts";
-import { SharedDirectory } from "../src/join/shared-directory.ts";
 
 const common = { peers: "a.test,b.test", expect: 3, secret: "a secret of some length" };
 const placeFor = (options: JoinOptions) => placeOf(options, serverSettingsOf(options));
@@ -73,11 +73,11 @@ test("a temporary directory passes over a link, a file, an open directory and an
 test("a running replica in another network namespace keeps its directory to itself", async (context) => {
   const folder = scratch(context);
   const { path } = await start(folder);
-  assert.equal(choose(folder).mayVisit(), true);
+  assert.equal(choose(folder).mayShare(), true);
   const record = join(path, "replica.json");
   fs.writeFileSync(record, fs.readFileSync(record, "utf8").replace('"network":"', "$&other"));
   const second = choose(folder);
-  assert.deepEqual([second.path, second.mayVisit(), second.choose() === path], [path, false, false]);
+  assert.deepEqual([second.path, second.mayShare(), second.choose() === path], [path, false, false]);
 });
 
 test("resumed data survive wrong options, and are dropped after repeated failures", async (context) => {

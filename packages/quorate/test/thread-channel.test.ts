@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { ChannelConnection } from "@quorate/client/channel";
 import { encode, KeyValue, kvService, RangeRequest, RangeResponse } from "@quorate/etcd-api";
 import { TestClock } from "@quorate/testkit/clock";
-import { ThreadChannel } from "../src/join/thread-channel.ts";
+import { ThreadChannel } from "../src/join/calls/thread-channel.ts";
 
 test("a burst of ranges waits in the application, and holds back neither a read of one key nor a serializable range", () => {
   const sent: number[] = [];

@@ -12,9 +12,9 @@ import { readClusterSecrets, secretLengthMin } from "@quorate/foundation";
 import { describeUnknownOptions, type OptionNames } from "@quorate/foundation/options";
 import type { ServerLog } from "@quorate/server";
 import { type LevelLog, toServerLog } from "./application-log.ts";
-import type { ClusterStatus } from "./cluster-status.ts";
-import { JoinError } from "./join-error.ts";
-import type { Place } from "./messages.ts";
+import type { ClusterStatus } from "./protocol/cluster-status.ts";
+import { JoinError } from "./protocol/join-error.ts";
+import type { Place } from "./protocol/messages.ts";
 
 type GivenClientOptions = Pick<
   ClientOptions,

@@ -11,19 +11,19 @@ import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { setFakeTimer, systemClock } from "@quorate/foundation/system-clock";
 import { decideFate } from "@quorate/member/data-fate";
 import { toServerLog } from "./application-log.ts";
-import type { ClusterStatus } from "./cluster-status.ts";
-import { deleteDataSync } from "./deletion.ts";
-import { JoinError } from "./join-error.ts";
+import { deleteDataSync } from "./directory/deletion.ts";
+import { atExit } from "./directory/process-exit.ts";
+import { keepUnsaved, makeRandomDirectory, uselessDataCodes } from "./directory/temporary-directory.ts";
+import { freeLeftHolds } from "./holds/left-holds.ts";
 import { type JoinOptions, keptRevisions, placeOf, serverSettingsOf } from "./join-options.ts";
-import { freeLeftHolds } from "./left-holds.ts";
 import { MemberHandle } from "./member-handle.ts";
-import { atExit } from "./process-exit.ts";
-import { keepUnsaved, makeRandomDirectory, uselessDataCodes } from "./temporary-directory.ts";
+import type { ClusterStatus } from "./protocol/cluster-status.ts";
+import { JoinError } from "./protocol/join-error.ts";
 import { findThreadFile } from "./thread-file.ts";
 
-export type { ClusterStatus, ReplicaStatus } from "./cluster-status.ts";
-export type { JoinErrorCode } from "./join-error.ts";
 export type { JoinOptions } from "./join-options.ts";
+export type { ClusterStatus, ReplicaStatus } from "./protocol/cluster-status.ts";
+export type { JoinErrorCode } from "./protocol/join-error.ts";
 
 /** A client of the member that runs in this process. Closing it also stops the member. */
 export type JoinedCluster = Client & {

@@ -5,13 +5,19 @@
 import { Worker, type WorkerOptions } from "node:worker_threads";
 import { systemClock } from "@quorate/foundation/system-clock";
 import type { ServerLog } from "@quorate/server";
-import { keepUntilExit } from "./closed-copy.ts";
-import { type ClusterStatus, withoutMember } from "./cluster-status.ts";
-import { JoinError, type JoinErrorCode } from "./join-error.ts";
-import { HoldRecorder } from "./left-holds.ts";
-import { type FromThread, Outbox, type ScheduleSample, type ThreadData, type ToThread } from "./messages.ts";
+import { ThreadChannel } from "./calls/thread-channel.ts";
+import { keepUntilExit } from "./directory/closed-copy.ts";
+import { HoldRecorder } from "./holds/left-holds.ts";
+import { type ClusterStatus, withoutMember } from "./protocol/cluster-status.ts";
+import { JoinError, type JoinErrorCode } from "./protocol/join-error.ts";
+import {
+  type FromThread,
+  Outbox,
+  type ScheduleSample,
+  type ThreadData,
+  type ToThread,
+} from "./protocol/messages.ts";
 import { isWaiting, standardErrorLog } from "./standard-error-log.ts";
-import { ThreadChannel } from "./thread-channel.ts";
 
 /** A graceful stop takes less, even if its handover and its last upload time out, unless the disk hangs. */
 const stopTimeoutMs = 35_000;

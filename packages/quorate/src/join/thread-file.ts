@@ -3,7 +3,7 @@
  * application is bundled.
  */
 
-import { JoinError } from "./join-error.ts";
+import { JoinError } from "./protocol/join-error.ts";
 
 /** The package's build defines it. */
 declare const packageVersion: string | undefined;
@@ -12,7 +12,7 @@ declare const packageVersion: string | undefined;
 export function findThreadFile(): string | URL {
   // In a checkout, tests may use the built thread, which starts several times faster.
   if (typeof packageVersion === "undefined")
-    return process.env["TESTED_QUORATE_THREAD"] ?? new URL("./member-thread.ts", import.meta.url);
+    return process.env["TESTED_QUORATE_THREAD"] ?? new URL("./thread/member-thread.ts", import.meta.url);
   const path = process.getBuiltinModule("node:path");
   // In a bundle, `import.meta.url` can be missing, or name a file of the machine that built it.
   for (const from of [import.meta.url, path.resolve(process.argv[1] ?? "main.js"), path.resolve("main.js")]) {

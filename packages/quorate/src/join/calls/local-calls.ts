@@ -5,7 +5,7 @@
 import { RisingMap } from "@quorate/foundation";
 import { type CallReceiver, type CallWire, RpcCode } from "@quorate/rpc";
 import type { Server } from "@quorate/server";
-import { acknowledgedBytesMin, type CallRequest, type CallResponse } from "./messages.ts";
+import { acknowledgedBytesMin, type CallRequest, type CallResponse } from "../protocol/messages.ts";
 
 /** A stream's responses that the application has not taken yet. Beyond this, a watch falls behind and catches up from the store. */
 const windowBytes = 1024 * 1024;

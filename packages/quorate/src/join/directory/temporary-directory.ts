@@ -8,7 +8,7 @@ import { mkdtempSync, renameSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { errorMessage } from "@quorate/foundation";
-import { JoinError, type JoinErrorCode } from "./join-error.ts";
+import { JoinError, type JoinErrorCode } from "../protocol/join-error.ts";
 import { randomPrefix } from "./replica-directories.ts";
 
 /** The failures after which a temporary replica's data are of no use. */

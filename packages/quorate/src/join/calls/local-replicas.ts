@@ -2,8 +2,8 @@
  * The command line's side of the socket of a replica on this machine.
  */
 
+import { SharedDirectory } from "../directory/shared-directory.ts";
 import { requestConnection } from "./call-link.ts";
-import { SharedDirectory } from "./shared-directory.ts";
 
 export { earlierRelease, requestConnection } from "./call-link.ts";
 export { splice } from "./operator-relay.ts";

@@ -11,9 +11,9 @@ import * as fs from "node:fs";
 import { basename, join } from "node:path";
 import { decideFate, failuresMax, type Stop } from "@quorate/member/data-fate";
 import { DataDirectory, DataPaths, NodeDisk } from "@quorate/storage";
+import type { JoinErrorCode } from "../protocol/join-error.ts";
+import type { Place } from "../protocol/messages.ts";
 import { deleteData, leftName } from "./deletion.ts";
-import type { JoinErrorCode } from "./join-error.ts";
-import type { Place } from "./messages.ts";
 import { namesIn, resumablePrefix } from "./replica-directories.ts";
 import { unusableFolder, uselessDataCodes } from "./temporary-directory.ts";
 
@@ -68,7 +68,7 @@ export class ResumableDirectory {
     return this.record !== null;
   }
 
-  /** Finds or creates the directory to own or to visit. @throws JoinError */
+  /** Finds or creates the directory to own or to share. @throws JoinError */
   choose(): string {
     const { folder } = this.place;
     const isUsable = (path: string): boolean => !this.foreign.has(path) && isPrivate(path);
@@ -107,7 +107,7 @@ export class ResumableDirectory {
   }
 
   /** Call while another process owns the directory. If that is a separate replica, the directory is not chosen again. */
-  mayVisit(): boolean {
+  mayShare(): boolean {
     const isSamePlace = (readRecord(this.path)?.network ?? this.network) === this.network;
     if (isSamePlace) this.isBorrowed = true;
     else this.foreign.add(this.path);

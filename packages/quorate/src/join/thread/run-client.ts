@@ -9,11 +9,11 @@ import { systemClock } from "@quorate/foundation/system-clock";
 import { clusterIdOf } from "@quorate/member";
 import { makeNodeHost, openDiscovery } from "@quorate/member/node";
 import { parseListenAddress, resolveName } from "@quorate/transport";
-import type { CallRouter } from "./call-router.ts";
+import type { CallRouter } from "../calls/call-router.ts";
+import { HoldTimeout } from "../holds/hold-timeout.ts";
+import type { ClusterStatus } from "../protocol/cluster-status.ts";
+import type { FromThread, Outbox, ScheduleSample, ThreadData } from "../protocol/messages.ts";
 import { ClientRole } from "./client-role.ts";
-import type { ClusterStatus } from "./cluster-status.ts";
-import { HoldLapse } from "./hold-lapse.ts";
-import type { FromThread, Outbox, ScheduleSample, ThreadData } from "./messages.ts";
 
 const pollEveryMs = 500;
 
@@ -50,9 +50,9 @@ export async function runClient(
       kind: "health",
       status: status.members.length > 0 ? status : { ...status, message: unserved },
     });
-  const lapse = new HoldLapse(systemClock, publish, data.settings.archive === undefined);
+  const holdTimeout = new HoldTimeout(systemClock, publish, data.settings.archive === undefined);
   const role = new ClientRole(router, systemClock, (status) => {
-    lapse.note(status);
+    holdTimeout.note(status);
     publish(status);
     if (isReady || status.state === "unavailable") return;
     isReady = true;

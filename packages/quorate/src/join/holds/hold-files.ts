@@ -9,9 +9,9 @@ import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { join } from "node:path";
 import { DataPaths } from "@quorate/storage";
-import type { LeftHolds } from "./messages.ts";
-import { namesIn } from "./replica-directories.ts";
-import { SharedDirectory } from "./shared-directory.ts";
+import { namesIn } from "../directory/replica-directories.ts";
+import { SharedDirectory } from "../directory/shared-directory.ts";
+import type { LeftHolds } from "../protocol/messages.ts";
 
 type HoldRecord = { readonly atMs: number; readonly holds: LeftHolds };
 

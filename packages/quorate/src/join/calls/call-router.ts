@@ -5,7 +5,7 @@
 
 import { RpcCode } from "@quorate/etcd-api";
 import { type Clock, pause, RisingMap } from "@quorate/foundation";
-import { acknowledgedBytesMin, type CallRequest, type CallResponse } from "./messages.ts";
+import { acknowledgedBytesMin, type CallRequest, type CallResponse } from "../protocol/messages.ts";
 
 /** A member, or a link to one. It passes its responses to {@link CallRouter.respond}. */
 export type Destination = { receive(request: CallRequest): void };

@@ -12,7 +12,12 @@ import { writeU32be } from "@quorate/bytes";
 import type { CallListener, Channel, ChannelCall } from "@quorate/client/channel";
 import { decode, kvService, leaseService, RangeRequest } from "@quorate/etcd-api";
 import { RisingMap } from "@quorate/foundation";
-import { acknowledgedBytesMin, type CallRequest, type CallResponse, prefixBytes } from "./messages.ts";
+import {
+  acknowledgedBytesMin,
+  type CallRequest,
+  type CallResponse,
+  prefixBytes,
+} from "../protocol/messages.ts";
 
 type OpenCall = {
   readonly id: number;

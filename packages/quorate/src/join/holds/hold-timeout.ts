@@ -1,20 +1,20 @@
 /**
- * A successor may not know what a process without data holds. So when no member serves it, its holds end well within the grace period.
+ * A successor cluster may not know what a process without data holds. So when no member serves it, its holds end well within the grace period.
  * The founders of an empty store wait for no process that the name omits, so such a process ends its holds as soon as it reaches no member.
  */
 
 import type { Clock } from "@quorate/foundation";
 import type { Prospects } from "@quorate/member";
-import type { ClusterStatus } from "./cluster-status.ts";
+import type { ClusterStatus } from "../protocol/cluster-status.ts";
 
-export class HoldLapse {
+export class HoldTimeout {
   /** As last reported by a member. */
   terms: Prospects["terms"];
   private readonly clock: Clock;
   private readonly publish: (status: ClusterStatus) => void;
   private readonly mayBeOverlooked: boolean;
   private areAllTemporary = false;
-  private lapse = (): void => undefined;
+  private endHolds = (): void => undefined;
   /** Set while no member serves this process. */
   private cancelTimer: (() => void) | null = null;
 
@@ -29,11 +29,11 @@ export class HoldLapse {
   note(status: ClusterStatus): void {
     const { state, role, members, holds } = status;
     if (members.length > 0 && holds !== undefined) this.terms = holds.terms;
-    this.lapse = () => this.publish({ ...status, holds: { ...holds, hasLapsed: true } });
+    this.endHolds = () => this.publish({ ...status, holds: { ...holds, hasLapsed: true } });
     if (members.length > 0) this.areAllTemporary = members.every(({ isTemporary }) => isTemporary);
-    if (members.length === 0 && this.mayBeOverlooked && this.areAllTemporary) this.lapse();
+    if (members.length === 0 && this.mayBeOverlooked && this.areAllTemporary) this.endHolds();
     else if (state !== "unavailable" || role !== "client" || this.terms === undefined) this.cancel();
-    else this.cancelTimer ??= this.clock.setTimer(() => this.lapse(), (3 * this.terms.graceMs) / 7);
+    else this.cancelTimer ??= this.clock.setTimer(() => this.endHolds(), (3 * this.terms.graceMs) / 7);
   }
 
   cancel(): void {

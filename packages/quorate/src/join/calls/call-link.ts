@@ -19,8 +19,8 @@ import {
   writeU32be,
 } from "@quorate/bytes";
 import { systemClock } from "@quorate/foundation/system-clock";
-import type { ClusterStatus } from "./cluster-status.ts";
-import type { CallRequest, CallResponse, ScheduleSample } from "./messages.ts";
+import type { ClusterStatus } from "../protocol/cluster-status.ts";
+import type { CallRequest, CallResponse, ScheduleSample } from "../protocol/messages.ts";
 
 /** What the ends tell each other besides calls. Each note of a caller gets one in return. */
 export type Note = {

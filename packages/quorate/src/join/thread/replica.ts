@@ -10,15 +10,15 @@ import type { Member, PeerStatus, ReplicaRole, SourcedEvent } from "@quorate/mem
 import type { RunRecord } from "@quorate/member/data-fate";
 import type { Server, ServerOptions } from "@quorate/server";
 import { departuresVersion } from "@quorate/transport";
-import type { Note } from "./call-link.ts";
-import type { CallRouter } from "./call-router.ts";
+import type { Note } from "../calls/call-link.ts";
+import type { CallRouter } from "../calls/call-router.ts";
+import { LocalCalls } from "../calls/local-calls.ts";
+import { findRoute, type RelayDeps } from "../calls/operator-relay.ts";
+import { ServedLinks } from "../calls/served-links.ts";
+import { HoldTimeout } from "../holds/hold-timeout.ts";
+import { type ClusterStatus, stateOf, statusOf, withoutMember } from "../protocol/cluster-status.ts";
+import type { ScheduleSample } from "../protocol/messages.ts";
 import { ClientRole } from "./client-role.ts";
-import { type ClusterStatus, stateOf, statusOf, withoutMember } from "./cluster-status.ts";
-import { HoldLapse } from "./hold-lapse.ts";
-import { LocalCalls } from "./local-calls.ts";
-import type { ScheduleSample } from "./messages.ts";
-import { findRoute, type RelayDeps } from "./operator-relay.ts";
-import { ServedLinks } from "./served-links.ts";
 import { findUnreported } from "./unreported-schedules.ts";
 
 export type ReplicaDeps = Pick<ReplicaRole, "isTemporary" | "asClient"> & {
@@ -74,13 +74,13 @@ export class Replica {
   private checkpointLeases = (): Promise<void> => Promise.resolve();
   private readTokenFloor = (): number => 0;
   private tokenFloor = 0;
-  private readonly lapse: HoldLapse;
+  private readonly holdTimeout: HoldTimeout;
   private status = withoutMember("this replica is starting");
   private checkpointing = Promise.resolve();
 
   constructor(deps: ReplicaDeps) {
     this.deps = deps;
-    this.lapse = new HoldLapse(deps.clock, (status) => this.publish(status, []));
+    this.holdTimeout = new HoldTimeout(deps.clock, (status) => this.publish(status, []));
     this.links = new ServedLinks(deps.router, deps.clock);
     this.links.publish({ name: deps.name });
   }
@@ -124,7 +124,7 @@ export class Replica {
       serve: (server, ending) => this.serve(server, ending),
       ...{ rejoins: true, signal: this.stopping.signal },
     });
-    this.lapse.cancel();
+    this.holdTimeout.cancel();
     // The application may outlive its member, and start another.
     if (result.kind === "failed") await result.server.stop().catch(() => undefined);
     if ("error" in result) throw result.error;
@@ -175,7 +175,7 @@ export class Replica {
       hasClosingClients: () => this.links.hasClosingClients(),
       actAsClient: (members, openTunnel) => client.act(members, openTunnel),
       knownMembers: () => client.members,
-      knownTerms: () => this.lapse.terms,
+      knownTerms: () => this.holdTimeout.terms,
     };
     const onEvent = (sourced: SourcedEvent): void => {
       const { kind } = sourced.event;
@@ -342,7 +342,7 @@ export class Replica {
     if (status.members.some(({ isTemporary }) => !isTemporary)) this.deps.record.cluster = "has-disks";
     else if (status.members.length > 0)
       this.deps.record.cluster = status.holds?.terms === undefined ? "waits" : "recovers";
-    this.lapse.note(status);
+    this.holdTimeout.note(status);
     this.links.publish(members.length === 0 ? { status } : { status, members });
     this.deps.onStatus(status);
   }

@@ -4,11 +4,11 @@
 
 import type { Socket } from "node:net";
 import { type Clock, pause } from "@quorate/foundation";
-import type { Note } from "./call-link.ts";
-import type { CallRouter } from "./call-router.ts";
-import { type ClusterStatus, withoutMember } from "./cluster-status.ts";
-import type { ScheduleSample } from "./messages.ts";
-import { Upstream } from "./upstream.ts";
+import type { Note } from "../calls/call-link.ts";
+import type { CallRouter } from "../calls/call-router.ts";
+import { Upstream } from "../calls/upstream.ts";
+import { type ClusterStatus, withoutMember } from "../protocol/cluster-status.ts";
+import type { ScheduleSample } from "../protocol/messages.ts";
 
 type OpenTunnel = (address: string) => Promise<Socket | null>;
 

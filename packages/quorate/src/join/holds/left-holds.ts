@@ -6,7 +6,7 @@
 import type { Client } from "@quorate/client";
 import type { onHold } from "@quorate/client/embedded";
 import { systemClock } from "@quorate/foundation/system-clock";
-import type { LeftHolds } from "./messages.ts";
+import type { LeftHolds } from "../protocol/messages.ts";
 
 const recordAfterMs = 100;
 /** Further keys expire. */

@@ -6,16 +6,22 @@ import { lstatSync } from "node:fs";
 import { parentPort, workerData } from "node:worker_threads";
 import { errorMessage, pause } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
-import type { CallLink, Note } from "./call-link.ts";
-import { CallRouter } from "./call-router.ts";
-import { withoutMember } from "./cluster-status.ts";
-import { HoldFile } from "./hold-files.ts";
-import { JoinError } from "./join-error.ts";
-import { type FromThread, Outbox, type ScheduleSample, type ThreadData, type ToThread } from "./messages.ts";
-import { isPrivate, ResumableDirectory } from "./resumable-directory.ts";
+import type { CallLink, Note } from "../calls/call-link.ts";
+import { CallRouter } from "../calls/call-router.ts";
+import { Upstream } from "../calls/upstream.ts";
+import { isPrivate, ResumableDirectory } from "../directory/resumable-directory.ts";
+import { SharedDirectory } from "../directory/shared-directory.ts";
+import { HoldFile } from "../holds/hold-files.ts";
+import { withoutMember } from "../protocol/cluster-status.ts";
+import { JoinError } from "../protocol/join-error.ts";
+import {
+  type FromThread,
+  Outbox,
+  type ScheduleSample,
+  type ThreadData,
+  type ToThread,
+} from "../protocol/messages.ts";
 import type { OwnerContext } from "./run-owner.ts";
-import { SharedDirectory } from "./shared-directory.ts";
-import { Upstream } from "./upstream.ts";
 
 /** An owner has no socket at the start and at the end of its life. One in another network or on another machine never has one here. */
 const unreachableMsMax = 30_000;
@@ -125,7 +131,7 @@ async function untilOwner(): Promise<boolean> {
   const { signal } = stopping;
   for (let servedAtMs = systemClock.now(); !signal.aborted; await pause(systemClock, retryMs, signal)) {
     if (await tryToOwn()) return true;
-    if (await visit()) servedAtMs = systemClock.now();
+    if (await runAsGuest()) servedAtMs = systemClock.now();
     else if (systemClock.now() - servedAtMs > unreachableMsMax)
       throw inUse("a process that cannot be reached through the socket in its folder share");
   }
@@ -153,10 +159,10 @@ async function tryToOwn(): Promise<boolean> {
 }
 
 /** Uses the owner's member until one of the two processes stops. Resolves to whether the owner has responded. */
-async function visit(): Promise<boolean> {
+async function runAsGuest(): Promise<boolean> {
   const socket = await directory.connect();
   if (socket === null) return false;
-  if (resumable?.mayVisit() === false) {
+  if (resumable?.mayShare() === false) {
     socket.destroy();
     return true;
   }

@@ -20,16 +20,16 @@ import { decideFate, guessProgram } from "@quorate/member/data-fate";
 import { makeNodeHost, readMemberIdentityOn, storedRoster } from "@quorate/member/node";
 import { defaultMemoryBudgetBytes, loggerFor, type ServerLog } from "@quorate/server";
 import { DataPaths, NodeDisk, startWriteThread } from "@quorate/storage";
-import type { CallRouter } from "./call-router.ts";
-import { removeAbandoned, removeSetAside, touchData } from "./clean-up.ts";
-import type { ReplicaStatus } from "./cluster-status.ts";
-import { leaveDirectory } from "./deletion.ts";
-import { readLeftHolds, removeEndedGuests } from "./hold-files.ts";
-import type { FromThread, Outbox, ScheduleSample, ThreadData } from "./messages.ts";
+import type { CallRouter } from "../calls/call-router.ts";
+import { removeAbandoned, removeSetAside, touchData } from "../directory/clean-up.ts";
+import { leaveDirectory } from "../directory/deletion.ts";
+import type { ResumableDirectory } from "../directory/resumable-directory.ts";
+import type { SharedDirectory } from "../directory/shared-directory.ts";
+import { readLeftHolds, removeEndedGuests } from "../holds/hold-files.ts";
+import type { ReplicaStatus } from "../protocol/cluster-status.ts";
+import type { FromThread, Outbox, ScheduleSample, ThreadData } from "../protocol/messages.ts";
 import { newRunRecord, Replica, type ReplicaDeps } from "./replica.ts";
-import type { ResumableDirectory } from "./resumable-directory.ts";
 import { openOutsiderDiscovery } from "./run-client.ts";
-import type { SharedDirectory } from "./shared-directory.ts";
 
 export type OwnerContext = ThreadData & {
   readonly outbox: Outbox<FromThread>;

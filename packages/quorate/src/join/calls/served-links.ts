@@ -4,9 +4,9 @@
 
 import type { Socket } from "node:net";
 import { type Clock, pause } from "@quorate/foundation";
+import type { ScheduleSample } from "../protocol/messages.ts";
 import { CallLink, type Note } from "./call-link.ts";
 import { type CallRouter, retirementMs } from "./call-router.ts";
-import type { ScheduleSample } from "./messages.ts";
 import type { Route } from "./operator-relay.ts";
 
 /** A guest is a process with the same data directory. */
