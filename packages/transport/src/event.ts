@@ -84,6 +84,8 @@ export type TransportEvent =
       /** The addresses that the peer advertised, if its hello had any. */
       readonly advertised?: readonly string[];
       readonly cause: RefusalCauseName;
+      /** See "Admission" in the README. @internal */
+      readonly code?: string;
       readonly text: string;
       readonly remedy: string;
     }
@@ -93,6 +95,8 @@ export type TransportEvent =
       readonly peer: NodeId;
       readonly address: string;
       readonly cause: RefusalCauseName | "unknown";
+      /** See "Admission" in the README. @internal */
+      readonly code?: string;
       readonly text: string;
       readonly remedy: string;
     }

@@ -88,6 +88,22 @@ describe("inquiries (requests without a member ID)", () => {
     assert.equal(one.of("inquiry-refused").length, 5);
   });
 
+  test("are rejected with a code: the cluster's ID, or that of the handler's error if it fits", {}, async (one) => {
+    const codeOf = async (cluster = clusterId): Promise<unknown> => {
+      const response = await ask(one.address, { cluster });
+      return response.ok ? "answered" : [response.cause, response.code];
+    };
+    assert.deepEqual(await codeOf(1n), ["wrongCluster", "deadbeef01234567"]);
+    for (const [code, sent] of [
+      ["name-exists", "name-exists"],
+      ["x".repeat(33), undefined],
+      [7, undefined],
+    ]) {
+      one.inquiryHandler = () => Promise.reject(Object.assign(new Error("any wording"), { code }));
+      assert.deepEqual(await codeOf(), ["notNow", sent]);
+    }
+  });
+
   test("with an unsupported version are rejected", { versions: { min: 7, max: 9 } }, async (one) => {
     const answer = await ask(one.address);
     assert.deepEqual([answer.ok, answer.ok ? null : answer.cause], [false, "noCommonVersion"]);

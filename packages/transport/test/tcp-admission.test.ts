@@ -35,6 +35,26 @@ function test(title: string, options: TcpMemberOptions, body: Body): void {
 
 describe("TCP admission", () => {
   test(
+    "a member that cannot check a dialer yet rejects it with a code, whatever its text",
+    { isExpected: (peer) => peer === 2 && "any wording" },
+    async (network, one) => {
+      for (const [id, code] of [
+        [2, "undecided"],
+        [3, undefined],
+      ] as const) {
+        const dialer = await network.add(id);
+        dialer.transport.setPeers(new Map([[1, [one.address]]]));
+        await until(() => dialer.of("refused-by-peer").length > 0);
+        for (const event of [
+          dialer.of("refused-by-peer")[0],
+          one.of("peer-refused").find(({ peer }) => peer === id),
+        ])
+          assert.deepEqual([event?.cause, event?.code], ["identity", code]);
+      }
+    },
+  );
+
+  test(
     "a member of another cluster is refused, and both sides report the cause and the remedy",
     {},
     async (network, one) => {

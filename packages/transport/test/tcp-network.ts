@@ -23,6 +23,7 @@ export type TcpMemberOptions = ContractMemberOptions & {
   readonly secret?: string | readonly string[];
   readonly followsMoves?: boolean;
   readonly versions?: TcpTransportOptions["versions"];
+  readonly isExpected?: TcpTransportOptions["isExpected"];
   readonly port?: number;
   readonly sockets?: TcpTransportOptions["sockets"];
 };
@@ -98,6 +99,7 @@ export class TcpNetwork implements ContractNetwork {
       limits,
       tombstones,
       ...(options.sockets && { sockets: options.sockets }),
+      ...(options.isExpected && { isExpected: options.isExpected }),
       tls: options.tls ?? null,
       secret: options.secret ?? null,
       followsMoves: options.followsMoves ?? false,

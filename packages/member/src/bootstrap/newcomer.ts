@@ -31,7 +31,7 @@ import type { Decision, LifeCycle } from "../life-cycle/life-cycle.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { ClusterExpiry, Sighting } from "../lost-majority-plug-in.ts";
 import { definiteError } from "../member-error.ts";
-import { namesakeText, parseOtherCluster } from "../released-texts.ts";
+import { findNamesake, otherClusterOf } from "../released-texts.ts";
 import type { Candidate } from "../replica/roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
 import { advance, noVote } from "./agreement.ts";
@@ -395,12 +395,11 @@ export class Newcomer {
     // The first one might be partitioned from the leader.
     const asked = leading.length === 0 ? members : leading;
     const outcome = await this.askToJoin((asked[random.below(asked.length)] as FoundMember).address);
-    if (typeof outcome !== "string") return outcome;
-    // On the wire, the cause is only in the refusal's text.
-    const namesake = members.find(({ node }) => outcome.includes(namesakeText(node.addresses, self.name)));
+    if (typeof outcome === "string" || !("cause" in outcome)) return outcome;
+    const namesake = findNamesake(outcome, self.name, members);
     if (namesake !== undefined && (await life.directory.hasSetAside()))
-      this.replacement = { id: namesake.node.id, heardAtMs: clock.now() };
-    return outcome;
+      this.replacement = { id: namesake, heardAtMs: clock.now() };
+    return `the member at ${outcome.address} cannot add this node: ${outcome.text}`;
   }
 
   /** Begins the start again, which draws another ID. A recovery removes the nodes that the former leader had only begun to add. */
@@ -414,7 +413,7 @@ export class Newcomer {
   }
 
   /** A replica that is not needed as a member stays here, until a member reports room or none serves it. */
-  private async askToJoin(first: string): Promise<Admitted | string> {
+  private async askToJoin(first: string): Promise<Admitted | Failure | string> {
     const { self, discovery, replica, clock } = this.deps;
     const question = {
       ask: "join",
@@ -424,7 +423,7 @@ export class Newcomer {
     for (let address: string | null = first; address !== null; ) {
       const askedAtMs = clock.now();
       const response: Admitted | Failure = await discovery.ask(address, question, decodeAdmitted);
-      if ("cause" in response) return `the member at ${address} cannot add this node: ${response.text}`;
+      if ("cause" in response) return response;
       if (response.tenureMs) this.deps.life.noteServingLease(askedAtMs + response.tenureMs);
       if (response.isClient !== true || replica === undefined) return response;
       const members = response.members.flatMap(({ addresses }) => addresses.slice(0, 1));
@@ -587,8 +586,9 @@ function newcomersIn({ statuses }: Poll): ReadonlyMap<NodeId, NewcomerStatus> {
   );
 }
 
-function describeRefusal({ address, text }: Failure): string {
-  const otherCluster = parseOtherCluster(text);
+function describeRefusal(failure: Failure): string {
+  const { address, text } = failure;
+  const otherCluster = otherClusterOf(failure);
   return otherCluster === undefined
     ? `${address} accepts connections, and may belong to a cluster: ${text}`
     : `${address} has another cluster token; to join its cluster, use the same token or ${settingName("--initial-cluster-id")} ${otherCluster}`;

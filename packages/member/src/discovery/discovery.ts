@@ -43,6 +43,8 @@ export type Failure = {
   readonly text: string;
   /** Null unless a process has accepted the connection. */
   readonly cause: RefusalCauseName | "stalled" | "rejected" | null;
+  /** See "Admission" in the transport's README. */
+  readonly code?: string;
   /** `absent`: the host or the name server reports that nobody is there. `mute`: the connection ended without a byte. */
   readonly sign?: "absent" | "mute" | "name-error" | undefined;
 };
@@ -365,8 +367,9 @@ export class Discovery {
     const timeoutMs = question.ask === "join" ? joinTimeoutMs : statusTimeoutMs;
     const response = await this.deps.inquire(address, encodeMessage(question), timeoutMs);
     if (!response.ok) {
-      const { text, sign } = response;
-      const failure: Failure = { address, text, cause: response.cause ?? response.contact ?? null, sign };
+      const { text, sign, code } = response;
+      const cause = response.cause ?? response.contact ?? null;
+      const failure: Failure = { address, text, cause, sign, ...(code && { code }) };
       if (isBusy(failure) && this.scope.addresses.includes(address) && !this.isMute(failure))
         this.congestion.noteBusy(address, this.deps.clock.now());
       return failure;

@@ -122,6 +122,8 @@ export type MemberStatusResponse = {
   readonly scope?: Scope;
   readonly incarnation?: number;
   readonly process?: number;
+  /** Its name in its own member list. */
+  readonly name?: string | undefined;
   readonly claim?: Claim;
   readonly hasLeader?: boolean;
   readonly commit?: number;
@@ -297,6 +299,7 @@ const newcomerStatus = shape<NewcomerStatus>({
 const memberStatus = shape<MemberStatusResponse>({
   ...{ ...ofAnyNode, stage: () => "member", node: location, founding: nullable(founding), isRemoved: truth },
   ...{ incarnation: maybeWhole, process: maybeWhole, hasLeader: truth, commit: optional(whole, 0) },
+  name: anyText,
   claim: optional(oneOf("claim", "held", "pending", "copy"), "held"),
   requester: optional(shape({ name: text, addresses, acknowledged: whole })),
   lineage: optional(shape<Lineage>({ applied: whole, changes: list(shape({ index: whole, atMs: whole })) })),

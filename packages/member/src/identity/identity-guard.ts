@@ -19,7 +19,7 @@ import type { MemberStatusResponse, Scope, Status, StatusQuestion } from "../dis
 import { admissible, judgeEmptyMember } from "../life-cycle/identity-verdicts.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { Haste, MemberRecovery } from "../lost-majority-plug-in.ts";
-import { uninformedText } from "../released-texts.ts";
+import { isUninformed, uninformedText } from "../released-texts.ts";
 import { ClaimWatch } from "./claim-watch.ts";
 import {
   ConflictLog,
@@ -193,6 +193,7 @@ export class IdentityGuard {
       ...{ claim, hasLeader: hasLeader && !this.isSuspended, process: discovery.process },
       ...(incarnation !== null && { incarnation }),
       ...(standing && { standing }),
+      ...(state && { name: state.roster.get(id)?.name }),
       ...(state && { lineage: lineageAt(state.applied, state.roster) }),
       ...(!isStatic && { scope: withoutLeavers(discovery.refreshedScope(), state?.roster, question.at) }),
       // Peers of any release dial the addresses in a status.
@@ -223,7 +224,7 @@ export class IdentityGuard {
       this.removal.noteRejection(event, this.hasHadLeader);
       if (this.readState !== null) clock.defer(() => this.updateLinks());
     }
-    if (cause === "identity" && text !== uninformedText) {
+    if (cause === "identity" && !isUninformed(event)) {
       const who = isDialer
         ? `${event.address} rejects this process`
         : `a process at ${event.advertised?.join(", ")} is kept out`;

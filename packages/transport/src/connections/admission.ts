@@ -3,7 +3,13 @@
  */
 
 import type { NodeId } from "@quorate/raft";
-import { type Hello, type Inquiry, negotiateVersion, type VersionRange } from "../wire/handshake.ts";
+import {
+  type Hello,
+  type Inquiry,
+  negotiateVersion,
+  type Refused,
+  type VersionRange,
+} from "../wire/handshake.ts";
 
 /** Causes. The numbers are sent to the refused peer. */
 export const RefusalCause = {
@@ -89,7 +95,9 @@ export type AdmissionPolicy = {
 /** The decision. */
 export type Admission =
   | { readonly admitted: true; readonly version: number }
-  | { readonly admitted: false; readonly cause: RefusalCauseName; readonly detail: string };
+  | ({ readonly admitted: false } & Objection);
+
+export type Objection = Pick<Refused, "detail" | "code"> & { readonly cause: RefusalCauseName };
 
 /** Decides about a hello. */
 export function admit(hello: Hello, policy: AdmissionPolicy): Admission {
@@ -122,7 +130,9 @@ function refusePending(clusterId: bigint, policy: InquiryPolicy): Admission | nu
     const detail = `cluster ${hex(clusterId)} lost its majority, and continues as cluster ${hex(policy.clusterId)} without its other members`;
     return refuse("removed", detail);
   }
-  return refuse("wrongCluster", `cluster ${hex(clusterId)} is not ${hex(policy.clusterId)}`);
+  // Earlier releases read the ID from the text, so its wording must stay.
+  const own = hex(policy.clusterId);
+  return refuse("wrongCluster", `cluster ${hex(clusterId)} is not ${own}`, own);
 }
 
 function agree(versions: VersionRange, policy: InquiryPolicy): Admission {
@@ -133,8 +143,8 @@ function agree(versions: VersionRange, policy: InquiryPolicy): Admission {
   return { admitted: true, version };
 }
 
-export function refuse(cause: RefusalCauseName, detail: string): Admission {
-  return { admitted: false, cause, detail };
+export function refuse(cause: RefusalCauseName, detail: string, code?: string): Admission {
+  return { admitted: false, cause, detail, ...(code && { code }) };
 }
 
 function range(versions: VersionRange): string {

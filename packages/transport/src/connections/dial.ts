@@ -183,6 +183,7 @@ class Dial {
       address: this.target.address,
       cause: name ?? "unknown",
       text: refusal.detail,
+      ...(refusal.code && { code: refusal.code }),
       remedy: name === null ? "The peer runs a later version; see its log." : remedyOf(name),
     });
     const isLasting = name !== "identity" && name !== "notNow";

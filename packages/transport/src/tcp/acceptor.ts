@@ -298,7 +298,7 @@ class PendingConnection {
       this.welcome(socket, hello, admission.version);
       return;
     }
-    const { cause, detail } = admission;
+    const { cause, detail, code } = admission;
     const remedy = remedyOf(cause);
     this.environment.emit({
       kind: "peer-refused",
@@ -307,11 +307,12 @@ class PendingConnection {
       advertised: hello.addresses,
       cause,
       text: detail,
+      ...(code && { code }),
       remedy,
     });
     // End the socket rather than destroy it: unread input from the peer would reset the connection and lose the
     // refusal.
-    socket.end(encodeHandshake({ kind: "refusal", cause: causeNumber(cause), detail }));
+    socket.end(encodeHandshake({ kind: "refusal", cause: causeNumber(cause), detail, code }));
   }
 
   /** The admission rules that apply to members and inquirers alike. */
@@ -377,9 +378,9 @@ class PendingConnection {
       socket.end(encodeHandshake({ kind: "reply", bytes: outcome.bytes }));
       return;
     }
-    const { cause, detail } = outcome;
+    const { cause, detail, code } = outcome;
     this.environment.emit({ kind: "inquiry-refused", address, text: detail });
-    socket.end(encodeHandshake({ kind: "refusal", cause: causeNumber(cause), detail }));
+    socket.end(encodeHandshake({ kind: "refusal", cause: causeNumber(cause), detail, code }));
   }
 
   private welcome(socket: Socket, hello: Hello, version: number): void {

@@ -10,13 +10,14 @@ import type { LinkSecurity } from "../certificates/link-security.ts";
 import { loadSecurity } from "../certificates/load-security.ts";
 import { isKeyRejected } from "../certificates/shared-secret.ts";
 import type { TlsOptions } from "../certificates/tls-identity.ts";
-import { type RefusalCauseName, refusalCauseName } from "../connections/admission.ts";
+import { type Objection, type RefusalCauseName, refusalCauseName } from "../connections/admission.ts";
 import { openSocket } from "../connections/dial.ts";
 import { lookUpHost } from "../connections/host-lookup.ts";
 import { type TcpLimits, tcpLimitsDefault } from "../limits.ts";
 import { nodeSockets, type Sockets } from "../sockets.ts";
 import { WireError } from "../transport-error.ts";
 import {
+  codeBytesMax,
   encodeHandshake,
   type Inquiry,
   inquiryBytesMax,
@@ -54,6 +55,8 @@ export type InquiryResponse =
   | {
       readonly ok: false;
       readonly cause: RefusalCauseName | null;
+      /** See "Admission" in the README. @internal */
+      readonly code?: string;
       readonly text: string;
       /** Set if there is no `cause`, but a process accepted the connection, and then sent nothing or ended it. */
       readonly contact?: "stalled" | "rejected";
@@ -164,7 +167,12 @@ function listen(socket: Socket, resolve: (answer: InquiryResponse) => void): voi
       if (handshake === undefined) return;
       if (handshake.kind === "reply") resolve({ ok: true, bytes: handshake.bytes });
       else if (handshake.kind === "refusal")
-        resolve({ ok: false, cause: causeOf(handshake), text: handshake.detail });
+        resolve({
+          ok: false,
+          cause: causeOf(handshake),
+          text: handshake.detail,
+          ...(handshake.code && { code: handshake.code }),
+        });
       else resolve({ ok: false, cause: null, text: `got ${handshake.kind} instead of a response` });
     } catch (error) {
       if (!(error instanceof WireError)) throw error;
@@ -182,7 +190,7 @@ function causeOf({ cause }: Refused): RefusalCauseName | null {
 /** The outcome of an inquiry. */
 export type InquiryOutcome =
   | { readonly ok: true; readonly bytes: Uint8Array }
-  | { readonly ok: false; readonly cause: RefusalCauseName; readonly detail: string };
+  | ({ readonly ok: false } & Objection);
 
 const secondMs = 1000;
 
@@ -212,7 +220,9 @@ export class InquiryHandler {
       if (answer.length > replyBytesMax) return refused(`a response of ${answer.length} bytes is too large`);
       return { ok: true, bytes: answer };
     } catch (error) {
-      return refused(errorMessage(error));
+      const code = (error as { code?: unknown } | null)?.code;
+      const fits = typeof code === "string" && Buffer.byteLength(code) <= codeBytesMax;
+      return { ...refused(errorMessage(error)), ...(fits && { code }) };
     } finally {
       this.served--;
     }

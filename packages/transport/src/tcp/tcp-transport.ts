@@ -57,7 +57,7 @@ export type TcpTransportOptions = {
   readonly secret?: string | readonly string[] | null;
   /** Whether a known peer is dialed at the addresses in its latest hello. Use it only if peers are authenticated. Default false. */
   readonly followsMoves?: boolean;
-  /** Decides on a hello from an unknown ID, or from a known one at new addresses. A string is the reason for a rejection. Default: all are admitted. @internal */
+  /** Decides on a hello from an unknown ID, or from a known one at new addresses. A string says why it cannot decide yet, which rejects the hello too. Default: all are admitted. @internal */
   readonly isExpected?: (peer: NodeId, addresses: readonly string[]) => boolean | string;
   /** Takes the socket of each tunnel; see `Inquirer.tunnel`. The transport destroys it when it closes. @internal */
   readonly onTunnel?: ((socket: Socket) => void) | undefined;
@@ -356,7 +356,7 @@ export class TcpTransport implements Transport {
       );
     const isInPlace = addresses.some((address) => peer?.addresses.includes(address));
     const verdict = isInPlace || this.isExpected(from, addresses);
-    if (typeof verdict === "string") return refuse("identity", verdict);
+    if (typeof verdict === "string") return refuse("identity", verdict, "undecided");
     if (verdict) return null;
     return refuse("identity", `member ${from.toString(16)} is not known to be at ${addresses.join(", ")}`);
   }

@@ -70,6 +70,8 @@ export type Refused = {
   /** A `RefusalCause`, or a number of a later version. */
   readonly cause: number;
   readonly detail: string;
+  /** What programs read instead of `detail`; see "Admission" in the README. Earlier releases neither send nor read it. */
+  readonly code?: string | undefined;
 };
 
 /** A request from a process without a member identity. The transport does not interpret its bytes. */
@@ -101,6 +103,7 @@ export const replyBytesMax = 65_000;
 export const addressesMax = 8;
 export const addressBytesMax = 100;
 const detailBytesMax = 250;
+export const codeBytesMax = 32;
 
 /**
  * Encodes a handshake.
@@ -127,6 +130,7 @@ export function encodeHandshake(handshake: Handshake): Uint8Array<ArrayBuffer> {
         .subarray(0, detailBytesMax - 3)
         .toString(),
     );
+    if (handshake.code !== undefined) writer.text(handshake.code);
   } else {
     writer.u64(handshake.clusterId);
     writer.u16(handshake.versions.min);
@@ -197,7 +201,10 @@ function parseBody(kind: Handshake["kind"], reader: ByteReader): Handshake {
   if (kind === "welcome") {
     return { kind, from: reader.varint(), version: reader.u16(), incarnation: reader.varint() };
   }
-  if (kind === "refusal") return { kind, cause: reader.u8(), detail: reader.text(detailBytesMax) };
+  if (kind === "refusal") {
+    const refusal = { kind, cause: reader.u8(), detail: reader.text(detailBytesMax) };
+    return reader.remaining === 0 ? refusal : { ...refusal, code: reader.text(codeBytesMax) };
+  }
   if (kind === "reply") return { kind, bytes: readBytes(reader, replyBytesMax) };
   const clusterId = reader.u64();
   const versions = { min: reader.u16(), max: reader.u16() };
