@@ -4,7 +4,7 @@
  */
 
 import { createHmac } from "node:crypto";
-import { readClusterSecrets } from "@quorate/foundation";
+import { readClusterSecrets } from "@quorate/transport/secrets";
 
 /** What a node needs in order to join its peers. */
 export type Deployment = {

@@ -9,7 +9,7 @@ import {
   isWrappedSecret,
   secretLengthMin,
   secretLinesOf,
-} from "@quorate/foundation";
+} from "@quorate/transport/secrets";
 import { ArchiveError } from "./archive-error.ts";
 
 export type Secrets = {

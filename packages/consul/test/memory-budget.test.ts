@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { test } from "node:test";
+import { sliceUnits, workUnitBytes } from "@quorate/budget";
 import { ConsulServer } from "@quorate/consul";
-import { sliceUnits, workUnitBytes } from "@quorate/foundation";
 import { until } from "@quorate/testkit";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";

@@ -2,7 +2,7 @@
  * Hosts the registry in a server by supplying its seams: peer links, disk, network and time.
  */
 
-import type { MemoryBudget } from "@quorate/foundation";
+import type { MemoryBudget } from "@quorate/budget";
 import type { MemberClock } from "@quorate/member";
 import {
   type RegistryEventSink,

@@ -4,7 +4,8 @@
  * Only a client's registration can be rejected. What the journal, the store and peers supply was acknowledged, so it is always kept.
  */
 
-import { bytesText, OverloadError, type ResidentShare } from "@quorate/foundation";
+import type { ResidentShare } from "@quorate/budget";
+import { bytesText, OverloadError } from "@quorate/foundation";
 import { keyOf, type Registration, type RegistryNode } from "@quorate/registry";
 
 /** The resident memory that an instance, a check and a string take besides their text. */

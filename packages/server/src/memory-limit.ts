@@ -3,7 +3,7 @@
  */
 
 import { totalmem } from "node:os";
-import { memoryBudgetBytesMin } from "@quorate/foundation";
+import { memoryBudgetBytesMin } from "@quorate/budget";
 
 /** The limit of this process's container, or else the machine's memory, in bytes. */
 export function memoryLimitBytes(): number {

@@ -3,7 +3,7 @@
  */
 
 import type { Socket } from "node:net";
-import type { MemoryBudget } from "@quorate/foundation";
+import type { MemoryBudget } from "@quorate/budget";
 import type { Member, MemberTracer, ReplicaRole, SourcedEvent, StartLimits } from "@quorate/member";
 import type { RegistryApi, RegistryHost } from "@quorate/registry-server";
 import type { CallReceiver, CallTracer, CallWire, RpcServer } from "@quorate/rpc";

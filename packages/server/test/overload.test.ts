@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { sliceUnits } from "@quorate/budget";
 import {
   type KeyValue,
   kvService,
@@ -15,7 +16,6 @@ import {
   type WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
-import { sliceUnits } from "@quorate/foundation";
 import { nextIteration } from "@quorate/member";
 import type { ServerSettings } from "@quorate/server";
 import { MeteredConnection } from "@quorate/testkit/fixtures/server/metered-connection";

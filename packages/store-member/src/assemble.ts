@@ -2,7 +2,7 @@
  * Assembles a store member from its seams, identically in production and in simulation.
  */
 
-import type { MemoryShares } from "@quorate/foundation";
+import type { MemoryShares } from "@quorate/budget";
 import {
   assembleMember,
   closeLinks,

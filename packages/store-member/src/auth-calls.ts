@@ -3,7 +3,7 @@
  * go through `StoreMember.execute` like all other commands.
  */
 
-import type { CallAccount } from "@quorate/foundation";
+import type { CallAccount } from "@quorate/budget";
 import type { CallOptions } from "@quorate/member";
 import {
   type AuthEvent,

@@ -9,13 +9,8 @@
  * for its client to read earlier responses before it takes a slot, never in one.
  */
 
-import {
-  type CallAccount,
-  type ClientUsage,
-  callEnded,
-  OverloadError,
-  restartResponse,
-} from "@quorate/foundation";
+import { type CallAccount, type ClientUsage, callEnded, restartResponse } from "@quorate/budget";
+import { OverloadError } from "@quorate/foundation";
 import {
   type CallOptions,
   definiteError,

@@ -2,7 +2,7 @@
  * Converts the shares of a memory budget to the limits of a member and its store. With a large budget, they are the defaults.
  */
 
-import { type MemoryShares, workUnitBytes } from "@quorate/foundation";
+import { type MemoryShares, workUnitBytes } from "@quorate/budget";
 import { type MemberLimits, memberLimitsDefault } from "@quorate/member";
 import type { StorageTuning } from "@quorate/store";
 

@@ -7,7 +7,7 @@
  * starts again as a long read, which waits for memory.
  */
 
-import { type CallAccount, smallResponseBytes, workUnitBytes } from "@quorate/foundation";
+import { type CallAccount, smallResponseBytes, workUnitBytes } from "@quorate/budget";
 import {
   type KeyValue,
   type RangeOptions,

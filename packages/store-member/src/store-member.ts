@@ -5,7 +5,8 @@
  * what is rejected before the log, what waits for which confirmation, and what only the leader does.
  */
 
-import { type CallAccount, type ClientUsage, callEnded, OverloadError, toError } from "@quorate/foundation";
+import { type CallAccount, type ClientUsage, callEnded } from "@quorate/budget";
+import { OverloadError, toError } from "@quorate/foundation";
 import {
   type ApplicationHandler,
   type CallOptions,

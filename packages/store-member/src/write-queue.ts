@@ -6,14 +6,8 @@
  * the disk, apply or compaction falls behind, the window empties more slowly, and so the writers slow down.
  */
 
-import {
-  type CallAccount,
-  type ClientUsage,
-  callEnded,
-  FairQueue,
-  OverloadError,
-  workUnitBytes,
-} from "@quorate/foundation";
+import { type CallAccount, type ClientUsage, callEnded, FairQueue, workUnitBytes } from "@quorate/budget";
+import { OverloadError } from "@quorate/foundation";
 import type { MemberClock } from "@quorate/member";
 import { type Command, type Outcome, type ResponseMeter, returnsRows, type Store } from "@quorate/store";
 import type { StoreCallOptions } from "./auth-calls.ts";

@@ -3,8 +3,9 @@
  */
 
 import type { Bucket } from "@quorate/archive";
+import type { MemoryBudget } from "@quorate/budget";
 import type { ClientOptions } from "@quorate/client";
-import type { Clock, MemoryBudget } from "@quorate/foundation";
+import type { Clock } from "@quorate/foundation";
 import type { Member, MemberEvent } from "@quorate/member";
 import type { StoreHost } from "@quorate/store-member/node";
 

@@ -12,7 +12,8 @@
 
 import { createCipheriv, createDecipheriv, hkdfSync } from "node:crypto";
 import { crc32, encodeText, equalBytes } from "@quorate/bytes";
-import { pause, settingName } from "@quorate/foundation";
+import { pause } from "@quorate/foundation";
+import { settingName } from "@quorate/member/terms";
 import type { StoreHost } from "@quorate/store-member/node";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { Bucket } from "../buckets/bucket.ts";

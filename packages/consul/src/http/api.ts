@@ -3,7 +3,8 @@
  * `http-listener.ts`.
  */
 
-import { callEnded, OverloadError } from "@quorate/foundation";
+import { callEnded } from "@quorate/budget";
+import { OverloadError } from "@quorate/foundation";
 import { MemberError } from "@quorate/member";
 import { RpcCode, RpcError, toRpcError } from "@quorate/server";
 import { StoreError } from "@quorate/store";

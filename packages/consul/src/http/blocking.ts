@@ -6,7 +6,7 @@
  * all, and identical queries share one read and one response body.
  */
 
-import type { CallAccount } from "@quorate/foundation";
+import type { CallAccount } from "@quorate/budget";
 import type { MemberClock, MemberSeams } from "@quorate/member";
 import type { Blocking, ConsulRequest } from "./request.ts";
 import { ConsulError, type ConsulResponse } from "./response.ts";

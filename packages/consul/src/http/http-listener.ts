@@ -8,7 +8,7 @@ import {
   type MemoryBudget,
   smallResponseBytes,
   workUnitBytes,
-} from "@quorate/foundation";
+} from "@quorate/budget";
 import type { MemberClock } from "@quorate/member";
 import type { HttpRequest, HttpResponse } from "@quorate/server";
 import type { Api } from "./api.ts";

@@ -3,7 +3,8 @@
  * in pieces, and only if the process has the memory for it.
  */
 
-import { bytesText, type MemoryBudget, OverloadError } from "@quorate/foundation";
+import type { MemoryBudget } from "@quorate/budget";
+import { bytesText, OverloadError } from "@quorate/foundation";
 import { jsonPieces, pieceChars } from "./json.ts";
 import type { ConsulRequest } from "./request.ts";
 import { type ConsulResponse, jsonResponse } from "./response.ts";

@@ -2,7 +2,8 @@
  * A request as routes see it, with the parameters that all of them have in common.
  */
 
-import { type CallAccount, type MemoryBudget, parseDurationMs } from "@quorate/foundation";
+import type { CallAccount, MemoryBudget } from "@quorate/budget";
+import { parseDurationMs } from "@quorate/foundation";
 import { parseBody } from "./fields.ts";
 import { badRequest } from "./response.ts";
 import { findUnknownFields, type KnownFields } from "./unknown-fields.ts";

@@ -2,7 +2,7 @@
  * `/v1/kv`: single keys and prefixes.
  */
 
-import type { CallAccount } from "@quorate/foundation";
+import type { CallAccount } from "@quorate/budget";
 import { type MemberClock, nextIteration } from "@quorate/member";
 import { type Caller, type OutsideRequest, RpcCode, RpcError } from "@quorate/server";
 import type { Resource } from "../http/blocking.ts";

@@ -2,7 +2,7 @@
  * Consul's keys in the replicated store: writes under the caller's identity, and blocking reads.
  */
 
-import type { CallAccount } from "@quorate/foundation";
+import type { CallAccount } from "@quorate/budget";
 import { definiteError, type MemberClock } from "@quorate/member";
 import type { Caller } from "@quorate/server";
 import { type Result, rangeRequest, systemPrincipal } from "@quorate/store";

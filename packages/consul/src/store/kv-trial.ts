@@ -3,8 +3,8 @@
  * it. The result is one store transaction, with a condition for every key that was read.
  */
 
+import type { CallAccount } from "@quorate/budget";
 import { compareBytes, equalBytes, successorOf } from "@quorate/bytes";
-import type { CallAccount } from "@quorate/foundation";
 import {
   type Compare,
   CompareResult,

@@ -7,8 +7,9 @@
  */
 
 import type { Archiver, MemberArchive } from "@quorate/archive";
+import type { MemoryBudget } from "@quorate/budget";
 import type { ConsulServer, ConsulSettings } from "@quorate/consul";
-import { type MemoryBudget, pause } from "@quorate/foundation";
+import { pause } from "@quorate/foundation";
 import { type MemberClock, type Recovery, throwIfAborted, withStartSignal } from "@quorate/member";
 import type { Sockets } from "@quorate/member/node";
 import type { Random } from "@quorate/raft";

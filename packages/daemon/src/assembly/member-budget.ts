@@ -2,14 +2,10 @@
  * Creates a server's memory budget.
  */
 
-import {
-  bytesText,
-  MemoryBudget,
-  memoryBudgetBytesMin,
-  memoryShares,
-  settingName,
-} from "@quorate/foundation";
+import { MemoryBudget, memoryBudgetBytesMin, memoryShares } from "@quorate/budget";
+import { bytesText } from "@quorate/foundation";
 import type { MemberClock } from "@quorate/member";
+import { settingName } from "@quorate/member/terms";
 import { defaultMemoryBudgetBytes, LineLimit, type Logger, type ServerSettings } from "@quorate/server";
 import { memoryGauge } from "./memory-gauge.ts";
 

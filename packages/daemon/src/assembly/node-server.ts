@@ -5,10 +5,10 @@
 import { randomFillSync } from "node:crypto";
 import { hostname } from "node:os";
 import type { ConsulSettings } from "@quorate/consul";
-import { settingName } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { clusterIdOf, type Recovery, withStartSignal } from "@quorate/member";
+import { settingName } from "@quorate/member/terms";
 import type { EarlyPorts } from "@quorate/rpc/early-ports";
 import {
   type Logger,

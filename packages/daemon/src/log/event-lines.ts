@@ -5,9 +5,10 @@
  * carry client data, so nested values are never printed as they come.
  */
 
-import { connectionErrorOf, settingName } from "@quorate/foundation";
+import { connectionErrorOf } from "@quorate/foundation";
 import type { CodedLine } from "@quorate/foundation/log-events";
 import type { SourcedEvent } from "@quorate/member";
+import { settingName } from "@quorate/member/terms";
 import { MessageType, Role, roleName } from "@quorate/raft";
 import { type Alarm, AlarmType, type StoreEvent } from "@quorate/store";
 import { failureReasonOf } from "../failure-reason.ts";

@@ -2,8 +2,9 @@
  * Builds a member's settings from the values of its flags, and checks the flags against each other.
  */
 
+import { memoryBudgetBytesMin } from "@quorate/budget";
 import type { ConsulSettings } from "@quorate/consul";
-import { memoryBudgetBytesMin, parseDurationMs } from "@quorate/foundation";
+import { parseDurationMs } from "@quorate/foundation";
 import { checkNetworks, type InitialMember, type ServerSettings } from "@quorate/server";
 import type { TracingSettings } from "@quorate/tracing";
 import type { TimeServer } from "../clock-check.ts";

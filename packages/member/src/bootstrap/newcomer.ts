@@ -3,7 +3,7 @@
  * in the README.
  */
 
-import { pause, settingName } from "@quorate/foundation";
+import { pause } from "@quorate/foundation";
 import type { NodeId, Random } from "@quorate/raft";
 import type { RecordFile } from "@quorate/storage";
 import { isAddress, isLoopback, parseAddress } from "@quorate/transport";
@@ -34,6 +34,7 @@ import { definiteError } from "../member-error.ts";
 import { findNamesake, otherClusterOf } from "../released-texts.ts";
 import type { Candidate } from "../replica/roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
+import { settingName } from "../terms.ts";
 import { advance, noVote } from "./agreement.ts";
 
 /** How a node became a member. */

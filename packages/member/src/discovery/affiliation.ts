@@ -4,8 +4,8 @@
  * resolve. See "Identity" in the README.
  */
 
-import { settingName } from "@quorate/foundation";
 import type { Roster } from "../replica/roster.ts";
+import { settingName } from "../terms.ts";
 import {
   addressesPolledMax,
   type Lineage,

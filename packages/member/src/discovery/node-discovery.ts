@@ -2,7 +2,6 @@
  * What a self-forming member needs from its host before it starts: its ID, its address, and a way to find the others.
  */
 
-import { settingName } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
 import type { DataDirectory, Identity } from "@quorate/storage";
 import {
@@ -19,6 +18,7 @@ import {
 import type { Host } from "../host.ts";
 import { definiteError } from "../member-error.ts";
 import type { NodeSettings } from "../node-settings.ts";
+import { settingName } from "../terms.ts";
 import { Discovery, membersAmong, statusTimeoutMs } from "./discovery.ts";
 import { decodePromises } from "./messages.ts";
 import { waitForOwnHost } from "./own-host.ts";

@@ -2,9 +2,9 @@
  * Which members a cluster without a quorum is waiting for.
  */
 
-import { settingName } from "@quorate/foundation";
 import { majoritySize } from "@quorate/raft";
 import type { Engine } from "../loop/engine.ts";
+import { settingName } from "../terms.ts";
 import type { Shortage } from "./messages.ts";
 
 /** Null unless this member has lost its quorum, and too few of the voters that it knows respond. */

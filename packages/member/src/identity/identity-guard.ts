@@ -3,7 +3,6 @@
  * needs a quorum, so all members may move at once. See "Identity" in the README.
  */
 
-import { settingName } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
 import type { Verdict } from "@quorate/storage";
 import { isAddress, type TransportEvent } from "@quorate/transport";
@@ -20,6 +19,7 @@ import { admissible, judgeEmptyMember } from "../life-cycle/identity-verdicts.ts
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { Haste, MemberRecovery } from "../lost-majority-plug-in.ts";
 import { isUninformed, uninformedText } from "../released-texts.ts";
+import { settingName } from "../terms.ts";
 import { ClaimWatch } from "./claim-watch.ts";
 import {
   ConflictLog,

@@ -2,7 +2,6 @@
  * Keeps a running member findable: it keeps its entry in the member list current, and responds to polls.
  */
 
-import { settingName } from "@quorate/foundation";
 import { none } from "@quorate/raft";
 import type { Discovery } from "../discovery/discovery.ts";
 import {
@@ -15,6 +14,7 @@ import { findShortage } from "../discovery/shortage.ts";
 import type { Engine } from "../loop/engine.ts";
 import { MemberError } from "../member-error.ts";
 import type { Candidate } from "../replica/roster.ts";
+import { settingName } from "../terms.ts";
 import type { IdentityGuard } from "./identity-guard.ts";
 
 const registerEveryMs = 1000;

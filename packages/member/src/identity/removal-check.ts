@@ -2,7 +2,7 @@
  * Checks before a start whether the member was removed, and whether it has a cluster to join without its data.
  */
 
-import { pause, settingName } from "@quorate/foundation";
+import { pause } from "@quorate/foundation";
 import { type Identity, StorageError } from "@quorate/storage";
 import { TransportError } from "@quorate/transport";
 import { closeLinks, Gate, type MemberSeams } from "../assemble.ts";
@@ -17,6 +17,7 @@ import { isRemovalProven } from "../life-cycle/identity-verdicts.ts";
 import type { LifeCycle } from "../life-cycle/life-cycle.ts";
 import { storedRoster } from "../replica/stored-roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
+import { settingName } from "../terms.ts";
 import { searchAfterMs } from "./identity-deps.ts";
 import { seedSearchMs } from "./identity-guard.ts";
 

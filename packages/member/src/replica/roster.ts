@@ -6,7 +6,7 @@
  */
 
 import { encodeText } from "@quorate/bytes";
-import { describeMember, errorMessage } from "@quorate/foundation";
+import { errorMessage } from "@quorate/foundation";
 import {
   asV2,
   type ConfState,
@@ -19,6 +19,7 @@ import {
 import { decodeText, FormatError } from "../format.ts";
 import { voterListId } from "../ids.ts";
 import { definiteError, type MemberError } from "../member-error.ts";
+import { describeMember } from "../terms.ts";
 
 /** What the autopilot knows of a member that it manages. Every release stores the fields that it does not know unchanged. */
 export type Placement = {

@@ -3,8 +3,9 @@
  * (`json-codec.ts`).
  */
 
+import type { CallAccount } from "@quorate/budget";
 import type { DecodeLimits } from "@quorate/etcd-api";
-import type { CallAccount, Clock } from "@quorate/foundation";
+import type { Clock } from "@quorate/foundation";
 import type { Decompress } from "./compression.ts";
 import type { Route } from "./router.ts";
 import type { RpcError } from "./rpc-error.ts";

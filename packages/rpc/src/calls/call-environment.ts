@@ -2,15 +2,9 @@
  * The state that all calls of one server share: limits, error mapping, the admission check and the metrics observer.
  */
 
+import { MemoryBudget, memoryBudgetBytesMin, memoryShares } from "@quorate/budget";
 import type { DecodeLimits } from "@quorate/etcd-api";
-import {
-  type Clock,
-  errorMessage,
-  MemoryBudget,
-  memoryBudgetBytesMin,
-  memoryShares,
-  OverloadError,
-} from "@quorate/foundation";
+import { type Clock, errorMessage, OverloadError } from "@quorate/foundation";
 import type { RpcLimits } from "../rpc-limits.ts";
 import type { CallContext } from "./call.ts";
 import type { FrameLimits } from "./call-codec.ts";

@@ -3,7 +3,7 @@
  * socket.
  */
 
-import type { CallAccount } from "@quorate/foundation";
+import type { CallAccount } from "@quorate/budget";
 import type { Identity } from "./identity.ts";
 import type { RpcError } from "./rpc-error.ts";
 

@@ -2,6 +2,7 @@
  * The gateway's message encoding: JSON, with one line per message in a streamed response.
  */
 
+import type { CallAccount } from "@quorate/budget";
 import {
   fromJsonText,
   fromJsonTextInParts,
@@ -12,7 +13,6 @@ import {
   toJsonPieces,
   toJsonTextInParts,
 } from "@quorate/etcd-api";
-import type { CallAccount } from "@quorate/foundation";
 import { BytePieces } from "./byte-pieces.ts";
 import type { CallCodec, FrameLimits, MessageSource, Steps } from "./call-codec.ts";
 import { RpcCode, RpcError } from "./rpc-error.ts";

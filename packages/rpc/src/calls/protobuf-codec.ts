@@ -2,6 +2,7 @@
  * gRPC's message encoding: protobuf, with a five-byte prefix that holds a compression flag and the length.
  */
 
+import type { CallAccount } from "@quorate/budget";
 import {
   DecodeError,
   decode,
@@ -11,7 +12,6 @@ import {
   toPieces,
   writeInParts,
 } from "@quorate/etcd-api";
-import type { CallAccount } from "@quorate/foundation";
 import { BytePieces } from "./byte-pieces.ts";
 import type { CallCodec, FrameLimits, MessageSource, Steps } from "./call-codec.ts";
 import type { Decompress } from "./compression.ts";

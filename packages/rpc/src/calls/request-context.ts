@@ -2,7 +2,7 @@
  * The `CallContext` of a network call. Metadata and the abort signal are computed on first use.
  */
 
-import type { CallAccount } from "@quorate/foundation";
+import type { CallAccount } from "@quorate/budget";
 import type { CallContext } from "./call.ts";
 import type { CallConnection } from "./call-wire.ts";
 import type { Identity } from "./identity.ts";

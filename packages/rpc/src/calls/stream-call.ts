@@ -2,7 +2,8 @@
  * A server-streaming or bidirectional call.
  */
 
-import { type CancelTimer, workUnitBytes } from "@quorate/foundation";
+import { workUnitBytes } from "@quorate/budget";
+import type { CancelTimer } from "@quorate/foundation";
 import type { ResponseSink, SharedFrames } from "./call.ts";
 import { type CallCodec, type MessageSource, runSteps } from "./call-codec.ts";
 import { type CallEnvironment, callCanceled, deadlineExceeded, streamStatusOf } from "./call-environment.ts";

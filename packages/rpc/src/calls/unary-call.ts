@@ -3,7 +3,8 @@
  * client's half-close.
  */
 
-import { type CancelTimer, workUnitBytes } from "@quorate/foundation";
+import { workUnitBytes } from "@quorate/budget";
+import type { CancelTimer } from "@quorate/foundation";
 import { narrowWindowBytes } from "../http2/session-limits.ts";
 import { type CallCodec, type MessageSource, runSteps } from "./call-codec.ts";
 import { type CallEnvironment, callCanceled, deadlineExceeded, statusOf } from "./call-environment.ts";

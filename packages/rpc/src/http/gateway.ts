@@ -8,7 +8,7 @@
  */
 
 import type { Duplex } from "node:stream";
-import type { CallAccount } from "@quorate/foundation";
+import type { CallAccount } from "@quorate/budget";
 import type { WebSocket } from "ws";
 import { acceptJsonCall } from "../calls/accept-call.ts";
 import type { CallEnvironment } from "../calls/call-environment.ts";

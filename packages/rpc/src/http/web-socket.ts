@@ -8,7 +8,7 @@
 import type { IncomingMessage } from "node:http";
 import { createRequire } from "node:module";
 import type { Duplex } from "node:stream";
-import type { CallAccount } from "@quorate/foundation";
+import type { CallAccount } from "@quorate/budget";
 import type * as Ws from "ws";
 import type { HttpRequest } from "./http-exchange.ts";
 

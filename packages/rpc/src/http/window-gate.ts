@@ -2,7 +2,7 @@
  * Pauses a stream and charges its account for the one flow-control window that its client may still send.
  */
 
-import type { CallAccount } from "@quorate/foundation";
+import type { CallAccount } from "@quorate/budget";
 import { ErrorCode } from "../http2/http2-error.ts";
 import type { Http2Stream } from "../http2/http2-stream.ts";
 

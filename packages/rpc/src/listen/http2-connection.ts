@@ -3,7 +3,8 @@
  */
 
 import type { Socket } from "node:net";
-import type { CallAccount, CancelTimer } from "@quorate/foundation";
+import type { CallAccount } from "@quorate/budget";
+import type { CancelTimer } from "@quorate/foundation";
 import { acceptCall } from "../calls/accept-call.ts";
 import type { CallEnvironment } from "../calls/call-environment.ts";
 import type { CallConnection } from "../calls/call-wire.ts";

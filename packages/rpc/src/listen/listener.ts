@@ -11,7 +11,8 @@ import type { Server as HttpServer, IncomingMessage, ServerResponse } from "node
 import type { Server as HttpsServer } from "node:https";
 import type { Server, Socket } from "node:net";
 import { TLSSocket, Server as TlsServer } from "node:tls";
-import { type Clock, type MemoryBudget } from "@quorate/foundation";
+import type { MemoryBudget } from "@quorate/budget";
+import type { Clock } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { type CertificateRejection, rejectedByAlert, type Sockets } from "@quorate/transport";
 import type { CallConnection } from "../calls/call-wire.ts";

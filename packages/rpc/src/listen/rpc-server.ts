@@ -3,7 +3,7 @@
  */
 
 import type { Socket } from "node:net";
-import type { MemoryBudget } from "@quorate/foundation";
+import type { MemoryBudget } from "@quorate/budget";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { acceptCall } from "../calls/accept-call.ts";
 import { type CallEnvironment, type CallObserver, makeCallEnvironment } from "../calls/call-environment.ts";

@@ -6,7 +6,7 @@
 /* oxlint-disable eslint/no-underscore-dangle -- the methods that implement a stream of Node */
 
 import type { Socket } from "node:net";
-import type { MemoryBudget } from "@quorate/foundation";
+import type { MemoryBudget } from "@quorate/budget";
 
 /** The most that a TLS record holds (RFC 8446 §5.1). */
 const recordBytes = 16 * 1024;

@@ -2,7 +2,7 @@
  * Metrics of the memory budget: what is used, what waits, what was rejected, and who the heaviest clients are.
  */
 
-import type { HeavyClient, MemoryBudget } from "@quorate/foundation";
+import type { HeavyClient, MemoryBudget } from "@quorate/budget";
 import type { Labels, MetricSet } from "./metric-set.ts";
 
 const clientsShownMax = 5;

@@ -5,7 +5,7 @@
  * Such an API may receive a password with every request, whereas etcd's clients log in once; see `password-logins.ts`.
  */
 
-import type { CallAccount } from "@quorate/foundation";
+import type { CallAccount } from "@quorate/budget";
 import type { RegistryCaller } from "@quorate/registry-server";
 import type { CallContext } from "@quorate/rpc";
 import type { Result } from "@quorate/store";

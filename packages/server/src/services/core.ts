@@ -3,8 +3,8 @@
  */
 
 import type { Archiver } from "@quorate/archive";
+import type { MemoryBudget } from "@quorate/budget";
 import type { ResponseHeader } from "@quorate/etcd-api";
-import type { MemoryBudget } from "@quorate/foundation";
 import type { MemberClock, MemberSeams } from "@quorate/member";
 import type { CallContext } from "@quorate/rpc";
 import type { RejectionCode, Response, Result } from "@quorate/store";

@@ -2,9 +2,9 @@
  * etcdserverpb.KV.
  */
 
+import { RowMemory } from "@quorate/budget";
 import type * as etcd from "@quorate/etcd-api";
 import { kvService } from "@quorate/etcd-api";
-import { RowMemory } from "@quorate/foundation";
 import type { Router } from "@quorate/rpc";
 import { isReadOnlyTxn, type RangeResponse, type Response, txnOperationsMax } from "@quorate/store";
 import { etcdError } from "../protocol/error-table.ts";

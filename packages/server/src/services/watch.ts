@@ -15,6 +15,7 @@
  * here except its number of watches, which is limited.
  */
 
+import { sliceUnits, smallResponseBytes } from "@quorate/budget";
 import {
   FilterType,
   WatchCreateRequest,
@@ -23,7 +24,7 @@ import {
   watchPosition,
   watchService,
 } from "@quorate/etcd-api";
-import { OverloadError, sliceUnits, smallResponseBytes } from "@quorate/foundation";
+import { OverloadError } from "@quorate/foundation";
 import { nextIteration } from "@quorate/member";
 import { type CallContext, type ResponseSink, type Router, RpcCode, RpcError } from "@quorate/rpc";
 import type { WatchBatch } from "@quorate/store";

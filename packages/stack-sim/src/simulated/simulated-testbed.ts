@@ -4,11 +4,12 @@
  */
 
 import type { Bucket } from "@quorate/archive";
+import type { MemoryBudget } from "@quorate/budget";
 import { ChannelConnection } from "@quorate/client/channel";
 import { readSettings } from "@quorate/daemon";
 import { type Server, startSimulatedServer, supervise } from "@quorate/daemon/assembly";
 import { readArguments } from "@quorate/daemon/config";
-import type { Clock, MemoryBudget } from "@quorate/foundation";
+import type { Clock } from "@quorate/foundation";
 import type { Member, MemberEvent } from "@quorate/member";
 import { type AuditRecord, auditLine } from "@quorate/server";
 import {

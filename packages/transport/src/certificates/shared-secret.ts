@@ -6,7 +6,7 @@
 import { hkdfSync } from "node:crypto";
 import type { Socket } from "node:net";
 import { createSecureContext, type TLSSocket, type TlsOptions } from "node:tls";
-import { readClusterSecrets, secretLengthMin } from "@quorate/foundation";
+import { readClusterSecrets, secretLengthMin } from "../secrets.ts";
 import { TransportError } from "../transport-error.ts";
 import { isBoundTo, peekHello } from "./client-hello.ts";
 import type { DialOptions, LinkSecurity } from "./link-security.ts";

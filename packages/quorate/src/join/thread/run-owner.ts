@@ -12,12 +12,12 @@ import {
   saveCodeCache,
   startEmbeddedServer,
 } from "@quorate/daemon/embedded";
-import { useJoinTerms } from "@quorate/foundation";
 import type { FailureReason } from "@quorate/foundation/log-events";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { autopilotTimingDefault, clusterIdOf, memberLimitsDefault } from "@quorate/member";
 import { decideFate, guessProgram } from "@quorate/member/data-fate";
 import { makeNodeHost, readMemberIdentityOn, storedRoster } from "@quorate/member/node";
+import { useJoinTerms } from "@quorate/member/terms";
 import { defaultMemoryBudgetBytes, loggerFor, type ServerLog } from "@quorate/server";
 import { DataPaths, NodeDisk, startWriteThread } from "@quorate/storage";
 import type { CallRouter } from "../calls/call-router.ts";

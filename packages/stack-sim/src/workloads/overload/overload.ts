@@ -2,6 +2,7 @@
  * Greedy clients beside a light one, on members with small and unequal memory budgets.
  */
 
+import { sliceUnits } from "@quorate/budget";
 import type { Client } from "@quorate/client";
 import {
   kvService,
@@ -15,7 +16,6 @@ import {
   WatchCreateRequest,
   watchService,
 } from "@quorate/etcd-api";
-import { sliceUnits } from "@quorate/foundation";
 import { bytesOf } from "@quorate/sim";
 import { type Application, infrastructureOf } from "@quorate/testkit/testbed";
 import type { Outcome, Round, Workload } from "../../run/round.ts";

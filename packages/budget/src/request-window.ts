@@ -2,7 +2,7 @@
  * Decides which large requests their clients may send now. The others stay with their clients, held back by flow control.
  */
 
-import type { CancelTimer, Clock } from "../clock.ts";
+import type { CancelTimer, Clock } from "@quorate/foundation";
 import { FairQueue, type QueueEntry } from "./fair-queue.ts";
 
 /** If no admitted request ends for this long, they stop counting: their clients have stalled, or they wait for a lock. */

@@ -2,11 +2,10 @@
  * A member's memory budget, and the account through which each call uses it. The package's README describes the design.
  */
 
-import { bytesText } from "../measurements.ts";
+import { bytesText, OverloadError } from "@quorate/foundation";
 import { ClientTable, type ClientUsage, type HeavyClient } from "./clients.ts";
 import { MemoryPool, type ResidentShare } from "./memory-pool.ts";
 import type { MemoryShares } from "./memory-shares.ts";
-import { OverloadError } from "./overload-error.ts";
 import { RequestWindow } from "./request-window.ts";
 import {
   type ResponseHolder,

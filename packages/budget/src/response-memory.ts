@@ -10,10 +10,9 @@
  * 6. One response at a time may outgrow half the share. It then borrows all its memory from the pool, and leaves the share to the others.
  */
 
-import { bytesText } from "../measurements.ts";
+import { bytesText, OverloadError } from "@quorate/foundation";
 import type { ClientUsage } from "./clients.ts";
 import type { MemoryPool } from "./memory-pool.ts";
-import { OverloadError } from "./overload-error.ts";
 import type { RowMemory } from "./row-memory.ts";
 import type { LoopClock } from "./time-slices.ts";
 

@@ -2,7 +2,7 @@
  * Runs one class of work in slices, so that the Raft loop and the other classes run in every event-loop iteration.
  */
 
-import type { Clock } from "../clock.ts";
+import type { Clock } from "@quorate/foundation";
 import { FairQueue } from "./fair-queue.ts";
 
 /** A clock that can schedule work for the next event-loop iteration. */
