@@ -28,6 +28,16 @@ export function judgeSuccession({
   return isTemporary && later.some(({ serves }) => serves) ? outdated("a later cluster serves") : null;
 }
 
+/**
+ * The order of the survivors: the latest cluster, then the latest log, which loses the fewest writes, then the highest ID. Members of all
+ * releases exchange ranks and compare them by position, so two survivors could both continue if the positions changed.
+ */
+export function rankOf(
+  own: Record<"incarnation" | "lastTerm" | "lastIndex" | "id", number>,
+): readonly number[] {
+  return [own.incarnation, own.lastTerm, own.lastIndex, own.id];
+}
+
 /** What a member without a leader knows. */
 export type SurvivalEvidence = {
   readonly isTemporary: boolean;

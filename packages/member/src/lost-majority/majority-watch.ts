@@ -11,7 +11,7 @@ import type { MemberStatusResponse, StatusQuestion } from "../discovery/messages
 import { findShortage } from "../discovery/shortage.ts";
 import type { Judgement } from "../life-cycle/identity-verdicts.ts";
 import type { Prospects } from "../life-cycle/life-cycle.ts";
-import { judgeSuccession, judgeSurvival } from "../life-cycle/majority-verdicts.ts";
+import { judgeSuccession, judgeSurvival, rankOf } from "../life-cycle/majority-verdicts.ts";
 import type { RecoveryDeps } from "../lost-majority-plug-in.ts";
 import { definiteError } from "../member-error.ts";
 import type { Candidate, MemberInfo } from "../replica/roster.ts";
@@ -409,7 +409,10 @@ export class MajorityWatch {
   private get rank(): readonly number[] {
     const { id, node, replica } = this.deps.engine;
     const canContinue = replica.roster.get(id) !== undefined && this.deps.life.contents.verdict !== "copy";
-    return canContinue ? [this.incarnation, node.termAt(node.lastIndex), node.lastIndex, id] : [];
+    const { lastIndex } = node;
+    return canContinue
+      ? rankOf({ incarnation: this.incarnation, lastTerm: node.termAt(lastIndex), lastIndex, id })
+      : [];
   }
 
   private get roll(): Roll {
