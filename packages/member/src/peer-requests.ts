@@ -24,7 +24,12 @@ export const requestKind = {
   tail: 7,
   /** My removal is committed; see `removal-notice.ts`. */
   removal: 8,
+  /** Whose last work do you still serve? The response is a {@link Drain}, as text. */
+  drain: 9,
 } as const;
+
+/** Whose last work a stopping member still serves: that of closing replicas that act as its `clients`, or its `own` application's. */
+export type Drain = "clients" | "own" | "none";
 
 /** Where proposals were put: consecutive entries of one term. */
 export type Placement = { readonly index: number; readonly term: number };
@@ -126,8 +131,3 @@ export function decodeReply(bytes: Uint8Array): Uint8Array | MemberError {
   const reader = new ByteReader(bytes);
   return reader.varint() === 0 ? reader.rest() : decodeError(reader);
 }
-
-/** The refusal of a probe by a member whose application still needs the cluster for its last work. Peers compare this text. */
-export const drainingText = "this member is stopping when its work has ended";
-/** The same for the work of a closing replica that acts as its client. */
-export const clientsDrainingText = "this member is stopping when the work of its clients has ended";

@@ -44,3 +44,19 @@ export function rescueRequester(name: string): string {
 export function isRescueRequester(by: string): boolean {
   return by.startsWith("rescue by");
 }
+
+/** Why a stopping member rejects a probe, by whose last work it still serves. Members of this version send a `drain` request. */
+export const stoppingTexts = {
+  clients: "this member is stopping when the work of its clients has ended",
+  own: "this member is stopping when its work has ended",
+  none: "this member is stopping",
+} as const;
+
+/** The autopilot's reasons for a number of voters. */
+export const votersSetText = (voters: number): string => `set to ${voters} voters`;
+export const autopilotStartedText = (voters: number): string => `started, with ${voters} voters`;
+
+/** Whether the requester of a configuration shows such a reason. It counts only in a state that lacks `isPinned`. */
+export function hasChosenVoters(by: string): boolean {
+  return /^autopilot: (?:set to|started, with) \d+ voters/.test(by);
+}

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { autopilotRequester } from "../src/autopilot/autopilot.ts";
 import * as texts from "../src/released-texts.ts";
 
 test("released texts: a new member's rejection keeps its wording", () => {
@@ -57,4 +58,20 @@ test("codes: the member with a node's name is found by the code, or by the relea
   assert.equal(texts.findNamesake({ cause, text }, "b", released), 2);
   assert.equal(texts.findNamesake({ cause, text, code: "name-exists" }, "b", released), 2);
   assert.equal(texts.findNamesake({ cause, text: "reworded", code: "no-quorum" }, "b", current), undefined);
+});
+
+test("released texts: a stopping member's rejections of a probe keep their wording", () => {
+  assert.deepEqual(texts.stoppingTexts, {
+    clients: "this member is stopping when the work of its clients has ended",
+    own: "this member is stopping when its work has ended",
+    none: "this member is stopping",
+  });
+});
+
+test("released texts: a chosen number of voters is recognized in the history", () => {
+  const reasons = [texts.votersSetText(5), texts.autopilotStartedText(3)];
+  assert.deepEqual(reasons, ["set to 5 voters", "started, with 3 voters"]);
+  for (const reason of reasons)
+    assert.equal(texts.hasChosenVoters(`${autopilotRequester}${reason} by root`), true);
+  assert.equal(texts.hasChosenVoters("autopilot: paused by root"), false);
 });

@@ -16,7 +16,7 @@ import { addressKey } from "../loop/address-book.ts";
 import type { Engine } from "../loop/engine.ts";
 import { definiteError, MemberError } from "../member-error.ts";
 import { requestKind } from "../peer-requests.ts";
-import { namesakeText } from "../released-texts.ts";
+import { autopilotStartedText, hasChosenVoters, namesakeText, votersSetText } from "../released-texts.ts";
 import type {
   AutopilotState,
   Candidate,
@@ -31,11 +31,13 @@ import {
   type ClusterView,
   type Decision,
   decide,
+  decideHandover,
   decideWhilePaused,
   evictee,
   expectedVoters,
   listingOf,
   membersListedBy,
+  type Observed,
   wantsTemporaryMember,
 } from "./decide.ts";
 import { FailureHistory } from "./failure-history.ts";
@@ -118,9 +120,14 @@ export class Autopilot {
     if (request.kind === "set-autopilot") return this.set(request.change, state, request.by);
     await this.recordDeparture(request.id, request.departure ?? "restart");
     this.act();
+    if (request.stop !== undefined)
+      return decideHandover(this.observe(), request.id, {
+        isExiting: request.stop === "exit",
+        isPaused: state.isPaused,
+      });
     if (request.departure === undefined && !state.isPaused)
       await waitFor(engine, () => (!this.isActing && decide(this.observe()) === null) || null, handoverMs);
-    // Earlier releases, which record nothing, return null.
+    // Released members ask for no verdict, and compare the response with `true`.
     return true;
   }
 
@@ -173,7 +180,7 @@ export class Autopilot {
     if (voters !== state.voters && !this.isPinned(state))
       return this.update(
         { ...state, voters, isPinned: false },
-        `set to ${voters} voters, as all running members expect`,
+        `${votersSetText(voters)}, as all running members expect`,
       );
     // The history is limited, so what only it records must move to the state.
     if (state.isPinned === undefined && this.isPinned(state))
@@ -201,10 +208,7 @@ export class Autopilot {
   /** Earlier releases show an operator's choice only in the history. */
   private isPinned({ isPinned }: AutopilotState): boolean {
     const { roster } = this.deps.engine.replica;
-    return (
-      isPinned ??
-      roster.history().some(({ by }) => /^autopilot: (?:set to|started, with) \d+ voters/.test(by))
-    );
+    return isPinned ?? roster.history().some(({ by }) => hasChosenVoters(by));
   }
 
   private departureOf(id: NodeId): Departure | undefined {
@@ -292,7 +296,7 @@ export class Autopilot {
     // Under load, every member lags by the writes in flight. A handover cannot wait for a lull, so any healthy member will do.
     const isHandingOver = node.config.voters.some((id) => this.departureOf(id) !== undefined);
     const lagMax = isHandingOver ? Number.MAX_SAFE_INTEGER : limits.promotionLagMax;
-    const members = roster.list().map((member) => {
+    const members = roster.list().map((member): Observed => {
       const { id, placement = null } = member;
       const isAlive = id === self || conditions.health(id) === "alive";
       const { isFailing = false, failingMs = null } = this.failures.get(id) ?? {};
@@ -306,11 +310,13 @@ export class Autopilot {
       const isVoter = node.config.voters.includes(id);
       // An isolated standby is silent on purpose. Without a leader, this member may be the one that is partitioned.
       const isSilent = !isAlive && (isVoter || !conditions.isPeerIsolated(id)) && !conditions.hasLostQuorum;
+      const stats = engine.transport.stats(id);
+      const isHeard = (stats?.lastHeardAtMs ?? null) !== null;
       return {
         ...{ id, label: labelOf(member), isVoter, placement, failingMs },
         hasVoted: isVoter || roster.history().some((version) => hadVote(version, member)),
-        returnsLeadership:
-          (this.deps.engine.transport.stats(id)?.protocolVersion ?? 0) < interimLeadersVersion,
+        returnsLeadership: (stats?.protocolVersion ?? 0) < interimLeadersVersion,
+        link: isAlive || stats?.connected === true ? "up" : isHeard ? "down" : "new",
         healthyMs: isCaughtUp ? aliveMs : null,
         silentMs: durationOf(this.silentSinceMs, id, isSilent),
         departedMs: durationOf(this.departedSinceMs, id, isDeparted),
@@ -378,7 +384,7 @@ export class Autopilot {
     const voters = Math.max(this.deps.voters, node.config.voters.length);
     await this.update(
       { voters, isPaused: false, isPinned: voters > this.deps.voters },
-      `started, with ${voters} voters`,
+      autopilotStartedText(voters),
     );
   }
 
@@ -387,7 +393,7 @@ export class Autopilot {
     if (voters !== before.voters && !(Number.isInteger(voters) && voters >= 1 && voters <= votersMax))
       throw definiteError("invalid", `the number of voters must be a whole number from 1 to ${votersMax}`);
     const changes = [
-      ...(voters === before.voters ? [] : [`set to ${voters} voters`]),
+      ...(voters === before.voters ? [] : [votersSetText(voters)]),
       ...(isPaused === before.isPaused ? [] : [isPaused ? "paused" : "resumed"]),
     ];
     if (changes.length === 0) return;

@@ -21,13 +21,13 @@ export type Observed = {
   readonly healthyMs: number | null;
   /** For how long it has not responded at all; null if it responds, if only while it receives a snapshot. */
   readonly silentMs: number | null;
+  /** `up` if it responds or is connected, and `new` if the leader has never heard from it. Default: `up`. */
+  readonly link?: "up" | "new" | "down";
   /** For how long it has been stalled or failing repeatedly; null if it is neither. */
   readonly failingMs: number | null;
   /** For how long its departure has been on record; null if there is none. A member that departs does not count as healthy. */
   readonly departedMs: number | null;
 };
-
-type Placed = { readonly placement?: Placement | null | undefined };
 
 export type ClusterView = {
   readonly leader: NodeId;
@@ -52,6 +52,12 @@ export type Decision = {
   readonly reason: string;
 };
 
+/**
+ * The leader's response to a member that stops. `wait`: another member can take its vote, or needs it to be passed on. `go`: nobody needs
+ * its vote. `keep-vote`: the vote will not move.
+ */
+export type HandoverVerdict = "wait" | "go" | "keep-vote";
+
 /** A temporary member may not return after a crash, so these take the place of longer configured times. */
 const temporaryTiming = { deadVoterMs: 3000, deadStandbyMs: 60_000 };
 /** How long the voters wait for a member that is catching up, or for a client, before they shrink. */
@@ -59,7 +65,7 @@ const successorWaitMs = 2000;
 /** How long a silent temporary member keeps its place from a client. A new member is silent until it has started. */
 const placeKeptMs = 10_000;
 /** How long a new replica may take to appear in DNS. CoreDNS caches a response for 30 s. */
-export const listingLagMs = 45_000;
+const listingLagMs = 45_000;
 
 /**
  * The most urgent action; null if there is nothing to do. No action demotes the leader, and only a permanent departure or a visitor makes
@@ -88,6 +94,40 @@ export function decideWhilePaused(view: ClusterView): Decision | null {
   return rules.withoutVisitors(rules.completeDeparture(true));
 }
 
+/** What a member whose departure is on record must do. See "Departures" in the README. */
+export function decideHandover(
+  view: ClusterView,
+  id: NodeId,
+  { isExiting, isPaused }: { readonly isExiting: boolean; readonly isPaused: boolean },
+): HandoverVerdict {
+  const { members, listing, wantedVoters } = view;
+  const leaver = members.find((one) => one.id === id);
+  if (leaver?.isVoter !== true) return "go";
+  const others = members.filter((one) => one !== leaver);
+  const isPermanent = leaver.placement?.departure === "permanent";
+  // A standby is given up if it had been silent for long when the departure began. An isolated one is silent on purpose.
+  const isGone = ({ link = "up", silentMs }: Observed): boolean =>
+    link !== "up" && (silentMs === null || silentMs - (leaver.departedMs ?? 0) >= placeKeptMs);
+  // A visitor also waits for the replicas that have exited, because they may resume.
+  const needsCluster = (one: Observed): boolean =>
+    one.placement?.departure === "restart"
+      ? one.isVoter || (listing === "replicas" && isUnlisted(leaver, listing))
+      : one.departedMs === null && (one.isVoter || !isGone(one));
+  if (isPermanent && !isExiting && !others.some(needsCluster)) return "go";
+  if (isPaused && !(isPermanent && isTemporary(leaver))) return "keep-vote";
+  if (isPermanent && !isExiting) return "wait";
+  const voters = members.filter(({ isVoter }) => isVoter).length;
+  const mayKeepData = (one: Observed): boolean =>
+    one.link !== "down" && !isGone(one) && !(isUnlisted(one, listing) && isCertainVisitor(one, listing));
+  const mayTakeVote = (one: Observed): boolean =>
+    (one.link ?? "up") === "up" &&
+    one.placement !== null &&
+    (!one.isVoter || voters > wantedVoters) &&
+    !withholdsVote(leaver, one, voters, listing);
+  const staying = others.filter(({ departedMs }) => departedMs === null);
+  return staying.some(isPermanent || isTemporary(leaver) ? mayKeepData : mayTakeVote) ? "wait" : "keep-vote";
+}
+
 /**
  * Whether another temporary replica should hold data: there are as many standbys as voters, and at least two. Visitors do not keep out a
  * listed replica that is needed as a voter.
@@ -113,7 +153,7 @@ function visitorsOf({ members, listing }: ClusterView): readonly Observed[] {
   return members.filter((one) => isUnlisted(one, listing));
 }
 
-function isUnlisted(member: Placed, listing: ClusterView["listing"]): boolean {
+function isUnlisted(member: Observed, listing: ClusterView["listing"]): boolean {
   return (
     listing !== undefined &&
     member.placement?.names !== undefined &&
@@ -122,13 +162,18 @@ function isUnlisted(member: Placed, listing: ClusterView["listing"]): boolean {
   );
 }
 
+/** Whether an unlisted replica has run for so long that DNS would list it by now. */
+function isCertainVisitor({ healthyMs }: Observed, listing: ClusterView["listing"]): boolean {
+  return listing === "replicas" && (healthyMs ?? 0) >= listingLagMs;
+}
+
 /**
  * Whether a voter keeps its vote from a standby. One or two voters need every vote, so a listed replica that will return with its disk gives
  * none to a temporary script, which may end first.
  */
-export function withholdsVote(
-  voter: Placed,
-  standby: Placed,
+function withholdsVote(
+  voter: Observed,
+  standby: Observed,
   voters: number,
   listing: ClusterView["listing"],
 ): boolean {
@@ -307,7 +352,7 @@ class Rules {
     const mustYield =
       swap !== null ||
       voters.length > view.wantedVoters ||
-      this.isCertainVisitor(leader) ||
+      isCertainVisitor(leader, view.listing) ||
       this.riskyVisitors(voters).length > 0;
     if (!mustYield || successor === undefined || voters.some(({ healthyMs }) => healthyMs === null))
       return null;
@@ -355,7 +400,7 @@ class Rules {
     const { listing, wantedVoters } = this.view;
     const visitors = voters.filter((one) => this.isVisitor(one) && isTemporary(one));
     const isPair = voters.length === 2 && (listing === "replicas" || wantedVoters > 2);
-    const areRisky = isPair || visitors.every((one) => this.isCertainVisitor(one));
+    const areRisky = isPair || visitors.every((one) => isCertainVisitor(one, listing));
     return areRisky && this.dependOnVisitors(voters) ? visitors : [];
   }
 
@@ -365,10 +410,6 @@ class Rules {
 
   private isVisitor(member: Observed): boolean {
     return this.visitors.includes(member);
-  }
-
-  private isCertainVisitor({ healthyMs }: Observed): boolean {
-    return this.view.listing === "replicas" && (healthyMs ?? 0) >= listingLagMs;
   }
 
   private visitorsLast(one: Observed, other: Observed): number {
@@ -529,15 +570,15 @@ function countInZone(member: Observed, members: readonly Observed[]): number {
   return members.filter((other) => zoneOf(other) === zoneOf(member)).length;
 }
 
-function zoneOf({ placement }: Placed): string {
+function zoneOf({ placement }: Observed): string {
   return placement?.zone ?? "";
 }
 
-function priorityOf({ placement }: Placed): number {
+function priorityOf({ placement }: Observed): number {
   return placement?.leaderPriority ?? 0;
 }
 
-function isTemporary({ placement }: Placed): boolean {
+function isTemporary({ placement }: Observed): boolean {
   return placement?.isTemporary === true;
 }
 

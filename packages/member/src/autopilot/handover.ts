@@ -1,17 +1,20 @@
 /**
- * A member's side of its departure: it has the leader record that it stops, and then waits until the cluster no longer needs it. See
+ * A member's side of its departure: it has the leader record that it stops, and then waits for as long as the leader's verdict requires. See
  * "Departures" in the README.
  */
 
 import { errorMessage, pause } from "@quorate/foundation";
 import { majoritySize, type NodeId, none, Role } from "@quorate/raft";
+import { TransportError } from "@quorate/transport";
 import type { ManagementDeps } from "../cluster/peer-server.ts";
 import { waitFor } from "../cluster/waiting.ts";
 import type { ReplicaRole } from "../discovery/settings.ts";
+import { decodeText } from "../format.ts";
 import { definiteError, MemberError } from "../member-error.ts";
-import { clientsDrainingText, drainingText, requestKind } from "../peer-requests.ts";
-import type { Candidate, Departure, MemberInfo } from "../replica/roster.ts";
-import { listingLagMs, listingOf, withholdsVote } from "./decide.ts";
+import { type Drain, requestKind } from "../peer-requests.ts";
+import { stoppingTexts } from "../released-texts.ts";
+import type { Candidate, ConfigVersion, Departure, MemberInfo } from "../replica/roster.ts";
+import type { HandoverVerdict } from "./decide.ts";
 
 /** How long a handover may take from its beginning. */
 const timeoutsMs: Readonly<Record<Departure, number>> = { restart: 5000, permanent: 10_000 };
@@ -21,8 +24,6 @@ const busyTimeoutMs = 12_000;
 const stepMs = 2500;
 /** How long the last member waits for a node that has polled it, or may be a client, to ask for admission. */
 const newcomerMs = 3500;
-/** The last member does not wait for a standby that has been silent for this long. */
-const goneMs = 10_000;
 /** How long a voter stays for the last work of others. Jobs get 5 s by default, and only an application can give them more. */
 const drainMsMax = { server: 6000, replica: 600_000 };
 /** How long it takes until the departures of replicas that close together are on record. */
@@ -33,9 +34,6 @@ const exitTiming = { limitMs: 4000, newcomerMs: 1500, togetherMs: 200 };
 export class Handover {
   private readonly deps: ManagementDeps;
   private readonly self: Candidate;
-  /** This member's names to join. */
-  private readonly names: readonly string[];
-  private readonly drainMs: number;
   private readonly role: ReplicaRole | undefined;
   private departure: Departure | null = null;
   private beganAtMs = 0;
@@ -44,34 +42,33 @@ export class Handover {
   /** Whether this is a temporary member that a restart in the same place may resume. */
   private mayResume = false;
   private isAsking = false;
-  /** The leader, if it has responded without recording the departure, as earlier releases do. */
+  /** The leader, if it has responded without recording the departure, as the first release does. */
   private oldLeader: NodeId = none;
+  /** The leader's latest verdict, `none` from a released one, and the configuration that this member had when it arrived. */
+  private response: { verdict: HandoverVerdict | "none"; version?: ConfigVersion | undefined } = {
+    verdict: "none",
+  };
   /** When there was last a reason to expect a new member. */
   private newcomerAtMs = Number.NEGATIVE_INFINITY;
   private outcome: Promise<string | null> | null = null;
   /** Whether the cluster ends with this member. */
   private isLast = false;
 
-  constructor(deps: ManagementDeps, self: Candidate, names: readonly string[], role?: ReplicaRole) {
-    this.drainMs = role === undefined ? drainMsMax.server : drainMsMax.replica;
+  constructor(deps: ManagementDeps, self: Candidate, role?: ReplicaRole) {
     this.role = role;
     this.deps = deps;
     this.self = self;
-    this.names = names;
   }
 
   get hasBegun(): boolean {
     return this.departure !== null;
   }
 
-  /** Whether the application has begun to close, and is still ending its work. */
-  get isDraining(): boolean {
-    return this.hasBegun && this.outcome === null && this.exitAtMs === null;
-  }
-
-  /** Whether this member stops, and serves a closing replica that is still ending its work. */
-  get hasDrainingClients(): boolean {
-    return this.hasBegun && this.role?.hasClosingClients?.() === true;
+  /** Whose last work this member still serves. Its application has ended its own when it calls {@link complete}. */
+  get drain(): Drain {
+    if (!this.hasBegun) return "none";
+    if (this.role?.hasClosingClients?.() === true) return "clients";
+    return this.outcome === null && this.exitAtMs === null ? "own" : "none";
   }
 
   /** Announces that this member stops, which cannot be undone. It keeps serving. A temporary member always leaves for good. */
@@ -140,23 +137,21 @@ export class Handover {
     return false;
   }
 
-  /** Asks the leader to record the departure, unless it has. Called ten times per second. */
+  /** Asks the leader to record the departure, and for its verdict while this member votes. Called at least ten times per second. */
   announce(): void {
     const { engine, admin } = this.deps;
     const { departure } = this;
-    const { id, node, conditions } = engine;
-    if (
-      departure === null ||
-      this.isAsking ||
-      this.isRecorded ||
-      node.lead === none ||
-      conditions.expectsRemoval
-    )
-      return;
+    const { id, node, conditions, replica } = engine;
     const { lead } = node;
+    const isSettled = (this.isRecorded && !this.isVoter) || conditions.expectsRemoval;
+    if (departure === null || this.isAsking || isSettled || lead === none) return;
     this.isAsking = true;
-    admin({ kind: "hand-over", id, departure }, stepMs)
-      .then((isRecorded) => (this.oldLeader = isRecorded === true ? none : lead))
+    admin({ kind: "hand-over", id, departure, stop: this.exitAtMs === null ? "close" : "exit" }, stepMs)
+      .then((value) => {
+        const verdict = typeof value === "string" ? (value as HandoverVerdict) : "none";
+        this.response = { verdict, version: replica.roster.history().at(-1) };
+        this.oldLeader = (value ?? null) === null ? lead : none;
+      })
       .catch((error: unknown) => {
         if (!(error instanceof MemberError))
           engine.fail("this member could not announce its departure", error);
@@ -199,20 +194,23 @@ export class Handover {
     const readyAtMs = clock.now();
     let version = replica.roster.history().at(-1);
     const isOver = (): true | null => {
-      if (this.mayResume) this.reviseDeparture();
       const latest = replica.roster.history().at(-1);
+      // A verdict from before the latest change may have missed a departure.
+      if (this.mayResume && (this.response.version === latest || !this.isVoter)) this.reviseDeparture();
+      this.announce();
       if (latest !== version) endMs = Math.max(endMs, clock.now() + timeoutsMs.restart);
       version = latest;
       return (
-        clock.now() >= endMs || conditions.isRemoved || conditions.isIsolated || !this.mayProgress() || null
+        clock.now() >= endMs || conditions.isRemoved || conditions.isIsolated || !this.mustWait() || null
       );
     };
     await waitFor(engine, isOver, Math.max(this.beganAtMs + busyTimeoutMs - clock.now(), stepMs));
     if ((await this.untilOthersHaveDrained(readyAtMs)) && this.departure === "permanent")
-      await waitFor(engine, () => !this.mayProgress() || null, stepMs);
+      await waitFor(engine, () => !this.mustWait() || null, stepMs);
     if (!engine.isRunning || conditions.isRemoved || !this.isVoter || this.exitAtMs !== null) return null;
-    this.isLast = this.departure === "permanent" && !this.others.some((other) => this.needsCluster(other));
-    if (this.departure === "permanent" ? this.isLast : !(this.hasMajority() && this.mayPassVote()))
+    const { verdict } = this.response;
+    this.isLast = this.departure === "permanent" && verdict === "go";
+    if (this.departure === "permanent" ? this.isLast : !(this.hasMajority() && verdict === "wait"))
       return null;
     const message = `${this.self.name} stops with its vote, because ${this.describeObstacle()}`;
     engine.emit({ kind: "membership", step: "handover-failed", message });
@@ -227,19 +225,13 @@ export class Handover {
     let aloneSinceMs = readyAtMs;
     let hasWaited = false;
     const { engine } = this.deps;
-    const { clock, node, transport } = engine;
-    const isDraining = ({ id }: MemberInfo): Promise<boolean> =>
-      transport.request(id, requestKind.probe, new Uint8Array(0), { timeoutMs: 1000 }).then(
-        () => false,
-        (error: unknown) =>
-          errorMessage(error) === clientsDrainingText ||
-          (this.isVoter && errorMessage(error) === drainingText),
-      );
+    const { clock, node } = engine;
+    const endMs = this.beganAtMs + drainMsMax[this.role === undefined ? "server" : "replica"];
     while (
       engine.isRunning &&
       (this.isVoter || this.role !== undefined) &&
       this.exitAtMs === null &&
-      clock.now() < this.beganAtMs + this.drainMs &&
+      clock.now() < endMs &&
       this.hasMajority()
     ) {
       const { voters } = node.config;
@@ -248,113 +240,65 @@ export class Handover {
         ({ id, placement }) => voters.includes(id) && placement?.departure === undefined,
       );
       // While a client moves to another member, nobody knows of its work.
-      const mayAllStop = this.hasDrainingClients && clock.now() - this.beganAtMs < announceMs;
+      const mayAllStop = this.drain === "clients" && clock.now() - this.beganAtMs < announceMs;
       if (staying.length >= majoritySize(voters.length) && !mayAllStop) break;
       // The application terminates a member that is slow to stop, unless others are stopping too.
       if (running.some(({ placement }) => placement?.departure !== undefined)) aloneSinceMs = clock.now();
-      const isServing = this.hasDrainingClients && clock.now() - aloneSinceMs < drainMsMax.server;
-      if (!isServing && !(await Promise.all(running.map(isDraining))).includes(true)) break;
+      const isServing = this.drain === "clients" && clock.now() - aloneSinceMs < drainMsMax.server;
+      if (!isServing && !(await Promise.all(running.map(({ id }) => this.hasLastWork(id)))).includes(true))
+        break;
       hasWaited = true;
       await pause(clock, 100);
     }
     return hasWaited;
   }
 
+  /** Whether another member serves work for which this one stays. A released member shows that only in its rejection of a probe. */
+  private async hasLastWork(id: NodeId): Promise<boolean> {
+    const request = (kind: number): Promise<Uint8Array> =>
+      this.deps.engine.transport.request(id, kind, new Uint8Array(0), { timeoutMs: 1000 });
+    const drains: readonly Drain[] = this.isVoter ? ["clients", "own"] : ["clients"];
+    try {
+      return drains.includes(decodeText(await request(requestKind.drain)) as Drain);
+    } catch (error) {
+      if (!(error instanceof TransportError) || error.code !== "refused") return false;
+      const text = await request(requestKind.probe).catch(errorMessage);
+      return drains.some((drain) => stoppingTexts[drain] === text);
+    }
+  }
+
   /**
-   * The directory may be lost, so the voters shrink in favor of a member that stays. If all exit, they keep their votes, and any majority
-   * of them can resume. A member without a vote announces a restart, which keeps it listed.
+   * An exiting temporary voter leaves for good unless it may keep its vote, because its directory may be lost. If all exit, they keep their
+   * votes, and any majority of them can resume. A member without a vote announces a restart, which keeps it listed.
    */
   private reviseDeparture(): void {
     const hasWaited = this.deps.engine.clock.now() - this.beganAtMs >= exitTiming.togetherMs;
-    const mustPassVote = this.isVoter && hasWaited && this.others.some((other) => this.stays(other));
+    const mustPassVote = this.isVoter && hasWaited && this.response.verdict !== "keep-vote";
     this.departure = mustPassVote ? "permanent" : "restart";
-    this.announce();
   }
 
-  /** Whether a member runs, or is new and starting, and has not announced a stop. */
-  private stays({ id, placement }: MemberInfo): boolean {
-    const isNew = (this.deps.engine.transport.stats(id)?.lastHeardAtMs ?? null) === null && !this.wasGone(id);
-    const isVisitor =
-      this.isUnlisted(placement) && this.deps.engine.clock.now() - this.addedAtMs(id) > listingLagMs;
-    return placement?.departure === undefined && !isVisitor && (this.isRunning(id) || isNew);
-  }
-
-  /** Whether the names list the replicas, and have never listed this one. */
-  private isUnlisted(placement: MemberInfo["placement"]): boolean {
-    const listedBy = this.deps.engine.replica.roster.autopilot?.listedBy;
-    return listedBy !== undefined && placement?.names === listedBy && placement.isListed !== true;
-  }
-
-  /** On the monotonic clock. */
-  private addedAtMs(id: NodeId): number {
-    const { engine, wallNow } = this.deps;
-    const added = engine.replica.roster.history().find(({ members }) => members.some((one) => one.id === id));
-    return engine.clock.now() - (wallNow() - (added?.proposedAtMs ?? 0));
-  }
-
-  /** Whether waiting longer can advance the handover. If not, the member stops waiting, and keeps any vote that it has. */
-  private mayProgress(): boolean {
+  /** Whether waiting longer can advance the handover. If not, the member stops, and keeps any vote that it has. */
+  private mustWait(): boolean {
     const { node, replica, conditions, clock } = this.deps.engine;
-    const { autopilot } = replica.roster;
     const own = replica.roster.get(this.self.id);
     const { exitAtMs } = this;
     // Give up if an exiting process has used its time or lost the majority.
     if (exitAtMs !== null && (clock.now() - exitAtMs >= exitTiming.limitMs || !this.hasMajority()))
       return false;
     const mustPassVote = (this.departure === "permanent" || this.mayResume) && this.isVoter;
-    const isUnmanaged = own !== undefined && own.placement === undefined;
+    const isUnmanaged =
+      replica.roster.autopilot === null || (own !== undefined && own.placement === undefined);
     // Give up if no autopilot manages this member, or if it may keep its vote and has no majority to move it.
-    if (autopilot === null || isUnmanaged || (!mustPassVote && !this.hasMajority())) return false;
+    if (isUnmanaged || (!mustPassVote && !this.hasMajority())) return false;
     // Wait until the leader has recorded the departure, unless it runs a release that does not.
     if (!this.isRecorded && (this.oldLeader === none || this.oldLeader !== node.lead)) return true;
     if (!this.isVoter || this.isPaused) return false;
-    // Wait for a change of the voters that is in progress.
-    if (node.config.votersOutgoing.length > 0) return true;
-    // A member that will return waits only if another can take its vote or its leadership.
-    if (!mustPassVote)
-      return this.mayPassVote() || (node.role === Role.leader && conditions.bestSuccessor() !== none);
-    // An exiting process waits only for a member that stays, or for a newcomer.
-    if (exitAtMs !== null)
-      return (
-        this.others.some((other) => this.stays(other)) ||
-        clock.now() - this.newcomerAtMs < exitTiming.newcomerMs
-      );
-    // The last member also serves the others until they have stopped.
-    const isAwaited = (other: MemberInfo): boolean => this.needsCluster(other) || this.isRunning(other.id);
-    return this.others.some(isAwaited) || clock.now() - this.newcomerAtMs < newcomerMs;
-  }
-
-  /** Whether a member stays, or will return as a voter. A visitor also waits for those that have exited and may resume. */
-  private needsCluster({ id, placement }: MemberInfo): boolean {
-    const departure = placement?.departure;
-    const own = this.deps.engine.replica.roster.get(this.self.id)?.placement;
-    if (departure === "restart" && this.isUnlisted(own)) return true;
-    return this.deps.engine.node.config.voters.includes(id)
-      ? departure !== "permanent"
-      : departure === undefined && !this.wasGone(id);
-  }
-
-  /** Whether a member is silent, and had been for long when the handover began. A new one is silent until it has started. */
-  private wasGone(id: NodeId): boolean {
-    const heardAtMs = this.deps.engine.transport.stats(id)?.lastHeardAtMs ?? this.addedAtMs(id);
-    return !this.isRunning(id) && this.beganAtMs - heardAtMs >= goneMs;
-  }
-
-  /** Whether a member that will return can expect to lose its vote: to a standby, or because there are too many voters. */
-  private mayPassVote(): boolean {
-    const { node, replica } = this.deps.engine;
-    const { voters, learners } = node.config;
-    const { voters: wanted = 0, isPaused = true } = replica.roster.autopilot ?? {};
-    const own = replica.roster.get(this.self.id) ?? {};
-    const listing = listingOf(replica.roster, this.names.length);
-    const takers = this.others.filter(
-      (other) =>
-        other.placement !== undefined &&
-        other.placement.departure === undefined &&
-        this.isRunning(other.id) &&
-        !withholdsVote(own, other, voters.length, listing),
-    );
-    return !isPaused && takers.some(({ id }) => voters.length > wanted || learners.includes(id));
+    const { verdict } = this.response;
+    if (verdict === "wait" || verdict === "none" || node.config.votersOutgoing.length > 0) return true;
+    // The last member serves the others until they have stopped. A demoted one has yet to learn of its demotion.
+    if (verdict === "go" && this.others.some(({ id }) => this.isRunning(id))) return true;
+    if (!mustPassVote) return node.role === Role.leader && conditions.bestSuccessor() !== none;
+    return clock.now() - this.newcomerAtMs < (exitAtMs === null ? newcomerMs : exitTiming.newcomerMs);
   }
 
   private hasMajority(): boolean {

@@ -9,13 +9,8 @@ import { TransportError, type TransportHandlers } from "@quorate/transport";
 import { decodeText } from "../format.ts";
 import type { Engine } from "../loop/engine.ts";
 import { definiteError, indeterminateError, MemberError, type MemberErrorCode } from "../member-error.ts";
-import {
-  clientsDrainingText,
-  decodeProposals,
-  drainingText,
-  encodePlacement,
-  requestKind,
-} from "../peer-requests.ts";
+import { type Drain, decodeProposals, encodePlacement, requestKind } from "../peer-requests.ts";
+import { stoppingTexts } from "../released-texts.ts";
 import type { AutopilotState, Candidate, ClientWhen, Departure } from "../replica/roster.ts";
 import { encodeTail } from "../tail-survey.ts";
 import { tickMs } from "../timing.ts";
@@ -58,8 +53,13 @@ export type AdminRequest =
 export type AutopilotRequest =
   /** Adds a node as a standby, or updates a member's entry. */
   | { readonly kind: "register"; readonly candidate: Candidate; readonly asClient?: ClientWhen | undefined }
-  /** A member is about to stop. Earlier releases omit `departure`. */
-  | { readonly kind: "hand-over"; readonly id: NodeId; readonly departure?: Departure }
+  /** A member is about to stop. With `stop`, which released members omit, it asks for a `HandoverVerdict`. The first release omits `departure` too. */
+  | {
+      readonly kind: "hand-over";
+      readonly id: NodeId;
+      readonly departure?: Departure;
+      readonly stop?: "close" | "exit";
+    }
   | { readonly kind: "set-autopilot"; readonly change: Partial<AutopilotState>; readonly by: string };
 
 /** The part of a member that deals with joining nodes and the autopilot. */
@@ -74,8 +74,7 @@ export type Management = {
   answerInquiry(bytes: Uint8Array): Promise<Uint8Array | null>;
   /** This member's departure; see `Handover`. Null for a static member. */
   readonly handover: {
-    readonly isDraining: boolean;
-    readonly hasDrainingClients: boolean;
+    readonly drain: Drain;
     begin(isPermanent?: boolean): void;
     exit(): void;
     complete(): Promise<string | null>;
@@ -189,13 +188,15 @@ export class PeerServer {
         this.engine.progress.noteReport(peer, bytes);
         if (this.isolation.isLeaving)
           throw new TransportError("refused", "this member is being isolated", false);
-        if (this.management.handover?.hasDrainingClients === true)
-          throw new TransportError("refused", clientsDrainingText, false);
-        if (this.management.handover?.isDraining === true)
-          throw new TransportError("refused", drainingText, false);
         if (!this.engine.isRunning || this.management.isStopping)
-          throw new TransportError("refused", "this member is stopping", false);
+          throw new TransportError(
+            "refused",
+            stoppingTexts[this.management.handover?.drain ?? "none"],
+            false,
+          );
         return new Uint8Array(0);
+      case requestKind.drain:
+        return encodeText(this.management.handover?.drain ?? "none");
       case requestKind.freshness:
         return this.answerFreshness(peer, decodeBootstrapRequest(bytes));
       case requestKind.admin:
