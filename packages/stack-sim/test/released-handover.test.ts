@@ -80,3 +80,17 @@ test("closing replicas keep their quorum for one that shows its last work only i
     await Promise.all(pods.map((pod) => pod.close()));
     assert.ok(isFinished);
   }));
+
+test("without a verdict, voters that all exit together keep their votes", () =>
+  simulate(async (deployment) => {
+    await deployment.start(3);
+    await deployment.settle();
+    deployment.beginOutage();
+    const leader = deployment.pods.find(({ member }) => member?.isLeader) ?? assert.fail();
+    const others = deployment.pods.filter((pod) => pod !== leader);
+    for (const pod of others) sendAsToReleasedPeers(pod);
+    // The leader's process announces its exit, and is the last to end.
+    leader.member?.handover?.exit();
+    await Promise.all(others.map((pod) => deployment.exit(pod)));
+    assert.equal(leader.member?.status().config.voters.length, 3);
+  }));

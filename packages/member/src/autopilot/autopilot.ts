@@ -317,6 +317,7 @@ export class Autopilot {
         hasVoted: isVoter || roster.history().some((version) => hadVote(version, member)),
         returnsLeadership: (stats?.protocolVersion ?? 0) < interimLeadersVersion,
         link: isAlive || stats?.connected === true ? "up" : isHeard ? "down" : "new",
+        addedMs: isHeard || id === self ? 0 : this.addedMs(id),
         healthyMs: isCaughtUp ? aliveMs : null,
         silentMs: durationOf(this.silentSinceMs, id, isSilent),
         departedMs: durationOf(this.departedSinceMs, id, isDeparted),
@@ -325,6 +326,13 @@ export class Autopilot {
     const { voters: wantedVoters = 0, hasClients = false } = roster.autopilot ?? {};
     const listing = listingOf(roster, this.deps.names.length);
     return { leader: self, wantedVoters, hasClients, listing, members, timing };
+  }
+
+  /** By the wall clock, because the history has no other times. */
+  private addedMs(id: NodeId): number {
+    const { engine, wallNow } = this.deps;
+    const added = engine.replica.roster.history().find(({ members }) => members.some((one) => one.id === id));
+    return wallNow() - (added?.proposedAtMs ?? 0);
   }
 
   private noteStopping(id: NodeId): void {

@@ -23,6 +23,8 @@ export type Observed = {
   readonly silentMs: number | null;
   /** `up` if it responds or is connected, and `new` if the leader has never heard from it. Default: `up`. */
   readonly link?: "up" | "new" | "down";
+  /** If the link is `new`: how long ago it was added. It may have been silent since, although the leader has only just started. */
+  readonly addedMs?: number;
   /** For how long it has been stalled or failing repeatedly; null if it is neither. */
   readonly failingMs: number | null;
   /** For how long its departure has been on record; null if there is none. A member that departs does not count as healthy. */
@@ -106,8 +108,9 @@ export function decideHandover(
   const others = members.filter((one) => one !== leaver);
   const isPermanent = leaver.placement?.departure === "permanent";
   // A standby is given up if it had been silent for long when the departure began. An isolated one is silent on purpose.
-  const isGone = ({ link = "up", silentMs }: Observed): boolean =>
-    link !== "up" && (silentMs === null || silentMs - (leaver.departedMs ?? 0) >= placeKeptMs);
+  const isGone = ({ link = "up", silentMs, addedMs = 0 }: Observed): boolean =>
+    link !== "up" &&
+    (silentMs === null || Math.max(silentMs, addedMs) - (leaver.departedMs ?? 0) >= placeKeptMs);
   // A visitor also waits for the replicas that have exited, because they may resume.
   const needsCluster = (one: Observed): boolean =>
     one.placement?.departure === "restart"

@@ -273,7 +273,13 @@ export class Handover {
    */
   private reviseDeparture(): void {
     const hasWaited = this.deps.engine.clock.now() - this.beganAtMs >= exitTiming.togetherMs;
-    const mustPassVote = this.isVoter && hasWaited && this.response.verdict !== "keep-vote";
+    const { verdict } = this.response;
+    // A released leader gives no verdict, and would shrink the voters even if all of them exit.
+    const isNeeded =
+      verdict === "none"
+        ? this.others.some(({ id, placement }) => placement?.departure === undefined && this.isRunning(id))
+        : verdict !== "keep-vote";
+    const mustPassVote = this.isVoter && hasWaited && isNeeded;
     this.departure = mustPassVote ? "permanent" : "restart";
   }
 
