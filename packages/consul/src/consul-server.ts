@@ -38,6 +38,7 @@ import { prometheusRoutes } from "./routes/prometheus-routes.ts";
 import { sessionRoutes } from "./routes/session-routes.ts";
 import { txnRoutes } from "./routes/txn-routes.ts";
 import { countOwn } from "./services/agent-routes.ts";
+import { serviceNamespace } from "./services/service-definition.ts";
 import { openServices, type Services } from "./services/services.ts";
 import { CatalogHealth } from "./services/session-health.ts";
 import { ConsulKeys } from "./store/consul-keys.ts";
@@ -231,7 +232,9 @@ export class ConsulServer {
       cluster: agent,
       registry: registry.node,
       api: registry,
+      idMode: () => registry.idModeOf(serviceNamespace),
       warn: (message) => log("service-name-invalid", message),
+      warnOfSharedId: (message) => log("service-id-shared", message),
       callerOf,
     });
     const keys = new ConsulKeys(

@@ -7,7 +7,7 @@ import {
   type RegistryNode,
   registeredAtAttribute,
 } from "@quorate/registry";
-import { hostOf, type RegistryCaller, RpcCode, RpcError } from "@quorate/server";
+import { hostOf, type IdMode, type RegistryCaller, RpcCode, RpcError } from "@quorate/server";
 import { ApiKit, type Extras, type Seen } from "@quorate/testkit/fixtures/consul/api-kit";
 import { RegistryCluster } from "@quorate/testkit/fixtures/registry-cluster";
 import type { ClusterView, MemberNode } from "../src/services/nodes.ts";
@@ -20,6 +20,7 @@ export class ServiceMember {
   readonly services: Services;
   readonly node: RegistryNode;
   readonly warnings: string[] = [];
+  readonly sharedIdWarnings: string[] = [];
 
   constructor(cluster: ServiceCluster, id: number) {
     this.node = cluster.registry.node(id);
@@ -29,6 +30,8 @@ export class ServiceMember {
       registry: this.node,
       api: apiOf(this.node, id),
       warn: (message) => void this.warnings.push(message),
+      warnOfSharedId: (message) => void this.sharedIdWarnings.push(message),
+      idMode: () => cluster.idModes.get(id) ?? "per-host",
       callerOf: async ({ head }) => callerFrom(hostOf(head.peer)),
     });
     this.kit = new ApiKit(this.services.routes, cluster.registry.clock);
@@ -65,6 +68,8 @@ export class ServiceCluster {
   readonly members: ServiceMember[];
   /** Members that the others take for dead. */
   readonly failed = new Set<number>();
+  /** The setting in each member's copy of the store. */
+  readonly idModes = new Map<number, IdMode>();
   private readonly removed = new Set<number>();
   private readonly wakes = new Set<() => void>();
 

@@ -4,6 +4,7 @@
 
 // oxlint-disable-next-line typescript/no-deprecated -- released names stay importable
 export { type AnswerStanding, RegistryDesk } from "./deprecated.ts";
+export type { IdMode } from "./id-mode.ts";
 export { type JournalSettings, type JournalTiming, type OpenJournal, openJournal } from "./journal.ts";
 export type { RegistryMeters } from "./meters.ts";
 export {

@@ -29,6 +29,7 @@ import {
   type StoreCaller,
   type StoreMember,
 } from "@quorate/store-member";
+import { type IdMode, namespacesWithIdMode, readIdMode, writeIdMode } from "./id-mode.ts";
 import type { RegistryMeters } from "./meters.ts";
 import type { RegistryMemory } from "./registry-memory.ts";
 
@@ -110,9 +111,15 @@ export class RegistryApi {
     return this.deps.consistent.has(namespace) ? "cp" : "ap";
   }
 
-  /** Namespaces that are consistent, or have services. */
+  /** Whether hosts may share a service ID in a namespace; `per-host` unless it was set. */
+  idModeOf(namespace: string): IdMode {
+    return readIdMode(this.deps.storeMember, namespace);
+  }
+
+  /** Namespaces that have a setting or services. */
   namespaces(): readonly string[] {
-    const names = new Set([defaultNamespace, ...this.deps.consistent.names, ...this.directory.namespaces()]);
+    const configured = [...this.deps.consistent.names, ...namespacesWithIdMode(this.deps.storeMember)];
+    const names = new Set([defaultNamespace, ...configured, ...this.directory.namespaces()]);
     return [...names].sort();
   }
 
@@ -264,6 +271,20 @@ export class RegistryApi {
   async setMode(namespace: string, mode: NamespaceMode, caller: RegistryCaller): Promise<void> {
     if (this.modeOf(namespace) !== mode) await this.deps.consistent.catchUp(namespace);
     if (this.modeOf(namespace) !== mode) await this.changeMode(namespace, mode, caller);
+    await this.node.announceModes();
+  }
+
+  /**
+   * Chooses whether hosts may share a service ID in a namespace, and waits until the reachable members use the choice. Existing
+   * instances stay until their IDs are registered again.
+   * @throws RpcError, MemberError
+   */
+  async setIdMode(namespace: string, ids: IdMode, caller: RegistryCaller): Promise<void> {
+    if (namespace === "" || namespace.includes("/")) {
+      const text = `"${namespace}" is not a valid namespace name: it must not be empty or contain a slash`;
+      throw new RpcError(RpcCode.invalidArgument, text);
+    }
+    await writeIdMode(this.deps.storeMember, namespace, ids, caller.ask);
     await this.node.announceModes();
   }
 

@@ -206,15 +206,19 @@ export function routeRegistry(router: RegistryRouter, deps: RegistryHandlerDeps)
     namespaces: api.namespaces().map((name) => ({
       name,
       mode: api.modeOf(name),
+      ids: api.idModeOf(name),
       services: api.directory.services(name).length,
     })),
   }));
 
-  router.unary(methods.setNamespace, async ({ name, mode }, call) => {
-    if (mode !== "ap" && mode !== "cp")
+  router.unary(methods.setNamespace, async ({ name, mode, ids }, call) => {
+    if (mode !== "ap" && mode !== "cp" && (mode !== "" || ids === ""))
       throw new RpcError(RpcCode.invalidArgument, `"${mode}" is not a namespace mode; use ap or cp`);
+    if (ids !== "" && ids !== "per-host" && ids !== "unique")
+      throw new RpcError(RpcCode.invalidArgument, `"${ids}" is not an ID mode; use per-host or unique`);
     call.demandAdmin();
-    await api.setMode(named(name), mode, call);
+    if (mode !== "") await api.setMode(named(name), mode, call);
+    if (ids !== "") await api.setIdMode(named(name), ids, call);
     return {};
   });
 

@@ -37,8 +37,15 @@ export {
   isLocalhost,
   originOf,
   registeredAtAttribute,
+  routableAddressOf,
 } from "./records/host-binding.ts";
-export { claimOf, fallbackIdAttribute } from "./records/id-claim.ts";
+export {
+  claimOf,
+  fallbackIdAttribute,
+  hasUniqueId,
+  isFromRemoteHost,
+  uniqueIdSuffix,
+} from "./records/id-claim.ts";
 export {
   type Check,
   type CheckDefinition,

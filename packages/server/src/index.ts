@@ -7,6 +7,7 @@ export {
   type AnswerStanding,
   type DeregisterOptions,
   defaultNamespace,
+  type IdMode,
   type NamedBeat,
   type QueryMetadata,
   type RegistrationOptions,

@@ -9,15 +9,18 @@ import type { MemberClock } from "@quorate/member";
 import {
   type Directory,
   fallbackIdAttribute,
+  hasUniqueId,
   hostMemberOf,
   type Instance,
-  isLocalhost,
+  isFromRemoteHost,
   keyOf,
   lastIndexOf,
   nameCharsMax,
   originOf,
   type RegistryNode,
+  routableAddressOf,
 } from "@quorate/registry";
+import type { IdMode } from "@quorate/server";
 import { CatalogIndexes } from "./catalog-indexes.ts";
 import { ChangeNotifier } from "./change-notifier.ts";
 import { type CatalogNode, consulIdOf, findCheck, withoutAddress } from "./description.ts";
@@ -30,6 +33,8 @@ export type CatalogDeps = {
   readonly clock: MemberClock;
   readonly cluster: ClusterView;
   readonly registry: RegistryNode;
+  /** The present setting of the services' namespace. Default: always `per-host`. */
+  readonly idMode?: () => IdMode;
 };
 
 /** The service that the members themselves are. */
@@ -113,6 +118,16 @@ export class ServiceCatalog {
   named(name: string): readonly Instance[] {
     const found = [...(this.keys.get(name) ?? [])].flatMap((key) => this.directory.instance(key) ?? []);
     return found.sort((one, other) => (keyOf(one) < keyOf(other) ? -1 : 1));
+  }
+
+  /** The instances that remote hosts have registered with an ID, in the order of their keys. */
+  floating(id: string): readonly Instance[] {
+    return this.named(`id ${id}`).filter((each) => consulIdOf(each) === id && isFromRemoteHost(each));
+  }
+
+  /** Whether the ID of a floating service is unique in the cluster. */
+  get hasUniqueIds(): boolean {
+    return this.deps.idMode?.() === "unique";
   }
 
   /** The instances with a check whose ID is `id` once it has the suffix of their long ID. */
@@ -284,9 +299,10 @@ function namesOf(instance: Instance | null): readonly string[] {
   if (namespace === nodeNamespace) return names;
   const [host, fallbackId] = [hostMemberOf(instance), attributes[fallbackIdAttribute]];
   // These addresses are the same for all remote hosts, so they identify nothing.
-  const isRelative = attributes[attributeNames.addressOf] === "node" || isLocalhost(address);
+  const isRelative = routableAddressOf(instance) === null;
   if (!isRelative || origin.startsWith("member ")) names.push(`id ${consulIdOf(instance)} at ${address}`);
   names.push(node !== "" ? `host ${node}` : host === null ? `owner ${owner}` : `bound ${host}`);
   if (fallbackId !== undefined) names.push(`id ${fallbackId}`);
+  if (hasUniqueId(instance)) names.push(`unique ${consulIdOf(instance)}`);
   return names;
 }

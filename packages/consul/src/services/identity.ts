@@ -4,12 +4,16 @@
  * In Consul an ID is unique only on its agent's host. Here a client may call any member, so an ID names the instance that the
  * caller's host registered, or else the only one that has it. The registry's IDs are unique in the cluster: the first instance
  * keeps the ID that its client gave, and further ones get their address and port appended.
+ *
+ * Addresses cannot tell a second host from a container that has moved, so the operator can choose `unique` IDs. All remote hosts
+ * then count as one, like the clients of one Consul agent.
  */
 
 import { createHash } from "node:crypto";
 import {
   claimOf,
   fallbackIdAttribute,
+  hasUniqueId,
   homeMemberOf,
   type Instance,
   isLocalhost,
@@ -17,6 +21,8 @@ import {
   nameCharsMax,
   originOf,
   type RegistryNode,
+  routableAddressOf,
+  uniqueIdSuffix,
 } from "@quorate/registry";
 import { badRequest } from "../http/response.ts";
 import type { ServiceCatalog } from "./catalog.ts";
@@ -88,7 +94,7 @@ export class Identities {
     const id = consulIdOf(instance);
     if (!ids.isShared(instance)) return id;
     const { Node } = nodes.of(instance);
-    const own = this.registeredBy(`id ${id}`, originsOf(this.catalog, from)).find(
+    const own = this.ownOf(`id ${id}`, originsOf(this.catalog, from)).find(
       (each) => nodes.of(each).Node === Node,
     );
     if (own === undefined || longIdOf(this.instance(id) ?? own) === id) return ids.of(instance);
@@ -127,13 +133,15 @@ export class Identities {
     const [origin = from] = origins;
     const scope = this.scopeOf(registration, origin);
     const own = this.registeredBy(`id ${id}`, origins);
+    const routable = routableAddressOf(registration);
     const atEndpoint = [
       ...catalog.named(`id ${id} at ${address}`),
       ...own.filter((each) => each.address === address),
     ].filter((each) =>
       isOfUnknownHost(each) && each.attributes[attributeNames.registeredFrom] === from
         ? each.port === port || id !== service
-        : each.port === port && this.scopeOf(each, originOf(each)) === scope,
+        : (routable !== null && routableAddressOf(each) === routable) ||
+          (each.port === port && this.scopeOf(each, originOf(each)) === scope),
     );
     // The caller's instance at another endpoint, which this registration replaces.
     const moved = own.find((each) => {
@@ -144,10 +152,15 @@ export class Identities {
       return id !== service || originOf(each) !== from || this.isHere(each);
     });
     const isMoved = moved !== undefined && !atEndpoint.some((each) => own.includes(each));
-    const [former = null, ...duplicates] = new Set(isMoved ? [...atEndpoint, moved] : atEndpoint);
+    const isUnique = !catalog.nodes.isLocal(from) && catalog.hasUniqueIds;
+    // These come first and in the same order everywhere, or two members could each remove the record that the other keeps.
+    const floating = isUnique ? catalog.floating(id) : [];
+    const [former = null, ...duplicates] = new Set([...floating, ...atEndpoint, ...(isMoved ? [moved] : [])]);
     const addressed = `${id}@${address.includes(":") ? `[${address}]` : address}:${port}`;
-    const fallbackId = fitted(scope === "" ? addressed : `${addressed}@${scope}`);
-    let free = id === service ? fitted(addressed) : id;
+    const fallbackId = isUnique
+      ? fitted(id, uniqueIdSuffix)
+      : fitted(scope === "" ? addressed : `${addressed}@${scope}`);
+    let free = id === service && !isUnique ? fitted(addressed) : id;
     // An instance keeps its registry ID when its address changes, so even the fallback ID may be taken.
     for (let count = 1; former === null && this.instance(free) !== null; count++)
       free = count === 1 ? fallbackId : fitted(`${fallbackId}#${count}`);
@@ -157,7 +170,7 @@ export class Identities {
   /** The instances of the caller's host with a name, or else those of all hosts. */
   private visible(name: string, from: string): readonly Instance[] {
     const origins = originsOf(this.catalog, from);
-    const own = this.registeredBy(name, origins);
+    const own = this.ownOf(name, origins);
     if (own.length > 0) return own;
     // A repeated deregistration or a late heartbeat must not reach the instance of the host that is left.
     if (origins.some((origin) => this.catalog.wasSharedWith(name, origin))) return [];
@@ -171,6 +184,17 @@ export class Identities {
     const id = consulIdOf(instance);
     const atMs = this.givenUpAtMs.get(`${origin} ${id}`) ?? 0;
     return atMs > instance.registeredMs || this.catalog.wasSharedWith(`id ${id}`, origin);
+  }
+
+  /** The instances with a name that the caller's host registered, or else those that belong to all hosts alike. */
+  private ownOf(name: string, origins: readonly string[]): readonly Instance[] {
+    const { catalog } = this;
+    const own = this.registeredBy(name, origins);
+    if (own.length > 0 || !catalog.hasUniqueIds) return own;
+    // A member's host that has given up its host-bound instance still means that one.
+    if (origins.some((origin) => origin.startsWith("member ") && catalog.wasSharedWith(name, origin)))
+      return [];
+    return catalog.named(name).filter(hasUniqueId);
   }
 
   private registeredBy(name: string, origins: readonly string[]): readonly Instance[] {
@@ -226,9 +250,10 @@ function isOfUnknownHost(instance: Instance): boolean {
   return homeMemberOf(instance) === null && originOf(instance).startsWith("member ");
 }
 
-/** An ID within the registry's limit. */
-function fitted(id: string): string {
-  if (id.length <= nameCharsMax) return id;
+/** An ID within the registry's limit. The suffix is never shortened. */
+function fitted(id: string, suffix = ""): string {
+  const charsMax = nameCharsMax - suffix.length;
+  if (id.length <= charsMax) return id + suffix;
   const digest = createHash("sha256").update(id).digest("hex").slice(0, 16);
-  return `${id.slice(0, nameCharsMax - digest.length - 1).toWellFormed()}@${digest}`;
+  return `${id.slice(0, charsMax - digest.length - 1).toWellFormed()}@${digest}${suffix}`;
 }

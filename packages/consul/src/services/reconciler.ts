@@ -5,6 +5,7 @@
 import {
   checkerOf,
   fallbackIdAttribute,
+  hasUniqueId,
   homeMemberOf,
   hostMemberAttribute,
   hostMemberOf,
@@ -77,6 +78,7 @@ export class Reconciler {
       else if (instance.namespace !== nodeNamespace) {
         this.liftNodeMaintenance(instance);
         this.redirectAliases(instance);
+        this.removeReplaced(instance);
         this.removeDuplicates(instance);
       }
     }
@@ -126,14 +128,43 @@ export class Reconciler {
         return { ...check, probe: { kind: "alias" as const, instance: own.id } };
       });
       if (checks.some((check, at) => check !== instance.checks[at]))
-        this.deps.registry.register({ ...registrationOf(instance), checks });
+        this.deps.registry.register({ ...registrationOf(instance), checks }, { isUpdate: true });
+    }
+  }
+
+  /**
+   * A registration with a unique ID also replaces the earlier instances that its member had not heard of. Only those of its own
+   * service: its client's permissions on another one were never checked.
+   */
+  private removeReplaced(changed: Instance): void {
+    const { catalog } = this;
+    const id = consulIdOf(changed);
+    const unique = catalog.named(`unique ${id}`).filter(({ service }) => service === changed.service);
+    if (unique.length === 0) return;
+    const instances = catalog.floating(id);
+    if (instances.length < 2 || !catalog.hasUniqueIds) return;
+    // The directory does not show a repeated registration, so the times come from the records.
+    const registeredUsOf = (shown: Instance): number => {
+      const { stamps, fence } = this.deps.registry.instance(shown.namespace, shown.id) ?? shown;
+      return stamps?.idUs ?? fence;
+    };
+    const latestUs = Math.max(...unique.map(registeredUsOf));
+    for (const instance of instances) {
+      const isReplaced = instance.service === changed.service && registeredUsOf(instance) < latestUs;
+      if (isReplaced && checkerOf(instance) === catalog.nodes.selfId)
+        this.deps.registry.deregister(
+          instance.namespace,
+          instance.id,
+          "client",
+          "its ID was registered again",
+        );
     }
   }
 
   /** Both sides of a partition may have given one instance different registry IDs: the later registration stays. */
-  private removeDuplicates({ attributes }: Instance): void {
-    const fallbackId = attributes[fallbackIdAttribute];
-    if (fallbackId === undefined) return;
+  private removeDuplicates(changed: Instance): void {
+    const fallbackId = changed.attributes[fallbackIdAttribute];
+    if (fallbackId === undefined || hasUniqueId(changed)) return;
     const [, ...older] = this.catalog
       .named(`id ${fallbackId}`)
       .filter((each) => each.attributes[fallbackIdAttribute] === fallbackId)

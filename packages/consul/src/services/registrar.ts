@@ -13,6 +13,7 @@ import {
   hostMemberOf,
   type Instance,
   namespacePrefix,
+  originOf,
   type Registration,
   registeredAtAttribute,
   registrationOf,
@@ -23,7 +24,7 @@ import { badRequest, ConsulError } from "../http/response.ts";
 import type { CatalogDeps, ServiceCatalog } from "./catalog.ts";
 import type { DefinedCheck } from "./check-definition.ts";
 import { findCheck, nodeMaintenancePrefix } from "./description.ts";
-import { hasNodeAddress, Identities } from "./identity.ts";
+import { hasNodeAddress, Identities, originsOf } from "./identity.ts";
 import { isTakenOver, nodeNamespace, nodeRegistration } from "./nodes.ts";
 import { attributeNames, checked, serviceNamespace } from "./service-definition.ts";
 
@@ -114,8 +115,13 @@ export class Registrar {
       isLocal &&
       former?.checks.some(isProbed) === true &&
       !nodes.isLocal(former.attributes[attributeNames.registeredFrom] ?? "");
+    // The checks that another host defined for another endpoint say nothing about this one.
+    const isSuccessor =
+      former !== null &&
+      !originsOf(this.catalog, caller.address).includes(originOf(former)) &&
+      (former.address !== placed.address || former.port !== placed.port);
     const options = {
-      replacesChecks: replacesChecks || dropsProbes,
+      replacesChecks: replacesChecks || dropsProbes || isSuccessor,
       hostMember: isLocal && !isConsistent ? nodes.selfId : null,
       formerFence: isConsistent && former === null ? 0 : null,
     };

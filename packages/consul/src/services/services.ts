@@ -10,12 +10,15 @@ import { type CatalogDeps, ServiceCatalog } from "./catalog.ts";
 import { catalogRoutes } from "./catalog-routes.ts";
 import { Reconciler } from "./reconciler.ts";
 import { Registrar, type RegistryAccess } from "./registrar.ts";
+import { watchSharedIds } from "./shared-id-warning.ts";
 
 /** The dependencies of the service routes. */
 export type ServicesDeps = CatalogDeps & {
   readonly api: RegistryAccess;
   /** Receives warnings for the operator. */
   readonly warn: (message: string) => void;
+  /** Receives the warning that a service ID has gained a second instance. Default: nothing does. */
+  readonly warnOfSharedId?: (message: string) => void;
   /** Identifies the caller and its permissions. @throws ConsulError, RpcError */
   readonly callerOf: (request: ConsulRequest) => Promise<RegistryCaller>;
 };
@@ -33,12 +36,14 @@ export function openServices(deps: ServicesDeps): Services {
   const catalog = new ServiceCatalog(deps);
   const registrar = new Registrar(catalog, deps);
   const reconciler = new Reconciler(catalog, deps);
+  const endWatch = deps.warnOfSharedId && watchSharedIds(catalog, deps.warnOfSharedId);
   const { datacenter } = cluster;
   const routes = [
     ...agentRoutes({ catalog, registrar, api, callerOf }),
     ...catalogRoutes({ catalog, registrar, api, datacenter, callerOf }),
   ];
   const stop = (): void => {
+    endWatch?.();
     reconciler.stop();
     catalog.stop();
   };

@@ -2,7 +2,7 @@
  * The health that a session depends on: its node's, and that of the checks which it names.
  */
 
-import { homeMemberOf, type Instance, originOf } from "@quorate/registry";
+import { hasUniqueId, homeMemberOf, type Instance, originOf } from "@quorate/registry";
 import type { SessionChecks, SessionHealth } from "../store/sessions.ts";
 import type { ServiceCatalog } from "./catalog.ts";
 import type { HealthCheck } from "./description.ts";
@@ -113,10 +113,10 @@ export class CatalogHealth implements SessionHealth {
   private counts(instance: Instance, check: string, origin: string | undefined): boolean {
     if (origin === undefined || originOf(instance) === origin) return true;
     const { catalog } = this;
-    return (
-      catalog.named(`check ${check} from ${origin}`).length === 0 &&
-      !catalog.wasSharedWith(`check ${check}`, origin)
-    );
+    if (catalog.named(`check ${check} from ${origin}`).length > 0) return false;
+    // With unique IDs, all remote hosts count as one.
+    if (hasUniqueId(instance) && !origin.startsWith("member ") && catalog.hasUniqueIds) return true;
+    return !catalog.wasSharedWith(`check ${check}`, origin);
   }
 }
 

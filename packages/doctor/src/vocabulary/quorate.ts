@@ -182,6 +182,7 @@ const meanings: Meanings = {
   "instance-protected": routine,
   "instance-flapping": routine,
   "service-name-invalid": routine,
+  "service-id-shared": routine,
   "registry-peer-lost": routine,
   "registry-sync-failed": routine,
   "registry-stalled": (field) => as("held-up", { ms: number(field("pausedMs")) }),

@@ -3222,6 +3222,8 @@ export type RegistryNamespace = {
   /** ap or cp. */
   readonly mode: string;
   readonly services: number;
+  /** per-host or unique. Empty from a member that knows only per-host. */
+  readonly ids: string;
 };
 
 /** Codec of {@link RegistryNamespace}. */
@@ -3231,6 +3233,7 @@ export const RegistryNamespace: MessageType<RegistryNamespace> = {
     { name: "name", jsonName: "name", property: "name", number: 1, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "mode", jsonName: "mode", property: "mode", number: 2, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "services", jsonName: "services", property: "services", number: 3, kind: "int32", repeated: false, oneof: null, long: null, values: null, message: null },
+    { name: "ids", jsonName: "ids", property: "ids", number: 4, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
   ],
   create: createRegistryNamespace,
   size: sizeRegistryNamespace,
@@ -3245,12 +3248,14 @@ export function createRegistryNamespace(init?: Partial<RegistryNamespace>): Regi
       name: "",
       mode: "",
       services: 0,
+      ids: "",
     };
   }
   return {
     name: init.name ?? "",
     mode: init.mode ?? "",
     services: init.services ?? 0,
+    ids: init.ids ?? "",
   };
 }
 
@@ -3259,11 +3264,16 @@ export function sizeRegistryNamespace(message: RegistryNamespace): number {
   if (message.name !== "") size += 1 + stringSize(message.name);
   if (message.mode !== "") size += 1 + stringSize(message.mode);
   if (message.services !== 0) size += 1 + int32Size(message.services);
+  if (message.ids !== "") size += 1 + stringSize(message.ids);
   return size;
 }
 
 export function writeRegistryNamespace(message: RegistryNamespace, target: Uint8Array, end: number): number {
   let at = end;
+  if (message.ids !== "") {
+    at = writeString(target, at, message.ids);
+    target[--at] = 34;
+  }
   if (message.services !== 0) {
     at = writeNumber(target, at, message.services);
     target[--at] = 24;
@@ -3294,6 +3304,10 @@ export function readRegistryNamespace(reader: WireReader, message: RegistryNames
       }
       case 24: {
         target.services = reader.int32();
+        break;
+      }
+      case 34: {
+        target.ids = reader.string();
         break;
       }
       default:
@@ -3369,7 +3383,10 @@ export function readListNamespacesResponse(reader: WireReader, message: ListName
 
 export type SetNamespaceRequest = {
   readonly name: string;
+  /** ap or cp. Empty, if ids is given: unchanged. */
   readonly mode: string;
+  /** per-host or unique. Empty: unchanged. Send it without a mode: release 0.5.0 then rejects the request instead of ignoring the field. */
+  readonly ids: string;
 };
 
 /** Codec of {@link SetNamespaceRequest}. */
@@ -3378,6 +3395,7 @@ export const SetNamespaceRequest: MessageType<SetNamespaceRequest> = {
   fields: [
     { name: "name", jsonName: "name", property: "name", number: 1, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "mode", jsonName: "mode", property: "mode", number: 2, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
+    { name: "ids", jsonName: "ids", property: "ids", number: 3, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
   ],
   create: createSetNamespaceRequest,
   size: sizeSetNamespaceRequest,
@@ -3391,11 +3409,13 @@ export function createSetNamespaceRequest(init?: Partial<SetNamespaceRequest>): 
     return {
       name: "",
       mode: "",
+      ids: "",
     };
   }
   return {
     name: init.name ?? "",
     mode: init.mode ?? "",
+    ids: init.ids ?? "",
   };
 }
 
@@ -3403,11 +3423,16 @@ export function sizeSetNamespaceRequest(message: SetNamespaceRequest): number {
   let size = 0;
   if (message.name !== "") size += 1 + stringSize(message.name);
   if (message.mode !== "") size += 1 + stringSize(message.mode);
+  if (message.ids !== "") size += 1 + stringSize(message.ids);
   return size;
 }
 
 export function writeSetNamespaceRequest(message: SetNamespaceRequest, target: Uint8Array, end: number): number {
   let at = end;
+  if (message.ids !== "") {
+    at = writeString(target, at, message.ids);
+    target[--at] = 26;
+  }
   if (message.mode !== "") {
     at = writeString(target, at, message.mode);
     target[--at] = 18;
@@ -3430,6 +3455,10 @@ export function readSetNamespaceRequest(reader: WireReader, message: SetNamespac
       }
       case 18: {
         target.mode = reader.string();
+        break;
+      }
+      case 26: {
+        target.ids = reader.string();
         break;
       }
       default:

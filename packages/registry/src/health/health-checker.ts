@@ -12,6 +12,7 @@ import type { RecordChange, RecordStore } from "../record-store.ts";
 import { checkerOf } from "../records/host-binding.ts";
 import {
   type Check,
+  type Endpoint,
   type Health,
   type Instance,
   keyOf,
@@ -83,6 +84,8 @@ type CheckState = {
 /** The local state of one instance. */
 type InstanceState = {
   readonly checks: Map<string, CheckState>;
+  /** The address and port that `checks` describe. */
+  endpoint: Endpoint;
   readonly penalty: FlapPenalty;
   /** When it last reported or responded to this member. */
   heardAtMs: number;
@@ -357,16 +360,23 @@ export class HealthChecker {
     const { awake, random, timing } = this.deps;
     const key = keyOf(instance);
     const nowMs = awake.now;
+    const { address, port } = instance;
     let state = this.states.get(key);
     if (state === undefined) {
       state = {
         checks: new Map(),
+        endpoint: { address, port },
         penalty: new FlapPenalty(),
         heardAtMs: Number.NEGATIVE_INFINITY,
         changedAtMs: Number.NEGATIVE_INFINITY,
         reuseAtMs: nowMs,
       };
       this.states.set(key, state);
+    }
+    // An instance that has moved is probed soon, and the failures of its former endpoint do not count towards its removal.
+    if (state.endpoint.address !== address || state.endpoint.port !== port) {
+      state.endpoint = { address, port };
+      state.checks.clear();
     }
     const ids = new Set(instance.checks.map(({ id }) => id));
     for (const id of state.checks.keys()) if (!ids.has(id)) state.checks.delete(id);

@@ -39,6 +39,14 @@ export function originOf(instance: Instance): string {
   return isAtMember ? `member ${homeMemberOf(instance) ?? instance.owner}` : from;
 }
 
+/** The address that a client gave, if it means the same machine on every host; otherwise null. */
+export function routableAddressOf({
+  address,
+  attributes,
+}: Pick<Registration, "address" | "attributes">): string | null {
+  return attributes["addressOf"] === "node" || isLocalhost(address) ? null : address;
+}
+
 /** Whether a name or address means another machine on every host. The rest of 127.0.0.0/8 is taken for distinct hosts. */
 export function isLocalhost(address: string): boolean {
   return /^(localhost|\[?((::ffff:)?127\.0\.0\.1|::1)\]?)$/i.test(address);

@@ -5,10 +5,16 @@
  */
 
 import { hashText } from "./digest.ts";
+import { originOf, routableAddressOf } from "./host-binding.ts";
 import type { Instance, Registration, RegistryRecord } from "./instance.ts";
 
 /** The attribute with the ID that an instance moves to when another host's instance displaces it. */
 export const fallbackIdAttribute = "fallbackId";
+/**
+ * Ends the fallback ID of a registration whose ID is unique in the cluster. All hosts then have the same fallback ID, so members of
+ * release 0.5.0 also take their records for one instance.
+ */
+export const uniqueIdSuffix = "@any-host";
 /** The attribute with the rest of the claim: `FREED_AT[,HOST:FENCE…] ORIGIN`. */
 const claimAttribute = "idClaim";
 /** Earlier holders of an ID that a claim names one by one. */
@@ -64,9 +70,23 @@ export function inheritedClaim(former: RegistryRecord | undefined): Pick<Instanc
   return claim === null ? null : { attributes: attributesOf(claim) };
 }
 
+/** Whether a record was registered with an ID that is unique in the cluster. */
+export function hasUniqueId({ attributes }: RegistryRecord): boolean {
+  return attributes?.[fallbackIdAttribute]?.endsWith(uniqueIdSuffix) === true;
+}
+
+/** Whether a record was registered from another host than its member's. */
+export function isFromRemoteHost(record: RegistryRecord): boolean {
+  if (hasUniqueId(record)) return true;
+  // Removals and the instances of a CP namespace, which name their node, have no binding to a host.
+  const claimed = record.kind === "removal" || record.node !== "" ? claimOf(record)?.origin : undefined;
+  return !(claimed ?? (record.kind === "instance" ? originOf(record) : "")).startsWith("member ");
+}
+
 /** Whether `present` is another host's instance, or its removal, and was registered without knowledge of `former`. */
 export function isDisplaced(former: Instance, present: RegistryRecord | null): boolean {
-  if (present === null || !areOfDifferentHosts(former, present)) return false;
+  if (present === null || !areOfDifferentHosts(former, present) || areOneInstance(former, present))
+    return false;
   const { predecessors = [], freedAt = 0 } = claimOf(present) ?? {};
   const own = hashText(claimOf(former)?.origin ?? "", 0);
   return (
@@ -83,6 +103,14 @@ export function areOfDifferentHosts(one: RegistryRecord, other: RegistryRecord):
     first.origin !== second.origin &&
     first.fallbackId !== second.fallbackId
   );
+}
+
+/** Whether two hosts' records of one ID describe the same instance, so that the later one replaces the other. */
+function areOneInstance(one: Instance, other: RegistryRecord): boolean {
+  const both = [one, other];
+  if (both.some(hasUniqueId) && both.every(isFromRemoteHost)) return true;
+  const address = routableAddressOf(one);
+  return address !== null && other.kind === "instance" && address === routableAddressOf(other);
 }
 
 function attributesOf({ origin, predecessors, freedAt, fallbackId }: IdClaim): Instance["attributes"] {

@@ -189,10 +189,21 @@ const meanings: Readonly<Record<string, string>> = {
   cp: "consistent: changes need a quorum, roles have one holder, and instances send their own heartbeats",
 };
 
+const idMeanings: Readonly<Record<string, string>> = {
+  "per-host": "several hosts may register one service ID through Consul's API, and each has its own instance",
+  unique: "a registration through Consul's API replaces the floating instance with the same service ID",
+};
+
+/** A member that reports no ID mode knows only `per-host`. */
+function idModeOf({ ids }: Pick<RegistryNamespace, "ids">): string {
+  return ids || "per-host";
+}
+
 const namespaceColumns: readonly Column<RegistryNamespace>[] = [
   { title: "NAMESPACE", cell: ({ name }) => plain(name) },
   { title: "MODE", cell: ({ mode }) => mode },
   { title: "SERVICES", isNumber: true, cell: ({ services }) => String(services) },
+  { title: "IDS", cell: idModeOf },
   { title: "DESCRIPTION", isExtra: true, cell: ({ mode }) => meanings[mode] ?? "" },
 ];
 
@@ -200,22 +211,41 @@ function addNamespace(group: Command, io: CommandIo): void {
   defineCommand(group, io, {
     name: "namespace",
     usage: "[name]",
-    summary: "list namespaces, or set whether one is consistent or always available",
+    summary: "list namespaces, or set the mode or the service IDs of one",
     details: `ap, ${meanings["ap"]}. Differences are merged after a partition. Use it for service discovery.
 
 cp, ${meanings["cp"]}. Use it when a service must have only one primary.
 
-The mode can be changed only while the namespace has no instances. The default is ap.`,
-    examples: ["quorate registry namespace", "quorate registry namespace core --mode cp"],
-    flags: { mode: text("mode", "cp: consistent; ap: always available", { isNeverEmpty: true }) },
-    async run({ args, flags: { mode } }, context) {
+The mode can be changed only while the namespace has no instances. The default is ap.
+
+With --ids per-host, the default, ${idMeanings["per-host"]}.
+
+With --ids unique, ${idMeanings["unique"]}. Use it for containers that keep their ID when their address changes, and behind a load balancer.
+
+--ids can be changed at any time. Consul's API registers services in the namespace default.`,
+    examples: [
+      "quorate registry namespace",
+      "quorate registry namespace core --mode cp",
+      "quorate registry namespace default --ids unique",
+    ],
+    flags: {
+      mode: text("mode", "cp: consistent; ap: always available", { isNeverEmpty: true }),
+      ids: text("scope", "unique: a service ID names one instance; per-host: hosts may share it", {
+        isNeverEmpty: true,
+      }),
+    },
+    async run({ args, flags: { mode, ids } }, context) {
       const [name] = args;
       rejectEmpty(args, "the name of a namespace");
       rejectExtraArguments(args, 1, "registry namespace takes one name, or none for all");
       if (mode !== "" && !Object.hasOwn(meanings, mode)) throw badFeature(`--mode ${mode}: give ap or cp`);
       if (mode !== "" && name === undefined) throw badArguments("--mode needs the name of a namespace");
+      if (ids !== "" && !Object.hasOwn(idMeanings, ids))
+        throw badFeature(`--ids ${ids}: give per-host or unique`);
+      if (ids !== "" && name === undefined) throw badArguments("--ids needs the name of a namespace");
       const registry = await openRegistry(context, { namespace: name ?? "" });
       if (mode !== "" && name !== undefined) await registry.setMode(name, mode);
+      if (ids !== "" && name !== undefined) await registry.setIdMode(name, ids);
       const all = await registry.namespaces();
       const { output } = context;
       if (name === undefined) {
@@ -224,16 +254,26 @@ The mode can be changed only while the namespace has no instances. The default i
             for (const line of columnTable(namespaceColumns, all, styleOf(context.io))) output.line(line);
           },
           table: () => framed(namespaceColumns, all),
-          json: () => all.map((each) => ({ name: each.name, mode: each.mode, services: each.services })),
+          json: () =>
+            all.map((each) => ({
+              name: each.name,
+              mode: each.mode,
+              services: each.services,
+              ids: idModeOf(each),
+            })),
         });
         return;
       }
-      const known = all.find((each) => each.name === name) ?? { mode: "ap", services: 0 };
+      const known = all.find((each) => each.name === name) ?? { mode: "ap", services: 0, ids: "" };
       // A change reaches the list a moment later.
       const present = mode === "" ? known.mode : mode;
+      const presentIds = ids === "" ? idModeOf(known) : ids;
       output.show({
-        simple: () => output.line(`${plain(name)} is ${meanings[present]}`),
-        json: () => ({ name, mode: present, services: known.services }),
+        simple() {
+          output.line(`${plain(name)} is ${meanings[present]}`);
+          output.line(`${plain(name)} has ${presentIds} IDs: ${idMeanings[presentIds]}`);
+        },
+        json: () => ({ name, mode: present, services: known.services, ids: presentIds }),
       });
     },
   });

@@ -1,8 +1,10 @@
 /**
  * Changes services through Consul's agent API, and an external node through its catalog API, on a cluster that has recovered from its
- * faults. Blocking queries of the catalog and of health, at any member, must follow a model of both.
+ * faults. Blocking queries of the catalog and of health, at any member, must follow a model of both. With unique IDs, each change of
+ * a service comes from any of several hosts, at any member.
  */
 
+import { registryService, SetNamespaceRequest } from "@quorate/etcd-api";
 import type { Round, Workload } from "../../run/round.ts";
 import { ConsulClient } from "./consul-client.ts";
 
@@ -114,6 +116,8 @@ export const consulCatalogWorkload: Workload = {
     await round.healed;
     const application = round.startApplication("agent");
     const agent = new ConsulClient(round, application);
+    const others = round.random.chance(500_000) ? await startHostsWithUniqueIds(round) : [];
+    const hosts = [agent, ...others];
     const model: Model = { services: new Map(), node: null };
     const seen = new Map<View, string>();
     const follow = async (view: View): Promise<never> => {
@@ -145,7 +149,9 @@ export const consulCatalogWorkload: Workload = {
     };
     const work = async (): Promise<void> => {
       for (let count = 0; count < changesPerRound; count++) {
-        await (round.random.chance(300_000) ? changeNode : changeService)(round, agent, model);
+        const host = round.random.below(hosts.length);
+        if (round.random.chance(300_000)) await changeNode(round, agent, model);
+        else await changeService(round, hosts[host] ?? agent, `10.9.0.${host + 1}`, model);
         await converge();
       }
     };
@@ -153,6 +159,18 @@ export const consulCatalogWorkload: Workload = {
     application.kill();
   },
 };
+
+/** Makes service IDs unique, and starts clients on two more hosts. */
+async function startHostsWithUniqueIds(round: Round): Promise<readonly ConsulClient[]> {
+  const root = round.client(round.startApplication("operator"), "root");
+  const request = SetNamespaceRequest.create({ name: "default", ids: "unique" });
+  // A member that has just returned may have missed the announcement.
+  for (const { clientUrl } of round.enabledMachines)
+    await round.insist(() =>
+      root.rpc(registryService.methods.setNamespace, request, { endpoint: clientUrl }),
+    );
+  return ["second", "third"].map((name) => new ConsulClient(round, round.startApplication(name)));
+}
 
 function listing(lines: readonly (string | false)[]): string {
   return [...new Set(lines.filter((line) => line !== false))].sort().join(", ");
@@ -188,7 +206,12 @@ async function changeNode(round: Round, agent: ConsulClient, model: Model): Prom
 }
 
 /** Makes one random change to a service of the agent, in the cluster and in the model. */
-async function changeService(round: Round, agent: ConsulClient, { services }: Model): Promise<void> {
+async function changeService(
+  round: Round,
+  agent: ConsulClient,
+  Address: string,
+  { services }: Model,
+): Promise<void> {
   const { random } = round;
   const put = (path: string, body: object = {}): Promise<void> =>
     putUntilServed(round, agent, `agent/${path}`, body);
@@ -203,7 +226,7 @@ async function changeService(round: Round, agent: ConsulClient, { services }: Mo
       Tags: random.sample(["x", "y"], random.below(3)),
       Port: random.between(80, 81),
     };
-    await put("service/register", { ...fields, Address: "10.9.0.1", Check: { TTL: "1h", Status: status } });
+    await put("service/register", { ...fields, Address, Check: { TTL: "1h", Status: status } });
     // A check keeps its status when its service is registered again.
     services.set(ID, { status, inMaintenance: false, ...known, ...fields });
   } else if (kind === "report") {
