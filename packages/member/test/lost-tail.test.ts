@@ -195,3 +195,88 @@ test("a member that knows it lost entries never votes for a candidate that lacks
   intact.start();
   assert.deepEqual(await cluster.converged(), ["kept"]);
 });
+
+/** Both followers have crashed, and the former leader runs on with an entry that it could not commit. */
+async function afterUncommittedEntry(seed: number) {
+  const cluster = await VirtualCluster.started({ seed });
+  const third = await cluster.leader();
+  const healthy = cluster.followers();
+  await cluster.propose(third.name, "kept");
+  await cluster.converged();
+  for (const host of healthy) host.crash();
+  third.running.propose(new TextEncoder().encode("uncommitted")).catch(() => undefined);
+  await cluster.advance(2000);
+  return { cluster, third, healthy };
+}
+
+/** The host responds to requests, but none of its Raft messages arrives, as when it cannot open connections. */
+function loseMessages(cluster: VirtualCluster, host: VirtualHost): void {
+  cluster.loses = ({ kind, from }) => kind === "message" && from === host.id;
+}
+
+async function timeElection(cluster: VirtualCluster, hosts: readonly VirtualHost[]): Promise<number> {
+  const beganMs = cluster.clock.now();
+  for (const host of hosts) host.start();
+  assert.ok(await cluster.clock.until(() => cluster.findLeader() !== null, 40_000));
+  return cluster.clock.now() - beganMs;
+}
+
+test("a former leader that cannot win is not awaited for entries that it has not committed", async () => {
+  const { cluster, third, healthy } = await afterUncommittedEntry(1);
+  loseMessages(cluster, third);
+  const tookMs = await timeElection(cluster, healthy);
+  assert.ok(tookMs <= 3 * electionTimeoutMs, `${tookMs} ms`);
+  cluster.loses = () => false;
+  assert.deepEqual(await cluster.converged(), ["kept"]);
+});
+
+const handicaps: Record<string, (cluster: VirtualCluster, host: VirtualHost) => void> = {
+  "cannot send": loseMessages,
+  "has a stalled disk": (_, host) => host.stallDisk(),
+  "receives no votes": (cluster, host) =>
+    (cluster.loses = ({ kind, to }) => kind === "message" && to === host.id),
+};
+
+for (const [handicap, impose] of Object.entries(handicaps))
+  test(`a restarted voter with a longer log that ${handicap} delays an election by seconds only`, async () => {
+    const { cluster, third, healthy } = await afterUncommittedEntry(2);
+    third.crash();
+    third.start();
+    await cluster.advance(1000);
+    impose(cluster, third);
+    const tookMs = await timeElection(cluster, healthy);
+    assert.ok(tookMs <= 4000 + 4 * electionTimeoutMs, `${tookMs} ms`);
+    assert.notDeepEqual(cluster.events.of("tail-waiting"), []);
+  });
+
+test("a voter that has committed entries which the others lack is awaited although it cannot win for 20 s", async () => {
+  const cluster = await VirtualCluster.started();
+  const intact = await cluster.leader();
+  const [damaged = assert.fail(), behind = assert.fail()] = cluster.followers();
+  const putBack = copyLog(damaged);
+  behind.crash();
+  await cluster.propose(intact.name, "kept");
+  damaged.crash();
+  putBack();
+  await cluster.advance(2000);
+  loseMessages(cluster, intact);
+  for (const host of [damaged, behind]) host.start();
+  await cluster.advance(20_000);
+  assert.equal(cluster.findLeader(), null);
+  cluster.loses = () => false;
+  assert.deepEqual(await cluster.converged(), ["kept"]);
+});
+
+test("the time that a voter gets to win begins when it has finished a slow start", async () => {
+  const { cluster, intact } = await afterLoss(8);
+  const startedAtMs = cluster.clock.now() + 20_000;
+  const isStarting = (): boolean => cluster.clock.now() < startedAtMs;
+  interceptTailRequests(intact, () =>
+    isStarting() ? Promise.reject(new TransportError("refused", "starting", false)) : null,
+  );
+  cluster.loses = ({ kind, from }) =>
+    kind === "message" && from === intact.id && cluster.clock.now() < startedAtMs + 2000;
+  cluster.startAll();
+  await cluster.advance(22_000);
+  assert.deepEqual(await cluster.converged(), ["kept"]);
+});

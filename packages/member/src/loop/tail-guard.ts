@@ -36,7 +36,11 @@ export class TailGuard {
   get tail(): Tail {
     const { last, voters } = this;
     if (!voters.includes(this.loop.id)) return noTail;
-    return { ...last, hasLed: last.term === this.ledTerm, voters: voters.length };
+    const { node } = this.loop;
+    const { commit } = node;
+    const hasLed = last.term === this.ledTerm;
+    const isCommitFinal = hasLed && node.role !== Role.leader && node.termAt(commit) === last.term;
+    return { ...last, hasLed, voters: voters.length, commit, isCommitFinal };
   }
 
   noteElected(): void {

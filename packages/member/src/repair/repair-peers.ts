@@ -159,7 +159,8 @@ export class RepairPeers {
       onSnapshotResult: ignore,
       onSnapshotProgress: ignore,
       onRequest: async (_peer, kind, bytes) => {
-        if (kind === requestKind.tail) return encodeTail({ ...noTail, ...log.last }, incarnation);
+        if (kind === requestKind.tail)
+          return encodeTail({ ...noTail, ...log.last, commit: log.hardState.commit }, incarnation);
         if (kind !== requestKind.repair || this.incarnation === null) throw underRepair();
         return this.answer(decodeRepairRequest(bytes, this.incarnation), this.incarnation);
       },
