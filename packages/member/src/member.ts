@@ -619,7 +619,7 @@ export class Member<Result> {
     return this.deps.server.management.hasRoom();
   }
 
-  /** While the quorum is lost: which members are needed, and the way out. Null if that is not known. @internal */
+  /** While this member has no quorum: what it waits for, and the way out. Null if that is not known. @internal */
   describeOutage(): string | null {
     return this.deps.server.management.describeOutage();
   }

@@ -254,7 +254,7 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
   });
   discovery.mention(life.pollers);
   guard = new IdentityGuard({
-    ...{ id: memberId, life, transport, discovery, clock, wallNow },
+    ...{ id: memberId, name: settings.name, life, transport, discovery, clock, wallNow },
     isNew: isNew || settings.origin !== undefined,
     expectsOthers: (forming?.placement.expect ?? 0) > 1,
     configuredPeers:

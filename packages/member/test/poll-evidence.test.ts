@@ -364,7 +364,7 @@ test("a static member does not lead alone if any configured peer has committed m
     context.after(() => transport.close());
     const guard = new IdentityGuard({
       ...node,
-      ...{ id: self.id, isNew: false, expectsOthers: false, transport },
+      ...{ id: self.id, name: self.name, isNew: false, expectsOthers: false, transport },
       ...{ configuredPeers: [other, addressOf(3)], emit: ignore, onRemoved: ignore },
     });
     const roster = new Roster();
@@ -393,7 +393,7 @@ async function resumedOn(context: TestContext, node: ReturnType<typeof nodeAmong
   transport.setPeers(new Map([[3, [`127.0.0.1:${await freePort()}`]]]));
   const guard = new IdentityGuard({
     ...node,
-    ...{ id: self.id, isNew: false, expectsOthers: true, transport },
+    ...{ id: self.id, name: self.name, isNew: false, expectsOthers: true, transport },
     ...{ configuredPeers: [], emit: ignore, onRemoved: ignore },
   });
   const recovery = lostMajority.forMember(resumedDeps(node, { zone: "", leaderPriority: 0 }, transport));

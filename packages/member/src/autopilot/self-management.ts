@@ -57,6 +57,7 @@ export class SelfManagement implements Management {
       recovery,
     );
     if (guard === null) return;
+    conditions.describeExclusion = () => guard.describeExclusion();
     conditions.mayCampaign = (isSoleVoter) =>
       guard.mayResume() && (!isSoleVoter || guard.mayLeadAlone(node.lastIndex));
     if (forming === null) return;
@@ -130,7 +131,7 @@ export class SelfManagement implements Management {
     }
     if (this.parts === null) throw staticMember("this member");
     if (this.deps.engine.conditions.hasLostQuorum)
-      throw definiteError("no-quorum", this.describeOutage() ?? "its cluster has no quorum");
+      throw definiteError("no-quorum", this.describeOutage() ?? "this member has no leader");
     // A new member that the name lists would let a side resume that has been given up.
     if (this.recovery?.leaseMs !== undefined) this.deps.engine.checkFence();
     const admitted = await this.register(question.candidate, question.asClient);
@@ -145,8 +146,14 @@ export class SelfManagement implements Management {
   describeOutage(): string | null {
     const { engine } = this.deps;
     if (!engine.conditions.hasLostQuorum) return null;
+    // Without links, this member's own view of the voters is no evidence.
+    const exclusion = engine.conditions.describeExclusion();
+    if (exclusion !== null) return exclusion;
+    const responders = this.guard?.responders ?? [];
+    if (responders.some(({ hasLeader }) => hasLeader))
+      return "the cluster has a leader, but this member has no contact with it. If that lasts, check that the members reach each other in both directions";
     const own = { commit: engine.node.commit, shortage: findShortage(engine) };
-    const shortage = latestShortage([own, ...(this.guard?.members ?? [])]);
+    const shortage = latestShortage([own, ...responders]);
     // Without a serving lease, a fence is that of an archive with automatic recovery.
     const recovers = engine.fence !== null && this.recovery?.leaseMs === undefined;
     return shortage && describeShortage({ outlook: this.recovery?.describeOutlook(), ...shortage }, recovers);

@@ -147,8 +147,13 @@ export type MemberStatusResponse = {
   readonly isRestoredAlone?: boolean;
   /** Whether it is a temporary replica that has not served its application yet. */
   readonly isStarting?: boolean;
-  /** The member with the requester's ID, or else with its address. Only a leader knows the last index that it has `acknowledged`. */
-  readonly requester?: Pick<Candidate, "name" | "addresses"> & { readonly acknowledged: number };
+  /** The member with the requester's ID, or else with its address. */
+  readonly requester?: Pick<Candidate, "name" | "addresses"> & {
+    /** The last index that it has acknowledged, which only a leader knows. */
+    readonly acknowledged: number;
+    /** The index since which its departure is on record, if it is. */
+    readonly departedAt?: number | undefined;
+  };
 };
 
 export type Status = NewcomerStatus | MemberStatusResponse;
@@ -301,7 +306,7 @@ const memberStatus = shape<MemberStatusResponse>({
   ...{ incarnation: maybeWhole, process: maybeWhole, hasLeader: truth, commit: optional(whole, 0) },
   name: anyText,
   claim: optional(oneOf("claim", "held", "pending", "copy"), "held"),
-  requester: optional(shape({ name: text, addresses, acknowledged: whole })),
+  requester: optional(shape({ name: text, addresses, acknowledged: whole, departedAt: maybeWhole })),
   lineage: optional(shape<Lineage>({ applied: whole, changes: list(shape({ index: whole, atMs: whole })) })),
   standing: optional(shape<Standing>({ sinceUs: whole, ageMs: whole, isTemporary: truth, revision: whole })),
   shortage: (value) => optional(shortage)(value ?? undefined),

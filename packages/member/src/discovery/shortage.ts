@@ -5,7 +5,7 @@
 import { majoritySize } from "@quorate/raft";
 import type { Engine } from "../loop/engine.ts";
 import { settingName } from "../terms.ts";
-import type { Shortage } from "./messages.ts";
+import type { MemberStatusResponse, Shortage } from "./messages.ts";
 
 /** Null unless this member has lost its quorum, and too few of the voters that it knows respond. */
 export function findShortage({ id: self, node, conditions, replica }: Engine): Shortage | null {
@@ -27,12 +27,20 @@ export function findShortage({ id: self, node, conditions, replica }: Engine): S
   return null;
 }
 
-/** The shortage according to the member with the highest commit index that reports one. */
+/**
+ * The shortage according to the member with the highest commit index that reports one. It is null if these members disprove it: one of
+ * them has a leader, or enough of them are the voters that seem silent, as while they check their identity.
+ */
 export function latestShortage(
-  members: readonly { readonly commit?: number; readonly shortage?: Shortage | null }[],
+  members: readonly Pick<MemberStatusResponse, "commit" | "shortage" | "hasLeader" | "name" | "claim">[],
 ): Shortage | null {
   const byCommit = members.toSorted((one, other) => (other.commit ?? 0) - (one.commit ?? 0));
-  return byCommit.find(({ shortage }) => shortage)?.shortage ?? null;
+  const shortage = byCommit.find((one) => one.shortage)?.shortage;
+  if (!shortage || members.some(({ hasLeader }) => hasLeader)) return null;
+  const starting = new Set(members.filter(({ claim }) => claim === "pending").map(({ name }) => name));
+  const names = shortage.names.filter((name) => !starting.has(name));
+  const needed = shortage.needed - (shortage.names.length - names.length);
+  return needed > 0 ? { ...shortage, needed, names } : null;
 }
 
 export function describeShortage(
@@ -49,7 +57,7 @@ export function describeShortage(
       : `${adviseForce(withDisk)}, which continues from its data`;
   const remedy = areTemporary
     ? `${outlook ?? "A temporary replica returns only if it restarts with its temporary directory"}. Failing that, and unless they are only cut off, ${restart}`
-    : `Start what is missing with its data; if that is lost, ${adviseForce("one survivor")}`;
+    : `Start what is missing with its data. If it is running, the cluster may be serving without this member: repair the network. Only if its data are lost, ${adviseForce("one survivor")}`;
   return `the cluster has no quorum, and needs ${who}. ${remedy}`;
 }
 

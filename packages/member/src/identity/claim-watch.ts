@@ -14,11 +14,13 @@ import type { MemberStatusResponse, Scope } from "../discovery/messages.ts";
 import { adviseForce } from "../discovery/shortage.ts";
 import {
   type Claim,
+  type ClaimFinding,
   judgeClaim,
   judgeSoleVoter,
   moveDelayMs,
   nextClaim,
 } from "../life-cycle/identity-verdicts.ts";
+import { isDepartureProven } from "./departure-proof.ts";
 import {
   type ConflictLog,
   type GuardedState,
@@ -34,6 +36,8 @@ export class ClaimWatch {
   claim: Claim;
   /** The end of the last search. */
   searchedAtMs = Number.NEGATIVE_INFINITY;
+  /** What a member that has moved waits for; empty before its first search. */
+  waitReason = "";
   private readonly deps: IdentityDeps;
   private readonly log: ConflictLog;
   private startedAtMs = 0;
@@ -145,8 +149,12 @@ export class ClaimWatch {
       named: poll.scope.addresses,
       isNamed: poll.named.includes(id),
       isOutdated: members.some(({ requester }) => (requester?.acknowledged ?? 0) > state.lastIndex),
+      hasDeparted: isDepartureProven(this.deps, state, members),
     });
     const finding = judgeClaim({
+      isOutranked:
+        !state.hasHadLeader &&
+        twins.some(({ claim = "held", hasLeader }) => claim === "held" && (hasLeader || this.hasMoved)),
       isRestoredTwice: expectsOthers && this.isRestoredAlone(state) && this.restoredRival?.hasLeader === true,
       twins: twins.map(({ claim = "held" }) => claim),
       members: members.length,
@@ -160,14 +168,9 @@ export class ClaimWatch {
         `the process at ${twins[0]?.address} has this member's ID too. Stop the one that runs on a copy of the data directory`,
       );
     if (this.isAlone(state)) this.awaitOriginal(state, poll, twins.length > 0);
-    if (this.claim === "pending" && finding !== "twin" && former.size > 0) {
-      const reason =
-        finding === "no-member"
-          ? "until the names to join lead to another member"
-          : Number.isFinite(delayMs)
-            ? `for ${delayMs / 1000} s, in case this is a copy and the member is restarting there`
-            : "until the process there has identified itself";
-      this.log.reportWait(`this member was at ${[...former.keys()].join(", ")}, and waits ${reason}`);
+    if (this.claim === "pending" && former.size > 0) {
+      this.waitReason = `this member was at ${[...former.keys()].join(", ")}, and waits ${describeWait(finding, delayMs)}`;
+      if (finding !== "twin") this.log.reportWait(this.waitReason);
     }
     return wasPending && this.claim === "held";
   }
@@ -194,7 +197,7 @@ export class ClaimWatch {
     });
     if (finding === "older-copy")
       this.log.report(
-        `the member at ${ahead?.address} has committed entries that this one lacks, so this data directory is an older copy. Start the other voters; if there are none, ${adviseForce("that one")}`,
+        `the member at ${ahead?.address} has committed entries that this one lacks, so this data directory is an older copy. ${ahead?.hasLeader === true ? "That member has a leader, and this one waits to hear from it" : `Start the other voters; if there are none, ${adviseForce("that one")}`}`,
         lastingMs,
       );
     return finding === "lead";
@@ -211,7 +214,7 @@ export class ClaimWatch {
     this.originalAwaitedMs =
       hasTwin && recorded.length > 0
         ? Number.POSITIVE_INFINITY
-        : moveDelayMs({ former, named, isNamed, isOutdated: false });
+        : moveDelayMs({ former, named, isNamed, isOutdated: false, hasDeparted: false });
     if (this.originalAwaitedMs > 0)
       this.log.reportWait(
         `this member was at ${recorded.join(", ")}, and waits in case this is a copy and the member is restarting there`,
@@ -229,6 +232,14 @@ export class ClaimWatch {
   private elsewhere(recorded: readonly string[] = []): readonly string[] {
     return recorded.some((address) => this.deps.transport.advertised.includes(address)) ? [] : recorded;
   }
+}
+
+function describeWait(finding: ClaimFinding, delayMs: number): string {
+  if (finding === "twin") return "until the other process with its ID is stopped";
+  if (finding === "no-member") return "until the names to join lead to another member";
+  return Number.isFinite(delayMs)
+    ? `for ${delayMs / 1000} s, in case this is a copy and the member is restarting there`
+    : "until the process there has identified itself";
 }
 
 function failuresAmong(responses: Responses): { address: string; cause: string | null }[] {

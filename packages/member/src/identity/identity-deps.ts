@@ -30,6 +30,8 @@ export type Refusal = Extract<TransportEvent, { kind: "refused-by-peer" }>;
 
 export type IdentityDeps = {
   readonly id: NodeId;
+  /** The member's name in its settings. */
+  readonly name: string;
   /** Whether the node had no data at its start. */
   readonly isNew: boolean;
   /** Whether the settings ask for more than one voter. */

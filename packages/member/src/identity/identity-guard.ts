@@ -15,6 +15,7 @@ import {
 } from "../discovery/affiliation.ts";
 import { membersAmong, type Poll } from "../discovery/discovery.ts";
 import type { MemberStatusResponse, Scope, Status, StatusQuestion } from "../discovery/messages.ts";
+import { exclusion } from "../life-cycle/decide.ts";
 import { admissible, judgeEmptyMember } from "../life-cycle/identity-verdicts.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { Haste, MemberRecovery } from "../lost-majority-plug-in.ts";
@@ -57,6 +58,8 @@ type ReleasedLeftover = Record<
 export class IdentityGuard {
   /** The other members of this cluster that responded to the last search. */
   members: readonly FoundMember[] = [];
+  /** The same with those that do not hold their ID yet. */
+  responders: readonly FoundMember[] = [];
   /** The members whose last link was closed from their side, as at the end of a process. A partition leaves links silent, or resets them. */
   readonly ended = new Set<NodeId>();
   readonly isNew: boolean;
@@ -105,6 +108,13 @@ export class IdentityGuard {
   /** Whether the member stays away from its peers. */
   get isSuspended(): boolean {
     return this.deps.life.isExcluded;
+  }
+
+  /** Why the member stays away from its peers; null if it does not. */
+  describeExclusion(): string | null {
+    const { life } = this.deps;
+    const reason = exclusion({ directory: life.contents, doubt: life.doubt });
+    return reason && life.explain(reason);
   }
 
   /** Call ten times per second. Returns the search, if it starts one. */
@@ -193,6 +203,8 @@ export class IdentityGuard {
       ...{ claim, hasLeader: hasLeader && !this.isSuspended, process: discovery.process },
       ...(incarnation !== null && { incarnation }),
       ...(standing && { standing }),
+      // Without links, all peers seem silent.
+      ...(this.claims.isInDoubt && { shortage: null }),
       ...(state && { name: state.roster.get(id)?.name }),
       ...(state && { lineage: lineageAt(state.applied, state.roster) }),
       ...(!isStatic && { scope: withoutLeavers(discovery.refreshedScope(), state?.roster, question.at) }),
@@ -313,7 +325,8 @@ export class IdentityGuard {
     if (this.readState === null) return;
     const members = membersAmong(poll.statuses);
     this.named = poll.named;
-    this.members = members.filter(({ node }) => node.id !== id && node.addresses.length > 0);
+    this.responders = members.filter(({ node }) => node.id !== id);
+    this.members = this.responders.filter(({ node }) => node.addresses.length > 0);
     for (const { node } of this.members) transport.locate(node.id, node.addresses);
     const hasLeadingPeer = members.some((one) => one.hasLeader === true);
     if (hasLeadingPeer && incarnation !== null) life.noteLeader(incarnation);
@@ -386,8 +399,9 @@ export class IdentityGuard {
     const { life, transport } = this.deps;
     const { membership } = this.removal;
     // A member that stops as removed must not open the links that an accusation has closed.
-    if (membership !== "removed")
-      life.noteDoubt(membership === "accused" ? "accused" : this.claims.isInDoubt ? "moved" : null);
+    if (membership === "accused") life.noteDoubt("accused");
+    else if (membership !== "removed")
+      life.noteDoubt(this.claims.isInDoubt ? "moved" : null, this.claims.waitReason);
     transport.suspend(life.isExcluded);
   }
 

@@ -15,6 +15,7 @@ import type { Engine } from "../loop/engine.ts";
 import { MemberError } from "../member-error.ts";
 import type { Candidate } from "../replica/roster.ts";
 import { settingName } from "../terms.ts";
+import { departureIndex } from "./departure-proof.ts";
 import type { IdentityGuard } from "./identity-guard.ts";
 
 const registerEveryMs = 1000;
@@ -132,10 +133,11 @@ export function describeMembership(engine: Engine, question: StatusQuestion): Me
     roster.get(question.id) ??
     roster.list().find(({ addresses }) => addresses.some((one) => question.at.includes(one)));
   const acknowledged = engine.status().progress.get(question.id)?.match ?? 0;
+  const departedAt = departureIndex(roster, question.id);
   return {
     stage: "member",
     commit: engine.node.commit,
-    ...(known && { requester: { name: known.name, addresses: known.addresses, acknowledged } }),
+    ...(known && { requester: { name: known.name, addresses: known.addresses, acknowledged, departedAt } }),
     node: { id, addresses: advertised ?? [] },
     founding: founders.some((founder) => founder.id === question.id)
       ? { founders, incarnation: roster.incarnation }

@@ -14,12 +14,14 @@ export type Claim = "held" | "pending" | "copy";
 /**
  * - `leader`: this member has a leader.
  * - `restored-twice`: this member was restored alone, and another restore of its snapshot leads.
+ * - `outranked`: this process and another have taken the ID at the same time, and this one yields.
  * - `original`, `twin`: another process has this ID. It holds the ID, or is still checking too.
  * - `no-member`, `too-early`, `free`: no other process has this ID. No member has responded, the wait after a move is running, or it is over.
  */
 export type ClaimFinding =
   | "leader"
   | "restored-twice"
+  | "outranked"
   | "original"
   | "twin"
   | "no-member"
@@ -28,8 +30,8 @@ export type ClaimFinding =
 
 /** Any other finding leaves the claim as it is. */
 const claimTransitions: Record<Claim, Partial<Record<ClaimFinding, Claim>>> = {
-  pending: { leader: "held", free: "held", original: "copy", "restored-twice": "copy" },
-  held: { "restored-twice": "copy" },
+  pending: { leader: "held", free: "held", original: "copy", outranked: "copy", "restored-twice": "copy" },
+  held: { outranked: "copy", "restored-twice": "copy" },
   copy: {},
 };
 
@@ -41,14 +43,18 @@ export type ClaimEvidence = {
   readonly isRestoredTwice: boolean;
   /** The claims of the other processes that have this ID. */
   readonly twins: readonly Claim[];
+  /** Whether this process has had no leader, while one of them holds the ID and has a leader, or this one has moved. */
+  readonly isOutranked?: boolean;
   /** The number of members that have responded. */
   readonly members: number;
   /** The rest of {@link moveDelayMs}. */
   readonly remainingMs: number;
 };
 
-export function judgeClaim({ isRestoredTwice, twins, members, remainingMs }: ClaimEvidence): ClaimFinding {
+export function judgeClaim(evidence: ClaimEvidence): ClaimFinding {
+  const { isRestoredTwice, isOutranked = false, twins, members, remainingMs } = evidence;
   if (isRestoredTwice) return "restored-twice";
+  if (isOutranked) return "outranked";
   if (twins.length > 0) return twins.includes("held") ? "original" : "twin";
   if (members === 0) return "no-member";
   return remainingMs > 0 ? "too-early" : "free";
@@ -67,14 +73,16 @@ export type Move = {
   readonly isNamed: boolean;
   /** Whether its log lacks entries that the member has acknowledged. */
   readonly isOutdated: boolean;
+  /** Whether its data are proven to be from the member's last run, which has announced its end. */
+  readonly hasDeparted: boolean;
 };
 
 /** How long after its start the process must leave the ID to a member that may be restarting at a former address. */
-export function moveDelayMs({ former, named, isNamed, isOutdated }: Move): number {
+export function moveDelayMs({ former, named, isNamed, isOutdated, hasDeparted }: Move): number {
   const delays = former.map(({ address, cause }) => {
     if (cause === "notNow" || cause === "isolated") return Number.POSITIVE_INFINITY;
     if (cause === "stalled" || isOutdated) return longRestartMs;
-    if (cause === "wrongCluster" || !named.includes(address)) return 0;
+    if (hasDeparted || cause === "wrongCluster" || !named.includes(address)) return 0;
     return isNamed ? shortRestartMs : longRestartMs;
   });
   return Math.max(0, ...delays);

@@ -100,6 +100,7 @@ export class LifeCycle {
   private member: Running | null = null;
   private removal = { isProven: false, pollers: [] as readonly string[] };
   private checking: Evidence["doubt"] = null;
+  private doubtText = "";
   private revisions: Tokens | null = null;
   private leaseUntilMs = Number.NEGATIVE_INFINITY;
   private readonly clock: Pick<MemberClock, "now">;
@@ -200,8 +201,10 @@ export class LifeCycle {
     this.removal = { isProven, pollers };
   }
 
-  noteDoubt(doubt: Evidence["doubt"]): void {
+  /** `text` says what the member waits for. */
+  noteDoubt(doubt: Evidence["doubt"], text = ""): void {
     this.checking = doubt;
+    this.doubtText = text;
   }
 
   notePeers(finding: PeerFinding, text = ""): void {
@@ -285,6 +288,7 @@ export class LifeCycle {
       return `a member that was rescued, or forced to be a new cluster, reports that this one was removed. This member keeps its data and ${this.settings.isStatic ? "stops" : "waits"}. ${this.settings.autoRecover ? "If that cluster continues this archive, no action is needed. Otherwise, if" : "If"} the other cluster is the right one, move this member's data directory away; otherwise stop the other cluster, and delete ${directory.verdictFile(reason)}. Then restart this member`;
     if (reason === "unfinished-restore")
       return `${directory.paths.dataDir} was being restored, or rescued from a survivor, and that was interrupted: run it again, which removes the partial data, or remove ${directory.paths.draftDir}`;
+    if (reason === this.doubt && this.doubtText !== "") return this.doubtText;
     const meaning = lifeCycleReasons[reason];
     const text = [peerReport, archiveReport].find((report) => report?.finding === reason)?.text;
     return text || meaning.charAt(0).toLowerCase() + meaning.slice(1);

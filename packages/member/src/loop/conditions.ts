@@ -42,6 +42,8 @@ const throttledAfterMs = 15_000;
 export class Conditions {
   /** Whether this member may start an election now. */
   mayCampaign: (isSoleVoter: boolean) => boolean = (): boolean => true;
+  /** Why this member stays away from its peers, if it does. It then knows nothing about their quorum. */
+  describeExclusion: () => string | null = (): null => null;
   /** Parts of the member that are polled too. */
   readonly polled: { poll(nowMs: number): void }[] = [];
   readonly addressBook: AddressBook;
@@ -58,7 +60,9 @@ export class Conditions {
   /** The first pause since the leader was lost. */
   private firstPauseMs: number | null = null;
   private isRemovalTold = false;
-  private isQuorumLost = false;
+  /** `unknown`: this member has stayed away from its peers. Calls fail as if the quorum were lost, but no loss is reported. */
+  private quorum: "present" | "unknown" | "lost" = "present";
+  private excludedAtMs = Number.NEGATIVE_INFINITY;
   private stalledSinceMs: number | null = null;
   private hasHandedOver = false;
   /** The last stall that ended while this member was not the leader. */
@@ -144,7 +148,7 @@ export class Conditions {
   }
 
   get hasLostQuorum(): boolean {
-    return this.isQuorumLost;
+    return this.quorum !== "present";
   }
 
   /** Health of a peer. */
@@ -154,11 +158,12 @@ export class Conditions {
 
   /** Null if requests that need a quorum may be tried, otherwise why not. */
   refusal(): MemberError | null {
-    if (!this.isQuorumLost) return null;
-    return definiteError(
-      "no-quorum",
-      `no leader could be elected for a while: a majority of the members cannot be reached${this.addressBook.describe()}; stale reads still work here`,
-    );
+    if (!this.hasLostQuorum) return null;
+    const reason =
+      this.quorum === "unknown"
+        ? "this member has no leader yet"
+        : `no leader could be elected for a while: a majority of the members cannot be reached${this.addressBook.describe()}`;
+    return definiteError("no-quorum", `${this.describeExclusion() ?? reason}; stale reads still work here`);
   }
 
   /** Whether a peer was isolated by an operator, as far as it is known here. */
@@ -213,10 +218,10 @@ export class Conditions {
       this.noLeadSinceMs ??= nowMs;
       return;
     }
-    if (this.isQuorumLost) {
+    if (this.quorum === "lost") {
       this.loop.emit({ kind: "quorum-regained", lostMs: nowMs - (this.noLeadSinceMs ?? nowMs) });
     }
-    this.isQuorumLost = false;
+    this.quorum = "present";
     this.noLeadSinceMs = null;
     this.firstPauseMs = null;
   }
@@ -226,7 +231,7 @@ export class Conditions {
    * the time, so after a while its pauses only do not count.
    */
   notePause(nowMs: number, pausedMs: number): void {
-    if (this.noLeadSinceMs === null || this.isQuorumLost) return;
+    if (this.noLeadSinceMs === null || this.hasLostQuorum) return;
     this.firstPauseMs ??= nowMs;
     const isThrottled = nowMs - this.firstPauseMs > throttledAfterMs;
     this.noLeadSinceMs = isThrottled ? Math.min(nowMs, this.noLeadSinceMs + pausedMs) : nowMs;
@@ -239,18 +244,24 @@ export class Conditions {
     this.lookAtDisk(nowMs, writingSinceMs);
     if (nowMs >= this.peersDueAtMs) this.adaptWindow(this.checkPeers(nowMs));
     this.announceActive();
-    this.addressBook.poll(this.isQuorumLost);
+    this.addressBook.poll(this.hasLostQuorum);
     for (const part of this.polled) part.poll(nowMs);
   }
 
   private checkQuorum(nowMs: number): void {
-    if (this.noLeadSinceMs === null || this.isQuorumLost) return;
+    if (this.noLeadSinceMs === null || this.quorum === "lost") return;
+    const { quorumLossMs } = this.loop.limits;
+    if (this.describeExclusion() !== null) this.excludedAtMs = nowMs;
     const sinceMs = nowMs - this.noLeadSinceMs;
-    if (sinceMs < this.loop.limits.quorumLossMs) return;
-    this.isQuorumLost = true;
-    this.loop.emit({ kind: "quorum-lost", sinceMs });
-    // Some peers may still be in contact, because they can connect to this member.
-    for (const peer of this.loop.transport.peers()) this.addressBook.tell(peer);
+    if (sinceMs < quorumLossMs) return;
+    const quorum = nowMs - this.excludedAtMs < quorumLossMs ? "unknown" : "lost";
+    if (quorum === this.quorum) return;
+    this.quorum = quorum;
+    if (quorum === "lost") {
+      this.loop.emit({ kind: "quorum-lost", sinceMs });
+      // Some peers may still be in contact, because they can connect to this member.
+      for (const peer of this.loop.transport.peers()) this.addressBook.tell(peer);
+    }
     this.requests.refuse(this.refusal() as MemberError);
   }
 

@@ -65,8 +65,7 @@ export function statusOf(member: Member<unknown>): ClusterStatus {
   const describe = (): Pick<ClusterStatus, "state" | "message" | "reason"> => {
     if (isIsolated)
       return { state: "unavailable", message: "an operator has isolated this replica", reason: "isolated" };
-    if (kind === "wait" && reason !== undefined && reason !== "moved")
-      return { state: "unavailable", message: text, reason };
+    if (kind === "wait" && reason !== undefined) return { state: "unavailable", message: text, reason };
     if (hasLostQuorum) {
       const outage =
         member.describeOutage() ?? "the voters have not elected a leader; check that they reach each other";
