@@ -66,10 +66,13 @@ spec:
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
+      # The loss of one node must not take two of three voters, so three pods need three nodes.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+          minDomains: 3 # to try this on fewer than three nodes, delete this line
+          whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels: { app.kubernetes.io/name: quorate }
       containers:
@@ -88,12 +91,15 @@ spec:
             - --initial-cluster-token=quorate
             - --join=quorate-members.$(POD_NAMESPACE).svc:2380
             - --bootstrap-expect=3
+            - --zone=$(NODE_NAME)
             - --peer-secret-file=/etc/quorate/secret
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: POD_NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            - name: NODE_NAME
+              valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
           ports:
             - { name: clients, containerPort: 2379 }
             - { name: peers, containerPort: 2380 }

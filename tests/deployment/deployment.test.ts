@@ -131,6 +131,7 @@ describe("kubernetes", () => {
     const fields: Readonly<Record<string, (ordinal: number) => string>> = {
       "metadata.name": nameOf,
       "metadata.namespace": () => "default",
+      "spec.nodeName": (ordinal) => `node-${ordinal}`,
     };
     return {
       endpoints: ports.map((own) => `http://127.0.0.1:${own.get(2379)}`),

@@ -1,17 +1,20 @@
 /**
  * The real Kubernetes API server on three members, with the benchmark's load and leader kills. `QUORATE_KUBERNETES_OBJECTS` sets the
- * number of objects (default 10,000).
+ * number of objects (default 10,000). The same API server validates the manifests of the docs, and Kubernetes' scheduler places their pods.
  */
 
 import assert from "node:assert/strict";
+import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { type Client, connect } from "@quorate/client";
-import { until } from "@quorate/testkit";
+import { isInstalled, until } from "@quorate/testkit";
 import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { onlyInDrills } from "../support/drill.ts";
 import { ApiServer, findApiServer } from "../support/kubernetes/api-server.ts";
 import { ConfigMapWatch } from "../support/kubernetes/config-map-watch.ts";
 import { ConfigMaps, configMapsPath } from "../support/kubernetes/config-maps.ts";
+import { FakeNodes, pending } from "../support/kubernetes/fake-nodes.ts";
+import { findRecipes, isWorkload, type Recipe } from "../support/kubernetes/manifests.ts";
 import { findLeader } from "../support/leader.ts";
 
 const objects = Number(process.env["QUORATE_KUBERNETES_OBJECTS"] ?? 10_000);
@@ -152,4 +155,86 @@ test("Kubernetes' API server: keeps its guarantees through leader kills", {
   const { program, missing } = findApiServer();
   if (program === null) t.skip(missing);
   else await drill(t, program);
+});
+
+const workers = ["node-1", "node-2", "node-3"];
+
+async function verifyPlacement(
+  server: ApiServer,
+  nodes: FakeNodes,
+  { file, manifests }: Recipe,
+): Promise<void> {
+  const namespace = file.toLowerCase().replaceAll(/[^a-z\d]+/g, "-");
+  await server.create({ apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } });
+  for (let at = 0; at < 5; at++) await nodes.addVolume(`${namespace}-${at}`);
+  let workload = "";
+  for (const manifest of manifests) {
+    const path = await server.create(manifest, { namespace });
+    if (isWorkload(manifest)) workload = `${path}/${manifest.metadata.name}`;
+  }
+  assert.deepEqual(await nodes.placement(namespace, 3), workers, "at the start");
+
+  for (const version of ["2", "3"]) {
+    await server.patch(workload, { spec: { template: { metadata: { annotations: { version } } } } });
+    assert.deepEqual(await nodes.placement(namespace, 3, 0, version), workers, "after a rolling update");
+  }
+
+  await nodes.cordon("node-3", true);
+  try {
+    await nodes.evict(namespace, "node-3");
+    assert.deepEqual(
+      await nodes.placement(namespace, 2, 1, "3"),
+      ["node-1", "node-2", pending],
+      "in a drain",
+    );
+  } finally {
+    await nodes.cordon("node-3", false);
+  }
+  assert.deepEqual(await nodes.placement(namespace, 3, 0, "3"), workers, "after a drain");
+
+  await server.patch(workload, { spec: { replicas: 5 } });
+  const byNode = Map.groupBy(await nodes.placement(namespace, 5, 0, "3"), (node) => node);
+  assert.deepEqual(
+    [...byNode.values()].map(({ length }) => length).toSorted((one, other) => one - other),
+    [1, 2, 2],
+    "with five replicas",
+  );
+}
+
+test("Kubernetes recipes", {
+  skip: onlyInDrills("it installs and runs kube-apiserver"),
+  timeout: 900_000,
+}, async (t) => {
+  const { program, missing } = findApiServer();
+  if (program === null) return t.skip(missing);
+  await using cluster = await startTestbed("quorate", { args });
+  await using server = await ApiServer.create(program, cluster.endpoints);
+  await server.start();
+  const recipes = findRecipes();
+
+  await t.test("the API server rejects an unknown field and an invalid value", async () => {
+    const service = { apiVersion: "v1", kind: "Service", metadata: { name: "app" } };
+    const validate = (port: object) =>
+      server.create({ ...service, spec: { ports: [port] } }, { isDryRun: true });
+    await assert.rejects(validate({ port: 1, protocl: "TCP" }), /unknown field/);
+    await assert.rejects(validate({ port: 70_000 }), /Invalid value/);
+  });
+  for (const { file, manifests } of recipes)
+    await t.test(`${file}: the API server accepts every manifest`, async () => {
+      for (const manifest of manifests) await server.create(manifest, { isDryRun: true });
+    });
+
+  const absent = ["kube-scheduler", "kube-controller-manager"].find(
+    (name) => !isInstalled(join(dirname(program), name)),
+  );
+  const skip = absent !== undefined && `${absent} is not beside ${program}`;
+  await t.test("on three nodes, no two of three pods stay on one node", { skip }, async (placing) => {
+    await using nodes = new FakeNodes(server, program);
+    await nodes.addNode("control-plane", [
+      { key: "node-role.kubernetes.io/control-plane", effect: "NoSchedule" },
+    ]);
+    for (const name of workers) await nodes.addNode(name);
+    for (const recipe of recipes.filter(({ manifests }) => manifests.some(isWorkload)))
+      await placing.test(recipe.file, () => verifyPlacement(server, nodes, recipe));
+  });
 });

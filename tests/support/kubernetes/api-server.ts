@@ -2,6 +2,7 @@
  * Kubernetes' API server as a process on loopback, for the drill and the benchmark.
  */
 
+import assert from "node:assert/strict";
 import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
@@ -13,6 +14,9 @@ import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import { type FoundProgram, findProgram } from "../conda-program.ts";
 
 export type ApiResponse = { readonly status: number; readonly body: string };
+
+type ApiObject = { readonly apiVersion: string; readonly kind: string; readonly [field: string]: unknown };
+type ApiResource = { readonly name: string; readonly kind: string; readonly namespaced: boolean };
 
 /** Takes `$KUBE_APISERVER` or the PATH's `kube-apiserver`, or else installs conda-forge's into the cache folder. */
 export function findApiServer(): FoundProgram {
@@ -26,6 +30,8 @@ export function findApiServer(): FoundProgram {
 
 /** An API server with one administrator. It keeps its port and credentials across restarts. */
 export class ApiServer {
+  /** The path of the administrator's configuration file, for Kubernetes' other programs. */
+  readonly kubeconfig: string;
   private readonly command: readonly string[];
   private readonly port: number;
   private readonly token = randomUUID();
@@ -61,6 +67,17 @@ export class ApiServer {
       "request-timeout": "5m",
     };
     this.command = [program, ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`)];
+    const cluster = {
+      server: `https://127.0.0.1:${port}`,
+      "certificate-authority": write("ca.crt", authority.cert),
+    };
+    const config = {
+      clusters: [{ name: "test", cluster }],
+      users: [{ name: "admin", user: { token: this.token } }],
+      contexts: [{ name: "test", context: { cluster: "test", user: "admin" } }],
+      "current-context": "test",
+    };
+    this.kubeconfig = write("kubeconfig", JSON.stringify(config));
     this.port = port;
     this.agent = new Agent({ keepAlive: true, ca: authority.cert });
   }
@@ -103,6 +120,32 @@ export class ApiServer {
   async call(method: string, path: string, body?: object): Promise<ApiResponse> {
     const response = await this.open(method, path, body);
     return { status: response.statusCode ?? 0, body: await text(response) };
+  }
+
+  /**
+   * Creates an object with strict field validation, and returns the path of its collection.
+   * @throws AssertionError if the API server rejects the object, or warns about it
+   */
+  async create(object: ApiObject, { namespace = "default", isDryRun = false } = {}): Promise<string> {
+    const { apiVersion, kind } = object;
+    const group = apiVersion === "v1" ? "/api/v1" : `/apis/${apiVersion}`;
+    const discovery = await this.call("GET", group);
+    assert.equal(discovery.status, 200, `the API server has no ${apiVersion}`);
+    const { resources } = JSON.parse(discovery.body) as { resources: ApiResource[] };
+    const resource = resources.find((one) => one.kind === kind && !one.name.includes("/"));
+    assert.ok(resource, `${apiVersion} has no ${kind}`);
+    const path = `${group}${resource.namespaced ? `/namespaces/${namespace}` : ""}/${resource.name}`;
+    const query = `fieldValidation=Strict${isDryRun ? "&dryRun=All" : ""}`;
+    const response = await this.open("POST", `${path}?${query}`, object);
+    assert.equal(response.statusCode, 201, await text(response));
+    assert.equal(response.headers.warning, undefined);
+    return path;
+  }
+
+  /** Applies a JSON merge patch. @throws AssertionError if the API server rejects it */
+  async patch(path: string, patch: object): Promise<void> {
+    const { status, body } = await this.call("PATCH", path, patch);
+    assert.equal(status, 200, body);
   }
 
   /** Kills the process. */
