@@ -2,7 +2,13 @@
  * The clock with `nowMs` and `after` that `quorate/client` has released, and its conversion to a Clock.
  */
 
-import { type CancelTimer, type Clock, pause as pauseOn } from "@quorate/foundation";
+import {
+  type CancelTimer,
+  type Clock,
+  deadlineClock,
+  pause as pauseOn,
+  setDeadline,
+} from "@quorate/foundation";
 import {
   areTimersReplaced,
   isDateFake,
@@ -48,6 +54,21 @@ export function setWaitTimer(
   graceMs = responseMs,
 ): CancelTimer {
   if (!hasFakeTimers(clock)) return clock.setTimer(callback, delayMs);
+  return setFakeableTimer(clock, callback, delayMs, graceMs);
+}
+
+/** Like {@link setWaitTimer}, for the timeout of a wait for a response. Stalls of this process do not count. */
+export function setWaitDeadline(
+  clock: Clock,
+  callback: () => void,
+  timeoutMs: number,
+  graceMs = responseMs,
+): CancelTimer {
+  if (!hasFakeTimers(clock)) return setDeadline(clock, () => callback(), timeoutMs);
+  return setFakeableTimer(deadlineClock(clock), callback, timeoutMs, graceMs);
+}
+
+function setFakeableTimer(clock: Clock, callback: () => void, delayMs: number, graceMs: number): CancelTimer {
   let cancelGrace: CancelTimer | undefined;
   let isOver = false;
   const cancel = (): void => {
@@ -76,6 +97,14 @@ export function waitClock(clock: Clock, graceMs = responseMs): Clock {
   return {
     now: () => clock.now(),
     setTimer: (callback, delayMs) => setWaitTimer(clock, callback, delayMs, graceMs),
+  };
+}
+
+/** A clock whose timers are those of {@link setWaitDeadline}. */
+export function waitDeadlineClock(clock: Clock): Clock {
+  return {
+    now: () => clock.now(),
+    setTimer: (callback, delayMs) => setWaitDeadline(clock, callback, delayMs),
   };
 }
 

@@ -5,6 +5,7 @@
 export { channelBindingHeader, channelBindingOf } from "./channel-binding.ts";
 export { aborted, type CancelTimer, type Clock, pause, timerMsMax, type WallClock } from "./clock.ts";
 export { type ConnectionError, connectionErrorOf } from "./connection-error.ts";
+export { Deadline, deadlineClock, setDeadline, withDeadline } from "./deadline.ts";
 export { formatDuration, parseDaysMs, parseDurationMs } from "./duration.ts";
 export { compareHashes, type HashComparison, type MemberHash } from "./hash-comparison.ts";
 export { bytesText, median } from "./measurements.ts";

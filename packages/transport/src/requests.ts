@@ -3,7 +3,7 @@
  * Both transports share this code, so that requests complete and fail identically on both.
  */
 
-import { type CancelTimer, type Clock, errorMessage } from "@quorate/foundation";
+import { type CancelTimer, type Clock, errorMessage, setDeadline } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
 import type { TransportHandlers } from "./transport.ts";
 import { TransportError } from "./transport-error.ts";
@@ -13,13 +13,11 @@ type Pending = {
   readonly peer: NodeId;
   readonly resolve: (bytes: Uint8Array) => void;
   readonly reject: (error: TransportError) => void;
-  cancelTimer: CancelTimer;
+  readonly cancelTimer: CancelTimer;
   /** The connection that the request was written to; null while the peer cannot have seen it. */
   carrier: object | null;
 };
 
-/** A timer that fires this late indicates that the process was paused. */
-const pausedMs = 50;
 const utf8Decoder = new TextDecoder();
 
 /** This member's pending requests. */
@@ -62,16 +60,7 @@ export class RequestTable {
         onTimeout(id);
         this.fail(id, "timeout", `member ${peer} did not respond within ${timeoutMs} ms`);
       };
-      const dueAtMs = this.clock.now() + timeoutMs;
-      const cancelTimer = this.clock.setTimer(() => {
-        const pending = this.pending.get(id);
-        // The timer is very late: this process was paused, and the response may be waiting unread.
-        if (pending !== undefined && this.clock.now() - dueAtMs > pausedMs) {
-          pending.cancelTimer = this.clock.setTimer(timeOut, 0);
-        } else {
-          timeOut();
-        }
-      }, timeoutMs);
+      const cancelTimer = setDeadline(this.clock, timeOut, timeoutMs);
       this.pending.set(id, { peer, resolve, reject, cancelTimer, carrier: null });
       this.counts.set(peer, count + 1);
       if (!send(id)) this.fail(id, "unreachable", `there is no connection to member ${peer}`);

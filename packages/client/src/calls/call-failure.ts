@@ -5,7 +5,7 @@
 import { ClientError, isUnreachable, problemOf } from "../client-error.ts";
 import { stallText } from "../stall.ts";
 
-/** A timeout that is noticed this late shows a stall. Timers of a process that is merely busy are less late. */
+/** A timeout that stalls have delayed this much mentions them. */
 const stallMsMin = 500;
 
 /** The advice after an unknown outcome. A read has no effect, so its caller has nothing to find out. */
@@ -15,14 +15,14 @@ export function unknownOutcomeRemedy(isWrite: boolean): string {
     : "check the cluster's health, and the connections to its members";
 }
 
-/** Completes the error of one attempt. `overdueMs` is the time since the call's deadline, and negative before it. */
-export function explainFailure(error: ClientError, isWrite: boolean, overdueMs: number): ClientError {
+/** Completes the error of one attempt. `stalledMs` is the time that the call's deadline has not counted. */
+export function explainFailure(error: ClientError, isWrite: boolean, stalledMs: number): ClientError {
   const { code, outcome, grpcCode, serverText, endpoint, isTransient, cause } = error;
   const needsRemedy =
     outcome === "unknown" && error.remedy === "" && (isUnreachable(error) || (isWrite && grpcCode !== null));
-  const isStalled = code === "timeout" && overdueMs >= stallMsMin;
+  const isStalled = code === "timeout" && stalledMs >= stallMsMin;
   if (!needsRemedy && !isStalled) return error;
-  const problem = isStalled ? `${problemOf(error)}; ${stallText(overdueMs)}` : problemOf(error);
+  const problem = isStalled ? `${problemOf(error)}; ${stallText(stalledMs)}` : problemOf(error);
   const remedy = needsRemedy ? unknownOutcomeRemedy(isWrite) : error.remedy;
   return new ClientError(code, problem, {
     outcome,

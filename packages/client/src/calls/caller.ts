@@ -13,11 +13,11 @@ import {
   type PutResponse,
   registryService,
 } from "@quorate/etcd-api";
-import { pause } from "@quorate/foundation";
+import { Deadline, deadlineClock, pause } from "@quorate/foundation";
 import { checkOptions, type Rules, rule } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { asUnknown, ClientError, closedError, toClientError } from "../client-error.ts";
-import { hasFakeTimers, responseMs, setWaitTimer } from "../former-clock.ts";
+import { hasFakeTimers, responseMs, setWaitDeadline } from "../former-clock.ts";
 import type { Settings } from "../settings.ts";
 import { ShortLivedSet } from "../short-lived.ts";
 import { Balancer } from "./balancer.ts";
@@ -63,7 +63,8 @@ export const callRules: Rules<CallOptions> = {
 
 /** A call's options with their defaults resolved. */
 type Plan = {
-  readonly endMs: number;
+  /** Whoever makes the plan cancels this. */
+  readonly deadline: Deadline;
   readonly signal: AbortSignal | null;
   readonly pinned: Endpoint | null;
   readonly mayRepeat: boolean;
@@ -154,9 +155,13 @@ export class Caller {
     if (this.needsFakeTimeout(options))
       return this.withFakeTimeout(method.name, options, (inner) => this.unary(method, request, inner));
     const plan = this.plan(method, request, options);
-    const response = this.send(method, request, encodeToBuffer(method, request), plan, options);
-    this.leasedWrites.track(method, request, response);
-    return await response;
+    try {
+      const response = this.send(method, request, encodeToBuffer(method, request), plan, options);
+      this.leasedWrites.track(method, request, response);
+      return await response;
+    } finally {
+      plan.deadline.cancel();
+    }
   }
 
   private async send<Request extends object, Response extends object>(
@@ -193,7 +198,7 @@ export class Caller {
         const error = explainFailure(
           toClientError(cause),
           !isRepeatable(method, request),
-          -this.leftMs(plan),
+          plan.deadline.stalledMs(),
         );
         options.onFailure?.(error);
         wasUnknown ||= error.outcome === "unknown";
@@ -229,6 +234,18 @@ export class Caller {
     options: InnerOptions = {},
   ): AsyncGenerator<Response, void, undefined> {
     const plan = this.plan(method, request, { ...options, timeoutMs: options.timeoutMs ?? Infinity });
+    try {
+      yield* this.responses(method, request, plan);
+    } finally {
+      plan.deadline.cancel();
+    }
+  }
+
+  private async *responses<Request extends object, Response extends object>(
+    method: Method<Request, Response>,
+    request: Request,
+    plan: Plan,
+  ): AsyncGenerator<Response, void, undefined> {
     const message = encodeToBuffer(method, request);
     if (this.starting.size > 0 && followsWatches(method, request)) await this.watchesStarted(method, plan);
     for (let renewals = 0; ; renewals += 1) {
@@ -264,19 +281,23 @@ export class Caller {
     options: CallOptions,
   ): Promise<{ readonly endpoint: string; readonly stream: DuplexStream<Request, Response> }> {
     const plan = this.plan(method, {}, options);
-    const endpoint = await this.connected(plan);
-    if (this.passwordFor(method) !== null && !this.isTokenRequired) {
-      // The stream is not opened again, so a unary call finds out first whether this server requires a token.
-      const { listNamespaces } = registryService.methods;
-      const pinned = { ...options, endpoint: endpoint.url, once: true, requiresLeader: false };
-      await this.unary(listNamespaces, listNamespaces.request.create(), pinned).catch(() => undefined);
+    try {
+      const endpoint = await this.connected(plan);
+      if (this.passwordFor(method) !== null && !this.isTokenRequired) {
+        // The stream is not opened again, so a unary call finds out first whether this server requires a token.
+        const { listNamespaces } = registryService.methods;
+        const pinned = { ...options, endpoint: endpoint.url, once: true, requiresLeader: false };
+        await this.unary(listNamespaces, listNamespaces.request.create(), pinned).catch(() => undefined);
+      }
+      const metadata = this.metadataFor(
+        method,
+        await this.tokenWithin(method, plan),
+        options.requiresLeader ?? true,
+      );
+      return { endpoint: endpoint.url, stream: endpoint.connection.duplex(method, metadata, plan.signal) };
+    } finally {
+      plan.deadline.cancel();
     }
-    const metadata = this.metadataFor(
-      method,
-      await this.tokenWithin(method, plan),
-      options.requiresLeader ?? true,
-    );
-    return { endpoint: endpoint.url, stream: endpoint.connection.duplex(method, metadata, plan.signal) };
   }
 
   /** Makes sure that there is a connection, and a token. Throws ClientError. */
@@ -284,6 +305,10 @@ export class Caller {
     if (this.needsFakeTimeout(options))
       return this.withFakeTimeout("connecting", options, (inner) => this.connect(inner));
     const plan = this.plan({ path: "" }, {}, options);
+    await this.connectWithin(plan, options).finally(() => plan.deadline.cancel());
+  }
+
+  private async connectWithin(plan: Plan, options: InnerOptions): Promise<void> {
     let earlier: ClientError | null = null;
     for (let failures = 1; ; failures += 1) {
       try {
@@ -304,7 +329,8 @@ export class Caller {
 
   /** Like {@link connect}, but tries each endpoint only once. Throws ClientError. */
   async connectOnce(options: CallOptions): Promise<void> {
-    await this.connected(this.plan({ path: "" }, {}, options));
+    const plan = this.plan({ path: "" }, {}, options);
+    await this.connected(plan).finally(() => plan.deadline.cancel());
     await this.token();
   }
 
@@ -418,7 +444,11 @@ export class Caller {
     const signals = [over.signal, this.lifetime, ...(plan.signal === null ? [] : [plan.signal])];
     const isStarted = await Promise.race([
       Promise.all(starting.map(([settled]) => settled)).then(() => true),
-      pause(this.settings.clock, Math.max(0, this.leftMs(plan)), AbortSignal.any(signals)).then(() => false),
+      pause(
+        deadlineClock(this.settings.clock),
+        Math.max(0, this.leftMs(plan)),
+        AbortSignal.any(signals),
+      ).then(() => false),
     ]);
     over.abort();
     if (isStarted) return;
@@ -485,7 +515,7 @@ export class Caller {
     };
     const isChosen = options.timeoutMs !== undefined || this.settings.isRequestTimeoutChosen === true;
     const graceMs = isChosen ? responseMs : defaultTimeoutGraceMs;
-    const cancel = setWaitTimer(this.settings.clock, () => late.abort(), timeoutMs, graceMs);
+    const cancel = setWaitDeadline(this.settings.clock, () => late.abort(), timeoutMs, graceMs);
     try {
       return await call({ ...options, signal, onFailure });
     } catch (cause) {
@@ -500,7 +530,6 @@ export class Caller {
   private plan(method: Pick<Method, "path">, request: object, options: InnerOptions): Plan {
     if (this.lifetime.aborted) throw closedError();
     return {
-      endMs: this.settings.clock.now() + this.timeoutOf(options),
       signal: options.signal ?? null,
       pinned: options.endpoint === undefined ? null : this.balancer.find(options.endpoint),
       mayRepeat: options.repeatable ?? isRepeatable(method, request),
@@ -508,6 +537,8 @@ export class Caller {
       requiresLeader: options.requiresLeader ?? needsLeader(method, request),
       withToken: options.withToken ?? true,
       onSend: options.onSend ?? null,
+      // Last, so that an error above leaves no timer.
+      deadline: new Deadline(this.settings.clock, this.timeoutOf(options)),
     };
   }
 
@@ -528,7 +559,7 @@ export class Caller {
   }
 
   private leftMs(plan: Plan): number {
-    return plan.endMs - this.settings.clock.now();
+    return plan.deadline.leftMs();
   }
 
   /** Half of the remaining time, if another endpoint could be tried with the rest. */

@@ -4,7 +4,7 @@
  */
 
 import { decode, encode, type Method, RpcCode } from "@quorate/etcd-api";
-import type { Clock } from "@quorate/foundation";
+import { type Clock, setDeadline } from "@quorate/foundation";
 import { ClientError } from "../client-error.ts";
 import { ShortLivedSet } from "../short-lived.ts";
 import { withinText } from "./call-failure.ts";
@@ -185,7 +185,7 @@ export class ChannelConnection implements Connection {
   private connect(): Promise<string | null> {
     const { openChannel, clock } = this.options;
     const { promise, resolve } = Promise.withResolvers<string | null>();
-    const cancelTimer = clock.setTimer(() => channel.close(), connectTimeoutMs);
+    const cancelTimer = setDeadline(clock, () => channel.close(), connectTimeoutMs);
     let isConnecting = true;
     const channel = openChannel({
       onReady: () => {
@@ -275,7 +275,7 @@ export class ChannelConnection implements Connection {
     const abort = (): void => onEnd("canceled");
     const close = (): void => onEnd("closed");
     const cancelTimer = Number.isFinite(timeoutMs)
-      ? this.options.clock.setTimer(() => onEnd("timeout"), timeoutMs)
+      ? setDeadline(this.options.clock, () => onEnd("timeout"), timeoutMs)
       : ignore;
     if (signal?.aborted === true) void Promise.resolve().then(abort);
     if (this.isClosed) void Promise.resolve().then(close);

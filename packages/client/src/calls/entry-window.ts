@@ -5,7 +5,7 @@
  * process's own queues, and so would the renewals of what it already holds. So the rest of a burst waits here, without a lease.
  */
 
-import type { Clock } from "@quorate/foundation";
+import { type Clock, Deadline } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import { ClientError } from "../client-error.ts";
 import { withinText } from "./call-failure.ts";
@@ -33,26 +33,26 @@ export class EntryWindow {
   }
 
   /**
-   * Waits for room, and resolves to the time at which the timeout ends. The timeout begins anew with each response to an earlier
+   * Waits for room, and resolves to what is left of the timeout. The timeout begins anew with each response to an earlier
    * request, so only an outage uses it up. Throws ClientError `timeout`, `canceled`.
    */
   enter(timeoutMs: number, signal: AbortSignal): Promise<number> {
     const { clock } = this;
-    const startMs = clock.now();
-    const endMs = (): number => Math.max(startMs, this.respondedMs) + timeoutMs;
     const { promise, resolve, reject } = Promise.withResolvers<number>();
-    const admit = (): void => resolve(endMs());
+    const leftMs = (): number =>
+      Math.max(deadline.leftMs(), timeoutMs - deadline.runningMsSince(this.respondedMs));
+    const admit = (): void => resolve(Number.isFinite(timeoutMs) ? leftMs() : timeoutMs);
     const fail = (error: ClientError): unknown => this.waiting.delete(admit) && reject(error);
     const check = (): void => {
       const text = `the cluster has not responded to this client's earlier requests ${withinText(timeoutMs)}`;
-      if (clock.now() < endMs()) cancelTimer = clock.setTimer(check, endMs() - clock.now());
+      if (leftMs() >= 1) deadline = new Deadline(clock, leftMs(), check);
       else fail(new ClientError("timeout", text, { isTransient: true }));
     };
-    let cancelTimer = Number.isFinite(timeoutMs) ? clock.setTimer(check, timeoutMs) : null;
+    let deadline = new Deadline(clock, timeoutMs, check);
     this.waiting.add(admit);
     const forget = onAbort(signal, () => fail(canceledError(signal, null)));
     return promise.finally(() => {
-      cancelTimer?.();
+      deadline.cancel();
       forget();
     });
   }

@@ -4,6 +4,7 @@
  */
 
 import type { Method } from "@quorate/etcd-api";
+import { setDeadline } from "@quorate/foundation";
 import { ClientError } from "../client-error.ts";
 import type { Settings } from "../settings.ts";
 import type { CallLimits, CallMetadata } from "./connection.ts";
@@ -22,9 +23,9 @@ export async function firstResponse<Request extends object, Response extends obj
 ): Promise<Response> {
   const stream = connection.duplex(call.method, call.metadata, signal);
   const responses = stream[Symbol.asyncIterator]();
-  const cancelTimer = Number.isFinite(timeoutMs) ? clock.setTimer(() => stream.cancel(), timeoutMs) : null;
+  const cancelTimer = setDeadline(clock, () => stream.cancel(), timeoutMs);
   const finish = (): void => {
-    cancelTimer?.();
+    cancelTimer();
     void responses.return?.();
   };
   try {

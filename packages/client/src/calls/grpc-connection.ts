@@ -15,7 +15,7 @@ import {
 } from "@grpc/grpc-js";
 import { normalizePem } from "@quorate/bytes";
 import { decode, type Method } from "@quorate/etcd-api";
-import { timerMsMax } from "@quorate/foundation";
+import { type Deadline, setDeadline, timerMsMax, withDeadline } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { ClientError, closedError } from "../client-error.ts";
 import type { EndpointAddress, Settings } from "../settings.ts";
@@ -68,21 +68,34 @@ class GrpcConnection implements Connection {
    * Resolves when there is a connection: what fails before has not been sent. Throws ClientError `unavailable`, `timeout`,
    * `canceled` or `closed`, all refused.
    */
-  async ready({ timeoutMs, signal }: CallLimits): Promise<void> {
-    const endMs = this.settings.clock.now() + timeoutMs;
+  async ready(limits: CallLimits): Promise<void> {
+    if (!this.isReady(limits))
+      await withDeadline(this.settings.clock, limits.timeoutMs, (deadline) => this.connect(limits, deadline));
+  }
+
+  private isReady({ signal }: CallLimits): boolean {
+    if (this.isClosed) throw closedError();
+    if (signal?.aborted) throw canceledError(signal, this.url);
+    return this.state() === connectivityState.READY;
+  }
+
+  /** Also makes an idle connection connect. */
+  private state(): connectivityState {
+    return this.client.getChannel().getConnectivityState(true);
+  }
+
+  private async connect(limits: CallLimits, deadline: Deadline): Promise<void> {
+    const { timeoutMs, signal } = limits;
     const firstClient = this.client;
-    for (;;) {
-      if (this.isClosed) throw closedError();
-      if (signal?.aborted) throw canceledError(signal, this.url);
-      const state = this.client.getChannel().getConnectivityState(true);
-      if (state === connectivityState.READY) return;
+    while (!this.isReady(limits)) {
+      const state = this.state();
       if (state === connectivityState.TRANSIENT_FAILURE) {
         const { client } = this;
         const error = await this.connectionError();
         if (client !== this.client || (client === firstClient && this.redialAfter(error))) continue;
         throw error;
       }
-      const leftMs = endMs - this.settings.clock.now();
+      const leftMs = deadline.leftMs();
       if (leftMs <= 0) {
         const text = `no connection to ${this.url} ${withinText(timeoutMs)}`;
         const remedy = "check the address and the network";
@@ -121,7 +134,7 @@ class GrpcConnection implements Connection {
         },
       );
       const cancelTimer = Number.isFinite(timeoutMs)
-        ? this.settings.clock.setTimer(() => end(timeoutError(method, timeoutMs, this.url)), timeoutMs)
+        ? setDeadline(this.settings.clock, () => end(timeoutError(method, timeoutMs, this.url)), timeoutMs)
         : null;
       const abort = (): void => end(canceledError(signal, this.url, "unknown"));
       const close = (): void => end(closedDuringCall());
@@ -321,7 +334,11 @@ class GrpcConnection implements Connection {
           resolve(new ClientError("unavailable", message, { endpoint: this.url, remedy, isTransient: true }));
         },
       );
-      const cancelTimer = this.settings.clock.setTimer(() => cancelCall(probe), this.settings.dialTimeoutMs);
+      const cancelTimer = setDeadline(
+        this.settings.clock,
+        () => cancelCall(probe),
+        this.settings.dialTimeoutMs,
+      );
     });
   }
 
@@ -337,7 +354,7 @@ class GrpcConnection implements Connection {
         signal?.removeEventListener("abort", finish);
         resolve();
       };
-      const cancelTimer = this.settings.clock.setTimer(finish, timeoutMs);
+      const cancelTimer = setDeadline(this.settings.clock, finish, timeoutMs);
       signal?.addEventListener("abort", finish);
       // No limit of the library's own, for that would be a timer that cannot be taken back.
       this.client.getChannel().watchConnectivityState(state, Infinity, finish);

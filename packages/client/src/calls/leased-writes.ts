@@ -3,7 +3,7 @@
  */
 
 import { type Compare, kvService, type Method, type PutRequest, type TxnRequest } from "@quorate/etcd-api";
-import type { Clock } from "@quorate/foundation";
+import { type Clock, Deadline, setDeadline } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import { ShortLivedMap } from "../short-lived.ts";
 
@@ -67,17 +67,18 @@ export class LeasedWrites {
     const writes = [lease, anyLease].flatMap((id) => [...(this.open.get(id) ?? [])]);
     let pending = writes.length;
     const settled = Promise.allSettled(writes.map((write) => write.finally(() => pending--)));
-    const deadlineMs = clock.now() + waitMs;
+    const deadline = new Deadline(clock, waitMs);
     const { promise, resolve } = Promise.withResolvers<unknown>();
     let cancelTimer = (): void => undefined;
     const check = (formerSize: number): void => {
-      const [size, leftMs] = [pending, deadlineMs - clock.now()];
+      const [size, leftMs] = [pending, deadline.leftMs()];
       if (size === formerSize || leftMs <= 0) resolve(null);
-      else cancelTimer = clock.setTimer(() => check(size), Math.min(stalledMs, leftMs));
+      else cancelTimer = setDeadline(clock, () => check(size), Math.min(stalledMs, leftMs));
     };
     check(0);
     const release = onAbort(signal, () => resolve(null));
     await Promise.race([promise, settled]);
+    deadline.cancel();
     cancelTimer();
     release();
   }

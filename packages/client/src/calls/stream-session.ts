@@ -6,7 +6,7 @@
  */
 
 import { type Method, maintenanceService, StatusRequest } from "@quorate/etcd-api";
-import { pause } from "@quorate/foundation";
+import { pause, setDeadline } from "@quorate/foundation";
 import { backOffMs } from "../backoff.ts";
 import { ClientError, toClientError } from "../client-error.ts";
 import type { Caller } from "./caller.ts";
@@ -157,7 +157,8 @@ export class StreamSession<Request extends object, Response extends object> {
       endpoint: endpoint.url,
       send: (request) => {
         if (sinceMs === null)
-          cancelTimer ??= clock.setTimer(
+          cancelTimer ??= setDeadline(
+            clock,
             () => leave(`does not respond to ${this.method.name}`),
             requestTimeoutMs,
           );

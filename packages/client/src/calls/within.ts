@@ -2,6 +2,7 @@
  * Applies one caller's timeout and signal to a request that others share.
  */
 
+import { setDeadline } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import { ClientError, problemOf } from "../client-error.ts";
 import type { Settings } from "../settings.ts";
@@ -18,7 +19,7 @@ export function within<T>(
   const { signal, timeoutMs = settings.requestTimeoutMs } = options;
   const { promise: limited, resolve, reject } = Promise.withResolvers<T>();
   const expire = (): void => reject(waitTimeout(text, balancer));
-  const cancelTimer = Number.isFinite(timeoutMs) ? settings.clock.setTimer(expire, timeoutMs) : null;
+  const cancelTimer = Number.isFinite(timeoutMs) ? setDeadline(settings.clock, expire, timeoutMs) : null;
   const forget = onAbort(signal, () => signal && reject(canceledError(signal, null)));
   promise.then(resolve, reject);
   return limited.finally(() => {

@@ -2,7 +2,7 @@
  * A durable counter whose concurrent additions share one write.
  */
 
-import { pause } from "@quorate/foundation";
+import { type Deadline, pause, withDeadline } from "@quorate/foundation";
 import { checkInteger, checkOptions } from "../arguments.ts";
 import { ClientError } from "../client-error.ts";
 import type { KeyValue } from "../keys/key-value.ts";
@@ -123,10 +123,14 @@ export class Counter {
     remove();
   }
 
-  private async write(additions: readonly Addition[]): Promise<void> {
+  private write(additions: readonly Addition[]): Promise<void> {
+    const { clock, requestTimeoutMs } = this.coordinator.caller.settings;
+    return withDeadline(clock, requestTimeoutMs, (deadline) => this.writeWithin(deadline, additions));
+  }
+
+  private async writeWithin(deadline: Deadline, additions: readonly Addition[]): Promise<void> {
     const { caller, clock, random, history } = this.coordinator;
     const { key } = this;
-    const endMs = clock.now() + caller.settings.requestTimeoutMs;
     for (let conflicts = 0; ; conflicts++) {
       const { value, exists } = this.known;
       // An addition that would leave the safe range fails alone.
@@ -161,7 +165,7 @@ export class Counter {
         return;
       }
       this.known = this.read(result.results[0]);
-      if (clock.now() >= endMs)
+      if (deadline.leftMs() <= 0)
         throw busyError(
           `${this.subject} is busy: other replicas have changed it ${conflicts + 1} times during one write`,
         );

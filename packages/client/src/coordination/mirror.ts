@@ -5,7 +5,7 @@
  * a periodic linearizable read confirms the copy, and has it loaded again if the watch is stuck.
  */
 
-import { pause } from "@quorate/foundation";
+import { type Deadline, pause, setDeadline, withDeadline } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import { backOffMs } from "../backoff.ts";
 import { withinText } from "../calls/call-failure.ts";
@@ -111,7 +111,7 @@ export class Mirror {
         else if (condition()) finish(true);
       };
       const cancelTimer = Number.isFinite(timeoutMs)
-        ? this.coordinator.clock.setTimer(() => finish(false), timeoutMs)
+        ? setDeadline(this.coordinator.clock, () => finish(false), timeoutMs)
         : null;
       const forget = onAbort(signal, () => finish(false));
       this.waiters.add(check);
@@ -119,16 +119,21 @@ export class Mirror {
   }
 
   /** Resolves when the copy has every change that was made before the call. Throws ClientError. */
-  async sync(timeoutMs: number, signal?: AbortSignal): Promise<void> {
-    const { caller, clock } = this.coordinator;
-    const endMs = clock.now() + timeoutMs;
+  sync(timeoutMs: number, signal?: AbortSignal): Promise<void> {
+    return withDeadline(this.coordinator.clock, timeoutMs, (deadline) =>
+      this.syncWithin(deadline, timeoutMs, signal),
+    );
+  }
+
+  private async syncWithin(deadline: Deadline, timeoutMs: number, signal?: AbortSignal): Promise<void> {
+    const { caller } = this.coordinator;
     await this.until(() => this.revision > 0 || this.error?.isTransient === false, timeoutMs, signal);
     let target = Number.POSITIVE_INFINITY;
     for (;;) {
       if (this.signal.aborted) throw closedError();
       if (signal?.aborted) throw canceledError(signal, null);
       if (this.revision >= target) return;
-      const leftMs = endMs - clock.now();
+      const leftMs = deadline.leftMs();
       if (leftMs <= 0 || this.revision === 0)
         throw this.error ?? waitTimeout(`no current data ${withinText(timeoutMs)}`, caller.balancer);
       const { revision } = this;

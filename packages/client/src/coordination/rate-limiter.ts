@@ -8,7 +8,7 @@
  */
 
 import { createHash } from "node:crypto";
-import { pause } from "@quorate/foundation";
+import { Deadline, pause } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import { checkInteger, checkOptions, type Rules } from "../arguments.ts";
 import { ClientError, closedError } from "../client-error.ts";
@@ -70,7 +70,8 @@ const optionNames: Rules<RateLimitOptions> = {
 };
 
 /** How often per `timeoutMs` the waiting requests are checked. */
-const expiryChecks = 20;
+const expiryChecks = 40;
+/** See `extend`. */
 const lateMs = 100;
 const waitingMax = 100_000;
 /** etcd allows 128 operations in a transaction. */
@@ -91,9 +92,9 @@ const windowMsMax = 366 * 86_400_000;
 
 type Request = {
   readonly cost: number;
+  /** By `runningMs`. */
   endMs: number;
-  /** Whether it has been given more time after a stall of this process, and whether its key has been read for it. */
-  isExtended?: true;
+  /** Whether its key has been read for it. */
   isChecked?: true;
   /** The error of a write that may have stranded its permits. A denial could then be wrong. */
   failure?: ClientError;
@@ -158,6 +159,9 @@ export class RateLimiter {
   private isWatching = false;
   private isStopped = false;
   private writeStartMs = 0;
+  /** The timeout of the present write, and the stalls during the earlier ones. */
+  private deadline: Deadline | null = null;
+  private stalledMs = 0;
   private cancelExpiry: () => void = () => undefined;
 
   /** Use `client.rateLimit`. */
@@ -196,7 +200,7 @@ export class RateLimiter {
     if (this.waitingCount >= waitingMax)
       throw busyError(`${this.subject} is busy: ${waitingMax} requests are waiting for the store`);
     const result = Promise.withResolvers<RateLimitResult>();
-    bucket.waiting.push({ cost, endMs: this.coordinator.clock.now() + this.timeoutMs, result });
+    bucket.waiting.push({ cost, endMs: this.runningMs() + this.timeoutMs, result });
     this.waitingCount++;
     this.hungry.add(bucket);
     if (!this.isRefilling) void this.refillAll();
@@ -302,10 +306,13 @@ export class RateLimiter {
 
   private async refillAll(): Promise<void> {
     this.isRefilling = true;
+    let deadline = this.nextDeadline();
     // Lets the requests of the same task join.
     await Promise.resolve();
     for (let writes = 0; this.hungry.size > 0; writes++) {
+      if (writes > 0) deadline = this.nextDeadline();
       this.writeStartMs = this.coordinator.clock.now();
+      const endMs = this.runningMs() + this.timeoutMs;
       // The requests of the first write are no older than it, and get its error.
       if (writes === 1) this.expireRequests();
       const buckets: Bucket[] = [];
@@ -318,22 +325,42 @@ export class RateLimiter {
         buckets.push(bucket);
       }
       try {
-        await this.refill(buckets).finally(() => this.noteStall(this.writeStartMs + this.timeoutMs));
+        await this.refill(buckets, deadline);
         for (const bucket of buckets) this.serve(bucket);
       } catch (cause) {
         this.lease = null;
         const error = explain(cause, this.subject);
         if (error.code === "lease-not-found") for (const bucket of buckets) this.serve(bucket);
-        else this.fail(buckets, error);
+        else {
+          if (deadline.leftMs() < -lateMs) this.extend(buckets, error);
+          this.fail(buckets, endMs, error);
+        }
       }
     }
+    this.endDeadline();
     this.cancelExpiry();
     this.isRefilling = false;
   }
 
-  private async refill(buckets: readonly Bucket[]): Promise<void> {
-    const { caller, clock, history } = this.coordinator;
-    const endMs = clock.now() + this.timeoutMs;
+  /** The time without the stalls of this process. Requests wait only during writes, whose deadlines notice those. */
+  private runningMs(): number {
+    return this.coordinator.clock.now() - this.stalledMs - (this.deadline?.stalledMs() ?? 0);
+  }
+
+  private nextDeadline(): Deadline {
+    this.endDeadline();
+    this.deadline = new Deadline(this.coordinator.clock, this.timeoutMs);
+    return this.deadline;
+  }
+
+  private endDeadline(): void {
+    this.stalledMs += this.deadline?.stalledMs() ?? 0;
+    this.deadline?.cancel();
+    this.deadline = null;
+  }
+
+  private async refill(buckets: readonly Bucket[], deadline: Deadline): Promise<void> {
+    const { caller, history } = this.coordinator;
     const lease = await this.leaseFor(
       Math.max(...buckets.map(({ startMs }) => startMs)),
       buckets.length,
@@ -369,7 +396,7 @@ export class RateLimiter {
     // If a response is lost, the repetition finds the permits taken: they are stranded, and never used twice.
     const result = await beginTxn(caller)
       .do(...takes)
-      .commit({ timeoutMs: Math.max(1, endMs - clock.now()), repeatable: true });
+      .commit({ timeoutMs: Math.max(1, deadline.leftMs()), repeatable: true });
     if (!result.succeeded) throw new ClientError("internal", "an unconditional transaction did not succeed");
     for (const [index, { bucket, before, permits, seenRevision }] of plans.entries()) {
       noteRestore(bucket, seenRevision, result.revision);
@@ -465,7 +492,7 @@ export class RateLimiter {
     if (this.returning.has(previous)) this.hungry.add(previous);
     const current = this.bucketOf(previous.key);
     const bucket = current.startMs === previous.startMs ? previous : current;
-    const nowMs = this.coordinator.clock.now();
+    const nowMs = this.runningMs();
     for (const request of requests) {
       const decision = bucket.waiting.length === 0 ? this.decide(bucket, request.cost) : null;
       if (decision === null && nowMs < request.endMs) {
@@ -481,22 +508,17 @@ export class RateLimiter {
     if (bucket.waiting.length > 0) this.hungry.add(bucket);
   }
 
-  /** If a timer for `dueMs` is late, the process has been busy, and could read no response. Each request then gets its time once more. */
-  private noteStall(dueMs: number): void {
-    const nowMs = this.coordinator.clock.now();
-    if (nowMs - dueMs <= lateMs) return;
-    for (const { waiting } of this.hungry)
-      for (const request of waiting)
-        if (!request.isExtended && request.endMs <= nowMs)
-          Object.assign(request, { endMs: nowMs + this.timeoutMs, isExtended: true });
+  /** An error that is handled long after its deadline may be out of date, so its requests get their time once more. */
+  private extend(buckets: readonly Bucket[], failure: ClientError): void {
+    const endMs = this.runningMs() + this.timeoutMs;
+    for (const { waiting } of buckets)
+      for (const request of waiting) if (!request.failure) Object.assign(request, { endMs, failure });
   }
 
   /** Regularly fails the requests that have waited for `timeoutMs` behind other writes. */
   private expireRequests(): void {
     const { clock } = this.coordinator;
-    const dueMs = clock.now() + this.timeoutMs / expiryChecks;
     this.cancelExpiry = clock.setTimer(() => {
-      this.noteStall(dueMs);
       const nowMs = clock.now();
       const text = `no decision within ${this.timeoutMs} ms`;
       // A write that has only just begun says nothing about the cluster.
@@ -504,21 +526,19 @@ export class RateLimiter {
         nowMs - this.writeStartMs < this.timeoutMs / 2 && this.outageError() === null
           ? busyError(`${this.subject} is busy: ${text}`)
           : explain(new ClientError("timeout", text, { outcome: "unknown" }), this.subject);
-      this.reject(this.hungry, nowMs, error);
+      this.reject(this.hungry, this.runningMs(), error);
       this.expireRequests();
     }, this.timeoutMs / expiryChecks);
   }
 
   /** Fails the requests that were part of a write. Later ones have time left, and get a write of their own. */
-  private fail(buckets: readonly Bucket[], error: ClientError): void {
+  private fail(buckets: readonly Bucket[], endMs: number, error: ClientError): void {
     const { caller } = this.coordinator;
     const { timeoutMs } = this;
     for (const bucket of buckets) this.returning.delete(bucket);
-    this.reject(buckets, this.writeStartMs + timeoutMs, error);
-    for (const { waiting } of buckets)
-      for (const request of waiting) if (request.isExtended) request.failure = error;
+    this.reject(buckets, endMs, error);
     this.outage = null;
-    if (error.code !== "no-quorum" || buckets.some(({ waiting }) => waiting[0]?.isExtended)) return;
+    if (error.code !== "no-quorum" || buckets.some(({ waiting }) => waiting[0]?.failure)) return;
     const outage = { error, responses: caller.leaderResponses };
     this.outage = outage;
     // A response to this read ends the outage. If neither it nor a write is pending, the error is out of date.

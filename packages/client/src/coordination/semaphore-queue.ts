@@ -6,13 +6,13 @@
  * fits in an outdated copy of the queue still fits.
  */
 
-import { closedError, toClientError } from "../client-error.ts";
+import { closedError } from "../client-error.ts";
 import { op } from "../keys/operation.ts";
 import { toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { deleteKey } from "../leases/delete-key.ts";
 import { LocalQueue } from "../locks/local-queue.ts";
-import { isStall, type Limits, type Recipe } from "../locks/place.ts";
+import type { Limits, Recipe } from "../locks/place.ts";
 import { goneError, QueueKey } from "../locks/queue-key.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { hasRoom, readRequests } from "./key-layout.ts";
@@ -150,19 +150,12 @@ export class SemaphoreQueue {
 
   private async isBlocked(key: QueueKey, signal: AbortSignal): Promise<boolean> {
     const { mirror } = this;
-    const { clock } = this.coordinator;
     // A key that fits is granted as soon as the watch brings it, which saves a scan of all keys.
     if (this.local.places > keysWithoutMirrorMax) {
       await mirror.until(() => mirror.revision >= key.createRevision, watchWaitMs, signal);
       if (this.isDecided(key)) return false;
     }
-    const dueMs = clock.now() + callTimeoutMsMin;
-    try {
-      await mirror.sync(callTimeoutMsMin, signal);
-    } catch (error) {
-      if (!isStall(toClientError(error), dueMs, clock)) throw error;
-      await mirror.sync(callTimeoutMsMin, signal);
-    }
+    await mirror.sync(callTimeoutMsMin, signal);
     return !signal.aborted && !this.isDecided(key);
   }
 

@@ -2,7 +2,7 @@
  * A map that every replica reads from its own memory.
  */
 
-import { pause } from "@quorate/foundation";
+import { type Deadline, pause, withDeadline } from "@quorate/foundation";
 import { checkFunction, checkInteger, checkOptions, checkText, type Rules } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { ClientError, toClientError } from "../client-error.ts";
@@ -228,8 +228,11 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     let result: Value | undefined;
     await this.write(key, async (storeKey) => {
       checkOptions("a map's update", options, { ttlSeconds: true });
+      const { clock, requestTimeoutMs } = this.coordinator.caller.settings;
       const { revision, value } = await this.order.update(key, () =>
-        this.swap(key, storeKey, change, options),
+        withDeadline(clock, requestTimeoutMs, (deadline) =>
+          this.swap(deadline, key, storeKey, change, options),
+        ),
       );
       result = value;
       return revision;
@@ -289,14 +292,13 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   }
 
   private async swap(
+    deadline: Deadline,
     key: string,
     storeKey: string,
     change: (current: Value | undefined) => Input | undefined | Promise<Input | undefined>,
     options: MapWriteOptions,
   ): Promise<{ revision: number | null; value: Value | undefined }> {
     const { caller, clock, random } = this.coordinator;
-    const { requestTimeoutMs } = caller.settings;
-    const endMs = clock.now() + requestTimeoutMs;
     let current = await get(caller, storeKey, {});
     for (let conflicts = 0; ; conflicts++) {
       const value = await this.decode(key, current).catch(() => undefined);
@@ -314,7 +316,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
       };
       const result = await (next === null ? replace(null) : this.withLease(key, options, replace));
       if (result.succeeded) return { revision: result.revision, value: next?.value };
-      if (clock.now() >= endMs)
+      if (deadline.leftMs() <= 0)
         throw busyError(
           `${this.subject} is busy: other replicas have changed "${key}" ${conflicts + 1} times during one update; to make them take turns, run the updates of this key under a semaphore`,
         );

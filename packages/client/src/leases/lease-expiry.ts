@@ -6,7 +6,7 @@
  * revive it.
  */
 
-import type { Clock } from "@quorate/foundation";
+import { type Clock, Deadline } from "@quorate/foundation";
 import { ClientError } from "../client-error.ts";
 import { StallRecord, stallRemedy } from "../stall.ts";
 
@@ -59,9 +59,8 @@ export class LeaseExpiry {
   private sentMs: number | null = null;
   /** Whether the owner was notified that a renewal is due. */
   private isDue = false;
-  /** When the outstanding renewal counts as unanswered, and whether a stall of this process has put that off. */
-  private silentAtMs = 0;
-  private wasPutOff = false;
+  /** When it expires, the outstanding renewal counts as unanswered. */
+  private patience: Deadline | null = null;
   private cancelTimer: () => void = () => {};
 
   /** `sentMs`: when the grant was sent. The lease counts as held for `trustedShare` of its TTL. */
@@ -102,8 +101,7 @@ export class LeaseExpiry {
   /** A renewal is about to be sent. */
   sent(): void {
     this.sentMs = this.clock.now();
-    this.silentAtMs = this.sentMs + this.patienceMs();
-    this.wasPutOff = false;
+    this.awaitResponse(this.patienceMs());
     this.arm();
   }
 
@@ -111,7 +109,7 @@ export class LeaseExpiry {
   answered(ttlSeconds: number): void {
     const sentMs = this.sentMs;
     if (sentMs === null) return;
-    this.sentMs = null;
+    this.endRenewal();
     this.isDue = false;
     this.extend(ttlSeconds, sentMs);
   }
@@ -130,13 +128,14 @@ export class LeaseExpiry {
 
   /** The outstanding renewal will get no response. The owner sends another when it can. */
   unanswered(): void {
-    this.sentMs = null;
+    this.endRenewal();
     this.arm();
   }
 
   /** Releases the lease: renewals stop, and the owner is not notified. */
   release(error: ClientError): void {
     this.cancelTimer();
+    this.patience?.cancel();
     if (!this.signal.aborted) this.controller.abort(error);
   }
 
@@ -152,34 +151,42 @@ export class LeaseExpiry {
   private arm(): void {
     this.cancelTimer();
     if (this.signal.aborted) return;
-    const times = [this.heldSinceMs + this.ttlMs];
-    if (!this.isDue) times.push(this.dueAtMs());
-    if (this.sentMs !== null) times.push(this.silentAtMs);
-    const delayMs = Math.max(0, Math.min(...times) - this.clock.now());
-    this.stalls.noteTimer(this.clock.now(), Math.min(...times), this.heldSinceMs);
-    this.cancelTimer = this.clock.setTimer(() => this.tick(), delayMs);
+    const nowMs = this.clock.now();
+    const atMs = this.isDue ? this.heldSinceMs + this.ttlMs : this.dueAtMs();
+    const silentAtMs = nowMs + (this.patience?.leftMs() ?? Number.POSITIVE_INFINITY);
+    this.stalls.noteTimer(nowMs, Math.min(atMs, silentAtMs), this.heldSinceMs);
+    this.cancelTimer = this.clock.setTimer(() => this.tick(), Math.max(0, atMs - nowMs));
   }
 
   private tick(): void {
     if (this.remainingMs() <= 0) return;
     const nowMs = this.clock.now();
-    const isSilent = this.sentMs !== null && this.isSilent(nowMs);
-    if (isSilent) this.sentMs = null;
     const isDue = !this.isDue && nowMs >= this.dueAtMs();
     this.isDue ||= isDue;
     this.arm();
-    if (isSilent) this.owner.onSilence(this);
     if (isDue) this.owner.onDue(this, nowMs - this.dueAtMs() > this.ttlMs * busyShare);
   }
 
-  private isSilent(nowMs: number): boolean {
-    const heardUntilMs = (this.owner.respondedAtMs?.() ?? Number.NEGATIVE_INFINITY) + this.patienceMs();
-    if (heardUntilMs > this.silentAtMs) [this.silentAtMs, this.wasPutOff] = [heardUntilMs, false];
-    const lateMs = nowMs - this.silentAtMs;
-    // After a stall, timers run before the responses are read.
-    if (lateMs > this.ttlMs * busyShare && !this.wasPutOff)
-      [this.silentAtMs, this.wasPutOff] = [nowMs + this.ttlMs / 6, true];
-    return nowMs >= this.silentAtMs;
+  private awaitResponse(timeoutMs: number): void {
+    this.patience?.cancel();
+    if (this.signal.aborted) return;
+    this.patience = new Deadline(this.clock, timeoutMs, (deadline) => this.checkSilence(deadline));
+  }
+
+  private checkSilence(deadline: Deadline): void {
+    if (this.remainingMs() <= 0) return;
+    const respondedAtMs = this.owner.respondedAtMs?.() ?? Number.NEGATIVE_INFINITY;
+    const leftMs = this.patienceMs() - deadline.runningMsSince(respondedAtMs);
+    if (leftMs >= 1) this.awaitResponse(leftMs);
+    else this.endRenewal();
+    this.arm();
+    if (this.sentMs === null) this.owner.onSilence(this);
+  }
+
+  private endRenewal(): void {
+    this.sentMs = null;
+    this.patience?.cancel();
+    this.patience = null;
   }
 
   private dueAtMs(): number {

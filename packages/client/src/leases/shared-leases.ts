@@ -7,6 +7,7 @@
  */
 
 import { LeaseTimeToLiveRequest, leaseService } from "@quorate/etcd-api";
+import { type Deadline, withDeadline } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { within } from "../calls/within.ts";
@@ -51,16 +52,27 @@ export class SharedLeases {
   /** Begins a use of the lease with this TTL, which is granted if necessary. Throws ClientError. */
   async use(ttlSeconds: number, options: Pick<CallOptions, "signal" | "timeoutMs">): Promise<LeaseUse> {
     const { clock, requestTimeoutMs } = this.caller.settings;
-    const endMs = clock.now() + (options.timeoutMs ?? requestTimeoutMs);
+    const current = this.current.get(ttlSeconds);
+    if (current?.isUsable) return current.use();
+    return withDeadline(clock, options.timeoutMs ?? requestTimeoutMs, (deadline) =>
+      this.useWithin(deadline, ttlSeconds, options),
+    );
+  }
+
+  private async useWithin(
+    deadline: Deadline,
+    ttlSeconds: number,
+    options: Pick<CallOptions, "signal">,
+  ): Promise<LeaseUse> {
     for (;;) {
       const current = this.current.get(ttlSeconds);
       if (current?.isUsable) return current.use();
       current?.retire();
       this.current.delete(ttlSeconds);
       const isJoining = this.granting.has(ttlSeconds);
-      const granting = this.granting.get(ttlSeconds) ?? this.grant(ttlSeconds, endMs - clock.now());
+      const granting = this.granting.get(ttlSeconds) ?? this.grant(ttlSeconds, deadline.leftMs());
       try {
-        const timeoutMs = isJoining ? endMs - clock.now() : Number.POSITIVE_INFINITY;
+        const timeoutMs = isJoining ? deadline.leftMs() : Number.POSITIVE_INFINITY;
         const granted = await within(this.caller, granting, "no lease was granted in time", {
           ...options,
           timeoutMs,
@@ -68,7 +80,7 @@ export class SharedLeases {
         if (!granted.isRetired) return granted.use();
       } catch (error) {
         // The grant had another user's timeout.
-        if (!isJoining || !toClientError(error).isTransient || clock.now() >= endMs) throw error;
+        if (!isJoining || !toClientError(error).isTransient || deadline.leftMs() <= 0) throw error;
         if (this.granting.get(ttlSeconds) === granting) throw error;
       }
     }

@@ -7,11 +7,11 @@
  * place to the next one, so that the place reaches the front although no single task waits that long.
  */
 
-import type { Clock } from "@quorate/foundation";
+import { type Clock, type Deadline, setDeadline } from "@quorate/foundation";
 import type { Cancellation } from "../abort.ts";
 import { type ClientError, isUnreachable, toClientError } from "../client-error.ts";
-import { hasFakeTimers, setWaitTimer } from "../former-clock.ts";
-import { isLoss, isStall, Place, type Recipe } from "./place.ts";
+import { hasFakeTimers, setWaitDeadline, setWaitTimer } from "../former-clock.ts";
+import { isLoss, Place, type Recipe } from "./place.ts";
 import type { QueueKey } from "./queue-key.ts";
 
 /** A task's request. A lock has a weight and a limit of 1. */
@@ -36,9 +36,8 @@ const placesMax = 32;
 const sparePlacesMax = 256;
 /** … or if this many more tasks have given up at its front than were served. */
 const giveUpsMax = 8;
-/** A timer that is later shows that this process has stalled. A wait for a free lock is extended for so many stalls. */
-const lateTimerMs = 10;
-const stallsMax = 2;
+/** A wait for a free lock is extended so often if its place had to wait for the entry window. */
+const delaysMax = 2;
 /** An attempt with less time could fail on a cluster that has recovered. */
 const attemptMsMin = 2_000;
 /** A late task waits no longer for the outcome of another's request, and then makes its own. */
@@ -55,8 +54,6 @@ type Waiter = {
   readonly reject: (error: unknown) => void;
   place: Place | null;
   cancelTimer?: () => void;
-  /** Whether it has taken a new place because this process had stalled. */
-  hasStalled?: boolean;
 };
 
 /** See the top of this file. */
@@ -237,10 +234,6 @@ export class LocalQueue {
     const onError = (error: ClientError): void => {
       const waiter = this.waiterAt.get(place) as Waiter;
       if (this.entering.has(place) && isUnreachable(error)) {
-        if (recipe.alwaysRejoins && !waiter.hasStalled && isStall(error, place.dueMs, this.clock)) {
-          waiter.hasStalled = true;
-          return this.rejoin(waiter, place);
-        }
         // One failed request is no outage.
         if (outageSinceMs !== null) this.failOverdue(recipe, error);
         this.outageSinceMs ??= startMs;
@@ -278,8 +271,8 @@ export class LocalQueue {
   private setDeadline(waiter: Waiter): () => void {
     const { clock } = this;
     const { waitMs, refusal } = waiter.request;
-    const cancel = setWaitTimer(clock, () => this.expire(waiter, waiter.sinceMs + waitMs), waitMs);
-    if (!hasFakeTimers(clock)) return cancel;
+    if (!hasFakeTimers(clock)) return setDeadline(clock, (deadline) => this.expire(waiter, deadline), waitMs);
+    const cancel = setWaitDeadline(clock, () => this.expire(waiter, null), waitMs);
     // After a jump of fake time, only a request that may be about to succeed gets real time for its response.
     const refuseIfWaiting = (): unknown =>
       (waiter.place?.isWaiting ?? this.storedWeight >= waiter.request.limit) &&
@@ -291,22 +284,22 @@ export class LocalQueue {
     };
   }
 
-  private expire(waiter: Waiter, dueMs: number, stalls = 0): void {
+  private expire(waiter: Waiter, deadline: Deadline | null, delays = 0): void {
     const { request, place } = waiter;
     if (request.recipe.isBlocked === undefined) {
       // Only some requests need a new lease or a renewal, so these must not use up the time for a free lock.
       const mayBeFree =
         place !== null && (this.entering.has(place) ? this.storedWeight === 0 : !place.isWaiting);
-      const nowMs = this.clock.now();
-      // Nor must this process's own work, during which that request cannot leave.
-      const hasStalled = (nowMs - dueMs > lateTimerMs || place?.wasDelayed === true) && stalls < stallsMax;
-      const leftMs = mayBeFree
-        ? Math.min(request.waitMs, attemptMsMin) - (hasStalled ? 0 : nowMs - place.progressMs)
-        : 0;
+      const progressMs = place?.progressMs ?? Number.NEGATIVE_INFINITY;
+      // Nor must this client's requests for other places.
+      const isDelayed = place?.wasDelayed === true && delays < delaysMax;
+      const usedMs = isDelayed ? 0 : (deadline?.runningMsSince(progressMs) ?? this.clock.now() - progressMs);
+      const leftMs = mayBeFree ? Math.min(request.waitMs, attemptMsMin) - usedMs : 0;
       if (leftMs < 1) return this.giveUp(waiter, request.refusal());
       waiter.cancelTimer?.();
-      waiter.cancelTimer = this.clock.setTimer(
-        () => this.expire(waiter, nowMs + leftMs, stalls + Number(hasStalled)),
+      waiter.cancelTimer = setDeadline(
+        this.clock,
+        (next) => this.expire(waiter, next, delays + Number(isDelayed)),
         leftMs,
       );
     }

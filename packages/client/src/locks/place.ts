@@ -3,10 +3,9 @@
  * It depends on no task, so it can outlast the one for which it was opened.
  */
 
-import type { Clock } from "@quorate/foundation";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import type { EntryWindow } from "../calls/entry-window.ts";
-import { type ClientError, isUnreachable, toClientError } from "../client-error.ts";
+import { type ClientError, toClientError } from "../client-error.ts";
 import type { QueueKey } from "./queue-key.ts";
 
 /** The limits of one request to the store. */
@@ -25,10 +24,7 @@ export type Recipe = {
   wait(key: QueueKey, signal: AbortSignal): Promise<void>;
   /** Confirms that others are ahead. With this method, a task is refused only after that, and not as soon as its time is over. */
   isBlocked?(key: QueueKey, signal: AbortSignal): Promise<boolean>;
-  /**
-   * A task whose place is lost takes a new one if it waited behind its own process. With this, every task does, and also after a
-   * timeout during a stall of the process.
-   */
+  /** A task whose place is lost takes a new one if it waited behind its own process. With this, every task does. */
   readonly alwaysRejoins?: boolean;
 };
 
@@ -45,14 +41,6 @@ export type PlaceListener = {
 /** The TTL of a free lock counts from its request, unless the put has taken longer than this. */
 const slowPutMs = 1_000;
 
-/** A timeout that is noticed this much too late shows that this process has stalled. */
-const lateTimeoutMs = 100;
-
-/** Whether the error may only mean that this process has stalled past the deadline `dueMs`. */
-export function isStall(error: ClientError, dueMs: number, clock: Clock): boolean {
-  return isUnreachable(error) && clock.now() - dueMs > lateTimeoutMs;
-}
-
 /** Whether the error means that a place's key or lease is gone. */
 export function isLoss({ code }: ClientError): boolean {
   return code === "lease-not-found" || code === "lease-lost";
@@ -67,8 +55,6 @@ export class Place {
   progressMs = Number.NEGATIVE_INFINITY;
   /** Whether it has had to wait behind this client's requests for other places. */
   wasDelayed = false;
-  /** When the request for its lease, and then the put of its key, times out. */
-  dueMs = Number.POSITIVE_INFINITY;
   private readonly recipe: Recipe;
   private readonly listener: PlaceListener;
   /** Ends the present attempt. */
@@ -131,18 +117,14 @@ export class Place {
     const { clock } = this.recipe.caller.settings;
     const window = this.recipe.caller.entryWindow;
     this.wasDelayed = !window.tryToEnter();
-    const endMs = this.wasDelayed
-      ? await window.enter(timeoutMs, this.attempt.signal)
-      : clock.now() + timeoutMs;
+    const leftMs = this.wasDelayed ? await window.enter(timeoutMs, this.attempt.signal) : timeoutMs;
     this.window = window;
     for (; ; this.attempt = new AbortController()) {
       const { attempt } = this;
-      const limits = { timeoutMs: Math.max(1, endMs - clock.now()), signal: attempt.signal };
-      this.dueMs = endMs;
+      const limits = { timeoutMs: Math.max(1, leftMs), signal: attempt.signal };
       const key = await this.recipe.createKey(limits);
       this.key = key;
       this.progressMs = clock.now();
-      this.dueMs = this.progressMs + limits.timeoutMs;
       key.onLeft = this.listener.onLeft;
       key.whenLost((reason) => attempt.abort(reason));
       try {

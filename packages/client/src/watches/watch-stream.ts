@@ -19,7 +19,7 @@ import {
   watchPosition,
   watchService,
 } from "@quorate/etcd-api";
-import type { Clock } from "@quorate/foundation";
+import { type Clock, setDeadline } from "@quorate/foundation";
 import type { CallMetadata, OpenStream } from "../calls/connection.ts";
 import { type Endpoint, encodeToBuffer } from "../calls/endpoint.ts";
 import { ClientError } from "../client-error.ts";
@@ -260,13 +260,17 @@ export class WatchStream {
   }
 
   private startTimer(): void {
-    this.cancelTimer ??= this.clock.setTimer(() => {
-      this.cancelTimer = null;
-      this.close();
-      const text = `${this.endpoint.url} does not confirm a watch`;
-      const details = { endpoint: this.endpoint.url, isTransient: true };
-      this.owner.onEnd(new ClientError("timeout", text, details));
-    }, this.confirmTimeoutMs);
+    this.cancelTimer ??= setDeadline(
+      this.clock,
+      () => {
+        this.cancelTimer = null;
+        this.close();
+        const text = `${this.endpoint.url} does not confirm a watch`;
+        const details = { endpoint: this.endpoint.url, isTransient: true };
+        this.owner.onEnd(new ClientError("timeout", text, details));
+      },
+      this.confirmTimeoutMs,
+    );
   }
 
   private stopTimer(): void {

@@ -16,7 +16,7 @@ import {
   type ReportResponse,
   registryService,
 } from "@quorate/etcd-api";
-import { type Clock, pause } from "@quorate/foundation";
+import { type Clock, deadlineClock, pause } from "@quorate/foundation";
 import type { Health } from "@quorate/registry";
 import type { Context } from "../settings.ts";
 import type { Application, Incarnation } from "./backend.ts";
@@ -61,7 +61,11 @@ export class Heartbeats {
   async found(timeoutMs: number): Promise<Place> {
     this.session ??= this.open();
     const over = new AbortController();
-    const late = pause(this.context.clock, timeoutMs, AbortSignal.any([over.signal, this.closing.signal]));
+    const late = pause(
+      deadlineClock(this.context.clock),
+      timeoutMs,
+      AbortSignal.any([over.signal, this.closing.signal]),
+    );
     const place = await Promise.race([this.place.promise, late]);
     over.abort();
     if (place !== undefined) return place;

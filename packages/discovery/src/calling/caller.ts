@@ -4,7 +4,7 @@
  * Retries draw on a budget that calls replenish, so a failing service does not get twice the load of a healthy one.
  */
 
-import { ClientError, type Random, waitClock } from "@quorate/client";
+import { ClientError, type Random, waitDeadlineClock } from "@quorate/client";
 import { type Clock, pause, timerMsMax } from "@quorate/foundation";
 import type { ServiceInstance } from "../instance.ts";
 import type { Chooser } from "./chooser.ts";
@@ -126,7 +126,7 @@ export class ServiceCaller {
         attempt.abort(reason);
       };
       const cancel = (): void => interrupt(signal?.reason);
-      const cancelTimer = waitClock(this.deps.clock).setTimer(
+      const cancelTimer = waitDeadlineClock(this.deps.clock).setTimer(
         () => interrupt(),
         Math.min(timeoutMs, timerMsMax),
       );

@@ -8,8 +8,9 @@ import { Agent, type IncomingMessage, type RequestOptions, request } from "node:
 import { Agent as TlsAgent, request as tlsRequest } from "node:https";
 import { Readable } from "node:stream";
 import { promisify } from "node:util";
-import { ClientError } from "@quorate/client";
+import { ClientError, waitDeadlineClock } from "@quorate/client";
 import { toError } from "@quorate/foundation";
+import { systemClock } from "@quorate/foundation/system-clock";
 import type { ServiceInstance } from "../instance.ts";
 import type { CallOptions } from "./caller.ts";
 
@@ -61,12 +62,11 @@ export async function sendHttp(
       if (!socket.connecting) return;
       const giveUp = (): void => {
         const text = `no connection to ${id} (${host}) within ${dialTimeoutMs} ms`;
-        if (socket.connecting) sent.destroy(new ClientError("unavailable", text, { isTransient: true }));
+        sent.destroy(new ClientError("unavailable", text, { isTransient: true }));
       };
-      // After a stall of this process, timers run before the event that reports the connection.
-      const timer = setTimeout(() => setImmediate(giveUp), dialTimeoutMs);
-      socket.once("connect", () => clearTimeout(timer));
-      socket.once("close", () => clearTimeout(timer));
+      const cancelTimer = waitDeadlineClock(systemClock).setTimer(giveUp, dialTimeoutMs);
+      socket.once("connect", cancelTimer);
+      socket.once("close", cancelTimer);
     });
     // Node frames a body by itself only for some methods.
     if (

@@ -5,7 +5,7 @@
  * is ignored, because that member may be partitioned.
  */
 
-import { ClientError, waitClock } from "@quorate/client";
+import { ClientError, waitDeadlineClock } from "@quorate/client";
 import { warnOnce } from "@quorate/client/arguments";
 import { pause, toError } from "@quorate/foundation";
 import type { Backend, Staleness } from "../backends/backend.ts";
@@ -84,7 +84,7 @@ export class ServiceList {
     if (this.source !== "none") return;
     const waited = new AbortController();
     const late = pause(
-      waitClock(this.context.clock),
+      waitDeadlineClock(this.context.clock),
       timeoutMs,
       AbortSignal.any([waited.signal, this.ending.signal]),
     );

@@ -12,7 +12,7 @@ import {
   Registration as RegistrationMessage,
   RegistryCheck,
 } from "@quorate/etcd-api";
-import { pause, toError } from "@quorate/foundation";
+import { type Deadline, pause, toError, withDeadline } from "@quorate/foundation";
 import { type Health, instanceKey } from "@quorate/registry";
 import type { Application, Backend, Incarnation } from "../backends/backend.ts";
 import type { Context } from "../settings.ts";
@@ -247,7 +247,11 @@ export class Registration implements AsyncDisposable {
       void this.persist(null);
       return;
     }
-    const endMs = this.context.clock.now() + toNumber(this.options.timeoutMs ?? firstMs);
+    const timeoutMs = toNumber(this.options.timeoutMs ?? firstMs);
+    await withDeadline(this.context.clock, timeoutMs, (deadline) => this.beginWithin(deadline));
+  }
+
+  private async beginWithin(deadline: Deadline): Promise<void> {
     for (let failures = 1, wasUnknown = false; ; failures += 1) {
       try {
         if (this.ending.signal.aborted) throw new ClientError("closed", "the registry was closed");
@@ -259,8 +263,7 @@ export class Registration implements AsyncDisposable {
         wasUnknown ||= error.outcome === "unknown";
         const isWorthIt = error.isTransient || error.code === "timeout";
         const waitMs = backOffMs(failures, this.context.random);
-        if (!isWorthIt || this.context.clock.now() + waitMs > endMs)
-          throw wasUnknown ? asUnknown(error) : error;
+        if (!isWorthIt || waitMs > deadline.leftMs()) throw wasUnknown ? asUnknown(error) : error;
         await pause(this.context.clock, waitMs, this.ending.signal);
       }
     }

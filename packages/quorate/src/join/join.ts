@@ -6,7 +6,7 @@ import nodeCluster from "node:cluster";
 import { writeSync } from "node:fs";
 import type { Client, Schedule, ScheduleRun } from "@quorate/client";
 import { completePrefix, defaultPrefix } from "@quorate/client/key-layout";
-import { nodeVersionProblem } from "@quorate/foundation";
+import { nodeVersionProblem, setDeadline } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { setFakeTimer, systemClock } from "@quorate/foundation/system-clock";
 import { decideFate } from "@quorate/member/data-fate";
@@ -264,7 +264,8 @@ async function untilReady(
       new JoinError("timeout", `the member was not ready within startTimeoutMs, ${startTimeoutMs} ms${why}`),
     );
   };
-  const cancelTimer = startTimeoutMs === undefined ? undefined : systemClock.setTimer(late, startTimeoutMs);
+  const cancelTimer =
+    startTimeoutMs === undefined ? undefined : setDeadline(systemClock, late, startTimeoutMs);
   const cancelFake = startTimeoutMs === undefined ? null : setFakeTimer(late, startTimeoutMs);
   signal?.addEventListener("abort", abort);
   void member.ready.then(resolve);

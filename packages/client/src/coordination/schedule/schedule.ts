@@ -2,7 +2,7 @@
  * A cron job that runs on one replica per slot: what a program can read and change. `schedule-runner.ts` runs it.
  */
 
-import { pause } from "@quorate/foundation";
+import { type Deadline, pause, withDeadline } from "@quorate/foundation";
 import { checkFunction } from "../../arguments.ts";
 import { backOffMs } from "../../backoff.ts";
 import { get } from "../../keys/kv.ts";
@@ -141,12 +141,19 @@ export class Schedule implements AsyncDisposable {
     return result;
   }
 
-  private async swap(change: (state: ScheduleState) => ScheduleState): Promise<ScheduleState> {
+  private swap(change: (state: ScheduleState) => ScheduleState): Promise<ScheduleState> {
+    const { clock, requestTimeoutMs } = this.coordinator.caller.settings;
+    return withDeadline(clock, requestTimeoutMs, (deadline) => this.swapWithin(deadline, change));
+  }
+
+  private async swapWithin(
+    deadline: Deadline,
+    change: (state: ScheduleState) => ScheduleState,
+  ): Promise<ScheduleState> {
     const { key, runner } = this;
     const { caller, clock, random } = this.coordinator;
     const options = { signal: runner.closed };
-    const endMs = clock.now() + caller.settings.requestTimeoutMs;
-    for (let conflicts = 0; clock.now() < endMs; conflicts++) {
+    for (let conflicts = 0; deadline.leftMs() > 0; conflicts++) {
       if (conflicts > 1) await pause(clock, backOffMs(1, random), runner.closed);
       const stored = await this.mapError(get(caller, key, options), conflicts > 0);
       const before = runner.stateOf(stored);

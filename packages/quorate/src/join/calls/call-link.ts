@@ -18,6 +18,7 @@ import {
   readU32be,
   writeU32be,
 } from "@quorate/bytes";
+import { setDeadline } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
 import type { ClusterStatus } from "../protocol/cluster-status.ts";
 import type { CallRequest, CallResponse, ScheduleSample } from "../protocol/messages.ts";
@@ -159,7 +160,7 @@ export async function requestConnection(
 ): Promise<(Note & { readonly refusal: string }) | null> {
   const { promise, resolve } = Promise.withResolvers<Note | null>();
   const link = new CallLink(socket, (message) => resolve(message.kind === "note" ? message.note : null));
-  const cancelTimer = systemClock.setTimer(() => resolve(null), replyWaitMs);
+  const cancelTimer = setDeadline(systemClock, () => resolve(null), replyWaitMs);
   void link.closed.then(() => resolve(null));
   // An earlier release takes the caller for a client, and greets it.
   link.note({ connectTo, declinesInvitations: true });
