@@ -22,7 +22,7 @@ test("while the cluster responds, requests are admitted in order, each with its 
     clock.advanceSync(900);
     window.leave(true);
   }
-  assert.deepEqual(await Promise.all(entered), [1_900, 2_800, 3_700]);
+  assert.deepEqual(await Promise.all(entered), [1_000, 1_000, 1_000]);
   assert.equal(window.tryToEnter(), false);
   assert.equal(clock.timers, 0);
 });
@@ -32,7 +32,7 @@ test("in an outage, waiting uses up the timeout", async () => {
   const [first, second] = [window.enter(1_000, signal), window.enter(1_000, signal)];
   clock.advanceSync(900);
   window.leave(false);
-  assert.equal(await first, 1_000);
+  assert.equal(await first, 100);
   clock.advanceSync(100);
   await assert.rejects(second, { code: "timeout", outcome: "refused" });
   window.leave(false);

@@ -46,7 +46,7 @@ test("throwIfLost throws after a stall beyond the TTL, before any timer has run"
     });
 });
 
-test("a write that times out during a stall has taken effect once, and its outcome is unknown", () =>
+test("a write whose response arrives during a stall succeeds, and has taken effect once", () =>
   withClients(async ({ start, sleep }) => {
     const writer = start("writer");
     writer.onNextTxn((send) => {
@@ -58,6 +58,24 @@ test("a write that times out during a stall has taken effect once, and its outco
       return response;
     });
     const counter = writer.client.counter("hits");
-    await assert.rejects(counter.add(), { outcome: "unknown" });
+    assert.equal(await counter.add(), 1);
     assert.equal(await counter.get(), 1);
+  }));
+
+test("a write that times out during a stall has taken effect once, and its outcome is unknown", () =>
+  withClients(async ({ start, sleep }) => {
+    const writer = start("writer");
+    writer.onNextTxn((send) => {
+      const response = send();
+      // The request has left by then, and its response is lost.
+      void sleep(0)
+        .then(() => {
+          writer.partition();
+          return writer.process.pause();
+        })
+        .then((resume) => sleep(60_000).then(resume));
+      return response;
+    });
+    await assert.rejects(writer.client.counter("hits").add(), { outcome: "unknown" });
+    assert.equal(await start("reader").client.counter("hits").get(), 1);
   }));

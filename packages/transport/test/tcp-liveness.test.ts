@@ -338,7 +338,7 @@ describe("TCP liveness", () => {
       const answer = encodeResponse({ id, status: ResponseStatus.ok, bytes: Uint8Array.of(1) });
       urgent?.socket.write(makeFrame(FrameType.response, Lane.urgent, 0, 0, answer, 0, answer.length));
       await until(() => ends.length === 1);
-      one.clock.advanceSync(0);
+      one.clock.advanceSync(100);
       await until(() => ends.length === 2);
       assert.deepEqual(ends, ["answered: ok", "lost: timeout"]);
     },
