@@ -43,6 +43,7 @@ import {
 } from "@quorate/testkit/testbed";
 import type { Recorder } from "../run/round.ts";
 import { GrpcChannel } from "./grpc-channel.ts";
+import { PauseCheck } from "./pause-check.ts";
 import { type BucketUser, SimulatedBuckets } from "./simulated-buckets.ts";
 import { retransmitUs, TcpNetwork } from "./tcp.ts";
 import { drawThresholds } from "./thresholds.ts";
@@ -139,6 +140,7 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     const disk = place.disk ?? new MachineDisk(time, random, plan.diskUs);
     const host = this.makeHost(ip, gate, machineClock, disk);
     const clock = host.clock;
+    const pauses = new PauseCheck(name, clock, this.recorder);
     let port = 8000;
     const application: SimulatedApplication = {
       ...{ name, ip, host, clock, gate, machineClock, disk, directory: "home", reservePort: () => ++port },
@@ -146,18 +148,24 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
         clock,
         random: () => random.next() / 2 ** 32,
         dial: (url) =>
-          new ChannelConnection(url, {
-            clock,
-            openChannel(listener) {
-              const { hostname, port: remotePort } = new URL(url);
-              const socket = host.sockets.connect({ host: hostname, port: Number(remotePort) });
-              return new GrpcChannel(socket, clock, { keepaliveTimeMs, keepaliveTimeoutMs }, listener);
-            },
-          }),
+          pauses.observe(
+            new ChannelConnection(url, {
+              clock,
+              openChannel(listener) {
+                const { hostname, port: remotePort } = new URL(url);
+                const socket = host.sockets.connect({ host: hostname, port: Number(remotePort) });
+                return new GrpcChannel(socket, clock, { keepaliveTimeMs, keepaliveTimeoutMs }, listener);
+              },
+            }),
+          ),
       }),
       pause() {
+        pauses.notePause();
         gate.pause();
-        return () => resumeProcess(gate, time);
+        return () => {
+          pauses.noteResume();
+          resumeProcess(gate, time);
+        };
       },
       kill: () => {
         if (this.applications.delete(application)) gate.die();
