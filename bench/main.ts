@@ -18,8 +18,6 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
       "join(), singleton failover and locks",
       "[--only join,start,failover,locks,schedules,cost] [--against DIR] [--size N] [--rounds N] [--ttl-seconds N]",
     ],
-    crashes: ["the time until crashed replicas work again, beside Redis", "[--rounds N] [--only REGEXP]"],
-    deploy: ["the pause of writes in deploys of temporary replicas", "[--rounds N]"],
     doctor: ["the doctor's accuracy on simulated faults", "[--healthy N] [--only SCENARIO] [--markdown]"],
     "doctor-drill": ["the doctor's accuracy on incidents in real clusters", null],
     etcd: ["Quorate beside etcd under the same loads", null],
@@ -27,6 +25,10 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
     "event-loop": ["the longest event-loop iterations", "[--short] [--keys N] [--only LIST] [--profile DIR]"],
     member: ["proposals, reads and failover of three embedded members", null],
     million: ["memory and restart time with a million keys", "[--keys N]"],
+    operations: [
+      "what deploys, crashes and lost nodes cost an application that uses join()",
+      "[--recipes LIST] [--seed N] [--operations N | --plan LIST] [--checkout DIR] [--parallel N] [--patience-seconds N] [--out DIR] [--verbose] [--ledger FILE]...",
+    ],
     overload: [
       "a light client beside greedy ones, on Quorate and etcd",
       "[--kind quorate|etcd] [--only REGEXP] [--seconds N] [--budget SIZE]",

@@ -3,12 +3,13 @@
  * or process can escape.
  */
 
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFileSync } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Subprocess } from "@quorate/testkit";
+import { sandboxCommand, sandboxFailure } from "../sandbox.ts";
 import { DrillCluster } from "./cluster.ts";
 import type { Product } from "./products.ts";
 import type { Scenario, Truth } from "./scenario.ts";
@@ -23,19 +24,11 @@ const stallMsMax = 500;
 /** Clusters that start together stall each other, above all while they write their compile cache. */
 const staggerMs = 5000;
 const scratch = "/run/drill";
-const sandbox = [
-  ...(process.getuid?.() === 0 ? [] : ["--user", "--map-root-user"]),
-  ...["--net", "--mount", "--pid", "--mount-proc", "--kill-child"],
-];
-
 /** Why this machine cannot record; null if it can. */
 export function sandboxObstacle(): string | null {
-  const probe = "mount -t tmpfs tmpfs /run && ip netns add probe && nft add table ip probe";
-  const { status, stderr, error } = spawnSync("unshare", [...sandbox, "sh", "-c", probe], {
-    encoding: "utf8",
-  });
-  if (status === 0) return null;
-  return `recording needs Linux with unshare, ip and nft, and root or user namespaces: ${error?.message ?? stderr.trim()}`;
+  const failure = sandboxFailure("nft add table ip probe");
+  if (failure === null) return null;
+  return `recording needs Linux with unshare, ip and nft, and root or user namespaces: ${failure}`;
 }
 
 /** Records the jobs, `parallel` at a time, and repeats those that fail. Resolves with whether all were recorded. */
@@ -61,14 +54,7 @@ export async function recordAll(jobs: readonly Job[], parallel: number): Promise
 
 async function runSandbox({ product, scenario, folder }: Job): Promise<string | null> {
   const entry = [process.execPath, join(import.meta.dirname, "main.ts"), "sandbox"];
-  const child = new Subprocess([
-    "unshare",
-    ...sandbox,
-    ...entry,
-    scenario.name,
-    JSON.stringify(product),
-    folder,
-  ]);
+  const child = new Subprocess([...sandboxCommand, ...entry, scenario.name, JSON.stringify(product), folder]);
   const timer = setTimeout(() => child.signal("SIGKILL"), scenarioMsMax);
   const { code, signal } = await child.ended;
   clearTimeout(timer);

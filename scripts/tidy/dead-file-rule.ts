@@ -30,8 +30,8 @@ export function checkDeadFiles(tree: Tree): Finding[] {
 /** Whether a file is run by its place or name: a test, an example, a benchmark, the conformance runner. */
 function isEntry(file: string): boolean {
   const { area } = placeOf(file);
-  if (area === "bench" || area === "conformance") return posix.basename(file) === "main.ts";
-  return file.endsWith(".test.ts") || area === "examples";
+  if (file.endsWith(".test.ts") || area === "examples") return true;
+  return (area === "bench" || area === "conformance") && posix.basename(file) === "main.ts";
 }
 
 /** Files that a package exports, installs as a command or substitutes in a browser, and those that an npm script runs. */

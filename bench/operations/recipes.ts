@@ -1,0 +1,50 @@
+/**
+ * The ways to deploy that the manual recommends, with the options that it gives to `join()`.
+ */
+
+import type { JoinOptions } from "@quorate/quorate";
+
+export const recipeNames = ["deployment", "statefulset", "vms", "archive"] as const;
+export type RecipeName = (typeof recipeNames)[number];
+
+/** What replaces the replicas. Only the pods of a `deployment` have no volume. */
+export type Controller = "deployment" | "statefulset" | "vms";
+
+/** The addresses and paths that the platform provides to one replica. */
+type Resources = {
+  readonly serviceName: string;
+  readonly machines: readonly string[];
+  readonly volume: string;
+  readonly bucketUrl: string;
+};
+
+type Recipe = { readonly controller: Controller; options(resources: Resources): JoinOptions };
+
+const cluster = { expect: 3, secret: "0123456789abcdef".repeat(4) };
+
+export const recipes: Readonly<Record<RecipeName, Recipe>> = {
+  /** docs/deploy-temporary.md */
+  deployment: {
+    controller: "deployment",
+    options: ({ serviceName }) => ({ ...cluster, peers: serviceName, recoverAfterMs: 42_000 }),
+  },
+  /** docs/deploy-disks.md */
+  statefulset: {
+    controller: "statefulset",
+    options: ({ serviceName, volume }) => ({ ...cluster, peers: serviceName, dataDir: `${volume}/quorate` }),
+  },
+  /** docs/guide-deploying-replicas.md */
+  vms: {
+    controller: "vms",
+    options: ({ machines, volume }) => ({ ...cluster, peers: machines.join(), dataDir: `${volume}/quorate` }),
+  },
+  /** docs/deploy-archive.md */
+  archive: {
+    controller: "deployment",
+    options: ({ serviceName, bucketUrl }) => ({
+      ...cluster,
+      peers: serviceName,
+      archive: { url: bucketUrl, secret: "fedcba9876543210".repeat(4), autoRecover: true },
+    }),
+  },
+};
