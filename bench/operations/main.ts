@@ -134,7 +134,7 @@ function judgeFile(name: string): Result {
 const results = values.ledger?.map(judgeFile) ?? (await runAll());
 const episodes = results.flatMap((result) => result.episodes);
 const byRecipe = Map.groupBy(episodes, ({ recipe }) => recipe);
-for (const [recipe, own] of byRecipe) console.log(`\n${recipe}\n\n${describeTable(own)}`);
+for (const [recipe, own] of byRecipe) if (own.length > 1) console.log(`\n${recipe}\n\n${describeTable(own)}`);
 if (byRecipe.size > 1) console.log(`\nall recipes\n\n${describeTable(episodes)}`);
 const { outcome, text } = summarize(
   episodes,

@@ -1,6 +1,6 @@
 /**
  * The imitated platform: a Deployment, a StatefulSet or three virtual machines, all of whose replicas are called pods here.
- * Each pod has its own node, network, host name and temporary directory. In a container, the process has the ID 1.
+ * Each pod has its own network, host name and temporary directory. In a container, the process has the ID 1.
  */
 
 import { mkdirSync, rmSync } from "node:fs";
@@ -21,6 +21,7 @@ export type Pod = {
   /** Its place in a StatefulSet or among the machines; null in a Deployment. */
   readonly ordinal: number | null;
   readonly link: number;
+  readonly node: string;
   readonly release: Release;
   /** The running process, and the ledger's ID of the latest one, which is 0 before the first. */
   process: Subprocess | null;
@@ -146,12 +147,26 @@ export class Platform {
     }
   }
 
+  /** The pods of one release get different nodes, as the recipes' spread constraint demands. Old and new pods share them. */
+  private pickNode(ordinal: number | null): string {
+    const others = [...this.pods].filter((pod) => pod.isLost || pod.release === this.desired.release);
+    let number = ordinal ?? 0;
+    while (ordinal === null && others.some(({ node }) => node === `node-${number}`)) number++;
+    return `node-${number}`;
+  }
+
   private async runPod(ordinal: number | null): Promise<void> {
     const isMachine = this.controller === "vms";
     // A machine keeps its address, and every new pod gets another.
     const link = isMachine ? (ordinal ?? 0) : this.podCount++;
     const pod: Pod = {
-      ...{ name: `app-${ordinal ?? `x${link}`}`, ordinal, link, release: this.desired.release },
+      ...{
+        name: `app-${ordinal ?? `x${link}`}`,
+        ordinal,
+        link,
+        node: this.pickNode(ordinal),
+        release: this.desired.release,
+      },
       ...{ process: null, id: 0, crashes: 0, awayUntilMs: null },
       ...{ isReady: false, isDeleted: false, isLost: false, losesData: false },
     };
@@ -185,7 +200,13 @@ export class Platform {
     const isMachine = this.controller === "vms";
     const [id, { bug }] = [++this.processCount, pod.release];
     const machines = [0, 1, 2].map(addressOf);
-    const options = recipes[recipe].options({ serviceName, machines, volume, bucketUrl: bucket.url });
+    const options = recipes[recipe].options({
+      serviceName,
+      node: pod.node,
+      machines,
+      volume,
+      bucketUrl: bucket.url,
+    });
     const settings: ApplicationSettings = { id, entry, bug, options, isVerbose };
     mkdirSync(temporary, { recursive: true });
     pod.id = id;

@@ -13,6 +13,7 @@ export type Controller = "deployment" | "statefulset" | "vms";
 /** The addresses and paths that the platform provides to one replica. */
 type Resources = {
   readonly serviceName: string;
+  readonly node: string;
   readonly machines: readonly string[];
   readonly volume: string;
   readonly bucketUrl: string;
@@ -26,12 +27,22 @@ export const recipes: Readonly<Record<RecipeName, Recipe>> = {
   /** docs/deploy-temporary.md */
   deployment: {
     controller: "deployment",
-    options: ({ serviceName }) => ({ ...cluster, peers: serviceName, recoverAfterMs: 42_000 }),
+    options: ({ serviceName, node }) => ({
+      ...cluster,
+      peers: serviceName,
+      zone: node,
+      recoverAfterMs: 42_000,
+    }),
   },
   /** docs/deploy-disks.md */
   statefulset: {
     controller: "statefulset",
-    options: ({ serviceName, volume }) => ({ ...cluster, peers: serviceName, dataDir: `${volume}/quorate` }),
+    options: ({ serviceName, node, volume }) => ({
+      ...cluster,
+      peers: serviceName,
+      zone: node,
+      dataDir: `${volume}/quorate`,
+    }),
   },
   /** docs/guide-deploying-replicas.md */
   vms: {
@@ -41,9 +52,10 @@ export const recipes: Readonly<Record<RecipeName, Recipe>> = {
   /** docs/deploy-archive.md */
   archive: {
     controller: "deployment",
-    options: ({ serviceName, bucketUrl }) => ({
+    options: ({ serviceName, node, bucketUrl }) => ({
       ...cluster,
       peers: serviceName,
+      zone: node,
       archive: { url: bucketUrl, secret: "fedcba9876543210".repeat(4), autoRecover: true },
     }),
   },
