@@ -9,7 +9,7 @@ import type { Objects } from "./format/objects.ts";
 import type { CompleteSettings } from "./settings.ts";
 
 export type ArchiveLog = (
-  ...line: CodedLine<Extract<LogEventCode, `archive-${string}` | "configuration-warning">>
+  ...line: CodedLine<Extract<LogEventCode, `archive-${string}` | `configuration-${"warning" | "note"}`>>
 ) => void;
 
 /** The member that an archive belongs to. */

@@ -9,7 +9,7 @@ import { readArguments } from "@quorate/daemon/config";
 import { toError } from "@quorate/foundation";
 import type { ReplicaRole, SourcedEvent } from "@quorate/member";
 import { exportArchive, type RestoreArchiveOptions, restoreArchive } from "@quorate/operations";
-import { operationHostOn } from "@quorate/operations/on-host";
+import { accessOn, operationHostOn } from "@quorate/operations/on-host";
 import { MachineClock, MachineDisk, ProcessGate } from "@quorate/sim";
 import type { SimulatedTestbed } from "@quorate/stack-sim";
 import { rangeRequest, type Store } from "@quorate/store";
@@ -203,6 +203,8 @@ export class Machine {
   isTemporary = false;
   /** Whether it has reported at a stop that its data must be kept. */
   hasLastCopy = false;
+  /** When it acts as a client, if it is temporary. */
+  replica: ReplicaRole = temporaryRole;
   /** Whether its latest process has ended by itself. */
   hasEnded = false;
   tuning: Parameters<typeof startSimulatedServer>[3] = {};
@@ -267,6 +269,15 @@ export class Machine {
       () => true,
       () => false,
     );
+  }
+
+  /** The response to a health check. */
+  async probe(path: string): Promise<{ readonly status: number; readonly text: string }> {
+    const application = this.site.testbed.startApplication("probe");
+    const endpoint = `http://${this.ip}:2379`;
+    const access = accessOn(application.host, { endpoints: [endpoint], ...application.clientSeams({}) });
+    const { status, body } = await access.request({ endpoint, path, timeoutMs: 1000 });
+    return { status, text: textOf(body) };
   }
 
   /** Resolves when the server serves. Like the daemon, the process starts another one for a recovery. */
@@ -424,7 +435,7 @@ export class Machine {
           archive === null ? settings : { ...settings, archive: { url: this.url, ...archive } },
           {
             ...options,
-            ...(this.isTemporary && { replica: temporaryRole }),
+            ...(this.isTemporary && { replica: this.replica }),
             log: { write },
             onEvent,
             messageEvents: false,

@@ -61,7 +61,7 @@ export { LeaderLoss, type LeaderLossReason, type LostLeader } from "./leader-los
 export type { ArchiveReport, LifeCycle, Prospects, Recovery } from "./life-cycle/life-cycle.ts";
 export { type MemberOutcome, RestartRequest } from "./life-cycle/outcome.ts";
 export type { LogAccess } from "./log-access.ts";
-export type { Consistency } from "./loop/engine.ts";
+export type { ArchiveRole, Consistency } from "./loop/engine.ts";
 export type { PeerHealth } from "./loop/failure-detector.ts";
 export type { WriteReport } from "./loop/log-writer.ts";
 export type { PendingRead, Proposed, Waiter } from "./loop/waiters.ts";

@@ -3,7 +3,7 @@
  */
 
 import { type Entry, RaftError } from "@quorate/raft";
-import type { Engine } from "./loop/engine.ts";
+import type { ArchiveRole, Engine } from "./loop/engine.ts";
 
 /** @internal */
 export class LogAccess {
@@ -62,6 +62,10 @@ export class LogAccess {
   /** While `fence` returns a reason, commands and consistent reads fail, as they do without a quorum. */
   setFence(fence: () => string | null): void {
     this.engine.fence = fence;
+  }
+
+  setArchiveRoles(roleOf: (id: number) => ArchiveRole): void {
+    this.engine.archiveRoleOf = roleOf;
   }
 
   /** Why the fence is closed; null if it is open. */

@@ -104,10 +104,15 @@ export class Objects {
 
   /** Tries one write. @throws ArchiveError `denied`; other errors are left to the real writes */
   async checkWriteAccess(): Promise<void> {
-    const key = this.newProbeKey();
-    await this.bucket.put(key, Uint8Array.of(0)).catch((error: unknown) => {
+    await this.writeProbe().catch((error: unknown) => {
       if (hasCode(error, "denied")) throw error;
     });
+  }
+
+  /** Writes an object, and tries to delete it. @throws ArchiveError */
+  async writeProbe(): Promise<void> {
+    const key = this.newProbeKey();
+    await this.bucket.put(key, Uint8Array.of(0));
     await this.bucket.delete(key).catch(() => undefined);
   }
 

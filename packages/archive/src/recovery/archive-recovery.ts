@@ -28,9 +28,16 @@ import { continueFromOwnData, restoreFromArchive } from "./take-over.ts";
 const patienceMs = 5000;
 /** How often a node reads the head, at least, while nothing else keeps it from beginning a cluster. */
 const readEveryMsMax = 1000;
+/** These do not show that a node's settings lead to an archive that it can use. */
+const doubtfulFindings = new Set<ArchiveReport["finding"]>([
+  "archive-unknown",
+  "archive-unusable",
+  "archive-of-other-deployment",
+]);
 
 export class ArchiveRecovery implements Recovery {
   readonly isAutomatic: boolean;
+  mayActAsClient: boolean;
   private readonly context: ArchiveContext;
   /** The write IDs of the last head that could be claimed, and of the last one whose lease was over. It stays over after a failed download. */
   private latestId = "";
@@ -40,6 +47,7 @@ export class ArchiveRecovery implements Recovery {
   constructor(context: ArchiveContext) {
     this.context = context;
     this.isAutomatic = context.settings.leaseMs > 0;
+    this.mayActAsClient = !this.isAutomatic;
   }
 
   async watch(life: LifeCycle, signal: AbortSignal): Promise<void> {
@@ -55,6 +63,7 @@ export class ArchiveRecovery implements Recovery {
       let report = await this.examine(ownership, isNext, mayFail);
       mayFail = isFirst && !this.isAutomatic && hasCode(report.error, "damaged");
       if (mayFail) report = unreadable(toError(report.error));
+      this.mayActAsClient ||= !doubtfulFindings.has(report.finding);
       if (!signal.aborted) life.noteArchive({ ...report, validMs: reportValidMs });
     };
     const keepReading = async (): Promise<void> => {

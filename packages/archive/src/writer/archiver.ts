@@ -5,7 +5,7 @@
  */
 
 import { type CancelTimer, pause } from "@quorate/foundation";
-import type { LogAccess } from "@quorate/member";
+import type { ArchiveRole, LogAccess } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
@@ -13,12 +13,14 @@ import { clusterName, withoutLease } from "../format/head.ts";
 import type { Mark } from "../format/records.ts";
 import { Ownership } from "../ownership.ts";
 import { SurvivorWatch } from "../recovery/survivor-watch.ts";
+import { AccessCheck } from "./access-check.ts";
 import { FailureLog } from "./failure-log.ts";
 import { HeadWriter } from "./head-writer.ts";
-import { LeaderStatus } from "./leader-status.ts";
+import { LeaderStatus, type MemberAccess } from "./leader-status.ts";
 import { Marks } from "./marks.ts";
 import { Progress, type Wanted } from "./progress.ts";
 import { RestoreCheck } from "./restore-check.ts";
+import { RetentionReports } from "./retention-reports.ts";
 import { type RegistrySource, Uploader } from "./uploader.ts";
 
 /** How long a stop waits for the last upload. */
@@ -45,6 +47,8 @@ export class Archiver {
   private readonly leader: LeaderStatus;
   private readonly restoreCheck: RestoreCheck;
   private readonly failureLog: FailureLog;
+  private readonly access: AccessCheck;
+  private readonly retention: RetentionReports;
   /** Null until the start. */
   private parts: Parts | null = null;
   private cancelTick: CancelTimer = () => undefined;
@@ -73,16 +77,27 @@ export class Archiver {
     this.watch = new SurvivorWatch(context, storeMember, this.ownership);
     this.restoreCheck = new RestoreCheck(context, () => this.noteLoss());
     this.failureLog = new FailureLog(context);
+    this.retention = new RetentionReports(context, storeMember);
+    this.access = new AccessCheck({
+      context,
+      cluster: () => this.cluster,
+      askLeader: () => this.leader.requestTest(),
+    });
     this.leader = new LeaderStatus({
       ...{ context, storeMember, ownership: this.ownership, progress: this.progress },
+      retention: this.retention,
+      access: () => this.ownAccess,
+      testAccess: () => this.access.testForOthers(),
       onLoss: () => this.noteLoss(),
       cluster: () => this.cluster,
       isSidelined: () => this.watch.isSidelined,
-      describe: () => ({ leaseMs: this.leaseMs, problem: this.problem }),
+      describe: () => ({ leaseMs: this.heldMs, problem: this.problem }),
       wake: () => this.wake(),
     });
     this.log.keepAfter(0);
-    if (settings.leaseMs > 0) this.log.setFence(() => (this.isServing ? null : this.describeFence()));
+    if (settings.leaseMs === 0) return;
+    this.log.setFence(() => (this.isServing ? null : this.describeFence()));
+    this.log.setArchiveRoles((id) => this.roleOf(id));
   }
 
   /**
@@ -115,6 +130,7 @@ export class Archiver {
       ...{ objects, ownership, settings, storeMember, marks, registry, release, place, deployment },
       mark: () => this.mark(),
       hasExemptVoter: () => this.leader.hasExemptVoter,
+      retentionMs: (head) => this.retention.longestMs(head),
       wake: () => this.wake(),
       onSnapshot(revision, bytes, isAfterGap) {
         const fields = { archive: objects.bucket.name, revision, bytes };
@@ -128,8 +144,12 @@ export class Archiver {
       },
     });
     const deps = { context, storeMember, ownership, uploader, marks, progress, watch };
-    const hasLease = (): boolean => (this.leaseMs ?? 0) > 0 || this.leader.hasFollowerWithLease;
-    this.parts = { uploader, writer: new HeadWriter({ ...deps, hasLease, cluster: () => this.cluster }) };
+    const hasLease = (): boolean => (this.heldMs ?? 0) > 0 || this.leader.hasFollowerWithLease;
+    const onWrite = (): void => this.access.noteWrite();
+    this.parts = {
+      uploader,
+      writer: new HeadWriter({ ...deps, hasLease, onWrite, cluster: () => this.cluster }),
+    };
     const { member } = storeMember;
     // A successor that has just joined lacks the entries before its snapshot, so a leader uploads them when it begins to hand over.
     member.subscribe(({ event }) => {
@@ -143,7 +163,7 @@ export class Archiver {
 
   /** Attempts that have failed since the start. */
   get failures(): number {
-    return this.failureLog.total;
+    return this.failureLog.total + this.access.failureLog.total;
   }
 
   /** The URL without its parameters, or the directory. */
@@ -173,7 +193,22 @@ export class Archiver {
 
   /** For how much longer this member may serve, in milliseconds; null without automatic recovery. */
   get leaseMs(): number | null {
+    return this.access.mayServe ? this.heldMs : 0;
+  }
+
+  /** What remains of the lease, even if this member may not serve under it yet. */
+  private get heldMs(): number | null {
     return this.context.settings.leaseMs === 0 ? null : this.ownership.remainingMs;
+  }
+
+  /** Whether this member cannot use the archive although its leader can. Waiting is then unlikely to help. */
+  get hasWrongSettings(): boolean {
+    return this.access.isRejected;
+  }
+
+  /** Which setting keeps this member from serving, in words that need no login; null if none is known to. */
+  get settingsProblem(): string | null {
+    return this.access.publicProblem;
   }
 
   get isServing(): boolean {
@@ -182,7 +217,8 @@ export class Archiver {
 
   /** Why the archive is not written, here or at the leader; null if nothing is known to be wrong. */
   get problem(): string | null {
-    return this.failureLog.message ?? this.parts?.writer.waiting?.reason ?? this.leader.problem;
+    const { failureLog, parts, access, leader } = this;
+    return failureLog.message ?? parts?.writer.waiting?.reason ?? access.problem ?? leader.problem;
   }
 
   /** Whether a restore may need this key of encrypted values. */
@@ -302,6 +338,7 @@ export class Archiver {
       if (this.working === null) parts.writer.resign();
       this.pollIfDue();
     }
+    this.checkAccess();
     const startMs = this.now();
     if (this.working !== null || startMs < failureLog.retryAtMs) return;
     const isWriter = member.isLeader && !this.watch.isSidelined;
@@ -315,21 +352,48 @@ export class Archiver {
         .finally(() => (this.working = null));
   }
 
+  private checkAccess(): void {
+    const { access } = this;
+    const { member } = this.storeMember;
+    if (access.hasPassed || member.lead === 0 || this.watch.isSidelined) return;
+    // A leader without a lease is tested by its attempts to get one.
+    if (!member.isLeader || this.heldMs !== 0) access.testIfDue();
+    // A leader that does not serve also rejects what the others forward to it.
+    if (member.isLeader && access.problem !== null)
+      this.transferLeadership((id) => (this.leader.accessOf(id) ?? "unable") !== "unable");
+  }
+
+  private get ownAccess(): MemberAccess {
+    const { access, ownership, context } = this;
+    if (access.problem !== null) return "unable";
+    const hasWatched = this.heldMs === 0 && ownership.unchangedMs >= context.settings.leaseMs;
+    const isAble = hasWatched && access.hasPassed && this.failureLog.message === null;
+    return isAble && !this.watch.isSidelined ? "able" : "unknown";
+  }
+
+  private roleOf(id: number): ArchiveRole {
+    const access = id === this.storeMember.member.id ? null : this.leader.accessOf(id);
+    if (access === "unable") return "unable";
+    return access === "able" && this.heldMs === 0 && this.failureLog.message !== null ? "needed" : null;
+  }
+
   private noteFailure(error: unknown, startMs: number): void {
     const { leaseMs } = this.context.settings;
     const { member } = this.storeMember;
     const failingMs = this.failureLog.noteFailure(error, startMs);
+    if (member.isLeader && error instanceof ArchiveError) this.access.fail(error);
     // Another member may reach the bucket.
     const mayTransfer =
       member.isLeader && !this.isStopping && member.members().length > 1 && !hasCode(error, "conflict");
     const hasTried = this.now() - this.followedAtMs >= leaseMs / 6;
-    if (mayTransfer && leaseMs > 0 && failingMs >= leaseMs / 3 && hasTried) this.transferLeadership();
+    if (mayTransfer && leaseMs > 0 && failingMs >= leaseMs / 3 && hasTried)
+      this.transferLeadership((id) => this.leader.accessOf(id) !== "unable");
   }
 
   /** The voters take turns by ID, so that each of them gets to try. */
-  private transferLeadership(): void {
+  private transferLeadership(mayLead: (id: number) => boolean): void {
     const { member } = this.storeMember;
-    const others = member.health().healthyVoters.filter((id) => id !== member.id);
+    const others = member.health().healthyVoters.filter((id) => id !== member.id && mayLead(id));
     others.sort((one, other) => one - other);
     const next = others.find((id) => id > member.id) ?? others[0];
     if (next !== undefined) member.transferLeadership(next).catch(() => undefined);
@@ -340,7 +404,7 @@ export class Archiver {
   private pollIfDue(): void {
     const { lagMs, leaseMs, tickMs } = this.context.settings;
     const isAwaited = this.progress.wanted.revision > 0;
-    const isUrgent = isAwaited || (this.leaseMs ?? leaseMs) < leaseMs / 2;
+    const isUrgent = isAwaited || (this.heldMs ?? leaseMs) < leaseMs / 2;
     const everyMs = isUrgent ? tickMs / 5 : Math.min(lagMs / 2, leaseMs / 8 || lagMs);
     if (isAwaited || (isUrgent && !this.hasServed)) this.tickIn(everyMs);
     const isNewLeader = this.storeMember.member.lead !== this.leader.polledId;
@@ -349,9 +413,9 @@ export class Archiver {
   }
 
   private get isWatching(): boolean {
-    const { leaseMs } = this;
+    const { heldMs } = this;
     const { lead } = this.storeMember.member;
-    return leaseMs !== null && (leaseMs < this.context.settings.leaseMs / 2 || lead === 0);
+    return heldMs !== null && (heldMs < this.context.settings.leaseMs / 2 || lead === 0);
   }
 
   private async follow(): Promise<true> {
@@ -364,7 +428,7 @@ export class Archiver {
       await ownership.write(withoutLease(head));
     } else {
       await this.watch.decide(cluster);
-      this.watchAtMs = this.now() + (isExempt && !this.isServing ? tickMs : leaseMs / 10);
+      this.watchAtMs = this.now() + (isExempt && this.heldMs === 0 ? tickMs : leaseMs / 10);
     }
     return true;
   }
@@ -430,6 +494,8 @@ export class Archiver {
   // --- the fence
 
   private describeFence(): string {
+    const { problem } = this.access;
+    if (problem !== null && this.heldMs !== 0) return problem;
     const why = this.problem ?? "no leader has renewed it";
     return `this member does not serve without a lease on ${this.context.objects.bucket.name}: ${why}`;
   }

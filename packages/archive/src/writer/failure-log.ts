@@ -9,12 +9,17 @@ import type { ArchiveContext } from "../context.ts";
 
 const repeatLogMs = 300_000;
 
+export function describeFailure(message: string): string {
+  return `the archive cannot be written: ${message}`;
+}
+
 export class FailureLog {
   /** Attempts that have failed since the start. */
   total = 0;
   /** No attempt begins earlier, on the monotonic clock. */
   retryAtMs = 0;
   private readonly context: ArchiveContext;
+  private readonly describe: (message: string) => string;
   private series: {
     readonly sinceMs: number;
     count: number;
@@ -22,8 +27,10 @@ export class FailureLog {
     loggedAtMs: number | null;
   } | null = null;
 
-  constructor(context: ArchiveContext) {
+  /** `describe` turns the message of an error into a line of the log. */
+  constructor(context: ArchiveContext, describe = describeFailure) {
     this.context = context;
+    this.describe = describe;
   }
 
   /** The latest error; null if an attempt has succeeded since. */
@@ -48,7 +55,7 @@ export class FailureLog {
     const isLasting = !hasCode(error, "unreachable") || nowMs - series.sinceMs >= lagMs;
     if (isLasting && nowMs - (series.loggedAtMs ?? Number.NEGATIVE_INFINITY) >= repeatLogMs) {
       series.loggedAtMs = nowMs;
-      log("archive-failed", `the archive cannot be written: ${message}`, {
+      log("archive-failed", this.describe(message), {
         archive: objects.bucket.name,
         error: message,
       });

@@ -32,6 +32,8 @@ type HeadWriterDeps = {
   readonly cluster: () => string;
   /** Whether this member, or one that follows it, has a lease. */
   readonly hasLease: () => boolean;
+  /** Called after each write of the head. */
+  readonly onWrite: () => void;
 };
 
 /** Calls must not overlap. Those that send requests may throw ArchiveError and MemberError. */
@@ -131,6 +133,7 @@ export class HeadWriter {
     const term = this.checkedTerm;
     const isWritten = await uploader.append(head, context.settings.leaseMs > 0 ? action : "keep");
     if (!isWritten || !ownership.head || ownership.head === head) return;
+    this.deps.onWrite();
     this.hadHead = true;
     this.written = { head: ownership.head, term };
     this.wroteAtMs = this.now();

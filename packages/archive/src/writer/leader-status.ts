@@ -5,10 +5,13 @@
 import { decodeText, encodeText } from "@quorate/bytes";
 import { definiteError, MemberError } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
+import { silenceMsMin } from "../buckets/bucket.ts";
 import type { ArchiveContext } from "../context.ts";
 import type { Ownership } from "../ownership.ts";
+import type { LeaderAccess } from "./access-check.ts";
 import { HeadComparison } from "./head-comparison.ts";
 import type { Archived, Progress } from "./progress.ts";
+import type { RetentionReports } from "./retention-reports.ts";
 
 /** A member asks the leader to upload up to this revision and index at once, or everything if it is about to stop. */
 type StatusRequest = {
@@ -21,7 +24,17 @@ type StatusRequest = {
   readonly hasLoss?: boolean;
   /** As the leader, the member would serve without a lease on this archive. */
   readonly isExempt?: boolean;
+  /** The member's own setting. Releases up to 0.5 send none of the following fields. */
+  readonly retentionMs?: number;
+  readonly access?: MemberAccess;
+  /** The member cannot use the archive, and asks the leader to test whether it can. */
+  readonly needsTest?: boolean;
 };
+/**
+ * - `unable`: the member does not serve, because it has failed to use the archive since its start.
+ * - `able`: it has used the archive, and has seen for a whole lease that nobody writes the head.
+ */
+export type MemberAccess = "unable" | "able" | "unknown";
 /** `leaseMs` is what remains of the leader's lease; null if it does not recover automatically. */
 type StatusResponse = {
   readonly archived: Archived;
@@ -29,6 +42,8 @@ type StatusResponse = {
   readonly problem: string | null;
   /** The name of the leader's bucket. */
   readonly name?: string;
+  /** The result of the test, if the request needs one. */
+  readonly access?: LeaderAccess;
 };
 
 type LeaderStatusDeps = {
@@ -36,13 +51,16 @@ type LeaderStatusDeps = {
   readonly storeMember: StoreMember;
   readonly ownership: Ownership;
   readonly progress: Progress;
+  readonly retention: RetentionReports;
+  readonly access: () => MemberAccess;
+  readonly testAccess: () => Promise<LeaderAccess>;
   /** The name of the member's cluster in the head. */
   readonly cluster: () => string;
   readonly isSidelined: () => boolean;
   /** Called when another member has missed objects. */
   readonly onLoss: () => void;
   /** This member's own state, for its responses as the leader. */
-  readonly describe: () => Omit<StatusResponse, "archived" | "name">;
+  readonly describe: () => Omit<StatusResponse, "archived" | "name" | "access">;
   /** Called when another member waits for an upload. */
   readonly wake: () => void;
 };
@@ -60,13 +78,15 @@ export class LeaderStatus {
   private followerLeaseAtMs = Number.NEGATIVE_INFINITY;
   /** Whether each other member would serve without a lease on this archive, and when that was last learned or queried. */
   private readonly followers = new Map<number, { readonly isExempt: boolean; readonly atMs: number }>();
+  /** What each other member has last reported about its access, and in which term. */
+  private readonly accesses = new Map<number, { readonly access: MemberAccess; readonly term: number }>();
   private readonly comparison: HeadComparison;
 
   /** From here on the member responds. */
   constructor(deps: LeaderStatusDeps) {
     this.deps = deps;
     this.comparison = new HeadComparison(deps.context, deps.storeMember);
-    deps.storeMember.serveNeighbours(async (peer, bytes) => this.respond(peer, bytes), "archive");
+    deps.storeMember.serveNeighbours((peer, bytes) => this.respond(peer, bytes), "archive");
   }
 
   /** Whether a follower has lately reported a lease. That gives none to this member, because the report may have been delayed. */
@@ -81,13 +101,20 @@ export class LeaderStatus {
     return voters.some((id) => this.followers.get(id)?.isExempt === true);
   }
 
+  /** For the leader: what a member has reported in this term; null if nothing. */
+  accessOf(id: number): MemberAccess | null {
+    const report = this.accesses.get(id);
+    return report?.term === this.deps.storeMember.term ? report.access : null;
+  }
+
   /** For the leader: queries the healthy voters that send no requests. One without an archive refuses. */
   queryQuietVoters(): void {
     const { context, storeMember } = this.deps;
     const { followers } = this;
     const { member } = storeMember;
     const [atMs, quietMs] = [context.host.clock.now(), context.settings.leaseMs / 4];
-    for (const id of followers.keys()) if (member.isRemovedMember(id)) followers.delete(id);
+    for (const byId of [followers, this.accesses])
+      for (const id of byId.keys()) if (member.isRemovedMember(id)) byId.delete(id);
     for (const id of member.health().healthyVoters) {
       const known = followers.get(id);
       if (id === member.id || (known !== undefined && atMs - known.atMs < quietMs)) continue;
@@ -105,9 +132,28 @@ export class LeaderStatus {
 
   /** Resolves to whether the leader archives. Never rejects. */
   async poll(isStopping: boolean, hasLoss = false): Promise<boolean> {
+    return (await this.request({ isStopping, ...(hasLoss && { hasLoss }) })) !== null;
+  }
+
+  /** Has the leader test its own access to the archive. Never rejects. */
+  async requestTest(): Promise<LeaderAccess> {
+    if (this.deps.storeMember.member.isLeader) return "unknown";
+    const response = await this.request({ isStopping: false, needsTest: true });
+    if (response === null) return "unknown";
+    // A leader of an earlier release makes no test, but reports the failure of its own uploads.
+    const { archived, name, problem, access = problem === null ? "unknown" : "unreachable" } = response;
+    // The leader's failure says nothing about settings that are known to differ.
+    return access === "works" || this.findMismatch(archived, name) === null ? access : "unknown";
+  }
+
+  /** Null if the leader does not respond, or has no archive. */
+  private async request(
+    purpose: Pick<StatusRequest, "isStopping" | "hasLoss" | "needsTest">,
+  ): Promise<StatusResponse | null> {
+    const { isStopping, needsTest = false } = purpose;
     const { context, storeMember, ownership, progress } = this.deps;
     const { lead, limits } = storeMember.member;
-    if (lead === 0) return false;
+    if (lead === 0) return null;
     const startMs = context.host.clock.now();
     this.polledAtMs = startMs;
     this.polledId = lead;
@@ -115,20 +161,22 @@ export class LeaderStatus {
     const isExempt = context.settings.leaseMs === 0 || this.comparison.hasOtherArchive;
     const request: StatusRequest = {
       ...progress.wanted,
-      isStopping,
+      ...purpose,
       hasLease,
       isExempt,
-      ...(hasLoss && { hasLoss }),
+      retentionMs: context.settings.retentionMs,
+      access: this.deps.access(),
     };
     try {
       const timeoutMs = Math.min(limits.requestTimeoutMs, 4 * context.settings.tickMs + 200);
       const bytes = await storeMember.askNeighbour(
         lead,
         encodeText(JSON.stringify(request)),
-        timeoutMs,
+        timeoutMs + (needsTest ? silenceMsMin : 0),
         "archive",
       );
-      const { archived, leaseMs, problem, name } = JSON.parse(decodeText(bytes) ?? "") as StatusResponse;
+      const response = JSON.parse(decodeText(bytes) ?? "") as StatusResponse;
+      const { archived, leaseMs, problem, name } = response;
       this.isExempt = leaseMs === null;
       if (!isStopping && !this.deps.isSidelined())
         void this.comparison.compare(this.deps.cluster(), archived.index);
@@ -137,11 +185,11 @@ export class LeaderStatus {
       // Counted from the request, so that a late response gives no more than the leader had.
       if (leaseMs !== null && leaseMs > 0) ownership.extend(startMs + leaseMs);
       if (mismatch === null) progress.note(archived);
-      return true;
+      return response;
     } catch (error) {
       this.isExempt = error instanceof MemberError && error.code === "refused";
       if (this.isExempt) this.problem = "the leader has no archive; give every member the same settings";
-      return false;
+      return null;
     }
   }
 
@@ -178,7 +226,7 @@ export class LeaderStatus {
       : `this member's secrets do not open what the leader has written to ${own}; give every member the same`;
   }
 
-  private respond(peer: number, bytes: Uint8Array): Uint8Array {
+  private async respond(peer: number, bytes: Uint8Array): Promise<Uint8Array> {
     const { context, storeMember, progress, describe, wake } = this.deps;
     const { member, store } = storeMember;
     if (!member.isLeader) throw definiteError("not-leader", "this member is not the leader");
@@ -189,8 +237,13 @@ export class LeaderStatus {
       hasLease,
       hasLoss,
       isExempt = false,
+      retentionMs = null,
+      access = "unknown",
+      needsTest = false,
     } = JSON.parse(decodeText(bytes) ?? "") as StatusRequest;
     this.noteFollower(peer, isExempt);
+    this.deps.retention.note(peer, retentionMs);
+    this.accesses.set(peer, { access, term: member.term });
     if (hasLoss === true) this.deps.onLoss();
     if (hasLease) {
       if (!this.hasFollowerWithLease) wake();
@@ -204,6 +257,7 @@ export class LeaderStatus {
       wake();
     }
     const response: StatusResponse = {
+      ...(needsTest && { access: await this.deps.testAccess() }),
       archived: progress.archived,
       name: context.objects.bucket.name,
       ...describe(),

@@ -30,6 +30,8 @@ export class Maintenance {
   private running: AbortController | null = null;
   private error: Error | null = null;
   private startedAtMs = Number.NEGATIVE_INFINITY;
+  /** Whether the last run began before the members had reported their retention. */
+  private isDeletionPostponed = false;
   private restMs = 0;
   private readAtMs = Number.NEGATIVE_INFINITY;
   private checkedAtMs = Number.NEGATIVE_INFINITY;
@@ -43,15 +45,19 @@ export class Maintenance {
     this.offsetMs = objects.host.wallNow() - objects.host.clock.now();
   }
 
-  startIfDue(head: Head): void {
+  /** `agreedMs` is the retention that applies to the cluster; null if nothing may be deleted yet. */
+  startIfDue(head: Head, agreedMs: number | null = this.retentionMs): void {
     const { clock, wallNow } = this.objects.host;
     const nowMs = clock.now();
     const offsetMs = wallNow() - nowMs;
+    const retentionMs = agreedMs ?? Number.POSITIVE_INFINITY;
     // A clock that has jumped ahead since the previous start must not expire anything yet.
-    const keptFromMs = nowMs + Math.min(offsetMs, this.offsetMs) - this.retentionMs;
+    const keptFromMs = nowMs + Math.min(offsetMs, this.offsetMs) - retentionMs;
     const mayHaveExpired = head.fromMs < Math.min(keptFromMs, head.snapshot.atMs);
-    const pauseMs = mayHaveExpired ? Math.min(everyMs, this.retentionMs / 4) : everyMs;
-    if (this.running !== null || nowMs - this.startedAtMs < pauseMs) return;
+    const pauseMs = mayHaveExpired ? Math.min(everyMs, retentionMs / 4) : everyMs;
+    const isDue = nowMs - this.startedAtMs >= pauseMs || (mayHaveExpired && this.isDeletionPostponed);
+    if (this.running !== null || !isDue) return;
+    this.isDeletionPostponed = agreedMs === null;
     const running = new AbortController();
     this.running = running;
     this.startedAtMs = nowMs;

@@ -40,6 +40,8 @@ export type UploaderDeps = {
   readonly mark: () => Mark;
   /** Whether the head must have no lease, because a voter would not respect it. */
   readonly hasExemptVoter: () => boolean;
+  /** The retention that applies to the cluster, in milliseconds; null while it is unknown. */
+  readonly retentionMs: (head: Head) => number | null;
   readonly registry: RegistrySource;
   /** The release of Quorate. Entries are replayed by later releases, so each begins with a snapshot of its own. */
   readonly release: string;
@@ -94,10 +96,13 @@ export class Uploader {
     const isUploaded = (upload: StreamUpload | null = null): boolean =>
       upload !== null && upload.uploaded !== null;
     const hasSnapshot = isUploaded(this.snapshot) && this.registry?.upload.outcome !== null;
-    return (
-      hasSnapshot ||
-      (isOwn(head) && (isUploaded(this.registry?.upload) || this.maintenance.fromMs > head.fromMs))
-    );
+    return hasSnapshot || (isOwn(head) && (isUploaded(this.registry?.upload) || this.hasRetentionNews(head)));
+  }
+
+  /** Whether old moments were deleted, or the members' retention has changed. */
+  private hasRetentionNews(head: Head): boolean {
+    const retentionMs = this.deps.retentionMs(head) ?? head.retentionMs;
+    return this.maintenance.fromMs > head.fromMs || retentionMs !== head.retentionMs;
   }
 
   /** False if this member could not restore the end of the archive, because it lacks a secret or objects are missing. */
@@ -151,7 +156,7 @@ export class Uploader {
       this.registry = { upload, version: registry.version() };
       void upload.ended.then(wake);
     }
-    if (!isFinal && isOwn(head)) this.maintenance.startIfDue(head);
+    if (!isFinal && isOwn(head)) this.maintenance.startIfDue(head, this.deps.retentionMs(head));
   }
 
   /** Resolves when the uploads have ended without which the archive cannot become current. */
@@ -219,7 +224,7 @@ export class Uploader {
     // Write the head only if its records, its retention or its lease change.
     const isNeeded =
       next.last !== head.last ||
-      this.maintenance.fromMs > head.fromMs ||
+      this.hasRetentionNews(head) ||
       action !== "keep" ||
       head.leaseMs > settings.leaseMs;
     if (isNeeded) {
@@ -264,8 +269,9 @@ export class Uploader {
   private needsSnapshot(head: Head): boolean {
     const { settings, objects, release } = this.deps;
     const { snapshot, tip } = head;
+    const retentionMs = this.deps.retentionMs(head) ?? Math.max(settings.retentionMs, head.retentionMs ?? 0);
     const sinceFailureMs = objects.host.clock.now() - this.snapshotFailedAtMs;
-    if (sinceFailureMs < Math.min(snapshotRetryMs, settings.retentionMs / 2)) return !this.canContinue(head);
+    if (sinceFailureMs < Math.min(snapshotRetryMs, retentionMs / 2)) return !this.canContinue(head);
     const ageMs = Math.abs(objects.host.wallNow() - snapshot.atMs);
     // Only a later snapshot lets these expire.
     const hasChanged =
@@ -276,7 +282,7 @@ export class Uploader {
       snapshot.release !== release ||
       snapshot.segments >= segmentsMax ||
       snapshot.logBytes >= Math.max(logBytesMin, 4 * snapshot.bytes) ||
-      (hasChanged && ageMs >= Math.min(dayMs, settings.retentionMs / 2)) ||
+      (hasChanged && ageMs >= Math.min(dayMs, retentionMs / 2)) ||
       this.dependsOnSnapshot(head)
     );
   }
@@ -401,6 +407,7 @@ export class Uploader {
     const untilMs = isFirst ? 0 : Math.max(Math.ceil(objects.host.wallNow()), head.snapshot.atMs);
     for (const { id, isNeeded } of store.encryption?.keys ?? [])
       valueKeys.set(id, isNeeded ? null : (valueKeys.get(id) ?? untilMs));
+    const retentionMs = this.deps.retentionMs(head);
     const others = member.members().flatMap(({ id, addresses }) => (id === member.id ? [] : addresses));
     return {
       ...head,
@@ -409,6 +416,7 @@ export class Uploader {
       termCeiling: Math.max(head.termCeiling, ceilings.termCeiling),
       fromMs: Math.max(head.fromMs, this.maintenance.fromMs),
       lagMs: settings.lagMs,
+      ...(retentionMs !== null && { retentionMs }),
       deployment: labelOf(deployment),
       isReleased,
     };

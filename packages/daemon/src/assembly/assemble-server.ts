@@ -210,6 +210,7 @@ async function assemble(
     teardown.add(() => storeMember.stop());
     const archiver = archive?.attach(storeMember, clusterId) ?? null;
     http.archive = archiver;
+    health.archive = archiver;
     options.onMember?.(storeMember.member);
     keyring?.attach(storeMember);
     if (archiver !== null) await archiver.rejectSupersededRestore();
@@ -261,8 +262,7 @@ async function assemble(
     registerServices(router, core);
     registerAudited(router, core, (target) => registerRegistry(target, core, registry.api));
     await catchUp(storeMember, clock, electionsToWait * settings.electionMaxMs, log, options.signal);
-    if (archiver?.isServing === false) health.noteLeaseWait();
-    if (archiver !== null) await untilLeased(archiver, storeMember, clock, log, options.signal);
+    if (archiver !== null) await untilLeased(archiver, storeMember, { clock, log, health }, options);
     health.attach(storeMember, core.requestTimeoutMs);
     rpc.open(makeAdmissionCheck(core));
     // Followers can connect only now.
@@ -435,19 +435,25 @@ async function catchUp(
   }
 }
 
-/** With automatic recovery, a cluster that has a leader serves only under a lease on its archive. @throws MemberError `aborted`, `timeout` */
+/**
+ * With automatic recovery, a cluster that has a leader serves only under a lease on its archive. A supervisor waits for readiness itself,
+ * so under one, a member with wrong settings completes its start, and can report them in its status.
+ * @throws MemberError `aborted`, `timeout`
+ */
 async function untilLeased(
   archiver: Archiver,
   { member }: StoreMember,
-  clock: MemberClock,
-  log: Logger,
-  signal: AbortSignal = new AbortController().signal,
+  { clock, log, health }: { clock: MemberClock; log: Logger; health: MemberHealth },
+  { onMember, signal = new AbortController().signal }: ServerOptions,
 ): Promise<void> {
   let logAtMs = clock.now() + leaseLogAfterMs;
-  while (!archiver.isServing && member.lead !== 0 && member.isRunning) {
-    const { problem } = archiver;
+  const isSupervised = onMember !== undefined;
+  const mustWait = (): boolean => (archiver.hasWrongSettings ? !isSupervised : member.lead !== 0);
+  while (!archiver.isServing && mustWait() && member.isRunning) {
+    health.noteLeaseWait();
+    const { problem, settingsProblem } = archiver;
     const remedy =
-      problem === null || member.isLeader
+      problem === null || settingsProblem !== null || member.isLeader
         ? ""
         : ". If only the running members have wrong settings, stop them, and this one takes over";
     const reason = `waiting for the lease on the archive: ${problem ?? "its first snapshot is being uploaded"}${remedy}`;

@@ -312,8 +312,12 @@ export class Autopilot {
       const isSilent = !isAlive && (isVoter || !conditions.isPeerIsolated(id)) && !conditions.hasLostQuorum;
       const stats = engine.transport.stats(id);
       const isHeard = (stats?.lastHeardAtMs ?? null) !== null;
+      const archiveRole = engine.archiveRoleOf(id);
       return {
-        ...{ id, label: labelOf(member), isVoter, placement, failingMs },
+        ...{ id, label: labelOf(member), isVoter, placement },
+        // A member that cannot use the archive keeps its vote, but is nobody's first choice.
+        failingMs: failingMs ?? (archiveRole === "unable" ? 0 : null),
+        isNeededAsLeader: archiveRole === "needed",
         hasVoted: isVoter || roster.history().some((version) => hadVote(version, member)),
         returnsLeadership: (stats?.protocolVersion ?? 0) < interimLeadersVersion,
         link: isAlive || stats?.connected === true ? "up" : isHeard ? "down" : "new",

@@ -15,6 +15,8 @@ export type Observed = {
   readonly hasVoted?: boolean;
   /** Whether it runs an earlier release, which as an interim leader would pass the leadership straight back. */
   readonly returnsLeadership?: boolean;
+  /** Whether it can renew the lease on the archive, which no leader has done for a whole lease. */
+  readonly isNeededAsLeader?: boolean;
   /** Null for a member that an operator manages. It counts, but is never changed. */
   readonly placement: Placement | null;
   /** For how long it has been healthy without a restart; null if it is not, or has not caught up. */
@@ -78,6 +80,7 @@ export function decide(view: ClusterView): Decision | null {
   return (
     rules.replaceFormerSelf() ??
     rules.withoutVisitors(rules.completeDeparture()) ??
+    rules.regainArchive() ??
     rules.fillUp() ??
     rules.reclaimFromVisitors() ??
     rules.shed() ??
@@ -249,6 +252,21 @@ class Rules {
       if (swap !== null) return { promote: swap.promote, remove: former.id, reason: swap.reason };
     }
     return null;
+  }
+
+  /** The cluster does not serve until its leader can use the archive, so a member that can gets a vote, and then the leadership. */
+  regainArchive(): Decision | null {
+    const isNeeded = (one: Observed): boolean => one.isNeededAsLeader === true && one.healthyMs !== null;
+    const cause = "no leader has renewed the lease on the archive";
+    const voter = this.voters.find(isNeeded);
+    if (voter !== undefined)
+      return { transferTo: voter.id, reason: `${cause}, so ${voter.label} becomes the leader` };
+    const standby = this.bestOf(this.ready.filter(isNeeded), this.voters);
+    if (standby === undefined) return null;
+    const replaced = this.movable.find(({ healthyMs }) => healthyMs === null) ?? this.weakest()[0];
+    return replaced === undefined
+      ? { promote: standby.id, reason: `${cause}, so ${standby.label} becomes a voter` }
+      : this.swap(replaced, [standby], cause);
   }
 
   /** Takes the leadership and the votes from members that are stopping. A leader that nobody can succeed yet moves the others' first. */

@@ -415,11 +415,11 @@ export class Newcomer {
 
   /** A replica that is not needed as a member stays here, until a member reports room or none serves it. */
   private async askToJoin(first: string): Promise<Admitted | Failure | string> {
-    const { self, discovery, replica, clock } = this.deps;
+    const { self, discovery, replica, clock, life } = this.deps;
     const question = {
       ask: "join",
       candidate: self,
-      ...(replica && { asClient: replica.asClient }),
+      ...(replica && life.recovery?.mayActAsClient !== false && { asClient: replica.asClient }),
     } as const;
     for (let address: string | null = first; address !== null; ) {
       const askedAtMs = clock.now();

@@ -18,6 +18,8 @@ import {
 /** The archive's part in a start. @internal */
 export type Recovery = {
   readonly isAutomatic: boolean;
+  /** False until the node has read its archive. A client is ready at once, whereas a member is not while its settings are wrong. */
+  readonly mayActAsClient: boolean;
   /** Reports the head until `signal` is aborted. Resolves after the first report, or after a few seconds. */
   watch(life: LifeCycle, signal: AbortSignal): Promise<void>;
   /** Reports whether the head is still the one that this note expects. */

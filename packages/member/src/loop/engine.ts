@@ -58,6 +58,13 @@ import { Ticker } from "./ticker.ts";
 /** The consistency level of a read. */
 export type Consistency = "linearizable" | "lease" | "stale";
 
+/**
+ * What the leader's autopilot must know about a member with automatic recovery. `unable`: it cannot use the archive. `needed`: it can,
+ * and no leader has for a whole lease.
+ * @internal
+ */
+export type ArchiveRole = "unable" | "needed" | null;
+
 /** One member's loop. What its parts see of it is a {@link LoopContext}. */
 export class Engine implements LoopContext {
   readonly id: NodeId;
@@ -75,6 +82,7 @@ export class Engine implements LoopContext {
   keptAfterIndex = Number.POSITIVE_INFINITY;
   /** Returns why this member must not serve now, or null; see `LogAccess.setFence`. */
   fence: (() => string | null) | null = null;
+  archiveRoleOf: (id: NodeId) => ArchiveRole = () => null;
   readonly replica: Replica<unknown>;
   readonly limits: MemberLimits;
   readonly timing: TickTiming;

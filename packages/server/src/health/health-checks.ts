@@ -12,6 +12,8 @@ export type HealthSource = {
   readonly refusal: string | null;
   /** Whether an operator isolated the member. It is then alive but not ready. */
   readonly isIsolated: boolean;
+  /** Which of its archive's settings keeps the member from serving; null if none does. It is then alive but not ready. @internal */
+  readonly archiveProblem?: string | null;
   readonly hasLeader: boolean;
   readonly isLearner: boolean;
   /** The names of the active alarms: NOSPACE, CORRUPT. */
@@ -81,7 +83,8 @@ export class HealthChecks {
   /** Empty: healthy. */
   private async healthReason(excluded: readonly string[], isSerializable: boolean): Promise<string> {
     const { source } = this;
-    if (source.refusal !== null) return source.refusal;
+    const refusal = source.refusal ?? (isSerializable ? null : source.archiveProblem) ?? null;
+    if (refusal !== null) return refusal;
     if (source.isIsolated) return isolatedText;
     const alarm = source.alarms.find((name) => !excluded.includes(name));
     if (alarm !== undefined) return `ALARM ${alarm}`;
@@ -105,8 +108,9 @@ export class HealthChecks {
       single === undefined ? checkNames[kind].filter((name) => !excluded.includes(name)) : [single];
     const lines: string[] = [];
     let isOk = true;
-    const { isIsolated } = this.source;
-    const refusal = this.source.refusal ?? (isIsolated && kind === "readyz" ? isolatedText : null);
+    const { isIsolated, archiveProblem = null } = this.source;
+    const notReady = isIsolated ? isolatedText : archiveProblem;
+    const refusal = this.source.refusal ?? (kind === "readyz" ? notReady : null);
     // A starting member is alive but not ready: it may wait a long time for its peers.
     if (refusal !== null && kind === "readyz") {
       isOk = false;

@@ -2,6 +2,7 @@
  * Supplies the member's state to the health checks once the member has started.
  */
 
+import type { Archiver } from "@quorate/archive";
 import type { MemberStatus, SourcedEvent } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
 import { toRpcError } from "../protocol/error-table.ts";
@@ -19,6 +20,8 @@ export class MemberHealth implements HealthSource {
   private timeoutMs = 0;
   /** Why no calls are served, or null while they are. */
   refusal: string | null = starting;
+  /** Set if the server has an archive. @internal */
+  archive: Pick<Archiver, "settingsProblem"> | null = null;
 
   /** Attaches the started member. `timeoutMs` limits the linearizable read. */
   attach(storeMember: StoreMember, timeoutMs: number): void {
@@ -35,7 +38,13 @@ export class MemberHealth implements HealthSource {
 
   /** The last step of a start with automatic recovery. */
   noteLeaseWait(): void {
-    this.refusal = `${starting}: it is waiting for a lease on its archive`;
+    const { archiveProblem } = this;
+    this.refusal = `${starting}: it is waiting for a lease on its archive${archiveProblem === null ? "" : `; ${archiveProblem}`}`;
+  }
+
+  /** @internal */
+  get archiveProblem(): string | null {
+    return this.archive?.settingsProblem ?? null;
   }
 
   get isStoppingForRepair(): boolean {

@@ -21,6 +21,7 @@ export const archiveInvariants = {
   XV7: "a recovery loses no more than documented",
   XV8: "a cluster recovers by itself",
   XV9: "an isolated or copied member never claims the archive or serves",
+  XV10: "a member with wrong archive settings is not ready, and the others serve",
 };
 
 export class ArchiveCopy {

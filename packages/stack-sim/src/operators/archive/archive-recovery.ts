@@ -12,6 +12,7 @@ import { ArchiveCopy, archiveInvariants } from "./archive-copy.ts";
 import { bucketIsNeeded, setArchiveFlags, weekMs } from "./archive-flags.ts";
 import { leaveCopyAlone, leaveIsolatedAlone } from "./excluded-members.ts";
 import { type DisasterName, disasters, RecoveringCluster } from "./recovering-cluster.ts";
+import { changeSecretWrongly } from "./wrong-settings.ts";
 
 const names = Object.keys(disasters) as DisasterName[];
 
@@ -60,6 +61,7 @@ export const archiveRecoveryOperator: Workload = {
       if (random.chance(150_000)) await cluster.survive(random.pick(names));
       await untilStable(round, cluster);
       await leaveExcludedAlone(cluster);
+      if (random.chance(300_000) && (await hasThreeVoters(cluster))) await changeSecretWrongly(cluster);
     });
     await round.healed;
     await checkRecord(cluster);
@@ -112,9 +114,12 @@ function setOutageLimit(round: Round, limit: string | null): Promise<void> {
   });
 }
 
+async function hasThreeVoters({ session }: RecoveringCluster): Promise<boolean> {
+  return (await session.members()).filter(({ isLearner }) => !isLearner).length >= 3;
+}
+
 async function leaveExcludedAlone(cluster: RecoveringCluster): Promise<void> {
-  const voters = (await cluster.session.members()).filter(({ isLearner }) => !isLearner);
-  if (voters.length < 3) return;
+  if (!(await hasThreeVoters(cluster))) return;
   await cluster.round.random.pick([leaveIsolatedAlone, leaveIsolatedAlone, leaveCopyAlone, null, null])?.(
     cluster,
   );
