@@ -15,7 +15,6 @@ import { Auth } from "./administration/auth.ts";
 import { Cluster } from "./administration/cluster.ts";
 import { Maintenance } from "./administration/maintenance.ts";
 import { checkOptions, type Rules, rule } from "./arguments.ts";
-import type { Holds } from "./calls/caller.ts";
 import { Caller, type CallOptions, callRules } from "./calls/caller.ts";
 import type { DuplexStream } from "./calls/connection.ts";
 import { type SessionListener, type SessionOptions, StreamSession } from "./calls/stream-session.ts";
@@ -90,7 +89,7 @@ export class Client implements AsyncDisposable {
     this.deps = {
       caller,
       watches: this.coordinator.watches,
-      leasePool: new LeasePool(caller, this.coordinator.leases),
+      leasePool: new LeasePool(caller, this.coordinator.leases, "lock"),
       beforeClose: (stop) => this.coordinator.add("rest", { stop }),
     };
     this.cluster = new Cluster(caller);
@@ -103,11 +102,8 @@ export class Client implements AsyncDisposable {
     for (const key of [...client.caller.queueKeys]) key.noteTokenFloor(floor);
   }
 
-  /** See `onHold` in embedded-client.ts. @internal */
-  static onHold({ caller, coordinator }: Client, listener: (read: () => Holds) => void): void {
-    caller.onHold = () =>
-      listener(() => ({ keys: [...caller.queueKeys], leases: coordinator.sharedLeases.ids }));
-  }
+  /** @deprecated Has no effect. `join()` finds a process's holds by their lease IDs. @internal */
+  static onHold(_client: Client, _listener: unknown): void {}
 
   /** See `Coordinator.noteOrigin`. @internal */
   static noteOrigin(client: Client, atMs: number, hasData: boolean): void {

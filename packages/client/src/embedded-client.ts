@@ -2,18 +2,17 @@
  * A client of a member in the same process. It does not load the gRPC library. Not published.
  */
 
-import type { Holds } from "./calls/caller.ts";
 import { type Channel, ChannelConnection } from "./calls/channel-connection.ts";
 import { Client } from "./client.ts";
 import type { Observer } from "./coordination/coordinator.ts";
-import { type ClientOptions, resolveSettings } from "./settings.ts";
+import { type ClientOptions, resolveSettings, type Settings } from "./settings.ts";
 
 /** Creates a client whose calls go over `channel`, which is open. `describeOutage` returns why the cluster is unavailable, or an empty text. Throws ClientError `invalid`. */
 export function createEmbeddedClient(
   channel: Channel,
   options: Omit<ClientOptions, "endpoints">,
   describeOutage: () => string,
-  sparesIterators = false,
+  inner: Pick<Settings, "sparesIterators" | "nextLeaseId"> = {},
 ): Client {
   const settings = resolveSettings(
     { ...options, endpoints: ["http://embedded"] },
@@ -28,12 +27,7 @@ export function createEmbeddedClient(
         },
       }),
   );
-  return new Client(Object.assign(settings, { sparesIterators }));
-}
-
-/** Calls `listener` whenever the client has gained a hold, with a function that returns all that it has then. */
-export function onHold(client: Client, listener: (read: () => Holds) => void): void {
-  Client.onHold(client, listener);
+  return new Client(Object.assign(settings, inner));
 }
 
 /** Reports the client's background work. */
@@ -69,3 +63,4 @@ export function applyHoldNotice(
 }
 
 export { isFailure } from "./coordination/schedule/schedule-rules.ts";
+export type { LeaseKind } from "./settings.ts";

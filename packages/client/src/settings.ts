@@ -153,6 +153,9 @@ export type EndpointAddress = {
 /** Creates the connection to one endpoint. */
 export type Dial = (address: EndpointAddress, settings: Settings) => Connection;
 
+/** `hold` is for what `close()` releases, and `lock` for `lock()` and `campaign()`. @internal */
+export type LeaseKind = "hold" | "lock";
+
 /** {@link ClientOptions} with defaults applied. */
 export type Settings = {
   readonly addresses: readonly EndpointAddress[];
@@ -164,6 +167,8 @@ export type Settings = {
   readonly isRequestTimeoutChosen?: boolean;
   /** Whether compactions spare open iterators. Only for a store that also compacts by size, because an iterator may be abandoned. */
   readonly sparesIterators?: boolean;
+  /** Chooses the IDs of the leases that the client manages. Default: the server chooses. @internal */
+  readonly nextLeaseId?: (kind: LeaseKind) => bigint;
   readonly keepaliveTimeMs: number;
   readonly keepaliveTimeoutMs: number;
   readonly watchRequiresLeader: boolean;

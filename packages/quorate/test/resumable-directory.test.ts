@@ -14,7 +14,7 @@ import { removeAbandoned, removeSetAside, touchData } from "../src/join/director
 import { leaveDirectory } from "../src/join/directory/deletion.ts";
 import { ResumableDirectory } from "../src/join/directory/resumable-directory.ts";
 import { SharedDirectory } from "../src/join/directory/shared-directory.ts";
-import { HoldFile, readLeftHolds } from "../src/join/holds/hold-files.ts";
+import { findRecordsOfFormat1 } from "../src/join/holds/record-format-1.ts";
 import { type JoinOptions, placeOf, serverSettingsOf } from "../src/join/join-options.ts";
 
 const common = { peers: "a.test,b.test", expect: 3, secret: "a secret of some length" };
@@ -117,7 +117,8 @@ test("a temporary directory of format 1 is found, with its member's name and hol
   assert.equal(directory.choose(), path);
   assert.equal(await directory.adopt("new", (text) => assert.fail(text)), "app-1f2e3d");
   assert.deepEqual([directory.isResumed, directory.isBorrowed], [true, false]);
-  assert.deepEqual(await readLeftHolds(path), { atMs: 1_798_600_000_000, holds: [["bG9jay8x", 7]] });
+  // The hold is the key lock/1.
+  assert.deepEqual(await findRecordsOfFormat1(path), [{ path: join(path, "holds.json"), leaseIds: [1n] }]);
 });
 
 test("a neighbor removes a directory an hour after it has found it without an owner", async (context) => {
@@ -255,14 +256,4 @@ test("a replica that has left the cluster keeps that mark after its data are set
   const later = choose(folder);
   await later.adopt("next", () => undefined);
   assert.ok(later.hasLeftCopy);
-});
-
-test("a new owner does not get the holds of a guest that still runs", async (context) => {
-  const dataDir = scratch(context);
-  const guest = new HoldFile();
-  context.after(() => guest.close(false));
-  await guest.save(dataDir, false, [["1"]]);
-  assert.equal(fs.globSync("guest-*/holds.json", { cwd: dataDir }).length, 1);
-  await new HoldFile().save(dataDir, true, [["2"]]);
-  assert.deepEqual((await readLeftHolds(dataDir))?.holds, [["2"]]);
 });

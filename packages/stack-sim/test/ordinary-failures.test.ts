@@ -133,23 +133,58 @@ test("a temporary replica hands its vote over although the leader fails as it cl
     await deployment.settle();
   }));
 
-test("a crashed leader restarts in place, its holds expire, and the others keep theirs, in every profile", () =>
+test("a crashed leader restarts in place, its holds are freed at once, and the others keep theirs, in every profile", () =>
   inProfiles(profiles, 3, async (deployment) => {
     const leader = leaderOf(deployment);
     const other = deployment.serving.find((pod) => pod !== leader) ?? assert.fail();
     const kept = await other.client.semaphore("kept", { limit: 1 }).acquire();
-    await checkHoldExpires(deployment, leader, () => deployment.restart(leader, true));
+    const [beganAtMs, permit] = [deployment.round.nowMs, await acquire(leader, 0)];
+    deployment.restart(leader, true);
+    const next = await deployment.round.insist(() => acquire(other, 3 * ttlMs));
+    assertAtMost(deployment.round.nowMs - beganAtMs, slackMs);
+    assert.ok(next.fencingToken > permit.fencingToken);
     await deployment.untilWorking();
     await deployment.settle();
     assert.equal(kept.signal.aborted, false);
   }));
 
-test("after a crash of all replicas, a singleton resumes after the restart and its TTL, in every profile", () =>
+test("the holds of a crashed leader expire if it restarts without its directory, in every profile", () =>
+  inProfiles(profiles, 3, async (deployment) => {
+    const leader = leaderOf(deployment);
+    await checkHoldExpires(deployment, leader, () => deployment.restart(leader, false));
+    await deployment.untilWorking();
+  }));
+
+test("a replica that exits frees its holds without a restart, in every profile", () =>
+  inProfiles(profiles, 3, async (deployment) => {
+    assertAtMost(await pauseOf(deployment, () => deployment.exit(holderOf(deployment))), slackMs);
+  }));
+
+test("a client of the members frees its holds when it exits, or restarts after a crash", () =>
+  inProfiles(["temporary"], 1, async (deployment) => {
+    await deployment.start(4);
+    const [first, second] = deployment.serving.filter(({ status }) => status?.role === "client");
+    await acquire(first ?? assert.fail(), 0);
+    await deployment.exit(first ?? assert.fail());
+    await acquire(second ?? assert.fail(), slackMs);
+    deployment.restart(second ?? assert.fail(), true);
+    await acquire(leaderOf(deployment), slackMs);
+  }));
+
+test("after a crash of all replicas, a singleton resumes after the restart, in every profile", () =>
   inProfiles(profiles, 3, async (deployment) => {
     const restartAll = () =>
       deployment.untilReady(deployment.serving.map((pod) => deployment.restart(pod, true)));
-    // Temporary replicas do not wait for the TTL, but `join()` frees their holds outside the simulated code.
-    assertAtMost(await pauseOf(deployment, restartAll), ttlMs + slackMs);
+    assertAtMost(await pauseOf(deployment, restartAll), slackMs);
+  }));
+
+test("after a crash of all replicas, a lock() keeps its TTL, unless they are temporary", () =>
+  inProfiles(profiles, 3, async (deployment, profile) => {
+    const beganAtMs = deployment.round.nowMs;
+    await leaderOf(deployment).client.lock("lock", { ttlSeconds: ttlMs / 1000 });
+    await deployment.untilReady(deployment.serving.map((pod) => deployment.restart(pod, true)));
+    await leaderOf(deployment).client.lock("lock", { waitMs: ttlMs + slackMs });
+    assert.equal(deployment.round.nowMs - beganAtMs >= ttlMs, profile !== "temporary");
   }));
 
 test("the slots that were due while all replicas were down are skipped only by temporary ones", () =>

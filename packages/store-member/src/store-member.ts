@@ -450,10 +450,11 @@ export class StoreMember {
     return { revision, remainingSeconds, grantedSeconds, keys };
   }
 
+  /** The IDs from 2^62 on are left to the processes of `join()`, which find their own leases by them. */
   private freeLeaseId(): bigint {
     const { random } = this.deps;
     for (;;) {
-      const id = (BigInt(random.below(2 ** 31)) << 32n) | BigInt(random.below(2 ** 32));
+      const id = (BigInt(random.below(2 ** 30)) << 32n) | BigInt(random.below(2 ** 32));
       if (id !== 0n && this.store.leases.lease(id) === null) return id;
     }
   }

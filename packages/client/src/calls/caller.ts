@@ -124,13 +124,7 @@ export class Caller {
   /** @internal */
   readonly checks = new PeriodicChecks();
   /** The keys that wait or hold in a queue. @internal */
-  readonly queueKeys = new ShortLivedSet<{
-    readonly key: Uint8Array;
-    readonly createRevision: number;
-    noteTokenFloor(floor: number): void;
-  }>();
-  /** Called when one of them has been stored, or the schedules have a new lease. @internal */
-  onHold: () => void = () => undefined;
+  readonly queueKeys = new ShortLivedSet<{ noteTokenFloor(floor: number): void }>();
   private readonly closing = new AbortController();
   private readonly tokens: TokenSource | null;
   /** A server has rejected a call that had no token: older releases take no password with a registry call. */
@@ -620,9 +614,3 @@ export function callMetadata(token: string, requiresLeader: boolean): CallMetada
 function mayTryAgain(error: ClientError, plan: Plan): boolean {
   return !plan.isOnce && error.isTransient && (error.outcome === "refused" || plan.mayRepeat);
 }
-
-/** The keys with which a client waits or holds in a queue, and the leases of its schedules. @internal */
-export type Holds = {
-  readonly keys: readonly { readonly key: Uint8Array; readonly createRevision: number }[];
-  readonly leases: readonly bigint[];
-};

@@ -14,6 +14,7 @@ import { backOffMs } from "../backoff.ts";
 import { type Caller, type CallOptions, callRules } from "../calls/caller.ts";
 import { within } from "../calls/within.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
+import type { LeaseKind } from "../settings.ts";
 import { ShortLivedMap } from "../short-lived.ts";
 import { LeaseExpiry, type LeaseExpiryListener } from "./lease-expiry.ts";
 import { LeaseStream } from "./lease-stream.ts";
@@ -112,6 +113,8 @@ type Entry = {
 const leasesPerStream = 16;
 const leasesPerBusyStream = 2;
 const streamsMax = 32;
+/** After this many IDs that are taken, the server chooses one. */
+const ownIdsMax = 3;
 
 /** All leases of a client. */
 export class LeaseHub {
@@ -151,6 +154,20 @@ export class LeaseHub {
     if (error !== "") throw new ClientError("internal", error, { serverText: error });
     if (this.caller.lifetime.aborted) throw closedError();
     return this.keepAlive(id, ttl, sentMs, options);
+  }
+
+  /** Like {@link grant}, for a lease that the client manages. @internal */
+  async grantFor(kind: LeaseKind, options: LeaseOptions): Promise<Lease> {
+    const { nextLeaseId } = this.caller.settings;
+    for (let tries = 0; nextLeaseId !== undefined && tries < ownIdsMax; tries++) {
+      try {
+        return await this.grant({ ...options, id: nextLeaseId(kind), repeatable: true });
+      } catch (error) {
+        // It may be the lease of a first attempt whose response was lost. When its TTL began is unknown, so it is left to expire.
+        if (toClientError(error).code !== "already-exists") throw error;
+      }
+    }
+    return this.grant(options);
   }
 
   /**

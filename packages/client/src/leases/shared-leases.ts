@@ -86,11 +86,6 @@ export class SharedLeases {
     }
   }
 
-  /** The IDs of the leases that new users get. */
-  get ids(): bigint[] {
-    return [...this.current.values()].map(({ id }) => id);
-  }
-
   /** Whether there is a lease without a user. */
   get hasUnused(): boolean {
     return [...this.current.values()].some(({ isUnused }) => isUnused);
@@ -105,11 +100,10 @@ export class SharedLeases {
 
   private grant(ttlSeconds: number, timeoutMs: number): Promise<SharedLease> {
     const granting = this.hub
-      .grant({ ttlSeconds, timeoutMs })
+      .grantFor("hold", { ttlSeconds, timeoutMs })
       .then((lease) => {
         const shared = new SharedLease(this.caller, this.hub, lease);
         this.current.set(ttlSeconds, shared);
-        this.caller.onHold();
         return shared;
       })
       .finally(() => this.granting.delete(ttlSeconds));
@@ -137,10 +131,6 @@ class SharedLease {
     this.auditAtMs = caller.settings.clock.now() + lease.ttlSeconds * 1_000;
     onAbort(lease.signal, () => this.cancelTimer());
     this.linger();
-  }
-
-  get id(): bigint {
-    return this.lease.id;
   }
 
   /** A new user must not get a lease that is about to expire. */

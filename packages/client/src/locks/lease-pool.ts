@@ -21,6 +21,7 @@ import {
   revokeLease,
   type SuspendedLease,
 } from "../leases/lease.ts";
+import type { LeaseKind } from "../settings.ts";
 import { ShortLivedSet } from "../short-lived.ts";
 import type { KeyLease, QueueKey } from "./queue-key.ts";
 
@@ -43,14 +44,16 @@ type IdleLease = SuspendedLease & {
 export class LeasePool {
   readonly caller: Caller;
   readonly hub: LeaseHub;
+  private readonly kind: LeaseKind;
   /** The most recently used lease is last. */
   private readonly idle: IdleLease[] = [];
   /** When the latest keys were removed, by queue. */
   private readonly removedMs = new Map<string, number>();
   private readonly removals = new ShortLivedSet<Promise<void>>();
 
-  constructor(caller: Caller, hub: LeaseHub) {
+  constructor(caller: Caller, hub: LeaseHub, kind: LeaseKind = "hold") {
     this.caller = caller;
+    this.kind = kind;
     this.hub = hub;
   }
 
@@ -61,7 +64,12 @@ export class LeasePool {
     const index = queue === null ? -1 : this.idle.findLastIndex(fits);
     const [idle] = index < 0 ? [] : this.idle.splice(index, 1);
     if (idle === undefined || !idle.isUsable())
-      return new PooledLease(this, await this.hub.grant({ ...options, ttlSeconds }), queue, null);
+      return new PooledLease(
+        this,
+        await this.hub.grantFor(this.kind, { ...options, ttlSeconds }),
+        queue,
+        null,
+      );
     const pooled = new PooledLease(this, idle.resume(), queue, idle);
     // The renewal runs beside the put, and is awaited at the grant.
     pooled.refresh().catch(() => undefined);

@@ -105,7 +105,6 @@ export class QueueKey {
   setStored(createRevision: number): void {
     this.createRevision = createRevision;
     this.storedMs = this.caller.settings.clock.now();
-    this.caller.onHold();
     this.planAudit();
   }
 

@@ -14,11 +14,12 @@ import { toServerLog } from "./application-log.ts";
 import { deleteDataSync } from "./directory/deletion.ts";
 import { atExit } from "./directory/process-exit.ts";
 import { keepUnsaved, makeRandomDirectory, uselessDataCodes } from "./directory/temporary-directory.ts";
-import { freeLeftHolds } from "./holds/left-holds.ts";
+import { OwnHolds } from "./holds/own-holds.ts";
 import { type JoinOptions, keptRevisions, placeOf, serverSettingsOf } from "./join-options.ts";
 import { MemberHandle } from "./member-handle.ts";
 import type { ClusterStatus } from "./protocol/cluster-status.ts";
 import { JoinError } from "./protocol/join-error.ts";
+import type { Ready } from "./protocol/messages.ts";
 import { findThreadFile } from "./thread-file.ts";
 
 export type { JoinOptions } from "./join-options.ts";
@@ -67,10 +68,18 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
     (options.log && toServerLog(options.log)) ?? undefined,
   );
   const handsOver = !isClientOnly && (settings.join ?? settings.archive) !== undefined;
+  const holds = new OwnHolds();
+  let destroy: Client["destroy"] = () => undefined;
+  let delaysExit = false;
   const cancelExit = atExit({
-    begin: () => (handsOver ? member.exit() : undefined),
+    begin() {
+      const tag = holds.noteExit(() => destroy());
+      // Without peers, the next owner of the directory is the only one to care for the holds.
+      delaysExit = handsOver || (isClientOnly && tag !== null);
+      if (delaysExit) member.exit(tag);
+    },
     finish(timeoutMs) {
-      const hasFinished = !handsOver || member.blockUntilEnded(timeoutMs);
+      const hasFinished = !delaysExit || member.blockUntilEnded(timeoutMs);
       if (randomDir === null) return;
       const fate = decideFate({
         kind: "random",
@@ -95,15 +104,11 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
     cleanUp();
   };
   let client: Client;
-  let urls: readonly string[];
+  let ready: Ready;
   try {
     // The client's code loads while the member starts.
-    [client, urls] = await Promise.all([
-      createClient(member, options, place !== null),
-      untilReady(member, options),
-    ]);
+    [client, ready] = await Promise.all([createClient(member, options, holds), untilReady(member, options)]);
     await client.ready();
-    if (member.left !== null) await freeLeftHolds(client, member.left.holds, member.left.atMs);
   } catch (error) {
     await member.giveUp();
     cleanUp();
@@ -112,9 +117,11 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
       return joinCluster(options, true);
     throw error;
   }
+  const { urls, shareDir } = ready;
+  if (shareDir !== null) await holds.record.open(shareDir);
   if (isTemporary && options.credentials !== undefined && urls.length > 0)
     void warnOfOpenPort(client, member, urls);
-  const destroy = client.destroy.bind(client);
+  destroy = client.destroy.bind(client);
   const close = client.close.bind(client);
   const schedule = client.schedule.bind(client);
   void member.failed.then(async (error) => {
@@ -149,9 +156,11 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
         );
       isLeaving ??= leave;
       member.depart(leave);
+      const wasDestroyed = isDestroyed;
       await close();
       // A job is awaiting this call. The client closes when that job has ended, and then stops the member.
       if (!isDestroyed) return;
+      if (!wasDestroyed) holds.noteClose();
       await stopMember();
       const { handoverFailure } = member;
       member.handoverFailure = null;
@@ -167,6 +176,7 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
     destroy(cause?: Error): void {
       isDestroyed = true;
       destroy(cause);
+      holds.record.remove();
       void stopMember();
     },
   });
@@ -190,9 +200,9 @@ function warnInClusterWorker(): void {
 async function createClient(
   member: MemberHandle,
   options: JoinOptions,
-  isResumable: boolean,
+  { leases }: OwnHolds,
 ): Promise<Client> {
-  const { applyHoldNotice, createEmbeddedClient, isFailure, observe, onHold } = await import(
+  const { applyHoldNotice, createEmbeddedClient, isFailure, observe } = await import(
     "@quorate/client/embedded"
   );
   const { checkFunction } = await import("@quorate/client/arguments");
@@ -232,7 +242,7 @@ async function createClient(
       },
     },
     () => (member.status.state === "unavailable" ? member.status.message : ""),
-    mayCompact,
+    { sparesIterators: mayCompact, nextLeaseId: (kind) => leases.next(kind) },
   );
   observe(client, {
     onUnhandled(text, stack) {
@@ -248,15 +258,11 @@ async function createClient(
       member.noteSchedule({ schedule, status: isFailing ? "failing" : "working", latenessMs: null }),
   });
   member.onHolds = (notice) => applyHoldNotice(client, notice);
-  if (isResumable) onHold(client, (read) => member.holds.note(read));
   return client;
 }
 
-async function untilReady(
-  member: MemberHandle,
-  { signal, startTimeoutMs }: JoinOptions,
-): Promise<readonly string[]> {
-  const { promise, resolve, reject } = Promise.withResolvers<readonly string[]>();
+async function untilReady(member: MemberHandle, { signal, startTimeoutMs }: JoinOptions): Promise<Ready> {
+  const { promise, resolve, reject } = Promise.withResolvers<Ready>();
   const abort = (): void => reject(abortedError(signal));
   const late = (): void => {
     const why = member.lastWarning === "" ? "" : `: ${member.lastWarning}`;

@@ -7,12 +7,12 @@ import { systemClock } from "@quorate/foundation/system-clock";
 import type { ServerLog } from "@quorate/server";
 import { ThreadChannel } from "./calls/thread-channel.ts";
 import { keepUntilExit } from "./directory/closed-copy.ts";
-import { HoldRecorder } from "./holds/left-holds.ts";
 import { type ClusterStatus, withoutMember } from "./protocol/cluster-status.ts";
 import { JoinError, type JoinErrorCode } from "./protocol/join-error.ts";
 import {
   type FromThread,
   Outbox,
+  type Ready,
   type ScheduleSample,
   type ThreadData,
   type ToThread,
@@ -41,8 +41,8 @@ const remedies: Partial<Record<JoinErrorCode, string>> = {
 /** A member in a worker thread. The thread keeps the process alive until it is stopped. */
 export class MemberHandle {
   readonly channel: ThreadChannel;
-  /** Resolves to the client URLs when the member has caught up with its leader. */
-  readonly ready: Promise<readonly string[]>;
+  /** Resolves when the member has caught up with its leader. */
+  readonly ready: Promise<Ready>;
   /** Resolves as soon as the member has failed or its thread has died. */
   readonly failed: Promise<JoinError>;
   /** The latest warning, or line that says what a start is waiting for. */
@@ -55,9 +55,6 @@ export class MemberHandle {
   handoverFailure: string | null = null;
   /** Set at the stop: a temporary directory that may have the only copy of writes that belong in the archive, and why. */
   unsaved: { readonly dataDir: string; readonly message: string } | null = null;
-  /** Set before `ready`: what the previous owner of a resumed directory has held. */
-  left: Extract<FromThread, { kind: "left" }> | null = null;
-  readonly holds = new HoldRecorder((holds) => this.outbox.send({ kind: "holds", holds }));
   private readonly ended = new Int32Array(new SharedArrayBuffer(8));
   private readonly destination: ServerLog;
   private readonly worker: Worker;
@@ -77,7 +74,7 @@ export class MemberHandle {
       execArgv: [],
       resourceLimits: { maxYoungGenerationSizeMb: youngGenerationMiB },
     });
-    const [ready, failed] = [Promise.withResolvers<readonly string[]>(), Promise.withResolvers<JoinError>()];
+    const [ready, failed] = [Promise.withResolvers<Ready>(), Promise.withResolvers<JoinError>()];
     this.destination = log;
     this.worker = worker;
     this.outbox = new Outbox(worker);
@@ -89,7 +86,7 @@ export class MemberHandle {
       // Under `node --watch`, Node reports the thread's imports on the same port.
       if (!Array.isArray(messages)) return;
       for (const message of messages as readonly FromThread[]) {
-        if (message.kind === "ready") ready.resolve(message.urls);
+        if (message.kind === "ready") ready.resolve(message);
         else if (message.kind === "failed") failed.resolve(failure(message.reason, message.message));
         else if (message.kind === "log") this.write(message);
         else if (message.kind === "health") this.noteStatus(message.status);
@@ -97,7 +94,6 @@ export class MemberHandle {
         else if (message.kind === "unsaved") this.unsaved = message;
         else if (message.kind === "closed")
           keepUntilExit(message.dataDir, message.closedDir, message.program);
-        else if (message.kind === "left") this.left = message;
         else this.channel.receive(message);
       }
     });
@@ -118,10 +114,9 @@ export class MemberHandle {
     this.outbox.send({ kind: "depart", isPermanent });
   }
 
-  /** Begins a short handover, after which the thread ends. It needs no further task of this thread. */
-  exit(): void {
-    this.holds.flush();
-    this.outbox.send({ kind: "exit" });
+  /** Frees the holds with this tag, and begins a short handover, after which the thread ends. It needs no further task of this thread. */
+  exit(tag: number | null): void {
+    this.outbox.send({ kind: "exit", tag });
     this.outbox.flush();
   }
 
@@ -148,7 +143,6 @@ export class MemberHandle {
   }
 
   private async stopOnce(): Promise<void> {
-    this.holds.flush();
     this.outbox.send({ kind: "stop" });
     // The member stays for the jobs of other closing replicas, and that time does not count.
     let cancelTimer = (): void => undefined;

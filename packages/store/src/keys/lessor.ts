@@ -39,7 +39,7 @@ export type Lease = {
 };
 
 /** The lease state that the member reads to track expiry; deadlines are kept outside of apply. */
-export type LessorView = Pick<Lessor, "size" | "leases" | "lease" | "leaseKeys" | "attachedKeys">;
+export type LessorView = Pick<Lessor, "size" | "leases" | "idsIn" | "lease" | "leaseKeys" | "attachedKeys">;
 
 /** TTL to propose for a requested one: not below the smallest that an election leaves room for (etcd: ceil(1.5 × election timeout)). */
 export function clampLeaseTtl(ttlSeconds: number, electionTimeoutMs: number): number {
@@ -108,6 +108,13 @@ export class Lessor {
     return [...this.byId.values()].sort((left, right) =>
       left.id < right.id ? -1 : left.id > right.id ? 1 : 0,
     );
+  }
+
+  /** The IDs in `[low, high)`, in any order. */
+  idsIn(low: bigint, high: bigint): bigint[] {
+    const ids: bigint[] = [];
+    for (const id of this.byId.keys()) if (id >= low && id < high) ids.push(id);
+    return ids;
   }
 
   /** Keys attached to a lease, in order. */

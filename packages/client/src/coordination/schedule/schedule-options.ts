@@ -17,7 +17,7 @@ export type ScheduleOptions = {
   /**
    * What happens when a run fails or is interrupted. `at-most-once` never repeats the slot. `at-least-once` repeats the slot until a
    * run succeeds, up to `attemptsMax` times. After the job throws, the next attempt waits 1 s, and each further wait doubles, up to
-   * 60 s. After a replica dies, the next attempt starts when `ttlSeconds` have passed. Default: `"at-most-once"`.
+   * 60 s. After a replica dies, the next attempt starts within `ttlSeconds`. Default: `"at-most-once"`.
    */
   readonly delivery?: "at-most-once" | "at-least-once";
   /**

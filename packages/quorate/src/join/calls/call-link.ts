@@ -42,8 +42,10 @@ export type Note = {
   readonly isClosing?: boolean;
   /** From a guest whose application has begun to close for good. */
   readonly isLeaving?: boolean;
-  /** For the member's metrics. A caller's other notes are empty. */
+  /** For the member's metrics. */
   readonly sample?: ScheduleSample;
+  /** The tag of a process that the caller knows to have ended, so that the member frees its holds. */
+  readonly endedTag?: number;
   /** In a caller's first note: after the reply, the socket is a connection to this member's client API. See `operator-relay.ts`. */
   readonly connectTo?: string;
   /** In that reply: why there is no such connection, or empty if there is one. */
@@ -56,6 +58,9 @@ export type Note = {
   /** The ID of the replica's latest member, in hexadecimal. */
   readonly memberId?: string;
 };
+
+/** What a process tells the member that serves it, wherever that runs. */
+export type Report = Pick<Note, "sample" | "endedTag">;
 
 export type LinkMessage =
   | CallRequest

@@ -4,8 +4,7 @@
 
 import type { Socket } from "node:net";
 import { type Clock, pause } from "@quorate/foundation";
-import type { ScheduleSample } from "../protocol/messages.ts";
-import { CallLink, type Note } from "./call-link.ts";
+import { CallLink, type Note, type Report } from "./call-link.ts";
 import { type CallRouter, retirementMs } from "./call-router.ts";
 import type { Route } from "./operator-relay.ts";
 
@@ -18,8 +17,10 @@ const guestsLeaveMs = 10_000;
 const closingValidMs = 3000;
 
 export class ServedLinks {
-  /** Receives the samples of the callers. */
-  onSample: (sample: ScheduleSample) => void = () => undefined;
+  /** Receives the callers' notes. */
+  onReport: (report: Report) => void = () => undefined;
+  /** Called when a guest has come or gone. */
+  onGuest: () => void = () => undefined;
   /** Finds the route for a caller that asks for a member's client API. */
   findRoute: (note: Note) => Promise<Route> = () => Promise.resolve("this replica serves no commands");
   private readonly router: CallRouter;
@@ -69,18 +70,19 @@ export class ServedLinks {
         void this.handOver(link, socket, message.note);
       else if (kind === null) link.close();
       else if (message.kind === "note") {
+        if (kind === "guest" && !this.links.has(link)) this.onGuest();
         link.note(this.links.has(link) ? {} : this.greeting());
         this.links.set(link, kind);
         if (message.note.declinesInvitations === true) this.declining.add(link);
         if (message.note.isLeaving === true) this.leaving.add(link);
         if (message.note.isClosing === true) this.closingUntilMs.set(link, this.clock.now() + closingValidMs);
-        if (message.note.sample !== undefined) this.onSample(message.note.sample);
+        this.onReport(message.note);
       } else if (message.kind !== "status") caller.receive(message);
     });
     this.all.add(link);
     if (this.isDismissing) link.close();
     void link.closed.then(() => {
-      this.links.delete(link);
+      if (this.links.delete(link) && kind === "guest") this.onGuest();
       this.all.delete(link);
       caller.close();
     });

@@ -64,10 +64,6 @@ export class ResumableDirectory {
     this.otherPrefixes = (place.otherKeys ?? []).map(prefixOf);
   }
 
-  get isOwned(): boolean {
-    return this.record !== null;
-  }
-
   /** Finds or creates the directory to own or to share. @throws JoinError */
   choose(): string {
     const { folder } = this.place;

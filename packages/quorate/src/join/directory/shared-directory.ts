@@ -19,7 +19,7 @@ const checkEveryMs = 200;
 
 export class SharedDirectory {
   readonly dataDir: string;
-  private readonly folder: string;
+  readonly folder: string;
   private lock: DiskLock | null = null;
   private socketPath: string | null = null;
   private descriptor: number | null = null;

@@ -63,21 +63,17 @@ export type CallResponse = { readonly id: number } & (
 /** What the application's schedules add to the member's metrics. */
 export type ScheduleSample = Parameters<Server["schedules"]["note"]>[0];
 
-/** The queue keys of a process, in base64, each with its creation revision, and the leases of its schedules, in decimal. */
-export type LeftHolds = readonly (
-  | readonly [key: string, createRevision: number]
-  | readonly [leaseId: string]
-)[];
-
-/** `depart` begins the handover, and `stop` follows when the application has made its last call. `exit` stands for both. `give-up` precedes the stop of a failed start. */
+/** `depart` begins the handover, and `stop` follows when the application has made its last call. `exit` stands for both, and has the tag of the holds to free. `give-up` precedes the stop of a failed start. */
 export type ToThread =
   | CallRequest
   | { readonly kind: "depart"; readonly isPermanent: boolean }
   | { readonly kind: "schedule"; readonly sample: ScheduleSample }
-  | { readonly kind: "holds"; readonly holds: LeftHolds }
   | { readonly kind: "stop" }
-  | { readonly kind: "exit" }
+  | { readonly kind: "exit"; readonly tag: number | null }
   | { readonly kind: "give-up" };
+
+/** The member's client URLs, and the folder `share` of its directory if another process can take that over. */
+export type Ready = { readonly urls: readonly string[]; readonly shareDir: string | null };
 
 export type FromThread =
   | CallResponse
@@ -87,8 +83,7 @@ export type FromThread =
       readonly message: string;
       readonly fields: Readonly<Record<string, unknown>>;
     }
-  | { readonly kind: "left"; readonly holds: LeftHolds; readonly atMs: number }
-  | { readonly kind: "ready"; readonly urls: readonly string[] }
+  | ({ readonly kind: "ready" } & Ready)
   | { readonly kind: "health"; readonly status: ClusterStatus }
   | { readonly kind: "unsaved"; readonly dataDir: string; readonly message: string }
   | {

@@ -4,11 +4,10 @@
 
 import type { Socket } from "node:net";
 import { type Clock, pause } from "@quorate/foundation";
-import type { Note } from "../calls/call-link.ts";
+import type { Note, Report } from "../calls/call-link.ts";
 import type { CallRouter } from "../calls/call-router.ts";
 import { Upstream } from "../calls/upstream.ts";
 import { type ClusterStatus, withoutMember } from "../protocol/cluster-status.ts";
-import type { ScheduleSample } from "../protocol/messages.ts";
 
 type OpenTunnel = (address: string) => Promise<Socket | null>;
 
@@ -50,9 +49,9 @@ export class ClientRole {
     return new Promise((resolve) => (this.wake = resolve));
   }
 
-  /** Passes a sample to the member that serves this replica, for its metrics. */
-  sendSample(sample: ScheduleSample): void {
-    this.upstream?.link.note({ sample });
+  /** Tells the member that serves this replica. Without one, the report is lost. */
+  report(report: Report): void {
+    this.upstream?.link.note(report);
   }
 
   /** Asks members that close at the same time to stay until {@link end}. */

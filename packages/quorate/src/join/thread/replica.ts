@@ -10,14 +10,15 @@ import type { Member, PeerStatus, ReplicaRole, SourcedEvent } from "@quorate/mem
 import type { RunRecord } from "@quorate/member/data-fate";
 import type { Server, ServerOptions } from "@quorate/server";
 import { departuresVersion } from "@quorate/transport";
-import type { Note } from "../calls/call-link.ts";
+import type { Note, Report } from "../calls/call-link.ts";
 import type { CallRouter } from "../calls/call-router.ts";
 import { LocalCalls } from "../calls/local-calls.ts";
 import { findRoute, type RelayDeps } from "../calls/operator-relay.ts";
 import { ServedLinks } from "../calls/served-links.ts";
+import { type EndedProcess, freeHolds } from "../holds/free-holds.ts";
 import { HoldTimeout } from "../holds/hold-timeout.ts";
+import { isTag } from "../holds/process-leases.ts";
 import { type ClusterStatus, stateOf, statusOf, withoutMember } from "../protocol/cluster-status.ts";
-import type { ScheduleSample } from "../protocol/messages.ts";
 import { ClientRole } from "./client-role.ts";
 import { findUnreported } from "./unreported-schedules.ts";
 
@@ -33,6 +34,8 @@ export type ReplicaDeps = Pick<ReplicaRole, "isTemporary" | "asClient"> & {
   readonly start: (
     options: Required<Pick<ServerOptions, "signal" | "onEvent" | "onMember" | "replica">>,
   ) => Promise<Server>;
+  /** Lists the processes of this directory that are proven to have ended. `forget` is called when they have no lease left. Never rejects. */
+  readonly findEnded: () => Promise<readonly (EndedProcess & { readonly forget: () => void })[]>;
   /** Called once, with the client URLs, when calls are served. */
   readonly onReady: (urls: readonly string[]) => void;
   /** Called with every change. */
@@ -42,8 +45,8 @@ export type ReplicaDeps = Pick<ReplicaRole, "isTemporary" | "asClient"> & {
 const refreshEveryMs = 1000;
 /** What a leader may take beyond the stable time to notice that a standby is stable. */
 const noticeMs = 2000;
-/** How long a stop waits for the remaining times of the leases to be recorded. */
-const checkpointWaitMs = 1000;
+/** How long a start or a stop waits for holds to be freed, and for the remaining times of the leases to be recorded. */
+const leasesWaitMs = 1000;
 /** How long an exit waits for that, and for the calls of other processes. */
 const exitWaitMs = 200;
 /** Far less than any raise. While an entry is applied, the revision may be slightly ahead of the index. */
@@ -76,13 +79,18 @@ export class Replica {
   private tokenFloor = 0;
   private readonly holdTimeout: HoldTimeout;
   private status = withoutMember("this replica is starting");
-  private checkpointing = Promise.resolve();
+  /** See {@link freeHolds}. Null unless the member is current. */
+  private freeHolds: ((ended: EndedProcess) => Promise<boolean>) | null = null;
+  /** The changes of leases that a stop waits for. */
+  private leaseChanges: Promise<unknown> = Promise.resolve();
 
   constructor(deps: ReplicaDeps) {
     this.deps = deps;
     this.holdTimeout = new HoldTimeout(deps.clock, (status) => this.publish(status, []));
     this.links = new ServedLinks(deps.router, deps.clock);
     this.links.publish({ name: deps.name });
+    this.links.onReport = (report) => this.report(report);
+    this.links.onGuest = () => void this.freeEnded();
   }
 
   /** Connects the command line to the members from now on. */
@@ -101,9 +109,11 @@ export class Replica {
     this.links.findRoute = (note) => findRoute(deps, note);
   }
 
-  /** Takes a sample of this process's application. */
-  noteSample(sample: ScheduleSample): void {
-    if (this.server === null) this.client?.sendSample(sample);
+  /** Takes a report of this process's application, or of a process that it serves. */
+  report({ sample, endedTag }: Report): void {
+    if (isTag(endedTag)) this.delayStop(this.free({ tag: endedTag }));
+    if (sample === undefined) return;
+    if (this.server === null) this.client?.report({ sample });
     else this.server.schedules.note(sample);
   }
 
@@ -140,7 +150,7 @@ export class Replica {
   }
 
   private beginDeparture(isPermanent: boolean): void {
-    if (this.isLeaving === null) this.checkpointing = this.checkpointLeases();
+    if (this.isLeaving === null) this.delayStop(this.checkpointLeases());
     this.isLeaving ??= isPermanent;
     this.client?.announceClose();
     this.beginHandover(this.member);
@@ -221,7 +231,7 @@ export class Replica {
       if (isOutdated || this.readTokenFloor() > this.tokenFloor) this.refresh();
       router.respond(response);
     });
-    const over = new AbortController();
+    const [over, stopped] = [new AbortController(), new AbortController()];
     this.member = member;
     this.server = server;
     this.links.publish({ memberId: member.id.toString(16) });
@@ -229,7 +239,6 @@ export class Replica {
     this.checkpointLeases = () => storeMember.checkpointLeases();
     if (this.isExiting) member.handover?.exit();
     this.beginHandover(member);
-    this.links.onSample = (sample) => server.schedules.note(sample);
     router.route(calls);
     this.client?.end();
     this.refresh();
@@ -240,9 +249,12 @@ export class Replica {
       this.isCurrent = true;
       // An earlier skip may be that of a recovery, which holds survive.
       this.readTokenFloor = followTokenFloor(storeMember.store);
+      this.freeHolds = (ended) => freeHolds(storeMember, ended, clock, stopped.signal);
       this.refresh();
-      if ((await Promise.race([ending, this.untilEligible(member, over.signal)])) === undefined)
-        this.reportReady(server.urls);
+      const prepared = this.waitFor(this.freeEnded(), leasesWaitMs).then(() =>
+        this.untilEligible(member, over.signal),
+      );
+      if ((await Promise.race([ending, prepared])) === undefined) this.reportReady(server.urls);
     }
     await ending;
     over.abort();
@@ -253,9 +265,7 @@ export class Replica {
       const { voters, votersOutgoing } = member.status().config;
       this.deps.record.hasVote = [...voters, ...votersOutgoing].includes(member.id);
       await this.links.dismiss(this.isExiting ? exitWaitMs : undefined);
-      const recorded = new AbortController();
-      void this.checkpointing.then(() => recorded.abort());
-      await pause(clock, this.isExiting ? exitWaitMs : checkpointWaitMs, recorded.signal);
+      await this.waitFor(this.leaseChanges, this.isExiting ? exitWaitMs : leasesWaitMs);
     } else if (member.life?.peers === "older-cluster") {
       const status = withoutMember(member.life.explain("older-cluster"));
       this.publish({ ...status, reason: "older-cluster", holds: { hasYielded: true } }, []);
@@ -263,11 +273,38 @@ export class Replica {
       const holds = { hasYielded: member.life?.contents.verdict === "outdated" };
       this.publish({ ...withoutMember("this replica's member is restarting"), holds }, []);
     }
+    stopped.abort();
+    this.freeHolds = null;
     this.member = null;
     this.server = null;
     this.isCurrent = false;
     this.cancelRefresh();
     router.drop(calls);
+  }
+
+  /** Frees the holds of the processes that have used this directory, and have ended. Never rejects. */
+  private async freeEnded(): Promise<void> {
+    await Promise.all(
+      (await this.deps.findEnded()).map(async (ended) => (await this.free(ended)) && ended.forget()),
+    );
+  }
+
+  /** Resolves to false if nobody serves this replica. A client does not learn the result, so after a failure the holds expire. */
+  private async free(ended: EndedProcess): Promise<boolean> {
+    if (this.freeHolds !== null) return this.freeHolds(ended);
+    if (this.member !== null || this.status.state === "unavailable" || !("tag" in ended)) return false;
+    this.client?.report({ endedTag: ended.tag });
+    return true;
+  }
+
+  private delayStop(change: Promise<unknown>): void {
+    this.leaseChanges = Promise.all([this.leaseChanges, change]).then(() => undefined);
+  }
+
+  private async waitFor(work: Promise<unknown>, timeoutMs: number): Promise<void> {
+    const done = new AbortController();
+    void work.then(() => done.abort());
+    await pause(this.deps.clock, timeoutMs, done.signal);
   }
 
   /** A ready replica must be able to take a vote, and a leader of an earlier release gives one only to a stable standby. */
@@ -290,8 +327,11 @@ export class Replica {
 
   private followMember(status: ClusterStatus): void {
     if (this.member !== null) return;
+    const wasServed = this.status.state !== "unavailable";
     this.publish(status, []);
-    if (status.state !== "unavailable") this.reportReady([]);
+    if (status.state === "unavailable") return;
+    if (!wasServed) void this.freeEnded();
+    this.reportReady([]);
   }
 
   private reportReady(urls: readonly string[]): void {

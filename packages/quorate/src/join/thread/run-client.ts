@@ -9,10 +9,11 @@ import { systemClock } from "@quorate/foundation/system-clock";
 import { clusterIdOf } from "@quorate/member";
 import { makeNodeHost, openDiscovery } from "@quorate/member/node";
 import { parseListenAddress, resolveName } from "@quorate/transport";
+import type { Report } from "../calls/call-link.ts";
 import type { CallRouter } from "../calls/call-router.ts";
 import { HoldTimeout } from "../holds/hold-timeout.ts";
 import type { ClusterStatus } from "../protocol/cluster-status.ts";
-import type { FromThread, Outbox, ScheduleSample, ThreadData } from "../protocol/messages.ts";
+import type { FromThread, Outbox, ThreadData } from "../protocol/messages.ts";
 import { ClientRole } from "./client-role.ts";
 
 const pollEveryMs = 500;
@@ -36,7 +37,7 @@ export async function runClient(
   router: CallRouter,
   outbox: Outbox<FromThread>,
   signal: AbortSignal,
-  samples: { send: (sample: ScheduleSample) => void },
+  reports: { send: (report: Report) => void },
 ): Promise<void> {
   const settings = completeSettings(data.settings);
   const { join: names = [], advertisePeerUrls } = settings;
@@ -56,11 +57,11 @@ export async function runClient(
     publish(status);
     if (isReady || status.state === "unavailable") return;
     isReady = true;
-    outbox.send({ kind: "ready", urls: [] });
+    outbox.send({ kind: "ready", urls: [], shareDir: null });
   });
   role.acceptsInvitations = false;
   void data.departure.then(() => role.announceClose());
-  samples.send = (sample) => role.sendSample(sample);
+  reports.send = (report) => role.report(report);
   const search = async (): Promise<void> => {
     const { port } = parseListenAddress(listen);
     const listed = (await Promise.all(names.map((name) => resolveName(name, port).catch(() => [])))).flat();

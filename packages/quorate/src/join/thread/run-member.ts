@@ -11,7 +11,6 @@ import { CallRouter } from "../calls/call-router.ts";
 import { Upstream } from "../calls/upstream.ts";
 import { isPrivate, ResumableDirectory } from "../directory/resumable-directory.ts";
 import { SharedDirectory } from "../directory/shared-directory.ts";
-import { HoldFile } from "../holds/hold-files.ts";
 import { withoutMember } from "../protocol/cluster-status.ts";
 import { JoinError } from "../protocol/join-error.ts";
 import {
@@ -38,7 +37,6 @@ const router = new CallRouter(systemClock);
 const application = router.connect((response) => outbox.send(response));
 const resumable = data.place && new ResumableDirectory(data.place);
 let directory = new SharedDirectory(data.settings.dataDir);
-const holdFile = new HoldFile();
 const exiting = new AbortController();
 const stopping = new AbortController();
 const departure = Promise.withResolvers<boolean>();
@@ -50,7 +48,7 @@ const context: OwnerContext = {
   exit: exiting.signal,
   departure: departure.promise,
   signal: stopping.signal,
-  samples: { send: () => undefined },
+  reports: { send: () => undefined },
 };
 const failureTimers = new Map<string, NodeJS.Timeout>();
 const loadOwner = () => import("./run-owner.ts");
@@ -59,28 +57,28 @@ parentPort.on("message", (requests: readonly ToThread[]) => {
   for (const request of requests) {
     // The replica must see a departure before the stop that follows it.
     if (request.kind === "stop") queueMicrotask(() => stopping.abort());
-    else if (request.kind === "exit") exit();
-    else if (request.kind === "give-up") {
+    else if (request.kind === "exit") {
+      if (request.tag !== null) context.reports.send({ endedTag: request.tag });
+      exit();
+    } else if (request.kind === "give-up") {
       if (resumable?.isResumed === true) exit();
     } else if (request.kind === "depart") departure.resolve(request.isPermanent);
     else if (request.kind === "schedule") noteSample({ ...request.sample, prefix: data.prefix });
-    else if (request.kind === "holds") {
-      if (resumable !== null) void holdFile.save(resumable.path, resumable.isOwned, request.holds);
-    } else application.receive(request);
+    else application.receive(request);
   }
 });
 
 /** A failure is repeated, because the member that serves this process may change or restart. */
 function noteSample(sample: ScheduleSample): void {
   const { schedule, status } = sample;
-  context.samples.send(sample);
+  context.reports.send({ sample });
   if (status !== "failing" && status !== "working") return;
   clearInterval(failureTimers.get(schedule));
   if (status === "working") failureTimers.delete(schedule);
   else
     failureTimers.set(
       schedule,
-      setInterval(() => context.samples.send(sample), repeatFailureMs),
+      setInterval(() => context.reports.send({ sample }), repeatFailureMs),
     );
 }
 
@@ -106,7 +104,7 @@ export async function runMember(): Promise<void> {
         router,
         outbox,
         stopping.signal,
-        context.samples,
+        context.reports,
       );
     else {
       if (resumable === null && !directory.exists) await (await loadOwner()).prepare(context);
@@ -120,7 +118,6 @@ export async function runMember(): Promise<void> {
     });
   }
   await directory.release();
-  await holdFile.close(exiting.signal.aborted);
   outbox.flush();
   // This ends only the thread.
   process.exit();
@@ -178,9 +175,9 @@ async function runAsGuest(): Promise<boolean> {
     if (owner !== name) return upstream.end();
     status = note.status ?? status;
     outbox.send({ kind: "health", status });
-    if (note.urls !== undefined) outbox.send({ kind: "ready", urls: note.urls });
+    if (note.urls !== undefined) outbox.send({ kind: "ready", urls: note.urls, shareDir: directory.folder });
   });
-  context.samples.send = (sample) => upstream.link.note({ sample });
+  context.reports.send = (report) => upstream.link.note(report);
   void departure.promise.then(
     (isLeaving) => isLeaving && !socket.destroyed && upstream.link.note({ isLeaving }),
   );

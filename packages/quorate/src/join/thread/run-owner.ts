@@ -2,6 +2,7 @@
  * The part of `join`'s thread that only the owner of the data directory loads: the replica on a real server, and its log.
  */
 
+import { rm } from "node:fs/promises";
 import type { Socket } from "node:net";
 import {
   completeSettings,
@@ -20,14 +21,16 @@ import { makeNodeHost, readMemberIdentityOn, storedRoster } from "@quorate/membe
 import { useJoinTerms } from "@quorate/member/terms";
 import { defaultMemoryBudgetBytes, loggerFor, type ServerLog } from "@quorate/server";
 import { DataPaths, NodeDisk, startWriteThread } from "@quorate/storage";
+import type { Report } from "../calls/call-link.ts";
 import type { CallRouter } from "../calls/call-router.ts";
 import { removeAbandoned, removeSetAside, touchData } from "../directory/clean-up.ts";
 import { leaveDirectory } from "../directory/deletion.ts";
 import type { ResumableDirectory } from "../directory/resumable-directory.ts";
 import type { SharedDirectory } from "../directory/shared-directory.ts";
-import { readLeftHolds, removeEndedGuests } from "../holds/hold-files.ts";
+import { findEndedRecords } from "../holds/process-record.ts";
+import { findRecordsOfFormat1 } from "../holds/record-format-1.ts";
 import type { ReplicaStatus } from "../protocol/cluster-status.ts";
-import type { FromThread, Outbox, ScheduleSample, ThreadData } from "../protocol/messages.ts";
+import type { FromThread, Outbox, ThreadData } from "../protocol/messages.ts";
 import { newRunRecord, Replica, type ReplicaDeps } from "./replica.ts";
 import { openOutsiderDiscovery } from "./run-client.ts";
 
@@ -41,8 +44,8 @@ export type OwnerContext = ThreadData & {
   readonly departure: Promise<boolean>;
   /** Aborted when the application needs the member no more. */
   readonly signal: AbortSignal;
-  /** Where the application's samples go. */
-  readonly samples: { send: (sample: ScheduleSample) => void };
+  /** Where the application's reports go. */
+  readonly reports: { send: (report: Report) => void };
 };
 
 /** Marks the data of a member that was started without peers. It is part of the stored format. */
@@ -76,8 +79,6 @@ export async function runOwner(context: OwnerContext, directory: SharedDirectory
   const warn = (message: string): void =>
     outbox.send({ kind: "log", level: "warn", message, fields: { event: "configuration-warning" } });
   const name = (await resumable?.adopt(settings.name, warn)) ?? settings.name;
-  const left = resumable && (await readLeftHolds(dataDir));
-  if (left) outbox.send({ kind: "left", ...left });
   let failure: FailureReason | null = null;
   try {
     await runReplica({ ...context, settings: { ...settings, dataDir, name } }, directory);
@@ -136,10 +137,21 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
     asClient: isTemporary && settings.listenClientUrls?.length === 0 ? "enough" : "full",
     stableMs: settings.autopilot?.stableMs ?? autopilotTimingDefault.stableMs,
     start: (options) => startServer(context, log, options),
+    async findEnded() {
+      const earlier = resumable === null ? [] : await findRecordsOfFormat1(dataDir);
+      return [...earlier, ...(await findEndedRecords(directory.folder))].map((record) => ({
+        ...record,
+        forget: () => void rm(record.path, { recursive: true }).catch(() => undefined),
+      }));
+    },
     onReady(urls) {
       resumable?.noteReady();
       if (resumable?.isResumed === true) void removeSetAside(dataDir, "all");
-      outbox.send({ kind: "ready", urls });
+      outbox.send({
+        kind: "ready",
+        urls,
+        shareDir: isTemporary && resumable === null ? null : directory.folder,
+      });
       // After the message has left, so that the application does not wait for this.
       setImmediate(saveCodeCache);
     },
@@ -161,7 +173,6 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
     setInterval(() => {
       void touchData(dataDir);
       void removeAbandoned(dataDir);
-      void removeEndedGuests(dataDir);
       if (isAvailable) void removeSetAside(dataDir, "old");
     }, cleanUpEveryMs);
   }
@@ -178,7 +189,7 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
   directory.watch(() => endAsReplaced(context), onGuest);
   if (error !== null && (!isTemporary || resumable !== null))
     write("configuration-note", `other processes cannot share this member: ${error.message}`);
-  context.samples.send = (sample) => replica.noteSample(sample);
+  context.reports.send = (report) => replica.report(report);
   void context.departure.then((isPermanent) => replica.depart(isPermanent));
   context.exit.addEventListener("abort", () => replica.exit());
   signal.addEventListener("abort", () => replica.stop());

@@ -127,6 +127,8 @@ export class Deployment {
       pod.isTemporary,
       this.round.restartApplication(pod.application, keepsVolume, moves),
       keepsVolume && pod.hasData,
+      // On another machine, the directory might be a copy.
+      keepsVolume && !moves ? [...pod.endedTags, pod.leases.tag] : [],
     );
     this.pods[this.pods.indexOf(pod)] = next;
     if (moves) this.publish();
@@ -258,12 +260,19 @@ export class Deployment {
       if (round.nowMs > endMs) return round.fail(invariant, `after ${limitMs / 1000} s, ${findObstacle()}`);
   }
 
-  private create(name: string, isTemporary: boolean, application?: Application, isResumed = false): Pod {
+  private create(
+    name: string,
+    isTemporary: boolean,
+    application?: Application,
+    isResumed = false,
+    endedTags: readonly number[] = [],
+  ): Pod {
     const { round, recoverAfterMs, peers } = this;
     const lookUp = (asking: Pod) => this.dns.lookUp(asking, this.dnsLagMs);
     const pod = new Pod(round, name, this.expect, this.hasArchive, isTemporary, {
       application,
       isResumed,
+      endedTags,
       lookUp,
       recoverAfterMs,
       peers,

@@ -11,6 +11,37 @@ const endings: readonly Ending[] = ["crash", "exit"];
 const half = 500_000;
 
 export const incidents: Readonly<Record<string, (deployment: Deployment) => Promise<void>>> = {
+  async "restart of holders"(deployment) {
+    const { round, pods } = deployment;
+    const { random } = round;
+    // The TTL outlasts the run, so only proof can free a permit.
+    const semaphoreOf = ({ client }: Pod) => client.semaphore("all", { limit: 100, ttlSeconds: 3600 });
+    const holders = await Promise.all(
+      pods.map(async (pod) => ({ pod, permit: await round.insist(() => semaphoreOf(pod).acquire()) })),
+    );
+    const victims = random.chance(half) ? [random.pick(pods)] : most(deployment);
+    const [silent] = random.sample(
+      without(pods, victims),
+      Math.min(pods.length - victims.length, random.below(2)),
+    );
+    await outage(deployment, () =>
+      Promise.all([
+        silent && deployment.disturb(silent, random.below(3000)),
+        endTogether(deployment, victims, (pod) => deployment.restart(pod, true)),
+      ]),
+    );
+    await round.sleep(1000);
+    const requests = await round.insist(() => semaphoreOf(random.pick(deployment.serving)).requests());
+    for (const { pod, permit } of holders) {
+      const isStored = requests.some(({ fencingToken }) => fencingToken === permit.fencingToken);
+      if (victims.includes(pod)) {
+        if (isStored) round.fail("XD5", `the permit of ${pod.name} has outlasted its restart`);
+      } else if (!isStored && !isOutdated(permit.signal))
+        round.fail("XD5", `the permit of ${pod.name} was freed while its process runs`);
+      else await permit.release();
+    }
+  },
+
   "correlated crash": (deployment) =>
     outage(deployment, () =>
       endTogether(deployment, most(deployment), (pod) => deployment.restart(pod, true)),
@@ -151,6 +182,13 @@ async function outage(deployment: Deployment, cause: () => Promise<unknown>): Pr
   await cause();
   await deployment.untilWorking();
   end();
+}
+
+/** Whether a holder has itself given up, as it does when temporary replicas begin again, and has not found its key deleted. */
+function isOutdated(signal: AbortSignal): boolean {
+  return (
+    signal.aborted && /higher fencing tokens|cut off|given way|store was lost/.test(String(signal.reason))
+  );
 }
 
 /** At least half of the pods, often the voters first. */

@@ -158,6 +158,7 @@ export const orchestratorOperator: Workload = {
     XD2: "no two clusters serve at once: a write gets a higher revision than all that were acknowledged before it",
     XD3: "no slot of an at-most-once schedule runs twice",
     XD4: "a DNS outage alone stops nothing",
+    XD5: "a restart in place frees the holds of the process that has ended, and none of a process that runs",
   },
   async run(round) {
     const { random } = round;

@@ -15,9 +15,11 @@ import {
   deleteData,
   leaveDirectory,
   newRunRecord,
+  ProcessLeases,
   Replica,
   serverSettingsOf,
   ThreadChannel,
+  tagsMax,
 } from "@quorate/quorate/simulation";
 import { type Application, infrastructureOf } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
@@ -36,6 +38,8 @@ type PodOptions = {
   readonly application?: Application | undefined;
   /** Whether that process finds a member's data. */
   readonly isResumed?: boolean;
+  /** The earlier processes of its directory whose end it can prove. */
+  readonly endedTags?: readonly number[];
   /** Resolves the name of the pods. Default: the testbed's name server. */
   readonly lookUp?: (pod: Pod) => Promise<readonly string[]>;
   readonly recoverAfterMs?: number | undefined;
@@ -49,6 +53,9 @@ export class Pod {
   readonly address: string;
   readonly client: Client;
   readonly isTemporary: boolean;
+  readonly leases: ProcessLeases;
+  /** The tags in its directory whose holds are not known to be free. */
+  readonly endedTags: Set<number>;
   isReady = false;
   isClosing = false;
   /** Its latest warning or decision. */
@@ -84,6 +91,8 @@ export class Pod {
     this.round = round;
     this.isResumed = more.isResumed === true;
     this.application = application;
+    this.leases = new ProcessLeases(host.random.below(tagsMax));
+    this.endedTags = new Set(more.endedTags);
     this.address = `${ip}:2380`;
     // Simulated links have no TLS.
     const { peerSecret: _, ...given } = serverSettingsOf({
@@ -127,7 +136,9 @@ export class Pod {
       coordination: { replica: name },
       onEvent: () => undefined,
     };
-    this.client = createEmbeddedClient(channel, options, () => "");
+    this.client = createEmbeddedClient(channel, options, () => "", {
+      nextLeaseId: (kind) => this.leases.next(kind),
+    });
     this.replica = new Replica({
       ...{
         name,
@@ -155,6 +166,8 @@ export class Pod {
         this.revision = () => (this.status?.role === "client" ? 0 : server.storeMember.store.revision);
         return server;
       },
+      findEnded: async () =>
+        [...this.endedTags].map((tag) => ({ tag, forget: () => void this.endedTags.delete(tag) })),
       onReady: () => (this.isReady = true),
       onStatus: (status) => {
         this.status = status;
@@ -218,10 +231,11 @@ export class Pod {
       );
   }
 
-  /** Like the `exit` event, during which the application runs no more, and releases nothing. */
+  /** Like the `exit` event, during which the application runs no more. */
   async exit(): Promise<void> {
     this.isClosing = true;
     this.client.destroy();
+    this.replica.report({ endedTag: this.leases.tag });
     this.replica.exit();
     await Promise.race([
       this.running,

@@ -1,0 +1,148 @@
+/**
+ * The proof that a process has ended, for the owner of its data directory. Each `join()` call has one entry in the folder `share`.
+ * This is format 2 of the record of holds, and all of it is in the entry's name:
+ *
+ * | name | is | proves the end |
+ * |---|---|---|
+ * | `holds2.TAG.ended` | an empty file, written after the holds' signals were aborted | always, also in a copy |
+ * | `holds2.TAG.PLACE` | on Linux, a socket of the application's thread | if the kernel refuses a connection to it |
+ * | `holds2.TAG.PLACE.PID` | elsewhere, an empty file | if there is no such process |
+ *
+ * PLACE is the kernel's boot ID, or else the host name, with the entry's own device and inode. An entry with another PLACE proves nothing:
+ * it is a copy, or from another machine, and its process may still run. The directory's lock is no proof either, because it belongs to
+ * the member's thread, which can end before the application. Nothing is synced, since the holds of a lost entry expire.
+ */
+
+import { createHash } from "node:crypto";
+import * as fs from "node:fs";
+import { connect, createServer, type Server } from "node:net";
+import { hostname } from "node:os";
+import { join } from "node:path";
+import { namesIn } from "../directory/replica-directories.ts";
+import type { EndedProcess } from "./free-holds.ts";
+import { isTag } from "./process-leases.ts";
+
+/** A record that proves the end of its process. `path` is to be removed when the holds are free. */
+export type EndedRecord = EndedProcess & { readonly path: string };
+
+const prefix = "holds2.";
+const endedPlace = "ended";
+/** Containers reuse process IDs, so these prove nothing on Linux. Other systems also refuse a connection when the backlog is full. */
+const usesSockets = process.platform === "linux";
+
+/** The entry of this process. No method throws: without an entry, the holds expire. */
+export class ProcessRecord {
+  private readonly tag: number;
+  private stem: string | null = null;
+  private path: string | null = null;
+  private server: Server | null = null;
+
+  constructor(tag: number) {
+    this.tag = tag;
+  }
+
+  /** Call in the application's thread, before the first hold. */
+  async open(folder: string): Promise<void> {
+    const draft = `draft-${this.tag.toString(16)}`;
+    this.stem = join(folder, prefix + this.tag.toString(16));
+    this.path = join(folder, draft);
+    try {
+      if (usesSockets) await atShortPath(folder, draft, (path) => this.listen(path));
+      else fs.writeFileSync(this.path, "");
+      const path = `${this.stem}.${placeOf(this.path)}${usesSockets ? "" : `.${process.pid}`}`;
+      fs.renameSync(this.path, path);
+      this.path = path;
+    } catch {
+      this.remove();
+    }
+  }
+
+  /** Call when the signals of all holds are aborted, and the application will take no more. */
+  markEnded(): void {
+    try {
+      if (this.stem !== null) fs.writeFileSync(`${this.stem}.${endedPlace}`, "", { mode: 0o600 });
+      this.remove();
+    } catch {
+      // The entry proves the end when the process is gone.
+    }
+  }
+
+  /** Leaves the holds to their TTL. */
+  remove(): void {
+    try {
+      // A closed socket whose file remains would prove the end.
+      if (this.path !== null) fs.rmSync(this.path, { force: true });
+      this.server?.close();
+      [this.path, this.server] = [null, null];
+    } catch {
+      // The socket stays open.
+    }
+  }
+
+  private async listen(path: string): Promise<void> {
+    const server = createServer((socket) => socket.destroy()).unref();
+    this.server = server;
+    // Without `exclusive`, the primary process of `node:cluster` would own the socket.
+    await new Promise<void>((resolve, reject) =>
+      server.on("error", reject).listen({ path, exclusive: true }, resolve),
+    );
+    // Some shared file systems refuse every connection.
+    if ((await tryToConnect(path)) !== null) throw new Error("the socket cannot be reached");
+  }
+}
+
+/** Returns the records in a folder that prove the end of their process, and removes those that never can. Never rejects. */
+export async function findEndedRecords(folder: string): Promise<EndedRecord[]> {
+  const found: EndedRecord[] = [];
+  for (const name of namesIn(folder).filter((one) => one.startsWith(prefix))) {
+    const [, tagText = "", place, pid] = name.split(".");
+    const [path, tag] = [join(folder, name), Number(`0x${tagText}`)];
+    try {
+      if (!isTag(tag) || (place !== endedPlace && place !== placeOf(path))) await fs.promises.rm(path);
+      else if (place === endedPlace || (await isGone(folder, name, Number(pid)))) found.push({ tag, path });
+    } catch {
+      // Its process has just removed it, or nothing can be proven.
+    }
+  }
+  return found;
+}
+
+async function isGone(folder: string, name: string, pid: number): Promise<boolean> {
+  if (usesSockets) return (await atShortPath(folder, name, tryToConnect)) === "ECONNREFUSED";
+  try {
+    return !process.kill(pid, 0);
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === "ESRCH";
+  }
+}
+
+/** A socket's inode cannot be reused while its process lives. @throws Error */
+function placeOf(path: string): string {
+  const machine = usesSockets ? fs.readFileSync("/proc/sys/kernel/random/boot_id", "latin1") : hostname();
+  const { dev, ino } = fs.lstatSync(path, { bigint: true });
+  return createHash("sha256").update(`${machine} ${dev} ${ino}`).digest("hex").slice(0, 16);
+}
+
+/** Resolves to null, or to the error's code. The kernel accepts a connection also for a paused process. */
+function tryToConnect(path: string): Promise<string | null> {
+  return new Promise((resolve) => {
+    const socket = connect(path, () => {
+      socket.destroy();
+      resolve(null);
+    }).on("error", ({ code }: NodeJS.ErrnoException) => resolve(String(code)));
+  });
+}
+
+/** The address of a socket is limited to about 100 bytes. */
+async function atShortPath<Result>(
+  folder: string,
+  name: string,
+  use: (path: string) => Promise<Result>,
+): Promise<Result> {
+  const descriptor = fs.openSync(folder, "r");
+  try {
+    return await use(`/proc/self/fd/${descriptor}/${name}`);
+  } finally {
+    fs.closeSync(descriptor);
+  }
+}
