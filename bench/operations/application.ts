@@ -78,6 +78,7 @@ async function repeat(meanPauseMs: number, work: (sinceMs: number) => Promise<un
 }
 
 if (bug === "before-join") crash();
+const stopped = new Promise((resolve) => process.on("SIGTERM", resolve).on("SIGINT", resolve));
 const { join } = (await import(entry)) as typeof quorate;
 const log: NonNullable<quorate.JoinOptions["log"]> = {
   write(level, message, fields) {
@@ -114,6 +115,6 @@ if (bug === "late") setTimeout(crash, 12_000).unref();
 reportStatus(cluster.status());
 report({ what: "ready" });
 
-await new Promise((resolve) => process.on("SIGTERM", resolve).on("SIGINT", resolve));
+await stopped;
 stopping.abort();
 await cluster.close();
