@@ -4,6 +4,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
 import { join as joinPath } from "node:path";
 import { type TestContext, test } from "node:test";
 import { type JoinedCluster, type JoinOptions, join } from "@quorate/quorate";
@@ -103,24 +104,31 @@ test("a restart in place frees the holds and queue positions of a killed process
 });
 
 async function checkExit(context: TestContext, options: JoinOptions): Promise<void> {
-  const { start, spawn } = await makeDeployment(context, 3);
+  const { start, spawn, folder } = await makeDeployment(context, 3);
+  const finished = joinPath(folder, "finished");
   const spawning = spawn(
     "held",
     `const { signal } = ${takePermit};
       signal.addEventListener("abort", () => process.exit(9));
-      process.on("exit", () => console.log("aborted:", signal.aborted))`,
+      process.on("exit", () => {
+        console.log("exiting");
+        while (!process.getBuiltinModule("fs").existsSync(${JSON.stringify(finished)}));
+      })`,
     'throw new Error("a bug")',
     options,
   );
   const [other] = await Promise.all([start(1), start(2), "clientOnly" in options && start(0)]);
   const app = await spawning;
   app.write("");
+  await app.line("exiting");
+  await until(() => other.put("has a leader", "").then(Boolean, () => false));
+  assert.equal(await requestsOf(other, "held"), 1);
+  writeFileSync(finished, "");
   assert.equal((await app.ended).code, 1);
-  assert.ok(app.stdout.includes("aborted: true"), app.output);
   await untilFree(other, "held");
 }
 
-test("a replica that throws aborts its signals, frees its holds, and keeps its exit code", (context) =>
+test("a replica that throws keeps its holds during its exit listeners, and then frees them", (context) =>
   checkExit(context, {}));
 
 test("a process with clientOnly frees its holds in the same way", (context) =>
@@ -133,8 +141,6 @@ test("in a shared directory, only the holds of the processes that have ended are
   const cluster = await start();
   paused.signal("SIGSTOP");
   await guest.stop();
-  // The arrival of another guest has the owner look again, in case it has seen the link close before the record.
-  await (await start()).close();
   await untilFree(cluster, "guest");
   assert.equal(await requestsOf(cluster, "owner"), 1);
   await owner.stop();

@@ -7,14 +7,14 @@ import { execFileSync } from "node:child_process";
 import * as fs from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { Subprocess, scratch } from "@quorate/testkit";
+import { Subprocess, scratch, until } from "@quorate/testkit";
 import { SharedDirectory } from "../src/join/directory/shared-directory.ts";
 import { leaseRange, ProcessLeases, tagsMax } from "../src/join/holds/process-leases.ts";
-import { findEndedRecords, ProcessRecord } from "../src/join/holds/process-record.ts";
+import { ProcessRecord, RecordWatch } from "../src/join/holds/process-record.ts";
 import { findRecordsOfFormat1 } from "../src/join/holds/record-format-1.ts";
 
 const endedTags = async (folder: string): Promise<unknown[]> =>
-  (await findEndedRecords(folder)).map((record) => "tag" in record && record.tag);
+  (await new RecordWatch(folder, () => undefined).findEnded()).map((record) => "tag" in record && record.tag);
 
 /** Starts a process with the tag 7. */
 async function start(context: TestContext, folder: string): Promise<Subprocess> {
@@ -40,6 +40,19 @@ test("a record proves the end of a killed process, but not of a paused one", asy
   for (let tries = 0; tries < 600; tries++) assert.deepEqual(await endedTags(folder), []);
   await child.stop();
   assert.deepEqual(await endedTags(folder), [7]);
+});
+
+test("a watch reports the end of a process that it has found running", async (context) => {
+  const folder = scratch(context);
+  const child = await start(context, folder);
+  const ended: unknown[] = [];
+  const watch: RecordWatch = new RecordWatch(
+    folder,
+    () => void watch.findEnded().then((found) => ended.push(...found)),
+  );
+  assert.deepEqual(await watch.findEnded(), []);
+  await child.stop();
+  await until(() => ended.length === 1);
 });
 
 test("a copy of a running process's record proves nothing, and is removed", async (context) => {

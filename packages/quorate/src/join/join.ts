@@ -3,6 +3,7 @@
  */
 
 import nodeCluster from "node:cluster";
+import { randomInt } from "node:crypto";
 import { writeSync } from "node:fs";
 import type { Client, Schedule, ScheduleRun } from "@quorate/client";
 import { completePrefix, defaultPrefix } from "@quorate/client/key-layout";
@@ -14,7 +15,8 @@ import { toServerLog } from "./application-log.ts";
 import { deleteDataSync } from "./directory/deletion.ts";
 import { atExit } from "./directory/process-exit.ts";
 import { keepUnsaved, makeRandomDirectory, uselessDataCodes } from "./directory/temporary-directory.ts";
-import { OwnHolds } from "./holds/own-holds.ts";
+import { ProcessLeases, tagsMax } from "./holds/process-leases.ts";
+import { ProcessRecord } from "./holds/process-record.ts";
 import { type JoinOptions, keptRevisions, placeOf, serverSettingsOf } from "./join-options.ts";
 import { MemberHandle } from "./member-handle.ts";
 import type { ClusterStatus } from "./protocol/cluster-status.ts";
@@ -68,13 +70,13 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
     (options.log && toServerLog(options.log)) ?? undefined,
   );
   const handsOver = !isClientOnly && (settings.join ?? settings.archive) !== undefined;
-  const holds = new OwnHolds();
-  let destroy: Client["destroy"] = () => undefined;
+  const leases = new ProcessLeases(randomInt(tagsMax));
+  const record = new ProcessRecord(leases.tag);
   let delaysExit = false;
   const cancelExit = atExit({
     begin() {
-      const tag = holds.noteExit(() => destroy());
-      // Without peers, the next owner of the directory is the only one to care for the holds.
+      if (!leases.hasUsed()) record.remove();
+      const tag = leases.hasUsed("hold") ? leases.tag : null;
       delaysExit = handsOver || (isClientOnly && tag !== null);
       if (delaysExit) member.exit(tag);
     },
@@ -107,7 +109,7 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
   let ready: Ready;
   try {
     // The client's code loads while the member starts.
-    [client, ready] = await Promise.all([createClient(member, options, holds), untilReady(member, options)]);
+    [client, ready] = await Promise.all([createClient(member, options, leases), untilReady(member, options)]);
     await client.ready();
   } catch (error) {
     await member.giveUp();
@@ -118,10 +120,10 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
     throw error;
   }
   const { urls, shareDir } = ready;
-  if (shareDir !== null) await holds.record.open(shareDir);
+  if (shareDir !== null) await record.open(shareDir);
   if (isTemporary && options.credentials !== undefined && urls.length > 0)
     void warnOfOpenPort(client, member, urls);
-  destroy = client.destroy.bind(client);
+  const destroy = client.destroy.bind(client);
   const close = client.close.bind(client);
   const schedule = client.schedule.bind(client);
   void member.failed.then(async (error) => {
@@ -160,7 +162,8 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
       await close();
       // A job is awaiting this call. The client closes when that job has ended, and then stops the member.
       if (!isDestroyed) return;
-      if (!wasDestroyed) holds.noteClose();
+      // What the client could not release is left to the directory's next owner.
+      if (!wasDestroyed && leases.hasUsed()) record.markEnded();
       await stopMember();
       const { handoverFailure } = member;
       member.handoverFailure = null;
@@ -176,7 +179,7 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
     destroy(cause?: Error): void {
       isDestroyed = true;
       destroy(cause);
-      holds.record.remove();
+      record.remove();
       void stopMember();
     },
   });
@@ -200,7 +203,7 @@ function warnInClusterWorker(): void {
 async function createClient(
   member: MemberHandle,
   options: JoinOptions,
-  { leases }: OwnHolds,
+  leases: ProcessLeases,
 ): Promise<Client> {
   const { applyHoldNotice, createEmbeddedClient, isFailure, observe } = await import(
     "@quorate/client/embedded"

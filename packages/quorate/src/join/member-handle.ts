@@ -114,8 +114,9 @@ export class MemberHandle {
     this.outbox.send({ kind: "depart", isPermanent });
   }
 
-  /** Frees the holds with this tag, and begins a short handover, after which the thread ends. It needs no further task of this thread. */
+  /** Begins a short handover, and has the holds with this tag freed when the process has ended. It needs no further task of this thread. */
   exit(tag: number | null): void {
+    this.worker.unref();
     this.outbox.send({ kind: "exit", tag });
     this.outbox.flush();
   }

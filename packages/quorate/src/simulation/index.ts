@@ -5,6 +5,7 @@
 export { CallRouter } from "../join/calls/call-router.ts";
 export { ThreadChannel } from "../join/calls/thread-channel.ts";
 export { deleteData, leaveDirectory } from "../join/directory/deletion.ts";
+export { announceExit } from "../join/holds/exit-notice.ts";
 export { ProcessLeases, tagsMax } from "../join/holds/process-leases.ts";
 export { serverSettingsOf } from "../join/join-options.ts";
 export type { ClusterStatus } from "../join/protocol/cluster-status.ts";

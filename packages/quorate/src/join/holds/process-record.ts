@@ -4,7 +4,7 @@
  *
  * | name | is | proves the end |
  * |---|---|---|
- * | `holds2.TAG.ended` | an empty file, written after the holds' signals were aborted | always, also in a copy |
+ * | `holds2.TAG.ended` | an empty file, written by `close()` | always, also in a copy |
  * | `holds2.TAG.PLACE` | on Linux, a socket of the application's thread | if the kernel refuses a connection to it |
  * | `holds2.TAG.PLACE.PID` | elsewhere, an empty file | if there is no such process |
  *
@@ -15,7 +15,7 @@
 
 import { createHash } from "node:crypto";
 import * as fs from "node:fs";
-import { connect, createServer, type Server } from "node:net";
+import { connect, createServer, type Server, type Socket } from "node:net";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { namesIn } from "../directory/replica-directories.ts";
@@ -36,6 +36,7 @@ export class ProcessRecord {
   private stem: string | null = null;
   private path: string | null = null;
   private server: Server | null = null;
+  private readonly watchers = new Set<Socket>();
 
   constructor(tag: number) {
     this.tag = tag;
@@ -73,6 +74,7 @@ export class ProcessRecord {
       // A closed socket whose file remains would prove the end.
       if (this.path !== null) fs.rmSync(this.path, { force: true });
       this.server?.close();
+      for (const socket of this.watchers) socket.destroy();
       [this.path, this.server] = [null, null];
     } catch {
       // The socket stays open.
@@ -80,39 +82,72 @@ export class ProcessRecord {
   }
 
   private async listen(path: string): Promise<void> {
-    const server = createServer((socket) => socket.destroy()).unref();
+    // A connection stays open, so that its end shows the end of this process.
+    const server = createServer((socket) => {
+      this.watchers.add(socket.resume().unref());
+      socket.on("error", () => undefined).on("close", () => this.watchers.delete(socket));
+    }).unref();
     this.server = server;
     // Without `exclusive`, the primary process of `node:cluster` would own the socket.
     await new Promise<void>((resolve, reject) =>
       server.on("error", reject).listen({ path, exclusive: true }, resolve),
     );
     // Some shared file systems refuse every connection.
-    if ((await tryToConnect(path)) !== null) throw new Error("the socket cannot be reached");
+    const probe = await tryToConnect(path);
+    if (typeof probe === "string") throw new Error("the socket cannot be reached");
+    probe.destroy();
   }
 }
 
-/** Returns the records in a folder that prove the end of their process, and removes those that never can. Never rejects. */
-export async function findEndedRecords(folder: string): Promise<EndedRecord[]> {
-  const found: EndedRecord[] = [];
-  for (const name of namesIn(folder).filter((one) => one.startsWith(prefix))) {
-    const [, tagText = "", place, pid] = name.split(".");
-    const [path, tag] = [join(folder, name), Number(`0x${tagText}`)];
-    try {
-      if (!isTag(tag) || (place !== endedPlace && place !== placeOf(path))) await fs.promises.rm(path);
-      else if (place === endedPlace || (await isGone(folder, name, Number(pid)))) found.push({ tag, path });
-    } catch {
-      // Its process has just removed it, or nothing can be proven.
+/** The owner's view of the records in a folder. */
+export class RecordWatch {
+  private readonly folder: string;
+  private readonly onChange: () => void;
+  /** The records whose processes are known to run, by name. */
+  private readonly watched = new Set<string>();
+
+  /** `onChange` is called when a process that was found running may have ended. */
+  constructor(folder: string, onChange: () => void) {
+    this.folder = folder;
+    this.onChange = onChange;
+  }
+
+  /** Returns the records that prove the end of their process, and removes those that never can. Never rejects. */
+  async findEnded(): Promise<EndedRecord[]> {
+    const found: EndedRecord[] = [];
+    for (const name of namesIn(this.folder)) {
+      if (!name.startsWith(prefix) || this.watched.has(name)) continue;
+      const [, tagText = "", place, pid] = name.split(".");
+      const [path, tag] = [join(this.folder, name), Number(`0x${tagText}`)];
+      try {
+        if (!isTag(tag) || (place !== endedPlace && place !== placeOf(path))) await fs.promises.rm(path);
+        else if (place === endedPlace || (await this.isGone(name, Number(pid)))) found.push({ tag, path });
+      } catch {
+        // Its process has just removed it, or nothing can be proven.
+      }
     }
+    return found;
   }
-  return found;
+
+  private async isGone(name: string, pid: number): Promise<boolean> {
+    if (!usesSockets) return !isRunning(pid);
+    const socket = await atShortPath(this.folder, name, tryToConnect);
+    if (typeof socket === "string") return socket === "ECONNREFUSED";
+    this.watched.add(name);
+    // The end of a connection is no proof, but a reason to look again.
+    socket
+      .resume()
+      .unref()
+      .once("close", () => this.watched.delete(name) && this.onChange());
+    return false;
+  }
 }
 
-async function isGone(folder: string, name: string, pid: number): Promise<boolean> {
-  if (usesSockets) return (await atShortPath(folder, name, tryToConnect)) === "ECONNREFUSED";
+function isRunning(pid: number): boolean {
   try {
-    return !process.kill(pid, 0);
+    return process.kill(pid, 0);
   } catch (error) {
-    return (error as NodeJS.ErrnoException).code === "ESRCH";
+    return (error as NodeJS.ErrnoException).code !== "ESRCH";
   }
 }
 
@@ -123,13 +158,11 @@ function placeOf(path: string): string {
   return createHash("sha256").update(`${machine} ${dev} ${ino}`).digest("hex").slice(0, 16);
 }
 
-/** Resolves to null, or to the error's code. The kernel accepts a connection also for a paused process. */
-function tryToConnect(path: string): Promise<string | null> {
+/** Resolves to the connection, or to the error's code. The kernel accepts a connection also for a paused process. */
+function tryToConnect(path: string): Promise<Socket | string> {
   return new Promise((resolve) => {
-    const socket = connect(path, () => {
-      socket.destroy();
-      resolve(null);
-    }).on("error", ({ code }: NodeJS.ErrnoException) => resolve(String(code)));
+    const socket: Socket = connect(path, () => resolve(socket));
+    socket.on("error", ({ code }: NodeJS.ErrnoException) => resolve(String(code)));
   });
 }
 

@@ -45,7 +45,7 @@ export type ReplicaDeps = Pick<ReplicaRole, "isTemporary" | "asClient"> & {
 const refreshEveryMs = 1000;
 /** What a leader may take beyond the stable time to notice that a standby is stable. */
 const noticeMs = 2000;
-/** How long a start or a stop waits for holds to be freed, and for the remaining times of the leases to be recorded. */
+/** How long a start waits for holds to be freed, and a stop for the remaining times of the leases to be recorded. */
 const leasesWaitMs = 1000;
 /** How long an exit waits for that, and for the calls of other processes. */
 const exitWaitMs = 200;
@@ -81,8 +81,7 @@ export class Replica {
   private status = withoutMember("this replica is starting");
   /** See {@link freeHolds}. Null unless the member is current. */
   private freeHolds: ((ended: EndedProcess) => Promise<boolean>) | null = null;
-  /** The changes of leases that a stop waits for. */
-  private leaseChanges: Promise<unknown> = Promise.resolve();
+  private checkpointing = Promise.resolve();
 
   constructor(deps: ReplicaDeps) {
     this.deps = deps;
@@ -111,10 +110,16 @@ export class Replica {
 
   /** Takes a report of this process's application, or of a process that it serves. */
   report({ sample, endedTag }: Report): void {
-    if (isTag(endedTag)) this.delayStop(this.free({ tag: endedTag }));
+    if (isTag(endedTag)) void this.free({ tag: endedTag });
     if (sample === undefined) return;
     if (this.server === null) this.client?.report({ sample });
     else this.server.schedules.note(sample);
+  }
+
+  /** The peer addresses of the other members, the running ones first. */
+  get others(): readonly string[] {
+    const { member } = this;
+    return member === null ? (this.client?.members ?? []) : addressesOf(member, ({ id }) => id !== member.id);
   }
 
   /** Updates the metric of the schedules on which no process reports. Never rejects. */
@@ -150,7 +155,7 @@ export class Replica {
   }
 
   private beginDeparture(isPermanent: boolean): void {
-    if (this.isLeaving === null) this.delayStop(this.checkpointLeases());
+    if (this.isLeaving === null) this.checkpointing = this.checkpointLeases();
     this.isLeaving ??= isPermanent;
     this.client?.announceClose();
     this.beginHandover(this.member);
@@ -265,7 +270,7 @@ export class Replica {
       const { voters, votersOutgoing } = member.status().config;
       this.deps.record.hasVote = [...voters, ...votersOutgoing].includes(member.id);
       await this.links.dismiss(this.isExiting ? exitWaitMs : undefined);
-      await this.waitFor(this.leaseChanges, this.isExiting ? exitWaitMs : leasesWaitMs);
+      await this.waitFor(this.checkpointing, this.isExiting ? exitWaitMs : leasesWaitMs);
     } else if (member.life?.peers === "older-cluster") {
       const status = withoutMember(member.life.explain("older-cluster"));
       this.publish({ ...status, reason: "older-cluster", holds: { hasYielded: true } }, []);
@@ -283,7 +288,7 @@ export class Replica {
   }
 
   /** Frees the holds of the processes that have used this directory, and have ended. Never rejects. */
-  private async freeEnded(): Promise<void> {
+  async freeEnded(): Promise<void> {
     await Promise.all(
       (await this.deps.findEnded()).map(async (ended) => (await this.free(ended)) && ended.forget()),
     );
@@ -295,10 +300,6 @@ export class Replica {
     if (this.member !== null || this.status.state === "unavailable" || !("tag" in ended)) return false;
     this.client?.report({ endedTag: ended.tag });
     return true;
-  }
-
-  private delayStop(change: Promise<unknown>): void {
-    this.leaseChanges = Promise.all([this.leaseChanges, change]).then(() => undefined);
   }
 
   private async waitFor(work: Promise<unknown>, timeoutMs: number): Promise<void> {
@@ -355,11 +356,6 @@ export class Replica {
     this.isRefreshDue = false;
     if (member === null) return;
     this.cancelRefresh = this.deps.clock.setTimer(() => this.refresh(), refreshEveryMs);
-    const order = ["running", "stopping", "unreachable"];
-    const peers = member.status().peers.filter((peer) => order.includes(stateOf(peer)));
-    const byState = peers.toSorted(
-      (one, other) => order.indexOf(stateOf(one)) - order.indexOf(stateOf(other)),
-    );
     this.tokenFloor = this.readTokenFloor();
     const prospects = member.life?.prospects();
     const origin = prospects?.origin;
@@ -369,7 +365,7 @@ export class Replica {
         ...(origin && { origin }),
         holds: { tokenFloor: this.tokenFloor, resumedAtMs: member.life?.resumedAtMs(), ...prospects },
       },
-      byState.flatMap(({ addresses }) => addresses.slice(0, 1)),
+      addressesOf(member),
     );
     if (links.has("client") && member.hasRoom()) links.invite();
   }
@@ -386,6 +382,16 @@ export class Replica {
     this.links.publish(members.length === 0 ? { status } : { status, members });
     this.deps.onStatus(status);
   }
+}
+
+/** One address of each member that may be running, in the order in which to try them. */
+function addressesOf(member: Member<unknown>, applies: (peer: PeerStatus) => boolean = () => true): string[] {
+  const order = ["running", "stopping", "unreachable"];
+  return member
+    .status()
+    .peers.filter((peer) => applies(peer) && order.includes(stateOf(peer)))
+    .toSorted((one, other) => order.indexOf(stateOf(one)) - order.indexOf(stateOf(other)))
+    .flatMap(({ addresses }) => addresses.slice(0, 1));
 }
 
 /**

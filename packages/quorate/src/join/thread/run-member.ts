@@ -48,9 +48,10 @@ const context: OwnerContext = {
   exit: exiting.signal,
   departure: departure.promise,
   signal: stopping.signal,
-  reports: { send: () => undefined },
+  reports: { send: () => undefined, announceExit: async () => [] },
 };
 const failureTimers = new Map<string, NodeJS.Timeout>();
+let exitLinks: Promise<readonly unknown[]> = Promise.resolve([]);
 const loadOwner = () => import("./run-owner.ts");
 
 parentPort.on("message", (requests: readonly ToThread[]) => {
@@ -58,7 +59,7 @@ parentPort.on("message", (requests: readonly ToThread[]) => {
     // The replica must see a departure before the stop that follows it.
     if (request.kind === "stop") queueMicrotask(() => stopping.abort());
     else if (request.kind === "exit") {
-      if (request.tag !== null) context.reports.send({ endedTag: request.tag });
+      if (request.tag !== null) exitLinks = context.reports.announceExit(request.tag);
       exit();
     } else if (request.kind === "give-up") {
       if (resumable?.isResumed === true) exit();
@@ -82,10 +83,12 @@ function noteSample(sample: ScheduleSample): void {
     );
 }
 
-process.on("exit", () => {
+process.on("exit", reportEnd);
+
+function reportEnd(): void {
   Atomics.store(data.ended, 0, 1);
   Atomics.notify(data.ended, 0);
-});
+}
 
 function exit(): void {
   application.close();
@@ -119,6 +122,11 @@ export async function runMember(): Promise<void> {
   }
   await directory.release();
   outbox.flush();
+  if ((await exitLinks).length > 0) {
+    reportEnd();
+    // The links must stay open until the process ends, and nothing else may run.
+    Atomics.wait(data.ended, 0, 1);
+  }
   // This ends only the thread.
   process.exit();
 }

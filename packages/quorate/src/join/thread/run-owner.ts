@@ -21,18 +21,18 @@ import { makeNodeHost, readMemberIdentityOn, storedRoster } from "@quorate/membe
 import { useJoinTerms } from "@quorate/member/terms";
 import { defaultMemoryBudgetBytes, loggerFor, type ServerLog } from "@quorate/server";
 import { DataPaths, NodeDisk, startWriteThread } from "@quorate/storage";
-import type { Report } from "../calls/call-link.ts";
 import type { CallRouter } from "../calls/call-router.ts";
 import { removeAbandoned, removeSetAside, touchData } from "../directory/clean-up.ts";
 import { leaveDirectory } from "../directory/deletion.ts";
 import type { ResumableDirectory } from "../directory/resumable-directory.ts";
 import type { SharedDirectory } from "../directory/shared-directory.ts";
-import { findEndedRecords } from "../holds/process-record.ts";
+import { announceExit } from "../holds/exit-notice.ts";
+import { RecordWatch } from "../holds/process-record.ts";
 import { findRecordsOfFormat1 } from "../holds/record-format-1.ts";
 import type { ReplicaStatus } from "../protocol/cluster-status.ts";
 import type { FromThread, Outbox, ThreadData } from "../protocol/messages.ts";
 import { newRunRecord, Replica, type ReplicaDeps } from "./replica.ts";
-import { openOutsiderDiscovery } from "./run-client.ts";
+import { openOutsiderDiscovery, type Reports } from "./run-client.ts";
 
 export type OwnerContext = ThreadData & {
   readonly outbox: Outbox<FromThread>;
@@ -45,7 +45,7 @@ export type OwnerContext = ThreadData & {
   /** Aborted when the application needs the member no more. */
   readonly signal: AbortSignal;
   /** Where the application's reports go. */
-  readonly reports: { send: (report: Report) => void };
+  readonly reports: Reports;
 };
 
 /** Marks the data of a member that was started without peers. It is part of the stored format. */
@@ -131,7 +131,8 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
     );
   let isAvailable = false;
   let outage = "";
-  const replica = new Replica({
+  const records = new RecordWatch(directory.folder, () => void replica.freeEnded());
+  const replica: Replica = new Replica({
     ...{ name: settings.name, isTemporary, clock: systemClock, router, record: run },
     // Only a member can serve a client port.
     asClient: isTemporary && settings.listenClientUrls?.length === 0 ? "enough" : "full",
@@ -139,7 +140,7 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
     start: (options) => startServer(context, log, options),
     async findEnded() {
       const earlier = resumable === null ? [] : await findRecordsOfFormat1(dataDir);
-      return [...earlier, ...(await findEndedRecords(directory.folder))].map((record) => ({
+      return [...earlier, ...(await records.findEnded())].map((record) => ({
         ...record,
         forget: () => void rm(record.path, { recursive: true }).catch(() => undefined),
       }));
@@ -180,10 +181,12 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
   const port = URL.parse(settings.listenPeerUrls?.[0] ?? "")?.port ?? "";
   const peers = [settings.join ?? []].flat().map((peer) => (/:\d+$/.test(peer) ? peer : `${peer}:${port}`));
   const explainStart = (): string => (run.wasReady ? "" : lastWaitingLine);
-  replica.serveCommands({ peers, folder: process.cwd(), prefix }, explainStart, async (address) => {
+  const openTunnel = async (address: string): Promise<Socket | null> => {
     const discovery = openOutsiderDiscovery(completeSettings(settings));
     return discovery.openTunnel(address).finally(() => discovery.close());
-  });
+  };
+  replica.serveCommands({ peers, folder: process.cwd(), prefix }, explainStart, openTunnel);
+  context.reports.announceExit = (tag) => announceExit(tag, replica.others, openTunnel, systemClock);
   const onGuest = (socket: Socket): void => replica.links.accept(socket, "guest");
   const error = await directory.listen(onGuest);
   directory.watch(() => endAsReplaced(context), onGuest);

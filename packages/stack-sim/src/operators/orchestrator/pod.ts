@@ -7,9 +7,11 @@ import { applyHoldNotice, createEmbeddedClient } from "@quorate/client/embedded"
 import { startSimulatedServer } from "@quorate/daemon/assembly";
 import { completeSettings } from "@quorate/daemon/embedded";
 import { pause } from "@quorate/foundation";
-import { autopilotTimingDefault, type Member } from "@quorate/member";
+import { autopilotTimingDefault, clusterIdOf, type Member } from "@quorate/member";
 import { decideFate, type Fate, guessProgram, type Program } from "@quorate/member/data-fate";
+import { openDiscovery } from "@quorate/member/node";
 import {
+  announceExit,
   CallRouter,
   type ClusterStatus,
   deleteData,
@@ -73,6 +75,7 @@ export class Pod {
   private readonly isResumed: boolean;
   private isUnarchived = false;
   private readonly replica: Replica;
+  private readonly announceExit: () => ReturnType<typeof announceExit>;
   private readonly running: Promise<string | null>;
 
   constructor(
@@ -174,6 +177,11 @@ export class Pod {
         applyHoldNotice(this.client, status.holds);
       },
     });
+    this.announceExit = () => {
+      const outsider = { clusterId: clusterIdOf(settings.clusterToken), memberId: 2 ** 48 };
+      const { openTunnel } = openDiscovery(host, { listen: this.address }, [], outsider);
+      return announceExit(this.leases.tag, this.replica.others, openTunnel, clock);
+    };
     this.running = this.replica.run();
     this.running.catch((error: unknown) => {
       if (application.isAlive()) round.fail("X4", `${name} failed: ${(error as Error).stack}`);
@@ -235,12 +243,15 @@ export class Pod {
   async exit(): Promise<void> {
     this.isClosing = true;
     this.client.destroy();
-    this.replica.report({ endedTag: this.leases.tag });
+    const announcing = this.announceExit();
     this.replica.exit();
     await Promise.race([
       this.running,
       pause(this.application.clock, exitTimeoutMs, new AbortController().signal),
     ]);
+    // The kernel closes these at the end of the process, but the simulated network does not.
+    for (const link of await announcing) link.close();
+    await this.round.sleep(5);
   }
 
   /** Like `close()`. Resolves to null, or to why the handover has failed. */
