@@ -133,7 +133,8 @@ export class Identities {
     const [origin = from] = origins;
     const scope = this.scopeOf(registration, origin);
     const own = this.registeredBy(`id ${id}`, origins);
-    const routable = routableAddressOf(registration);
+    // Hosts behind NAT share an address, so with `per-host` IDs only the port tells their instances apart.
+    const routable = catalog.hasUniqueIds ? routableAddressOf(registration) : null;
     const atEndpoint = [
       ...catalog.named(`id ${id} at ${address}`),
       ...own.filter((each) => each.address === address),

@@ -118,6 +118,7 @@ export class Registrar {
     // The checks that another host defined for another endpoint say nothing about this one.
     const isSuccessor =
       former !== null &&
+      this.catalog.hasUniqueIds &&
       !originsOf(this.catalog, caller.address).includes(originOf(former)) &&
       (former.address !== placed.address || former.port !== placed.port);
     const options = {
