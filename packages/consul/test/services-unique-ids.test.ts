@@ -230,20 +230,36 @@ describe("a change of the setting", { timeout }, () => {
   });
 });
 
-for (const ids of ["per-host", "unique"] as const)
-  describe(`with ${ids} IDs, one ID with one routable address`, { timeout }, () => {
-    for (const isPartitioned of [false, true])
-      it(`is one instance, whatever its port and source${isPartitioned ? ", across a partition" : ""}`, async () => {
-        const hosts = await started(ids);
-        if (isPartitioned) hosts.registry.isolate(1);
-        await hosts.register(1, hostA, { Address: hostC, Check: ttl });
-        await hosts.register(2, hostB, { Address: hostC, Port: 81, Check: ttl });
-        await hosts.heal();
-        await assertOffered(hosts, `${hostC}:81`);
-        assert.equal(await hosts.put(1, hostA, "check/fail/service:w"), 200);
-        await assertOffered(hosts, "");
-      });
-  });
+describe("one ID with one routable address, from two hosts with different ports", { timeout }, () => {
+  async function registered(ids: IdMode, at: number, isPartitioned: boolean): Promise<Hosts> {
+    const hosts = await started(ids);
+    if (isPartitioned) hosts.registry.isolate(1);
+    await hosts.register(1, hostA, { Address: hostC, Check: ttl });
+    await hosts.register(at, hostB, { Address: hostC, Port: 81, Check: ttl });
+    await hosts.heal();
+    return hosts;
+  }
+
+  for (const [where, at, isPartitioned] of [
+    ["at one member", 1, false],
+    ["at two members", 2, false],
+    ["across a partition", 2, true],
+  ] as const) {
+    it(`is two instances with per-host IDs, ${where}`, async () => {
+      const hosts = await registered("per-host", at, isPartitioned);
+      await assertOffered(hosts, `${hostC}:80 ${hostC}:81`);
+      assert.equal(await hosts.put(1, hostA, "check/fail/service:w"), 200);
+      await assertOffered(hosts, `${hostC}:81`);
+    });
+
+    it(`is one instance with unique IDs, ${where}`, async () => {
+      const hosts = await registered("unique", at, isPartitioned);
+      await assertOffered(hosts, `${hostC}:81`);
+      assert.equal(await hosts.put(1, hostA, "check/fail/service:w"), 200);
+      await assertOffered(hosts, "");
+    });
+  }
+});
 
 describe("with per-host IDs, a member", { timeout }, () => {
   it("keeps the instances of hosts that give no routable address", async () => {
