@@ -200,14 +200,18 @@ describe("an instance", () => {
       onLost: () => void story.push("stopped"),
       onRegistered: () => void story.push("registered"),
     });
-    const { fence } = registration;
     const [, two, three] = members;
     await Promise.all([two?.stop(), three?.stop()]);
-    await until(() => story.includes("stopped"));
+    await until(() => story.at(-1) === "stopped");
     assert.ok(!registration.isRegistered);
+    const [{ fence }, toldInOutage] = [registration, story.length];
     await Promise.all([two?.start(), three?.start()]);
-    await until(() => story.length === 3);
-    assert.deepEqual(story, ["registered", "stopped", "registered"]);
+    await until(
+      () => story.length > toldInOutage && registration.isRegistered,
+      () => `a registration after ${story.join(", ")}`,
+    );
+    // A stall of this process beyond the TTL also ends an incarnation, so there may be more than one loss.
+    assert.match(story.join(" "), /^registered( stopped registered)+$/);
     assert.ok(registration.fence > fence);
   });
 
