@@ -21,7 +21,7 @@ export type MemberLog = Pick<
   | "read"
   | "close"
 > &
-  Partial<Pick<LogStore, "scrub">> & {
+  Partial<Pick<LogStore, "scrub" | "volume" | "measure" | "removableBytes" | "shrink">> & {
     /** @internal */
     freeBytes?(): number;
   };

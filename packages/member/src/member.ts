@@ -300,6 +300,11 @@ export class Member<Result> {
     return conditions.isIsolated ? 0 : node.lead;
   }
 
+  /** @internal */
+  get room(): Engine["room"] {
+    return this.engine.room;
+  }
+
   /** False once this member is stopping or has failed. @internal */
   get isRunning(): boolean {
     return this.engine.isRunning;

@@ -4,7 +4,7 @@
 
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import type { NodeId } from "@quorate/raft";
-import { DataDirectory, LogStore, NodeDisk } from "@quorate/storage";
+import { DataDirectory, LogStore, NodeDisk, Volume } from "@quorate/storage";
 import {
   Inquirer,
   type InquirerOptions,
@@ -42,7 +42,7 @@ import { ownId, readIntactIdentity, readMemberIdentity, readMemberIdentityOn } f
 import { resolveTiming, tickMs } from "./timing.ts";
 
 /** The check of Node's version, and durable operations on files that are kept beside a member's log. */
-export { checkNodeVersion, NodeDisk, renameFile, replaceFile, syncDirectory } from "@quorate/storage";
+export { checkNodeVersion, NodeDisk, renameFile, replaceFile, syncDirectory, Volume } from "@quorate/storage";
 /** Node's clock and random source, and certificate handling, for servers that apply the same rules to clients. */
 /* oxlint-disable typescript/no-deprecated -- released names stay importable */
 export {
@@ -242,7 +242,7 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
     ...(forming?.placement.isTemporary === true && { segmentBytes: temporarySegmentBytes }),
     ...host.logOptions,
     identity: { clusterId, memberId },
-    freeBytes: () => disk.freeBytes(settings.dataDir),
+    volume: Volume.of(disk, settings.dataDir),
     now: () => clock.now(),
     events: (event) => settings.onEvent?.({ source: "storage", event }),
     ...(settings.segmentBytes === undefined ? {} : { segmentBytes: settings.segmentBytes }),

@@ -26,6 +26,8 @@ export const requestKind = {
   removal: 8,
   /** Whose last work do you still serve? The response is a {@link Drain}, as text. */
   drain: 9,
+  /** This is how much room my volumes have; see `loop/room.ts`. */
+  room: 10,
 } as const;
 
 /** Whose last work a stopping member still serves: that of closing replicas that act as its `clients`, or its `own` application's. */

@@ -60,3 +60,5 @@ export {
   SnapshotStore,
 } from "./snapshots/snapshot-store.ts";
 export { asStorageError, StorageError, type StorageErrorCode } from "./storage-error.ts";
+/** @internal */
+export { Volume, type VolumeClaim, type VolumeUse } from "./volume.ts";

@@ -20,7 +20,7 @@ import { segmentName } from "./layout.ts";
 import { LogIndex } from "./log/log-index.ts";
 import { LogWriter } from "./log/log-writer.ts";
 import { scrubSegments } from "./log/segment-scrub.ts";
-import { type OpenSegment, SegmentSet } from "./log/segment-set.ts";
+import { type OpenSegment, SegmentSet, segmentSizes } from "./log/segment-set.ts";
 import type { StateFiles } from "./log/state-files.ts";
 import {
   checkIdentity,
@@ -40,6 +40,7 @@ import {
 } from "./snapshots/snapshot-store.ts";
 import { surveySnapshots } from "./snapshots/snapshot-survey.ts";
 import { asStorageError, assertUse, StorageError } from "./storage-error.ts";
+import type { Volume } from "./volume.ts";
 
 const mebibyte = 1024 * 1024;
 
@@ -47,7 +48,7 @@ const mebibyte = 1024 * 1024;
 export type LogStoreOptions = {
   /** Whose directory it must be. */
   readonly identity: Identity;
-  /** Bytes of a segment; default 64 MiB. A multiple of 512. */
+  /** Bytes of a segment; default 64 MiB. A member uses smaller ones on a small volume. A multiple of 512. */
   readonly segmentBytes?: number;
   /** Bytes of records that are put into one batch if more than one append waits; default 4 MiB. */
   readonly batchBytesMax?: number;
@@ -65,8 +66,10 @@ export type LogStoreOptions = {
   /** A monotonic clock in milliseconds, for the durations in events. Default: always 0. */
   readonly now?: () => number;
   readonly events?: StorageEventSink | undefined;
-  /** Measures the free bytes of the directory's volume; it may throw. @internal */
+  /** @deprecated Has no effect. @internal */
   readonly freeBytes?: () => number;
+  /** The account of the directory's volume. With it, segments follow the free space, and an append waits for room. @internal */
+  readonly volume?: Volume;
 };
 
 /** The hard state and entries of one write. */
@@ -92,8 +95,7 @@ type LogStoreDeps = {
   readonly writer: LogWriter;
   readonly confState: ConfState;
   readonly recovered: Recovered;
-  readonly segmentBytes: number;
-  readonly freeBytes: (() => number) | undefined;
+  readonly volume: Volume | undefined;
 };
 
 /**
@@ -107,7 +109,10 @@ export class LogStore {
   readonly storage: Storage;
   /** What recovery had to deal with. */
   readonly warnings: readonly RecoveryWarning[];
+  /** @internal */
+  readonly volume: Volume | undefined;
   private readonly deps: LogStoreDeps;
+  private readonly untrack: (() => void) | undefined;
   private closing: Promise<void> | null = null;
 
   private constructor(deps: LogStoreDeps) {
@@ -115,6 +120,9 @@ export class LogStore {
     this.snapshots = deps.snapshots;
     this.warnings = deps.recovered.warnings;
     this.storage = makeView(deps);
+    this.volume = deps.volume;
+    const { segments } = deps;
+    this.untrack = deps.volume?.track("log", () => segments.bytesOf(0, Infinity) + segments.spareBytes);
   }
 
   /**
@@ -124,7 +132,11 @@ export class LogStore {
   static async initialize(
     disk: Disk,
     directory: string,
-    options: { readonly identity: Identity; readonly confState?: ConfState; readonly segmentBytes?: number },
+    options: {
+      readonly identity: Identity;
+      readonly confState?: ConfState;
+      readonly segmentBytes?: number;
+    } & Pick<LogStoreOptions, "volume">,
   ): Promise<void> {
     const { segmentBytes = 64 * mebibyte } = options;
     checkSegmentBytes(directory, segmentBytes);
@@ -132,7 +144,8 @@ export class LogStore {
       await disk.createDirectory(directory);
       const lock = await disk.lock(directory);
       try {
-        await initializeDirectory(disk, directory, options, segmentBytes);
+        const { regularBytes } = segmentSizes({ volume: options.volume, segmentBytes });
+        await initializeDirectory(disk, directory, options, regularBytes);
       } finally {
         await lock.release();
       }
@@ -250,16 +263,42 @@ export class LogStore {
 
   /** About how many bytes of log there are from the entry at `index` to the end; 0 behind the end. */
   bytesFrom(index: number): number {
-    return this.deps.index.bytesFrom(index, this.deps.segmentBytes);
+    return this.deps.index.bytesFrom(index, this.deps.segments.bytesOf);
   }
 
   /** The free bytes of the log's volume; infinite if they are unknown. @internal */
   freeBytes(): number {
-    try {
-      return this.deps.freeBytes?.() ?? Number.POSITIVE_INFINITY;
-    } catch {
-      return Number.POSITIVE_INFINITY;
-    }
+    return this.volume?.availableBytes() ?? Number.POSITIVE_INFINITY;
+  }
+
+  /**
+   * `roomBytes` can be appended before only the log's reserve is left. `owedBytes` is what the next segment will take of the free space.
+   * It costs a system call. @internal
+   */
+  measure(): { readonly roomBytes: number; readonly owedBytes: number } {
+    const { segments, writer } = this.deps;
+    const { availableBytes, regularBytes, floorBytes } = segments.sizes;
+    const { spareBytes } = segments;
+    const roomBytes = availableBytes + spareBytes + writer.leftBytes - floorBytes;
+    return { roomBytes, owedBytes: spareBytes === 0 ? regularBytes : 0 };
+  }
+
+  /** The size of the files that a compaction up to `index` would remove. @internal */
+  removableBytes(index: number): number {
+    return this.deps.segments.removableBytes(index);
+  }
+
+  /**
+   * Prepares the reserve, and gives up segments that were sized for a volume with more room. A compaction can then remove the current one.
+   * @throws StorageError as {@link append} @internal
+   */
+  async shrink(): Promise<void> {
+    const { segments, writer } = this.deps;
+    await segments.shrinkSpare();
+    if (!(await this.reserve()) || this.volume?.isAwaited === true) return;
+    if (segments.current.sizeBytes <= 4 * segments.sizes.regularBytes) return;
+    writer.endsSegment = true;
+    await this.append({ hardState: null, entries: noEntries, mustSync: true });
   }
 
   /** Begins to make a snapshot of the state machine; its last entry must have been applied, so it is committed. */
@@ -333,6 +372,7 @@ export class LogStore {
   private async shutDown(): Promise<void> {
     const { fuse, writer, states, segments, lock, directory } = this.deps;
     const remedy = "Open it again";
+    this.untrack?.();
     const end = (): Promise<void> => {
       fuse.blow(new StorageError("closed", { file: directory, what: "the log was closed", remedy }));
       return states.close();
@@ -388,7 +428,7 @@ async function openDeps(
   const states = await repairStates(disk, directory, recovered, logSeed);
   opened.push(states);
   await removeLeftovers(disk, directory, names, recovered);
-  segments = new SegmentSet({ disk, directory, logSeed, segmentBytes, emit }, files);
+  segments = new SegmentSet({ disk, directory, logSeed, segmentBytes, volume: options.volume, emit }, files);
   const fuse = new Fuse(emit);
   const snapshots = new SnapshotStore(
     { disk, directory, identity, keep: options.snapshotsKept ?? 2, fuse, now, emit },
@@ -432,8 +472,7 @@ async function openDeps(
     writer,
     confState,
     recovered: { ...recovered, unproven: null },
-    segmentBytes,
-    freeBytes: options.freeBytes,
+    volume: options.volume,
   };
 }
 

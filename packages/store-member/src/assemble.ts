@@ -13,6 +13,7 @@ import {
   type StateMachine,
   tickMs,
 } from "@quorate/member";
+import { Volume } from "@quorate/storage";
 import {
   type Backend,
   type Hasher,
@@ -71,6 +72,8 @@ export type StoreMemberSettings = Omit<MemberSettings<Outcome>, "stateMachine"> 
 /** The opened dependencies of a store member: those of a member, and the backend. */
 export type StoreMemberSeams = MemberSeams & {
   readonly backend: Backend;
+  /** The account of the backend's volume. Default: one of its own, if the backend reports its free space. @internal */
+  readonly volume?: Volume;
   /** For the simulator. @internal */
   readonly storageTuning?: Partial<StorageTuning>;
   /** Wraps the state machine in an observer, which must behave like the machine. Default: none. */
@@ -149,6 +152,7 @@ export async function assembleStoreMember(
       onWork: onWork ?? (() => undefined),
       encryption: settings.encryption ?? null,
       closeBackend,
+      volume: seams.volume ?? Volume.of({ freeBytes: () => seams.backend.freeBytes?.() ?? Infinity }, ""),
     });
     quotaWatch = new QuotaWatch(storeMember, seams.clock);
     if (settings.initialCorruptCheck === true && !member.isIsolated) await storeMember.checkAtStart();

@@ -27,8 +27,8 @@ export type AutoCompaction = (
 ) & {
   /**
    * Also compacts by bytes. A mode's retention holds until three quarters of the quota are used. From there, and always in the mode
-   * `off`, the history is limited to between an eighth and a quarter of the room below the quota. While less than 192 MiB are
-   * left on the volume, it is compacted to the last 8 MiB or more.
+   * `off`, the history is limited to between an eighth and a quarter of the room below the quota. On a nearly full volume it is compacted
+   * to the last few megabytes, and completely before the cluster rejects writes for lack of that room.
    * A member with a NOSPACE alarm compacts all history, and clears the alarm when a tenth of its quota is free. Default false,
    * as in etcd.
    */
@@ -45,10 +45,11 @@ const tombstonesMin = 128;
 const tombstonesKeptMs = 10_000;
 /** What a version takes besides its key and value, roughly. */
 const versionBytes = 32;
-/** Room for two more segments of the log, and for what is written until a compaction takes effect. */
-const volumeRoomBytesMin = 192 * 1024 * 1024;
-/** What a nearly full volume keeps of the history. */
+/** What a nearly full volume keeps of the history: a share of the volume, up to a limit. */
+const historyShare = 1 / 32;
 const historyBytesMin = 8 * 1024 * 1024;
+/** A volume counts as nearly full below so many times that much room, which leaves time for a compaction to take effect. */
+const roomPerHistoryByte = 24;
 
 type Sample = { readonly atMs: number; readonly revision: number };
 
@@ -129,11 +130,29 @@ export class AutoCompactor {
     const { mark, store, writtenBytes } = this;
     if (this.isStopped || mark === null) return;
     const newBytes = writtenBytes - mark.bytes;
-    const isVolumeFull = newBytes > historyBytesMin && store.volumeRoomBytes() < volumeRoomBytesMin;
+    const isVolumeFull = this.outgrowsVolume(newBytes);
     if (!isVolumeFull && newBytes <= Math.max(0, store.roomBytes / 8)) return;
     this.mark = { revision: store.revision, bytes: writtenBytes };
     if (isVolumeFull || !this.hasRetention || store.roomBytes < store.usedBytes() / 3)
       this.compact(mark.revision);
+  }
+
+  private outgrowsVolume(newBytes: number): boolean {
+    const { room } = this.member;
+    if (room.isAmple) return false;
+    const keptBytes = Math.min(
+      historyBytesMin,
+      ...room.volumes.map(({ totalBytes }) => totalBytes * historyShare),
+    );
+    return newBytes > keptBytes && room.measure() < keptBytes * roomPerHistoryByte;
+  }
+
+  /** With `onQuota`, compacts all history, unless the cluster can continue without this member. Never rejects. */
+  async makeRoom(): Promise<void> {
+    const { store } = this;
+    if (this.mark === null || !this.member.room.stopsMajority("short")) return;
+    if (store.revision <= Math.max(1, store.compactRevision)) return;
+    await this.propose({ kind: "compaction", revision: store.revision }).catch(() => undefined);
   }
 
   /** A failure is made up for by the next compaction. */

@@ -13,7 +13,7 @@ import {
   type StartHooks,
   startFromDirectory,
 } from "@quorate/member/node";
-import { asStorageError, DataDirectory, type DataPaths, nodeSha256 } from "@quorate/storage";
+import { asStorageError, DataDirectory, type DataPaths, nodeSha256, Volume } from "@quorate/storage";
 import { assembleStoreMember, type StoreMemberSeams, type StoreMemberSettings } from "./assemble.ts";
 import { makeNodeStoreHost, type OpenBackend, type StoreHost } from "./host.ts";
 import { limitsWithin } from "./memory-limits.ts";
@@ -142,7 +142,12 @@ export async function startStoreMemberOn(
           await closeLinks(seams);
           throw asStorageError(error);
         });
-      const opened: StoreMemberSeams = { ...seams, backend, closeBackend: () => backend.close() };
+      const opened: StoreMemberSeams = {
+        ...seams,
+        backend,
+        volume: Volume.of(host.disk, directory.paths.stateDir),
+        closeBackend: () => backend.close(),
+      };
       const started = await assembleStoreMember(
         { sha256: nodeSha256, corruptCheckMs, ...identified },
         host.observeSeams?.(opened) ?? opened,

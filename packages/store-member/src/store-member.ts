@@ -16,6 +16,7 @@ import {
   type SourcedEvent,
 } from "@quorate/member";
 import type { NodeId, Random } from "@quorate/raft";
+import type { Volume } from "@quorate/storage";
 import {
   AlarmAction,
   AlarmType,
@@ -52,6 +53,7 @@ import { StoreMaintenance } from "./maintenance.ts";
 import { answerStoreRequest } from "./peer-handler.ts";
 import { encodeStoreRequest, type Neighbour } from "./peer-requests.ts";
 import { type BegunRead, type RangePage, RangePages } from "./range-pages.ts";
+import { RoomGate } from "./room-gate.ts";
 import { describeStore, type MeasuredWork, type StoreStatus, type WorkSink } from "./store-status.ts";
 import { type OpenWatch, type WatchOwner, WatchPump } from "./watch-pump.ts";
 import { isEssentialCommand, WriteQueue } from "./write-queue.ts";
@@ -81,6 +83,8 @@ export type StoreMemberDeps = {
   readonly encryption: EncryptionSettings | null;
   /** Closes the store's backend. Called last. */
   readonly closeBackend: () => Promise<void>;
+  /** The account of the backend's volume. @internal */
+  readonly volume?: Volume;
 };
 
 /** How far apply may lag behind the commit index, in entries, before requests are rejected (as in etcd). */
@@ -109,12 +113,14 @@ export class StoreMember {
   private readonly longReads: LongReads;
   private readonly pages: RangePages;
   private readonly writes: WriteQueue;
+  private readonly gate: RoomGate;
   private readonly pump: WatchPump;
   private readonly lessor: Lessor;
   private readonly calls: LeaseCalls;
   private readonly check: CorruptionCheck;
   private readonly compactor: AutoCompactor;
   private readonly unsubscribe: () => void;
+  private readonly untrack: (() => void) | undefined;
   private readonly neighbours = new Map<Neighbour, ApplicationHandler>();
   /** The last write of each connection that waits for this member to catch up. Later ones keep their order behind it. */
   private readonly delayedWrites = new Map<ClientUsage, Promise<unknown>>();
@@ -139,6 +145,7 @@ export class StoreMember {
       member.limits.proposalBytesMax,
       (command, options, meter) => this.proposeNow(command, options, meter),
     );
+    this.gate = new RoomGate(member.room, clock);
     this.pump = new WatchPump(store, clock, this.longReads.pause);
     this.lessor = new Lessor({
       member,
@@ -181,6 +188,19 @@ export class StoreMember {
     this.compactor = new AutoCompactor(member, store, clock, deps.autoCompaction, async (command) =>
       member.propose(this.auth.encode(command, systemPrincipal)),
     );
+    const { volume } = deps;
+    this.untrack = volume?.track("database", () => store.sizes().totalBytes);
+    if (volume !== undefined)
+      member.room.addState({
+        volume,
+        // A long value needs consecutive pages, and the latest commits still use theirs.
+        reusableBytes: () => (store.sizes().totalBytes - store.sizes().inUseBytes) / 2,
+        shrink: () =>
+          this.compactor
+            .makeRoom()
+            .then(() => this.maintenance.compact())
+            .catch(() => undefined),
+      });
     member.onRequest((peer, bytes) =>
       answerStoreRequest(peer, bytes, {
         member,
@@ -239,7 +259,8 @@ export class StoreMember {
         `${lag} committed entries are waiting to be applied; try again later`,
       );
     }
-    if (this.store.quotaRefusal(command) === null) return null;
+    if (this.store.quotaRefusal(command) === null)
+      return this.member.room.levelForWrites === "full" && commandCostBytes(command) > 0 ? "no-space" : null;
     // A caller without write permission must not be able to block those that have it.
     if (this.auth.view.authorize(options.principal ?? null, command) === null) this.raiseNoSpace();
     return "no-space";
@@ -268,6 +289,18 @@ export class StoreMember {
   }
 
   private proposeNow(command: Command, options: StoreCallOptions, meter?: ResponseMeter): Promise<Outcome> {
+    const { gate } = this;
+    if (gate.isOpen || isEssentialCommand(command)) return this.encodeAndPropose(command, options, meter);
+    return gate.pass(commandCostBytes(command), options.timeoutMs ?? this.deps.requestTimeoutMs, () =>
+      this.encodeAndPropose(command, options, meter),
+    );
+  }
+
+  private encodeAndPropose(
+    command: Command,
+    options: StoreCallOptions,
+    meter?: ResponseMeter,
+  ): Promise<Outcome> {
     const { principal = null } = options;
     if (commandCostBytes(command) <= longCommandBytes)
       return this.member.proposeFor(meter, this.auth.encode(command, principal), options);
@@ -596,6 +629,7 @@ export class StoreMember {
 
   private halt(): void {
     this.unsubscribe();
+    this.untrack?.();
     this.compactor.stop();
     this.check.stop();
     this.encryption.stop();

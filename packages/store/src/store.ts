@@ -586,7 +586,7 @@ export class Store {
     return log.nextSequence - log.after(this.revision - 1);
   }
 
-  /** The bytes that can be written before the backend's volume is full. It costs a system call. @internal */
+  /** @deprecated A member asks the account of its volume. @internal */
   volumeRoomBytes(): number {
     const { totalBytes, inUseBytes } = this.backend.sizes();
     return (this.backend.freeBytes?.() ?? Number.POSITIVE_INFINITY) + totalBytes - inUseBytes;

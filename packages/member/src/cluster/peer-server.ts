@@ -184,6 +184,9 @@ export class PeerServer {
 
   private async answer(peer: NodeId, kind: number, bytes: Uint8Array): Promise<Uint8Array> {
     switch (kind) {
+      case requestKind.room:
+        this.engine.room.noteReport(peer, bytes);
+        return new Uint8Array(0);
       case requestKind.probe:
         this.engine.progress.noteReport(peer, bytes);
         if (this.isolation.isLeaving)

@@ -49,6 +49,7 @@ import { ProgressMonitor } from "./progress-monitor.ts";
 import { Proposals } from "./proposals.ts";
 import { Reads } from "./reads.ts";
 import { Recovery } from "./recovery.ts";
+import { Room } from "./room.ts";
 import { Snapshotter } from "./snapshotter.ts";
 import { StateFlusher } from "./state-flusher.ts";
 import { dropSupersededHeartbeats } from "./superseded-heartbeats.ts";
@@ -96,6 +97,7 @@ export class Engine implements LoopContext {
   readonly incarnationGuard: IncarnationGuard;
   readonly tailGuard: TailGuard;
   readonly links: PeerLinks;
+  readonly room: Room;
   private readonly deps: EngineDeps;
   private readonly writer: LogWriter;
   private readonly ticker: Ticker;
@@ -142,6 +144,7 @@ export class Engine implements LoopContext {
     );
     this.snapshotter = new Snapshotter(this, {
       healthOf: (peer) => this.conditions.health(peer),
+      waitsForRoom: (peer) => this.room.levelOf(peer) === "full" && this.progress.stalled().includes(peer),
       stateQuiet: () => this.flusher.quiet(),
       onRestored: (index) => this.afterRestore(index),
       onDamagedEntry: (index) => (this.damagedEntry = index),
@@ -165,6 +168,10 @@ export class Engine implements LoopContext {
     this.ticker = new Ticker(this, conditions);
     this.proposals = new Proposals(this, conditions, this.batcher);
     this.flusher = new StateFlusher(this);
+    this.room = new Room(this, conditions, {
+      commit: () => this.flusher.commit(),
+      trim: (keepsNothing) => this.snapshotter.trim(keepsNothing),
+    });
     this.links = new PeerLinks(this, conditions);
     const { flusher, links, proposals } = this;
     const gate = new CommitGate(log.storage.initialState().hardState.commit, this.node.lastIndex);
@@ -202,6 +209,8 @@ export class Engine implements LoopContext {
   /** Stops the member after a fatal error. */
   fail(what: string, cause: unknown): void {
     if (this.state === "ended") return;
+    // A write that has waited for room was never acknowledged, and the log has all that a commit would have stored.
+    if (this.state === "stopping" && this.room.level === "full") return;
     this.state = "ended";
     const message = `${what}: ${errorMessage(cause)}`;
     this.emit({ kind: "failed", message, cause });
@@ -212,6 +221,7 @@ export class Engine implements LoopContext {
   private end(makeError: () => MemberError): void {
     this.endError = makeError();
     this.ticker.stop();
+    this.room.stop();
     this.batcher.reset();
     this.proposals.end(makeError);
     this.reads.rejectAll(makeError);
@@ -493,6 +503,7 @@ export class Engine implements LoopContext {
     this.recovery.expire(nowMs);
     this.conditions.poll(nowMs, this.writer.busySinceMs);
     this.tailGuard.poll();
+    this.room.poll(nowMs);
     this.flusher.poll(nowMs);
     this.snapshotter.poll(nowMs);
     this.writer.rest(nowMs);

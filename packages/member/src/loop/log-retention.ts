@@ -6,44 +6,47 @@
  * that is being made or sent, so that its receiver can continue from it. Every member keeps what its archive lacks. Nothing
  * is kept for an unresponsive follower, and `laggardBytesMax` caps the total.
  *
- * On a volume that is short of space, `catchUpEntries` no longer applies. Only on a nearly full one does the log drop what a
- * follower or the archive needs. It always keeps `catchUpBytes`.
+ * On a small volume, these amounts are shares of the *space*, which is the log and the free room beyond the reserve. Only what a
+ * responsive follower needs, up to `catchUpBytes`, is kept even then: it may have no room for a snapshot, so the writes wait for it.
  */
 
 import { type NodeId, ProgressState, type ProgressView, Role } from "@quorate/raft";
 import type { Conditions } from "./conditions.ts";
 import type { LoopContext } from "./context.ts";
 
-const mebibyte = 1024 * 1024;
-/** Room for the next segment, and for what log and state grow by until a compaction takes effect. */
-const shortFreeBytes = 256 * mebibyte;
-/** Room for the next segment and a commit of the state. */
-const freeBytesMin = 96 * mebibyte;
-/** A smaller gain is not worth the syncs of a light snapshot. */
-const gainBytesMin = 8 * mebibyte;
+/** The shares of the space that the log keeps in case somebody needs them, and for a member that is known to need them. */
+const catchUpShare = 1 / 4;
+const laggardShare = 3 / 4;
+
+/** What is known of the followers. */
+export type Followers = {
+  readonly healthOf: Conditions["health"];
+  /** Whether one takes no entries, because its volume is full. */
+  waitsForRoom(peer: NodeId): boolean;
+};
 
 /** The bounds of one member's log. */
 export class LogRetention {
   private readonly loop: LoopContext;
-  private readonly healthOf: Conditions["health"];
+  private readonly followers: Followers;
 
-  constructor(loop: LoopContext, healthOf: Conditions["health"]) {
+  constructor(loop: LoopContext, followers: Followers) {
     this.loop = loop;
-    this.healthOf = healthOf;
+    this.followers = followers;
   }
 
   /**
    * The highest index up to which the log may be compacted, never beyond what is durable in the machine. `keptFrom` is
-   * the index of a snapshot that is being taken or sent, or null.
+   * the index of a snapshot that is being taken or sent, or null. With `keepsNothing`, the space counts as none.
    */
-  cutIndex(keptFrom: number | null): number {
+  cutIndex(keptFrom: number | null, keepsNothing = false): number {
     const { limits, replica } = this.loop;
     const durable = replica.durablePlace?.index ?? 0;
-    const freeBytes = this.freeBytes();
-    const least = this.indexWithin(this.bytesMax(freeBytes));
+    const spaceBytes = keepsNothing ? 0 : this.spaceBytes();
+    const least = this.leastIndex(spaceBytes);
+    const catchUp = Math.min(durable - limits.catchUpEntries, this.indexWithin(limits.catchUpBytes));
     const wanted = Math.min(
-      this.isShort(freeBytes) ? durable : durable - limits.catchUpEntries,
-      this.indexWithin(limits.catchUpBytes),
+      this.areAllUp ? Math.max(catchUp, this.indexWithin(catchUpShare * spaceBytes)) : catchUp,
       keptFrom ?? Number.POSITIVE_INFINITY,
       this.loop.keptAfterIndex,
     );
@@ -54,21 +57,31 @@ export class LogRetention {
 
   /** Whether the entries after `index` are within the limit for lagging followers. */
   isWithinBound(index: number): boolean {
-    return this.loop.log.bytesFrom(index + 1) <= this.bytesMax(this.freeBytes());
+    return index >= this.leastIndex(this.spaceBytes());
   }
 
-  /** Whether the volume is short of space, and a compaction would help. */
+  /** Whether the log takes more than its share of the volume, and a compaction would remove a file. */
   isUrgent(): boolean {
-    if (!this.isShort(this.freeBytes())) return false;
-    return this.logBytes - this.loop.log.bytesFrom(this.cutIndex(null) + 1) >= gainBytesMin;
+    if (this.logBytes <= catchUpShare * this.spaceBytes()) return false;
+    return (this.loop.log.removableBytes?.(this.cutIndex(null)) ?? 0) > 0;
   }
 
-  /** A member that is down would need a snapshot, which takes more room than the log, so for it the volume may become nearly full. */
-  private isShort(freeBytes: number): boolean {
-    if (freeBytes >= shortFreeBytes) return false;
+  /** The index up to which the log is compacted, whoever needs it. */
+  private leastIndex(spaceBytes: number): number {
+    const { catchUpBytes, laggardBytesMax } = this.loop.limits;
+    const bytesMax = laggardShare * spaceBytes;
+    if (bytesMax >= Math.min(catchUpBytes, laggardBytesMax))
+      return this.indexWithin(Math.min(laggardBytesMax, bytesMax));
+    const compacted = this.loop.log.storage.firstIndex() - 1;
+    const needed = Math.min(...this.neededIndexes().filter((index) => index >= compacted));
+    const oldest = this.indexWithin(Math.min(catchUpBytes, laggardBytesMax));
+    return Math.min(this.indexWithin(bytesMax), Math.max(oldest, needed));
+  }
+
+  /** A member that is down would need a snapshot, which takes more room than the log. */
+  private get areAllUp(): boolean {
     const { id: self, replica } = this.loop;
-    const isUp = (id: NodeId): boolean => id === self || this.healthOf(id) === "alive";
-    return freeBytes < freeBytesMin || replica.roster.list().every(({ id }) => isUp(id));
+    return replica.roster.list().every(({ id }) => id === self || this.followers.healthOf(id) === "alive");
   }
 
   private get logBytes(): number {
@@ -76,16 +89,11 @@ export class LogRetention {
     return log.bytesFrom(log.storage.firstIndex());
   }
 
-  /** The volume is not measured while the log has nothing to give up. */
-  private freeBytes(): number {
-    const { limits, log } = this.loop;
-    if (this.logBytes < limits.catchUpBytes + gainBytesMin) return Number.POSITIVE_INFINITY;
-    return log.freeBytes?.() ?? Number.POSITIVE_INFINITY;
-  }
-
-  private bytesMax(freeBytes: number): number {
-    const { catchUpBytes, laggardBytesMax } = this.loop.limits;
-    return Math.min(laggardBytesMax, Math.max(catchUpBytes, this.logBytes + freeBytes - freeBytesMin));
+  private spaceBytes(): number {
+    const { volume } = this.loop.log;
+    if (volume === undefined) return Number.POSITIVE_INFINITY;
+    const availableBytes = volume.availableBytes();
+    return Math.max(0, this.logBytes + availableBytes - volume.reserveBytes(availableBytes));
   }
 
   /** Whether a responsive follower is receiving, or has just received, the snapshot at `index`. */
@@ -124,6 +132,9 @@ export class LogRetention {
   private answeringFollowers(): [NodeId, ProgressView][] {
     const { id, node } = this.loop;
     if (node.role !== Role.leader) return [];
-    return [...node.status().progress].filter(([peer]) => peer !== id && this.healthOf(peer) !== "failed");
+    const { followers } = this;
+    return [...node.status().progress].filter(
+      ([peer]) => peer !== id && followers.healthOf(peer) !== "failed" && !followers.waitsForRoom(peer),
+    );
   }
 }

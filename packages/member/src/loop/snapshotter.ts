@@ -11,12 +11,12 @@ import { toError } from "@quorate/foundation";
 import type { HardState, Snapshot, Storage } from "@quorate/raft";
 import { nativeSnapshotsVersion } from "@quorate/transport";
 import { nextIteration } from "../clock.ts";
+import type { Replica } from "../replica/replica.ts";
 import { concatenate, encodeHead, readerOf } from "../replica/replica-head.ts";
 import { restoreReplica } from "../replica/state-loading.ts";
 import type { SnapshotReader } from "../replica/state-machine.ts";
-import type { Conditions } from "./conditions.ts";
 import type { LoopContext } from "./context.ts";
-import { LogRetention } from "./log-retention.ts";
+import { type Followers, LogRetention } from "./log-retention.ts";
 
 const retryAfterMs = 10_000;
 /** The minimum interval between light snapshots, each of which costs a few syncs. */
@@ -29,11 +29,11 @@ const fullKeptMs = 30_000;
 /** Writing or restoring a snapshot yields to the event loop after this many bytes. */
 const turnBytes = 256 * 1024;
 
-type Kind = "full" | "light";
+/** `last-resort` is a light one behind which the log keeps nothing. */
+type Kind = "full" | "light" | "last-resort";
 
 /** The snapshotter's dependencies besides the log. */
-export type SnapshotterDeps = {
-  readonly healthOf: Conditions["health"];
+export type SnapshotterDeps = Followers & {
   /** Resolves when the machine's disk has nothing to do. */
   stateQuiet(): Promise<void>;
   /** The leader's snapshot at `index` took the place of log and state. */
@@ -65,7 +65,7 @@ export class Snapshotter {
   constructor(loop: LoopContext, around: SnapshotterDeps) {
     this.loop = loop;
     this.around = around;
-    this.retention = new LogRetention(loop, around.healthOf);
+    this.retention = new LogRetention(loop, around);
     this.hasOwnDisk = loop.replica.durable !== null;
     const latest = loop.log.storage.snapshot();
     this.lastIndex = typeof latest === "string" ? 0 : latest.metadata.index;
@@ -183,10 +183,41 @@ export class Snapshotter {
     if (!isDue && place.index + 1 - log.storage.firstIndex() < limits.snapshotEntries) return;
     const gain = this.retention.cutIndex(null) + 1 - log.storage.firstIndex();
     if (gain < (isDue ? 1 : limits.snapshotEntries)) return;
+    void this.takeLight(place);
+  }
+
+  /** Compacts the log now, if that removes a file. Resolves to whether a follower holds up more. Never rejects. */
+  async trim(keepsNothing: boolean): Promise<boolean> {
+    const { log, replica, clock } = this.loop;
+    while (this.working !== null && this.makingIndex === null) await this.working;
+    const place = replica.durablePlace;
+    if (place === null || this.isStopping) return false;
+    if (this.keptFrom(clock.now()) !== null) return true;
+    const removable = (index: number): number => log.removableBytes?.(index) ?? 0;
+    const upTo = this.retention.cutIndex(null, keepsNothing);
+    const isHeldUp = removable(place.index) > removable(upTo);
+    // What the latest snapshot covers goes first, because a new one needs room.
+    if (removable(Math.min(upTo, this.lastIndex)) > 0)
+      await this.cutLog(this.lastIndex, keepsNothing).catch((error: unknown) =>
+        this.loop.fail("the log could not be compacted", error),
+      );
+    if (removable(upTo) > 0 && this.working === null && !this.isStopping)
+      await this.takeLight(place, keepsNothing);
+    return isHeldUp;
+  }
+
+  private takeLight(
+    place: NonNullable<Replica<unknown>["durablePlace"]>,
+    keepsNothing = false,
+  ): Promise<unknown> {
     const { index, term, roster } = place;
     const head = encodeHead({ kind: "light", index, term, sessions: new Uint8Array(0), roster });
     const reader = concatenate(head, readerOf(new Uint8Array(0)));
-    void this.begin(reader, { index, term, confState: place.config }, "light");
+    return this.begin(
+      reader,
+      { index, term, confState: place.config },
+      keepsNothing ? "last-resort" : "light",
+    );
   }
 
   /** The index of a full snapshot that is being taken or awaited, after which the log must be kept. */
@@ -248,7 +279,7 @@ export class Snapshotter {
       this.fullUntilMs = this.lastAtMs + fullKeptMs;
       if (kind === "full") loop.emit({ kind: "snapshot-done", index, bytes });
       else loop.emit({ kind: "light-snapshot", index });
-      await this.cutLog(index);
+      await this.cutLog(index, kind === "last-resort");
       return null;
     } catch (cause) {
       const error = toError(cause);
@@ -300,12 +331,12 @@ export class Snapshotter {
     };
   }
 
-  private async cutLog(index: number): Promise<void> {
+  private async cutLog(index: number, keepsNothing: boolean): Promise<void> {
     const { loop } = this;
     const { log } = loop;
     const full = this.full?.metadata.index ?? null;
     const upTo = this.hasOwnDisk
-      ? Math.min(index, this.retention.cutIndex(full))
+      ? Math.min(index, this.retention.cutIndex(full, keepsNothing))
       : index - loop.limits.catchUpEntries;
     if (upTo < log.storage.firstIndex()) return;
     await log.compact(upTo);

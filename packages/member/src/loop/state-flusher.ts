@@ -5,6 +5,7 @@
  * backlog that builds up during a commit is split into several. An in-memory machine needs none of this.
  */
 
+import { nextIteration } from "../clock.ts";
 import type { DurableState } from "../replica/state-machine.ts";
 import type { LoopContext } from "./context.ts";
 
@@ -18,6 +19,8 @@ export class StateFlusher {
   private hasFailed = false;
   private isAwaited = false;
   private hasTimer = false;
+  private wantedIndex = 0;
+  private committing: Promise<void> | null = null;
   private waiting: (() => void)[] = [];
 
   constructor(loop: LoopContext) {
@@ -91,6 +94,25 @@ export class StateFlusher {
       await this.quiet();
       if (this.hasFailed || this.loop.replica.applied <= durable.durableIndex) return;
       this.flush();
+    }
+  }
+
+  /** Resolves when all that is applied now is durable, or the member has ended. */
+  commit(): Promise<void> {
+    this.wantedIndex = this.loop.replica.applied;
+    this.committing ??= this.commitWanted().finally(() => (this.committing = null));
+    return this.committing;
+  }
+
+  private async commitWanted(): Promise<void> {
+    const { durable, loop } = this;
+    // The caller may be inside an iteration.
+    await nextIteration(loop.clock);
+    while (durable !== null && durable.durableIndex < this.wantedIndex && loop.isRunning && !this.hasFailed) {
+      this.flush();
+      // While an entry is applied in parts, or a snapshot is restored, no commit begins.
+      if (!durable.isFlushing) return;
+      await new Promise<void>((resolve) => this.waiting.push(resolve));
     }
   }
 

@@ -169,6 +169,10 @@ export function watchLog(log: LogStore, watch: LogWatch): MemberLog {
       return log.compact(index);
     },
     bytesFrom: (index) => log.bytesFrom(index),
+    volume: log.volume,
+    measure: () => log.measure(),
+    removableBytes: (index) => log.removableBytes(index),
+    shrink: () => log.shrink(),
     async beginSnapshot(metadata) {
       const draft = await log.beginSnapshot(metadata);
       return {

@@ -121,7 +121,12 @@ export type HostDisk = Omit<Disk, "createDirectory"> & {
   makePrivate?(path: string): Promise<void>;
   /** The free space on the volume that holds `path`, in bytes. */
   freeBytes(path: string): number;
+  /** The volume that holds `path`, or would hold it. Absent on a disk that is one volume of unknown size. @internal */
+  measure?(path: string): VolumeSize;
 };
+
+/** The size of a volume in bytes, and what tells it from others. @internal */
+export type VolumeSize = { readonly device: string; readonly totalBytes: number; readonly freeBytes: number };
 
 /** Name of the lock's file; `list()` leaves it out. */
 export const lockName = "lock";

@@ -81,6 +81,7 @@ export class MemoryDisk implements Disk, OperationTarget {
       copyFile: (from, to) => this.copyFile(from, to, life),
       removeTree: (path) => this.removeTree(path, life),
       freeBytes: () => this.freeBytes,
+      measure: () => ({ device: "", totalBytes: this.quotaBytes, freeBytes: this.freeBytes }),
     };
   }
 

@@ -17,6 +17,7 @@ import {
   joinPath,
   lockName,
   type OpenMode,
+  type VolumeSize,
 } from "./disk.ts";
 import { lockFile } from "./kernel-lock.ts";
 import { confirmLocks, holdLock } from "./lock-holder.ts";
@@ -222,12 +223,14 @@ export class NodeDisk implements HostDisk {
 
   /** The bytes available to unprivileged users on the volume that holds a file or directory; infinite if it reports no size. */
   freeBytes(path: string): number {
-    try {
-      const { bavail, blocks, bsize } = fs.statfsSync(path);
-      return blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize;
-    } catch (error) {
-      throw diskError(path, error);
-    }
+    return sizeOfVolume(path).freeBytes;
+  }
+
+  /** See {@link HostDisk}. @internal */
+  measure(path: string): VolumeSize {
+    const stats = fs.statSync(path, { throwIfNoEntry: false });
+    if (stats === undefined && dirname(path) !== path) return this.measure(dirname(path));
+    return { device: String(stats?.dev), ...sizeOfVolume(path) };
   }
 
   syncDirectory(directory: string): Promise<void> {
@@ -441,4 +444,21 @@ async function namesAfter(directory: string, after: string): Promise<string[]> {
 
 function listed(names: readonly string[]): string[] {
   return names.filter((name) => name !== lockName && !isSystemName(name)).toSorted();
+}
+
+/** `FUSE_SUPER_MAGIC` of Linux. */
+const fuseType = 0x65735546;
+
+/** @throws DiskError */
+function sizeOfVolume(path: string): Omit<VolumeSize, "device"> {
+  try {
+    const stats: fs.StatsFs & { readonly frsize?: number } = fs.statfsSync(path);
+    if (stats.blocks === 0) return { totalBytes: Infinity, freeBytes: Infinity };
+    // Blocks are counted in `frsize`, which Node 22 does not report. `bsize` is the preferred size of a transfer, and can be 256 times
+    // as large on a FUSE mount, as in Docker Desktop.
+    const blockBytes = stats.frsize || (stats.type === fuseType ? Math.min(stats.bsize, 4096) : stats.bsize);
+    return { totalBytes: stats.blocks * blockBytes, freeBytes: stats.bavail * blockBytes };
+  } catch (error) {
+    throw diskError(path, error);
+  }
 }

@@ -73,13 +73,13 @@ export class LogIndex {
     return this.terms[this.slot(index)] as number;
   }
 
-  /** Bytes of log from the entry at `index` to the end, in segments of `segmentBytes`; compacted entries do not count. */
-  bytesFrom(index: number, segmentBytes: number): number {
+  /** Bytes of log from the entry at `index` to the end, given the size of the segments in `[from, to)`; compacted entries do not count. */
+  bytesFrom(index: number, bytesOf: (from: number, to: number) => number): number {
     if (index > this.lastIndex) return 0;
     const first = this.slot(Math.max(index, this.firstIndex));
     const last = this.slot(this.lastIndex);
-    const segments = (this.segmentIds[last] as number) - (this.segmentIds[first] as number);
-    return segments * segmentBytes + this.recordEnd(last) - (this.offsets[first] as number);
+    const segmentBytes = bytesOf(this.segmentIds[first] as number, this.segmentIds[last] as number);
+    return segmentBytes + this.recordEnd(last) - (this.offsets[first] as number);
   }
 
   /** Entries in `[lo, hi)`, as many as fit into `bytesMax`, at least one. */

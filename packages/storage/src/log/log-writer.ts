@@ -109,6 +109,8 @@ export class LogWriter {
   private marked: number;
   /** Whether the second state file does not know the vote yet. */
   private isVoteSingle = false;
+  /** Whether the next batch begins a new segment, although the current one has room. */
+  endsSegment = false;
 
   constructor(options: LogWriterOptions) {
     this.options = options;
@@ -124,6 +126,11 @@ export class LogWriter {
   /** The sequence number of the last durable batch. */
   get lastSequence(): number {
     return this.sequence;
+  }
+
+  /** What the current segment can still take. */
+  get leftBytes(): number {
+    return this.options.segments.current.sizeBytes - this.offset;
   }
 
   /** When the write in flight was begun, by the caller's clock; null if there is none. */
@@ -295,7 +302,7 @@ export class LogWriter {
     let bodyBytes = 0;
     for (const waiting of group) bodyBytes += waiting.bytes;
     const bytes = batchBytes(bodyBytes);
-    if (this.offset + bytes > segments.current.sizeBytes) await this.roll(bytes);
+    if (this.endsSegment || bytes > this.leftBytes) await this.roll(bytes);
     const sequence = this.sequence + 1;
     const { file, id: segmentId } = segments.current;
     const parts = group.map(({ part }) => part);
@@ -391,6 +398,7 @@ export class LogWriter {
   }
 
   private async roll(bytes: number): Promise<void> {
+    this.endsSegment = false;
     await this.options.segments.roll(bytes, {
       firstSequence: this.sequence + 1,
       last: this.written,

@@ -8,6 +8,7 @@ import type { StorageEvent } from "../event.ts";
 import { segmentName, spareName } from "../layout.ts";
 import { removeIfThere } from "../snapshots/snapshot-file.ts";
 import { asStorageError, StorageError } from "../storage-error.ts";
+import type { Volume } from "../volume.ts";
 import type { LogStart } from "./batch-format.ts";
 import { encodeSegmentHeader, segmentHeaderBytes, segmentSeed } from "./segment-header.ts";
 
@@ -32,17 +33,52 @@ export type SegmentSetOptions = {
   readonly disk: Disk;
   readonly directory: string;
   readonly logSeed: number;
-  /** Size of a segment; one that must hold a larger batch is larger. */
+  /** Size of a segment on a large volume; one that must hold a larger batch is larger. */
   readonly segmentBytes: number;
+  /** Without it, all segments have that size, and a full disk is a failure. */
+  readonly volume?: Volume | undefined;
   readonly emit: (event: StorageEvent) => void;
 };
+
+/** A segment takes this share of the available room. */
+const segmentShare = 1 / 16;
+/** The smallest regular segment takes this share of the whole volume, up to a limit. */
+const floorShare = 1 / 64;
+const floorBytesMax = 2 * 1024 * 1024;
+/** Sizes are multiples of this. A spare leaves that much for the snapshot that lets the log be compacted. */
+const stepBytes = 16 * 1024;
+
+/** The size of a regular segment on a volume, and of the smallest one, which is the log's reserve. */
+export function segmentSizes({ volume, segmentBytes }: Pick<SegmentSetOptions, "volume" | "segmentBytes">): {
+  readonly regularBytes: number;
+  readonly floorBytes: number;
+  readonly availableBytes: number;
+} {
+  const availableBytes = volume?.availableBytes() ?? Infinity;
+  const bounded = (bytes: number): number => Math.min(segmentBytes, Math.max(stepBytes, inSteps(bytes)));
+  // The floor does not follow the free space, or another program that takes whatever is freed would wear the reserve down.
+  const floorBytes = bounded(Math.min(floorBytesMax, (volume?.totalBytes ?? Infinity) * floorShare));
+  return {
+    regularBytes: Math.max(floorBytes, bounded(availableBytes * segmentShare)),
+    floorBytes,
+    availableBytes,
+  };
+}
+
+function inSteps(bytes: number): number {
+  return Math.floor(bytes / stepBytes) * stepBytes;
+}
 
 /** The segment files of one log. */
 export class SegmentSet {
   private readonly options: SegmentSetOptions;
   private segments: OpenSegment[];
   private spare: Promise<boolean> | null = null;
-  private hasSpareFailed = false;
+  /** The size of the spare once it is ready, and otherwise 0. */
+  spareBytes = 0;
+  /** Why the latest attempt to prepare a spare has failed. */
+  private failure: StorageError | null = null;
+  private rolling: Promise<void> | null = null;
   /** The seed of the most recently used segment. */
   private seeded: { readonly id: number; readonly seed: number } | null = null;
 
@@ -64,6 +100,24 @@ export class SegmentSet {
 
   get count(): number {
     return this.segments.length;
+  }
+
+  /** The size of the segments whose IDs are in `[from, to)`. */
+  readonly bytesOf = (from: number, to: number): number => {
+    let bytes = 0;
+    if (from < to)
+      for (const { id, sizeBytes } of this.segments) if (id >= from && id < to) bytes += sizeBytes;
+    return bytes;
+  };
+
+  /** What {@link removeUpTo} would free. */
+  removableBytes(index: number): number {
+    const kept = this.segments.findLast(({ lastIndexBefore }) => lastIndexBefore <= index);
+    return this.bytesOf(0, kept?.id ?? 0);
+  }
+
+  get sizes(): ReturnType<typeof segmentSizes> {
+    return segmentSizes(this.options);
   }
 
   /** The seed of the current segment's batches. */
@@ -91,26 +145,65 @@ export class SegmentSet {
    */
   prepareSpare(retry: boolean): Promise<boolean> {
     if (this.spare === null) {
-      if (this.hasSpareFailed && !retry) return Promise.resolve(false);
-      this.spare = this.makeSpare();
+      if (this.rolling !== null || (this.failure !== null && !retry)) return Promise.resolve(false);
+      const sizeBytes = this.nextBytes();
+      if (sizeBytes === 0) return Promise.resolve(false);
+      this.spare = this.makeSpare(sizeBytes);
     }
     return this.spare;
   }
 
-  /** Begins a new segment in which a batch of `bytes` has room; durable when it resolves. */
+  /** Cuts a spare that is far larger than the volume now allows. Never rejects. */
+  async shrinkSpare(): Promise<void> {
+    const { regularBytes } = this.sizes;
+    if (this.rolling !== null || this.spareBytes <= 2 * regularBytes) return;
+    this.spareBytes = 0;
+    this.spare = this.makeSpare(regularBytes, true);
+    await this.spare;
+  }
+
+  /** Begins a new segment in which a batch of `bytes` has room; durable when it resolves. On a full volume, it waits for room. */
   async roll(bytes: number, log: LogState): Promise<void> {
-    const { disk, directory, logSeed, segmentBytes, emit } = this.options;
-    const wasSpare = this.spare !== null && (await this.spare);
-    this.spare = null;
-    const sizeBytes = Math.max(segmentBytes, segmentHeaderBytes + bytes);
+    this.rolling = this.untilSpare(segmentHeaderBytes + bytes).then(() => this.begin(bytes, log));
+    await this.rolling.finally(() => (this.rolling = null));
+  }
+
+  /** The size of the next segment; 0 if the volume has no room for one. */
+  private nextBytes(): number {
+    const { regularBytes, availableBytes } = this.sizes;
+    return Math.max(0, Math.min(regularBytes, inSteps(availableBytes) - stepBytes));
+  }
+
+  /** A spare is not part of the log yet, so unlike any other write, a failed attempt to fill it can be repeated. */
+  private async untilSpare(neededBytes: number): Promise<void> {
+    const { volume } = this.options;
+    await this.spare;
+    if (volume === undefined || volume.availableBytes() === Infinity) return;
+    while (this.spareBytes < neededBytes) {
+      const { spareBytes } = this;
+      const sizeBytes = Math.max(neededBytes, this.nextBytes());
+      if (sizeBytes <= spareBytes + volume.availableBytes()) {
+        this.spareBytes = 0;
+        this.spare = this.makeSpare(sizeBytes, spareBytes > 0);
+        // Another failure is for `begin` to report.
+        if ((await this.spare) || this.failure?.code !== "full") return;
+      }
+      if (!(await volume.untilRetry()))
+        throw new DiskError("full", this.options.directory, "no space left for the log");
+    }
+  }
+
+  private async begin(bytes: number, log: LogState): Promise<void> {
+    const { disk, directory, logSeed, emit } = this.options;
+    const { spareBytes } = this;
+    const wasSpare = spareBytes > 0;
+    [this.spare, this.spareBytes] = [null, 0];
+    const sizeBytes = Math.max(spareBytes || this.sizes.regularBytes, segmentHeaderBytes + bytes);
     const id = this.current.id + 1;
     const path = joinPath(directory, spareName);
     const target = joinPath(directory, segmentName(id));
     const header = encodeSegmentHeader({ id, sizeBytes, ...log }, logSeed);
-    let file =
-      wasSpare && sizeBytes === segmentBytes && disk.publish
-        ? await disk.publish(path, header, target)
-        : null;
+    let file = sizeBytes === spareBytes && disk.publish ? await disk.publish(path, header, target) : null;
     if (file === null) {
       const draft = wasSpare ? await disk.open(path, "write") : await this.createSpare();
       try {
@@ -147,17 +240,22 @@ export class SegmentSet {
     for (const { file } of this.segments) await file.close();
   }
 
-  private async makeSpare(): Promise<boolean> {
-    const { disk, directory, segmentBytes, emit } = this.options;
+  /** `isResized`: the file of a ready spare is kept, so that no other program gets its room. */
+  private async makeSpare(sizeBytes: number, isResized = false): Promise<boolean> {
+    const { disk, directory, emit } = this.options;
     try {
-      const file = await this.createSpare();
+      const file = isResized
+        ? await disk.open(joinPath(directory, spareName), "write")
+        : await this.createSpare();
       try {
-        await file.preallocate(segmentBytes);
+        if (isResized && (await file.size()) > sizeBytes) await file.truncate(sizeBytes);
+        await file.preallocate(sizeBytes);
         await file.datasync();
       } finally {
         await file.close();
       }
-      this.hasSpareFailed = false;
+      this.failure = null;
+      this.spareBytes = sizeBytes;
       emit({ kind: "spare-ready" });
       return true;
     } catch (error) {
@@ -165,7 +263,7 @@ export class SegmentSet {
       if (!(typed instanceof StorageError)) throw error;
       await removeIfThere(disk, joinPath(directory, spareName)).catch(() => undefined);
       this.spare = null;
-      this.hasSpareFailed = true;
+      this.failure = typed;
       emit({ kind: "spare-failed", error: typed });
       return false;
     }
