@@ -14,5 +14,5 @@ export { nodeVersionProblem } from "./node-version.ts";
 export { OverloadError } from "./overload-error.ts";
 export { RisingMap } from "./rising-map.ts";
 export { shellWord } from "./shell-word.ts";
-export { errorMessage, errorStack, isError, toError } from "./thrown.ts";
+export { errorMessage, errorStack, isCausedBy, isError, toError } from "./thrown.ts";
 export { type Rate, TokenBucket } from "./token-bucket.ts";

@@ -24,3 +24,9 @@ export function errorStack(thrown: unknown): string {
 export function toError(thrown: unknown): Error {
   return isError(thrown) ? thrown : new Error(String(thrown));
 }
+
+/** Whether an error, or one in its chain of causes, has this `code`. @internal */
+export function isCausedBy(error: unknown, code: string): boolean {
+  if (!(error instanceof Error)) return false;
+  return ("code" in error && error.code === code) || isCausedBy(error.cause, code);
+}

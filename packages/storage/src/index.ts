@@ -42,6 +42,7 @@ export { nodeSha256, type Sha256 } from "./disk/node-sha256.ts";
 export { type ReplaceFileOptions, replaceFile } from "./disk/replace-file.ts";
 /** @internal */
 export { openScratchFile } from "./disk/scratch-file.ts";
+export { shortenFile } from "./disk/shorten-file.ts";
 export type { RecoveryWarning, StorageEvent, StorageEventSink } from "./event.ts";
 export type { Identity, IdentityFile } from "./identity.ts";
 export type { LogStart } from "./log/batch-format.ts";

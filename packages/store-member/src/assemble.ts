@@ -24,6 +24,7 @@ import {
   type StoreEvent,
   StoreMachine,
   type WatchLimits,
+  waitingBackend,
 } from "@quorate/store";
 import type { AutoCompaction } from "./auto-compaction.ts";
 import { beginCluster } from "./begin-cluster.ts";
@@ -86,6 +87,8 @@ export type StoreMemberSeams = MemberSeams & {
 
 /** Pinned views may keep as much memory as the write buffer, and at least this. */
 const pinnedBytesMin = 4 * 1024 * 1024;
+/** The most polls of the volume between two attempts at a commit. */
+const pollsMax = 32;
 
 /**
  * Starts a store member with the given dependencies and takes ownership of them.
@@ -102,13 +105,15 @@ export async function assembleStoreMember(
   const { bufferedBytesMax = memberLimitsDefault.bufferedBytesMax } = settings.limits ?? {};
   const pinnedBytes = Math.max(pinnedBytesMin, bufferedBytesMax);
   const tuning = { pinnedBytes, ...tuningWithin(settings.memory), ...seams.storageTuning };
+  const volume = seams.volume ?? Volume.of({ freeBytes: () => seams.backend.freeBytes?.() ?? Infinity }, "");
   try {
+    const backend = waitingBackend(seams.backend, (failures) => untilWorthRetrying(volume, failures));
     await new Promise<void>((resolve, reject) => {
       const sink = settings.onStoreEvent ?? (() => undefined);
-      migrateTuned(seams.backend, tuning, sink, (error) => (error === null ? resolve() : reject(error)));
+      migrateTuned(backend, tuning, sink, (error) => (error === null ? resolve() : reject(error)));
     });
     const store = new Store({
-      backend: seams.backend,
+      backend,
       sink: (event) => {
         settings.onStoreEvent?.(event);
         storeMember?.noteStore(event);
@@ -152,7 +157,7 @@ export async function assembleStoreMember(
       onWork: onWork ?? (() => undefined),
       encryption: settings.encryption ?? null,
       closeBackend,
-      volume: seams.volume ?? Volume.of({ freeBytes: () => seams.backend.freeBytes?.() ?? Infinity }, ""),
+      volume,
     });
     quotaWatch = new QuotaWatch(storeMember, seams.clock);
     if (settings.initialCorruptCheck === true && !member.isIsolated) await storeMember.checkAtStart();
@@ -166,4 +171,14 @@ export async function assembleStoreMember(
     }
     throw error;
   }
+}
+
+/** Waits until the free space has grown, or ever longer: a commit may also lack room under a quota, or because a reader holds free pages. */
+async function untilWorthRetrying(volume: Volume, failures: number): Promise<boolean> {
+  const { freeBytes } = volume.measure();
+  for (let polls = Math.min(2 ** (failures - 1), pollsMax); polls > 0; polls--) {
+    if (!(await volume.untilRetry())) return false;
+    if (volume.measure().freeBytes > freeBytes) break;
+  }
+  return true;
 }

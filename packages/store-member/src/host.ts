@@ -2,6 +2,7 @@
  * The Host seam of a store member: a member's host, and the database that holds the state.
  */
 
+import { nextIteration } from "@quorate/member";
 import { type Host, makeNodeHost } from "@quorate/member/node";
 import type { Backend } from "@quorate/store";
 import type { StoreMemberSeams } from "./assemble.ts";
@@ -33,6 +34,6 @@ export function makeNodeStoreHost(): StoreHost {
   const host = makeNodeHost();
   return {
     ...host,
-    openBackend: (file) => openLmdb(host.disk, file),
+    openBackend: (file) => openLmdb(host.disk, file, (task) => void nextIteration(host.clock).then(task)),
   };
 }

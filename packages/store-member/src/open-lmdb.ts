@@ -12,6 +12,7 @@ import {
   type DiskFile,
   type HostDisk,
   openScratchFile,
+  shortenFile,
 } from "@quorate/storage";
 import { StoreError } from "@quorate/store";
 import {
@@ -24,20 +25,26 @@ import {
 
 /** One unclean exit is an ordinary crash, and its restart must be fast. */
 const checkedAfterExits = 2;
+/** LMDB extends the file to the size that it needs, and writes only to its start. */
+const lockFileBytes = 4096;
 
 /** @throws StoreError `corrupt`, `io` */
 export async function openLmdb(
   disk: HostDisk,
   file: { readonly path: string; readonly isDraft?: boolean; readonly isDamaged?: boolean },
+  later: (task: () => void) => void = queueMicrotask,
 ): Promise<LmdbBackend> {
   const { path, isDraft = false, isDamaged = false } = file;
   const open = async (more: Pick<LmdbBackendOptions, "afterClose">): Promise<LmdbBackend> => {
+    await allocateLockFile(disk, `${path}-lock`);
     const backend = new LmdbBackend({
       path,
       isDraft,
       disk: forDefragmentation(disk),
       addressSpace: addressSpaceFor,
       openScratch: openScratchFile,
+      shorten: shortenFile,
+      later,
       beforeCommit: confirmLocks,
       ...more,
     });
@@ -62,6 +69,19 @@ export async function openLmdb(
     await marker?.close();
   }
   return open({ afterClose: () => disk.remove(markerPath).catch(() => undefined) });
+}
+
+/** LMDB would create a sparse file and write to its map, which kills the process on a full volume. @throws StoreError `io` */
+async function allocateLockFile(disk: HostDisk, path: string): Promise<void> {
+  const file = await disk.open(path, "create").catch(() => null);
+  try {
+    await file?.write(new Uint8Array(lockFileBytes), 0);
+  } catch (error) {
+    await disk.remove(path).catch(() => undefined);
+    throw new StoreError("io", `cannot create ${path}: ${String(error)}`, error);
+  } finally {
+    await file?.close();
+  }
 }
 
 /** LMDB creates its files with modes that let every user read them. Until this call, only their folder protects them. */

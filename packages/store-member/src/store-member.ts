@@ -6,7 +6,7 @@
  */
 
 import { type CallAccount, type ClientUsage, callEnded } from "@quorate/budget";
-import { OverloadError, toError } from "@quorate/foundation";
+import { isCausedBy, OverloadError, toError } from "@quorate/foundation";
 import {
   type ApplicationHandler,
   type CallOptions,
@@ -622,6 +622,8 @@ export class StoreMember {
     try {
       // The log has everything, and a failed member's database may be damaged.
       if (!this.hasFailed) await this.maintenance.settle();
+    } catch (error) {
+      if (!isCausedBy(error, "full")) throw error;
     } finally {
       await this.deps.closeBackend();
     }

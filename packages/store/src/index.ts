@@ -7,6 +7,7 @@ export { type AuthMeta, type AuthRole, compareNames, rootName, type UserRecord }
 export type { Access, AuthorizedRequest, AuthStatus, AuthUser, AuthView } from "./auth/authorizer.ts";
 export type { Backend, BackendSizes, BackendView, Changes, Cursor, PinnedView } from "./backend/backend.ts";
 export { MemoryBackend, type MemoryBackendOptions } from "./backend/memory-backend.ts";
+export { waitingBackend } from "./backend/waiting-backend.ts";
 export {
   type AttributedCommand,
   commandFormat,

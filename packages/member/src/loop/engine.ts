@@ -2,7 +2,7 @@
  * The engine: the main loop of one member. The README has a diagram.
  */
 
-import { errorMessage, toError } from "@quorate/foundation";
+import { errorMessage, isCausedBy, toError } from "@quorate/foundation";
 import {
   appendThread,
   applyThread,
@@ -210,7 +210,7 @@ export class Engine implements LoopContext {
   fail(what: string, cause: unknown): void {
     if (this.state === "ended") return;
     // A write that has waited for room was never acknowledged, and the log has all that a commit would have stored.
-    if (this.state === "stopping" && this.room.level === "full") return;
+    if (this.state === "stopping" && isCausedBy(cause, "full")) return;
     this.state = "ended";
     const message = `${what}: ${errorMessage(cause)}`;
     this.emit({ kind: "failed", message, cause });

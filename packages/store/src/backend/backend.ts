@@ -109,6 +109,9 @@ export type Backend = BackendView & {
    * Commits changes in one transaction. `done` is called once: with null when they are durable and visible, with an
    * error when they are not and never will be. It may be called before `commit` returns, or much later. The backend
    * takes the changes before it returns; it must not be given a second commit before `done` (assertion).
+   *
+   * If the error or one of its causes has the code `full`, the volume had no room, nothing has changed, and the commit may be
+   * repeated. A failed sync never has that code.
    */
   commit(changes: Changes, done: (error: Error | null) => void): void;
   /**

@@ -100,11 +100,14 @@ function* transactions(
 }
 
 /** Ends what a crash left of a commit: the changes are made, or what was written of the journal is removed. */
-export function recoverCommit(backend: Backend): void {
+export function recoverCommit(
+  backend: Backend,
+  write = (changes: Changes): void => backend.commitNow(changes),
+): void {
   const mark = backend.get(markKey);
   if (mark === undefined) {
     const parts = countParts(backend);
-    if (parts > 0) backend.commitNow(changesOf(journalKeys(parts)));
+    if (parts > 0) write(changesOf(journalKeys(parts)));
     return;
   }
   const head = new ByteReader(mark);
@@ -113,9 +116,9 @@ export function recoverCommit(backend: Backend): void {
   for (let number = 0; number < parts; number++) {
     const part = backend.get(journalKey(number));
     if (part === undefined) throw new StoreError("corrupt", `part ${number} of a large commit is missing`);
-    backend.commitNow(changesOfPart(part, last, backend.copiesChanges === true));
+    write(changesOfPart(part, last, backend.copiesChanges === true));
   }
-  backend.commitNow(changesOf(ending(parts, last)));
+  write(changesOf(ending(parts, last)));
 }
 
 /** The changes of a part, which a backend may read more than once. The guard's value goes to `guard` instead. */

@@ -65,6 +65,10 @@ export type LmdbBackendOptions = {
   readonly disk?: LmdbDisk;
   /** Creates a temporary file (`openScratchFile` of `@quorate/storage`). @internal */
   readonly openScratch?: (path: string) => ScratchFile;
+  /** Truncates a file after a commit without room (`shortenFile` of `@quorate/storage`). @internal */
+  readonly shorten?: (path: string, bytes: number) => void;
+  /** Calls back in a later event-loop iteration. Default: in a microtask. @internal */
+  readonly later?: (task: () => void) => void;
   /** Called before each commit. @internal */
   readonly beforeCommit?: () => void;
   /** Called when the file has been closed. @internal */
@@ -86,6 +90,8 @@ export class LmdbBackend implements Backend {
   private readonly afterClose: (() => Promise<void>) | null;
   private readonly beforeCommit: (() => void) | null;
   private readonly createScratch: ((path: string) => ScratchFile) | null;
+  private readonly shorten: ((path: string, bytes: number) => void) | null;
+  private readonly later: (task: () => void) => void;
   private readonly scratchFiles = new Set<ScratchFile>();
   private file: LmdbFile;
   private committing = false;
@@ -106,6 +112,8 @@ export class LmdbBackend implements Backend {
     this.disk = options.disk ?? null;
     this.beforeCommit = options.beforeCommit ?? null;
     this.createScratch = options.openScratch ?? null;
+    this.shorten = options.shorten ?? null;
+    this.later = options.later ?? ((task) => queueMicrotask(task));
     this.afterClose = options.afterClose ?? null;
     this.file = this.open(this.path, map);
     this.file.seedFreeListNow();
@@ -256,9 +264,14 @@ export class LmdbBackend implements Backend {
   }
 
   private open(path: string, map: LmdbMap): LmdbFile {
-    return new LmdbFile(path, map, this.isDraft, (error) =>
-      this.explain(error, "free some space, then start the member again"),
-    );
+    const explain = (error: unknown): string =>
+      this.explain(error, "free some space, then start the member again");
+    return new LmdbFile(path, map, this.isDraft, explain, {
+      freeBytes: () => this.freeBytes(),
+      later: this.later,
+      // A dense copy has been renamed by then.
+      shorten: (bytes) => this.shorten?.(this.path, bytes),
+    });
   }
 
   private explain(error: unknown, whenFull: string): string {

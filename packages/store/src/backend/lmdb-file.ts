@@ -6,7 +6,14 @@ import { readU32be } from "@quorate/bytes";
 import { errorMessage, toError } from "@quorate/foundation";
 import { open, type RootDatabase } from "lmdb";
 import { StoreError } from "../store-error.ts";
-import { type BackendSizes, type Changes, type PinnedView, pinnedView } from "./backend.ts";
+import {
+  type BackendSizes,
+  type Changes,
+  changesOf,
+  listOf,
+  type PinnedView,
+  pinnedView,
+} from "./backend.ts";
 import { walkingOptions } from "./lmdb-codec.ts";
 import { fallbackMap, type LmdbMap } from "./lmdb-map.ts";
 import { LongKeyWriter, segmentBytes, type Table, type Tables, TableView } from "./lmdb-tables.ts";
@@ -23,6 +30,21 @@ const newPageBytes = 4096;
 const mapRefusedCode = 12;
 /** For branch pages and the list of free pages. */
 const mapSlackBytes = 2 * 1024 * 1024;
+/** The least and the most that a commit is expected to write besides its records, for the same purposes. */
+const slackBytesMin = 64 * 1024;
+const slackBytesMax = 512 * 1024;
+/** No commit is this large. */
+const ampleBytes = 2 * 1024 * 1024 * 1024;
+
+/** What a file needs to write to a volume that may be full. No function throws. */
+export type FileVolume = {
+  /** Infinite if unknown. */
+  freeBytes(): number;
+  /** Truncates the file if it is longer. */
+  shorten(bytes: number): void;
+  /** Calls back in a later event-loop iteration. */
+  later(task: () => void): void;
+};
 
 /** An open file; it is closed once, and not used afterwards. */
 export class LmdbFile {
@@ -38,10 +60,22 @@ export class LmdbFile {
   private measured: BackendSizes | null = null;
   private pins = 0;
   private whenUnpinned: (() => void) | null = null;
+  private readonly volume: FileVolume;
+  /** The free bytes with which a commit has failed; null if pages may have become reusable since. */
+  private lackingBytes: number | null = null;
+  /** Resolves when the commit in progress has ended. */
+  private committing: Promise<void> | null = null;
 
   /** Opens or creates the file; `explain` puts LMDB's errors into words. Throws `io`. */
-  constructor(path: string, map: LmdbMap, isDraft: boolean, explain: (error: unknown) => string) {
+  constructor(
+    path: string,
+    map: LmdbMap,
+    isDraft: boolean,
+    explain: (error: unknown) => string,
+    volume: FileVolume,
+  ) {
     this.path = path;
+    this.volume = volume;
     this.explain = explain;
     try {
       [this.root, this.map] = openMapped(path, map, isDraft);
@@ -85,36 +119,51 @@ export class LmdbFile {
     }
   }
 
-  /** Commits in one transaction on LMDB's own thread; `done` is called once. */
+  /** Commits in one transaction, on LMDB's own thread unless it may not fit; `done` is called once. */
   commit(changes: Changes, done: (error: Error | null) => void): void {
-    let isOver = false;
-    const end = (error: Error | null): void => {
-      if (isOver) return;
-      isOver = true;
-      this.measured = null;
+    const report = (error: unknown): void =>
       done(error === null ? null : new Error(this.explain(error), { cause: error }));
-    };
-    if (this.mayOverflow(changes)) {
-      queueMicrotask(() => end(mapFull()));
+    const freeBytes = this.volume.freeBytes();
+    const prospect = this.prospect(changes, freeBytes);
+    const refusal = this.mayOverflow(changes) ? mapFull() : prospect === "full" ? volumeFull() : null;
+    if (refusal !== null) {
+      queueMicrotask(() => report(refusal));
       return;
     }
-    this.root
-      .batch(() => this.write(changes))
-      .then(
-        (committed) => end(committed ? null : new Error("LMDB rejected the transaction")),
-        (error: unknown) => reportFailure(error, end),
-      );
+    const { writtenBytes } = this.sizes();
+    // lmdb prints every failure of its own thread, and only throws those of this one.
+    const batch = prospect === "fits" ? this.root.batch(() => this.write(changes)) : null;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.committing = promise;
+    const end = (outcome: () => unknown): void => {
+      if (this.committing !== promise) return;
+      this.committing = null;
+      resolve();
+      report(outcome());
+    };
+    if (batch === null) {
+      const taken = changesOf(listOf(changes));
+      this.volume.later(() => end(() => this.transactNow(taken, freeBytes)));
+      return;
+    }
+    const ended = (error: Error | null): void => end(() => this.afterCommit(error, writtenBytes, freeBytes));
+    batch.then(
+      (committed) => ended(committed ? null : new Error("LMDB rejected the transaction")),
+      (error: unknown) => reportFailure(error, ended),
+    );
   }
 
   /** Commits at once. Throws `io`. */
   commitNow(changes: Changes): void {
     try {
       if (this.mayOverflow(changes)) throw mapFull();
-      this.root.transactionSync(() => this.write(changes));
+      const freeBytes = this.volume.freeBytes();
+      if (this.prospect(changes, freeBytes) === "full") throw volumeFull();
+      const error = this.transactNow(changes, freeBytes);
+      if (error !== null) throw toError(error);
     } catch (error) {
       throw new StoreError("io", `the backend could not commit: ${this.explain(error)}`, error);
     }
-    this.measured = null;
   }
 
   get isPinned(): boolean {
@@ -129,6 +178,7 @@ export class LmdbFile {
       if (!isOpen) return;
       isOpen = false;
       transaction.done();
+      this.lackingBytes = null;
       if (--this.pins === 0) this.whenUnpinned?.();
     });
   }
@@ -145,6 +195,7 @@ export class LmdbFile {
 
   /** Waits for the commit in progress, and closes the file. */
   async close(): Promise<void> {
+    if (this.committing !== null) await this.committing;
     await this.root.close();
   }
 
@@ -161,15 +212,60 @@ export class LmdbFile {
   /** LMDB grows a full map by mapping the file once more, and crashes the process if the system refuses that. */
   private mayOverflow(changes: Changes): boolean {
     if (!this.map.isFixed) return false;
-    let [records, bytes] = [0, 0];
+    return this.sizes().totalBytes + this.estimate(changes).mostBytes + mapSlackBytes > this.map.bytes;
+  }
+
+  /** The bounds of what a commit writes to pages that were free or new. */
+  private estimate(changes: Changes): { readonly leastBytes: number; readonly mostBytes: number } {
+    let [records, bytes, valueBytes] = [0, 0, 0];
     changes.forEach((key, value) => {
       records++;
       bytes += key.length + (value?.length ?? 0);
+      valueBytes += value?.length ?? 0;
     });
     // Pages may be half full, and each record may cause an existing page to be copied.
-    const { totalBytes } = this.sizes();
-    const copiedBytes = Math.min(totalBytes, records * this.pageBytes);
-    return totalBytes + 2 * bytes + copiedBytes + mapSlackBytes > this.map.bytes;
+    const copiedBytes = Math.min(this.sizes().totalBytes, records * this.pageBytes);
+    return { leastBytes: valueBytes, mostBytes: 2 * bytes + copiedBytes };
+  }
+
+  /** LMDB prints some of its failed writes, and fills the volume for a moment, so a commit that is bound to fail is not tried. */
+  private prospect(changes: Changes, freeBytes: number): "fits" | "may-fit" | "full" {
+    if (freeBytes > ampleBytes) return "fits";
+    const { leastBytes, mostBytes } = this.estimate(changes);
+    if (freeBytes >= mostBytes + slackBytesMax) return "fits";
+    const { totalBytes, inUseBytes } = this.sizes();
+    if (freeBytes + totalBytes - inUseBytes < leastBytes + slackBytesMin) return "full";
+    const { lackingBytes } = this;
+    return lackingBytes === null || freeBytes >= 1.25 * lackingBytes + slackBytesMin ? "may-fit" : "full";
+  }
+
+  /** Returns the failure, or null. */
+  private transactNow(changes: Changes, freeBytes: number): unknown {
+    const { writtenBytes } = this.sizes();
+    try {
+      this.root.transactionSync(() => this.write(changes));
+      return this.afterCommit(null, writtenBytes, freeBytes);
+    } catch (error) {
+      return this.afterCommit(error, writtenBytes, freeBytes);
+    }
+  }
+
+  /** Turns a write that found no room into a `full` error, and gives back the room that it took. The numbers are from before the commit. */
+  private afterCommit(error: unknown, writtenBytes: number | undefined, freeBytes: number): unknown {
+    this.measured = null;
+    this.lackingBytes = null;
+    if (error === null || !isLackOfRoom(error, () => Math.min(freeBytes, this.volume.freeBytes())))
+      return error;
+    try {
+      // LMDB reports a short write and a failed sync alike. It counts the pages between the last write and the sync.
+      if (this.sizes().writtenBytes !== writtenBytes) return error;
+    } catch {
+      return error;
+    }
+    this.lackingBytes = freeBytes;
+    // LMDB's own thread may be writing behind the last page.
+    if (this.committing === null) this.volume.shorten(this.sizes().totalBytes);
+    return volumeFull(error);
   }
 
   private hasFreeList(): boolean {
@@ -309,6 +405,10 @@ function mapFull(): Error {
   return Object.assign(new Error("MDB_MAP_FULL"), { code: mapFullCode });
 }
 
+function volumeFull(cause?: unknown): Error {
+  return Object.assign(new Error("no space left", { cause }), { code: "full" });
+}
+
 const noSpaceCodes: ReadonlySet<unknown> = new Set<unknown>(["full", "ENOSPC", 28, "EDQUOT", 122]);
 /** EIO: also what LMDB makes of a write that was cut short, which is how a disk that becomes full shows itself first. */
 const shortWriteCodes: ReadonlySet<unknown> = new Set<unknown>(["EIO", 5]);
@@ -329,13 +429,17 @@ export function explainLmdbFailure(error: unknown, file: FailedFile, whenFull: s
   if (code === mapFullCode) {
     return `${file.path} has outgrown the address space of this process: raise its limit (ulimit -v) or, if it has none, add memory; then start the member again`;
   }
-  const isFull =
-    noSpaceCodes.has(code) ||
-    text.startsWith("No space left") ||
-    (shortWriteCodes.has(code) && hasNoRoom(file.freeBytes));
-  return isFull
+  return isLackOfRoom(error, file.freeBytes)
     ? `the disk is full: no room is left on the volume of ${file.path}; ${whenFull}`
     : `${file.path}: ${text}`;
+}
+
+function isLackOfRoom(error: unknown, freeBytes: FailedFile["freeBytes"]): boolean {
+  const code = error instanceof Error && "code" in error ? error.code : undefined;
+  const text = errorMessage(error);
+  // LMDB adds these words if the system call itself has failed.
+  const mayBeShort = shortWriteCodes.has(code) && !text.includes("Attempting to write page");
+  return noSpaceCodes.has(code) || text.startsWith("No space left") || (mayBeShort && hasNoRoom(freeBytes));
 }
 
 function hasNoRoom(freeBytes: FailedFile["freeBytes"]): boolean {
