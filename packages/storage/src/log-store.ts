@@ -296,7 +296,7 @@ export class LogStore {
     const { segments, writer } = this.deps;
     await segments.shrinkSpare();
     if (!(await this.reserve()) || this.volume?.isAwaited === true) return;
-    if (segments.current.sizeBytes <= 4 * segments.sizes.regularBytes) return;
+    if (segments.current.sizeBytes <= 2 * segments.sizes.regularBytes) return;
     writer.endsSegment = true;
     await this.append({ hardState: null, entries: noEntries, mustSync: true });
   }
