@@ -50,7 +50,7 @@ export type ClientErrorCode =
   | "unimplemented"
   /** The request or the response is too large. */
   | "too-large"
-  /** The store is full. */
+  /** The store has reached its quota, or a volume is full. */
   | "no-space"
   /** The server is overloaded. */
   | "too-many-requests"

@@ -176,6 +176,7 @@ export class Caller {
     let renewals = 0;
     let wasUnknown = false;
     let earlier: ClientError | null = null;
+    let noSpace: ClientError | null = null;
     for (let failures = 1; ; failures += 1) {
       const endpoint = plan.pinned ?? this.balancer.pick(tried);
       tried.add(endpoint);
@@ -203,6 +204,16 @@ export class Caller {
           continue;
         }
         this.judge(endpoint, error);
+        if (error.code === "no-space" && noSpace === null) {
+          noSpace = error;
+          tried.clear();
+          tried.add(endpoint);
+        }
+        // Only that member's volume may be full, so each other endpoint gets one attempt.
+        if (noSpace !== null && (error.code === "no-space" || mayTryAgain(error, plan))) {
+          if (this.hasUntried(plan, tried)) continue;
+          throw wasUnknown ? asUnknown(noSpace) : noSpace;
+        }
         if (!mayTryAgain(error, plan)) throw wasUnknown ? asUnknown(error) : error;
         earlier = this.clearest(error, earlier, plan);
         await this.waitUntilFirst(wasUnknown ? asUnknown(earlier) : earlier, failures, tried, plan);
@@ -542,6 +553,11 @@ export class Caller {
     // The password itself is wrong.
     if (error.serverText.includes("authentication failed")) return false;
     return renewals < renewalsMax && this.leftMs(plan) > 0;
+  }
+
+  private hasUntried(plan: Plan, tried: ReadonlySet<Endpoint>): boolean {
+    if (plan.pinned !== null || plan.isOnce) return false;
+    return tried.size < this.balancer.endpoints.length && this.leftMs(plan) >= attemptMsMin;
   }
 
   /** A dial that the deadline has cut short knows less than the previous attempt at that endpoint. */

@@ -49,7 +49,13 @@ const meaningsByText: readonly (readonly [text: string, meaning: Meaning])[] = [
   ["response would be too large", refused("too-large")],
   ["txn response is too large", { ...unknown("too-large"), isTransient: false }],
   ["not supported for learner", refusedForNow("learner", "add a voting member to the endpoints")],
-  ["database space exceeded", refused("no-space", "compact, defragment, then disarm the alarm")],
+  [
+    "database space exceeded",
+    refused(
+      "no-space",
+      "the quota or a volume is full: delete keys and compact, or enlarge it; then disarm the NOSPACE alarm if it is raised",
+    ),
+  ],
   ["corrupt cluster", refused("corrupt", "see which member raised the alarm before trusting any")],
   ["request is too large", refused("too-large", "split the request into smaller ones")],
   [
