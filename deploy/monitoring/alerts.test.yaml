@@ -109,6 +109,35 @@ tests:
           - { labels: '{alertname="QuorateCertificateEnds"}', value: 1 }
           - { labels: '{alertname="QuorateMemoryHigh"}', value: 1 }
 
+  - name: small and large volumes that fill, and a large one that is only well used
+    interval: 1m
+    input_series:
+      - { series: 'quorate_volume_size_bytes{job="quorate-etcd",cluster="c",instance="small",path="/data"}', values: "67108864x20" }
+      - { series: 'quorate_volume_free_bytes{job="quorate-etcd",cluster="c",instance="small",path="/data"}', values: "10485760x20" }
+      - { series: 'quorate_volume_reserved_bytes{job="quorate-etcd",cluster="c",instance="small",path="/data"}', values: "4194304x20" }
+      - { series: 'quorate_volume_size_bytes{job="quorate-etcd",cluster="c",instance="large",path="/data"}', values: "1073741824000x20" }
+      - { series: 'quorate_volume_free_bytes{job="quorate-etcd",cluster="c",instance="large",path="/data"}', values: "943718400x20" }
+      - { series: 'quorate_volume_reserved_bytes{job="quorate-etcd",cluster="c",instance="large",path="/data"}', values: "62914560x20" }
+      - { series: 'quorate_volume_size_bytes{job="quorate-etcd",cluster="c",instance="filling",path="/data"}', values: "1073741824000x20" }
+      - { series: 'quorate_volume_free_bytes{job="quorate-etcd",cluster="c",instance="filling",path="/data"}', values: "107374182400-1073741824x20" }
+      - { series: 'quorate_volume_reserved_bytes{job="quorate-etcd",cluster="c",instance="filling",path="/data"}', values: "67108864x20" }
+      - { series: 'quorate_volume_size_bytes{job="quorate-etcd",cluster="c",instance="steady",path="/data"}', values: "1073741824000x20" }
+      - { series: 'quorate_volume_free_bytes{job="quorate-etcd",cluster="c",instance="steady",path="/data"}', values: "107374182400x20" }
+      - { series: 'quorate_volume_reserved_bytes{job="quorate-etcd",cluster="c",instance="steady",path="/data"}', values: "67108864x20" }
+      - { series: 'quorate_volume_size_bytes{job="quorate-etcd",cluster="c",instance="roomy",path="/data"}', values: "67108864x20" }
+      - { series: 'quorate_volume_free_bytes{job="quorate-etcd",cluster="c",instance="roomy",path="/data"}', values: "31457280x20" }
+      - { series: 'quorate_volume_reserved_bytes{job="quorate-etcd",cluster="c",instance="roomy",path="/data"}', values: "4194304x20" }
+      - { series: 'quorate_volume_full{job="quorate-etcd",cluster="c",instance="small"}', values: "0x20" }
+      - { series: 'quorate_volume_full{job="quorate-etcd",cluster="c",instance="full"}', values: "1x20" }
+    promql_expr_test:
+      - expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})'
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="QuorateVolumeLow",instance="small"}', value: 1 }
+          - { labels: '{alertname="QuorateVolumeLow",instance="large"}', value: 1 }
+          - { labels: '{alertname="QuorateVolumeLow",instance="filling"}', value: 1 }
+          - { labels: '{alertname="QuorateVolumeFull",instance="full"}', value: 1 }
+
   - name: a member that was isolated, and forgotten
     interval: 1m
     input_series:

@@ -55,6 +55,13 @@ groups:
           summary: "The database quota is exhausted: writes are rejected until space is freed."
           description: "Delete the keys that you do not need. Then run, in this order: etcdctl compact REVISION; etcdctl defrag, on one member at a time; etcdctl alarm disarm."
 
+      - alert: QuorateVolumeFull
+        expr: quorate_volume_full == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "A volume of {{ $labels.instance }} is full: the member rejects writes that need room."
+          description: "Free some space or enlarge the volume; writes then resume without a restart. To see what takes the room: quorate doctor --endpoints {{ $labels.instance }}"
+
       - alert: QuorateArchiveLeaseEnds
         # The leader renews the lease when a quarter of it has passed.
         expr: quorate_archive_lease_seconds < quorate_archive_outage_limit_seconds / 3 unless on (job, instance) quorate_isolated == 1
@@ -192,6 +199,18 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the database quota is in use; at 100 % writes are rejected."
           description: "Compact (--auto-compaction-retention), find the client that writes the most, or raise --quota-backend-bytes."
+
+      - alert: QuorateVolumeLow
+        # The reserve is at most a sixteenth of the volume, and at most 64 MiB. A large volume can lose its last GiB quickly, so its trend counts too.
+        expr: |
+          quorate_volume_free_bytes < clamp_max(quorate_volume_size_bytes / 5, 2 ^ 30)
+            or (quorate_volume_free_bytes < quorate_volume_size_bytes / 5
+              and predict_linear(quorate_volume_free_bytes[30m], 4 * 3600) < quorate_volume_reserved_bytes)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The volume of {{ $labels.path }} at {{ $labels.instance }} has {{ $value | humanize1024 }}B left; when only its reserve is left, writes are rejected."
+          description: "Free some space or enlarge the volume. To see what takes the room: quorate doctor --endpoints {{ $labels.instance }}"
 
       - alert: QuorateIdentityConflict
         expr: increase(quorate_identity_conflicts_total[5m]) > 0

@@ -24,6 +24,7 @@ const line = (told: LoggedEvent, least: "debug" | "info" = "debug") =>
   eventLine(told, nameOf, least === "debug");
 
 test("events are mapped to log lines", () => {
+  const volume = { path: "/d", totalBytes: 100, freeBytes: 10, uses: { log: 20, database: 70, backups: 0 } };
   const table: readonly (readonly [SourcedEvent, string])[] = [
     [
       { source: "member", event: { kind: "leader-changed", lead: 2, term: 3, role: 0 } },
@@ -34,6 +35,15 @@ test("events are mapped to log lines", () => {
       { source: "member", event: { kind: "paused", pausedMs: 20.4 } },
       'debug {"source":"member","pausedMs":20.4}',
     ],
+    [
+      { source: "member", event: { kind: "room-low", volume } },
+      'disk-space-low {"freeBytes":10,"error":"database 70 B, log 20 B; 10 B of 100 B free at /d"}',
+    ],
+    [
+      { source: "member", event: { kind: "room-exhausted", volume } },
+      'disk-space-exhausted {"freeBytes":10,"error":"database 70 B, log 20 B; 10 B of 100 B free at /d"}',
+    ],
+    [{ source: "member", event: { kind: "room-restored", former: "full" } }, "disk-space-restored {}"],
     [{ source: "member", event: { kind: "paused", pausedMs: 2000 } }, 'process-stalled {"pausedMs":2000}'],
     [
       { source: "member", event: { kind: "peer-failed", peer: 3, silentMs: 1500.7 } },

@@ -67,6 +67,8 @@ export type EventKind =
   | "clock"
   // --- data and membership
   | "damaged"
+  /** Its volume was full or nearly full, and has room again. */
+  | "room-restored"
   /** A backup failed for the reason in `detail`. */
   | "backup-failed"
   /** It wrote to its archive, or has its lease there again. */

@@ -167,6 +167,20 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
       ["warning no-space: a"],
     ],
     [
+      "a nearly full volume",
+      [reading("a", { limits: [{ kind: "disk", used: 90, max: 100 }] }), reading("b"), reading("c")],
+      ["warning low-resources: a"],
+    ],
+    [
+      "a full volume",
+      [
+        reading("a", { limits: [{ kind: "disk", used: 99, max: 100, isFull: true }] }),
+        reading("b"),
+        reading("c"),
+      ],
+      ["critical disk-full: a"],
+    ],
+    [
       "a slow disk",
       [
         reading(

@@ -184,8 +184,8 @@ export const ruleDescriptions: Readonly<
       "Give the process more CPU, or record a profile.",
     ],
     "disk-full": [
-      "The file system of the data directory is full.",
-      "Free some space, or enlarge the volume.",
+      "The volume of a member is full. Quorate's finding lists what takes the room.",
+      "[Free some space](../operations.md#out-of-space), or enlarge the volume.",
     ],
     "disk-error": [
       "The disk returned an I/O error, or is mounted read-only.",

@@ -16,3 +16,4 @@ export { RisingMap } from "./rising-map.ts";
 export { shellWord } from "./shell-word.ts";
 export { errorMessage, errorStack, isCausedBy, isError, toError } from "./thrown.ts";
 export { type Rate, TokenBucket } from "./token-bucket.ts";
+export { describeVolume, lowVolumeBytes, otherFiles, type VolumeReport } from "./volume-report.ts";

@@ -234,8 +234,12 @@ export const logEvents = {
   "disk-stalled": ["warn", "forMs"],
   /** A stalled write to the disk has completed. */
   "disk-recovered": ["info", "afterMs"],
-  /** The next file of the write-ahead log could not be allocated. */
+  /** A volume is nearly full, and `error` lists what takes its room; or the next file of the write-ahead log could not be allocated. */
   "disk-space-low": ["warn", "error"],
+  /** A volume is full, so this member rejects writes that need room. `error` lists what takes the room. */
+  "disk-space-exhausted": ["warn", "error"],
+  /** A volume that was full or nearly full has room again. */
+  "disk-space-restored": ["info"],
   /** The member repaired its files at startup. */
   "log-repaired": ["warn", "repair", "error"],
   /** A NOSPACE or CORRUPT alarm is active. */

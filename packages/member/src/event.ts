@@ -3,6 +3,7 @@
  * it. Events of the core and the links use the same sink and are marked by `source`.
  */
 
+import type { VolumeReport } from "@quorate/foundation";
 import type { LifeCycleReason } from "@quorate/foundation/log-events";
 import type { NodeId, RaftEvent, Role } from "@quorate/raft";
 import type { RecoveryWarning, StorageEvent } from "@quorate/storage";
@@ -23,6 +24,10 @@ export type MemberEvent =
   | { readonly kind: "disk-write"; readonly entries: number; readonly durationMs: number }
   | { readonly kind: "disk-stalled"; readonly forMs: number }
   | { readonly kind: "disk-recovered"; readonly afterMs: number }
+  /** A volume is nearly full; or it is full, so that this member rejects writes that need room. */
+  | { readonly kind: "room-low" | "room-exhausted"; readonly volume: VolumeReport }
+  /** That has ended. If a full volume is still nearly full, `room-low` follows. */
+  | { readonly kind: "room-restored"; readonly former: "low" | "full" }
   | {
       readonly kind: "peer-suspected" | "peer-failed" | "peer-alive";
       readonly peer: NodeId;

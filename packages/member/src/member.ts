@@ -305,6 +305,11 @@ export class Member<Result> {
     return this.engine.room;
   }
 
+  /** The volumes whose size is known, the one with the fewest free bytes first. It costs system calls. @internal */
+  volumeReports(): ReturnType<Engine["volumeMonitor"]["reports"]> {
+    return this.engine.volumeMonitor.reports();
+  }
+
   /** False once this member is stopping or has failed. @internal */
   get isRunning(): boolean {
     return this.engine.isRunning;

@@ -5,7 +5,7 @@
  * carry client data, so nested values are never printed as they come.
  */
 
-import { connectionErrorOf } from "@quorate/foundation";
+import { connectionErrorOf, describeVolume } from "@quorate/foundation";
 import type { CodedLine } from "@quorate/foundation/log-events";
 import type { SourcedEvent } from "@quorate/member";
 import { settingName } from "@quorate/member/terms";
@@ -87,6 +87,20 @@ const memberLines: Table<EventOf<"member">> = {
     "disk-recovered",
     "the disk is responding again",
     { afterMs: round(afterMs) },
+  ],
+  "room-low": ({ volume }) => [
+    "disk-space-low",
+    "a volume is nearly full: free some space or enlarge it, before writes are rejected",
+    { freeBytes: volume.freeBytes, error: describeVolume(volume) },
+  ],
+  "room-exhausted": ({ volume }) => [
+    "disk-space-exhausted",
+    "a volume is full: writes that need room are rejected until you free some space or enlarge it",
+    { freeBytes: volume.freeBytes, error: describeVolume(volume) },
+  ],
+  "room-restored": ({ former }) => [
+    "disk-space-restored",
+    former === "full" ? "the volume has room for writes again" : "the volume is no longer nearly full",
   ],
   "peer-suspected": ({ peer, silentMs }, nameOf) => [
     "debug",

@@ -26,6 +26,8 @@ const statusKinds: ReadonlySet<string> = new Set([
   "quorum-regained",
   "disk-stalled",
   "disk-recovered",
+  "room-exhausted",
+  "room-restored",
   "repair-started",
   "repair-waiting",
 ]);

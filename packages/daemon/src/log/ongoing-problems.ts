@@ -94,6 +94,9 @@ function changeOf({ event }: KnownEvent): readonly [key: string, isActive: boole
     case "disk-stalled":
     case "disk-recovered":
       return ["disk", event.kind === "disk-stalled"];
+    case "room-exhausted":
+    case "room-restored":
+      return ["room", event.kind === "room-exhausted"];
     case "peer-failed":
     case "peer-alive":
       return [`silent ${event.peer}`, event.kind === "peer-failed"];

@@ -174,6 +174,7 @@ export class Overview {
       view?.lead === id && isCurrent ? "leader" : role === "voter" ? null : awaitsVote ? "catching up" : role,
       isIsolatedNow ? "isolated" : null,
       view?.isDiskStalled ? "disk stalled" : null,
+      view?.limits.some(({ isFull }) => isFull) ? "disk full" : null,
       view !== null && /candidate/.test(view.role) && isCurrent ? "candidate" : null,
     ].filter((word) => word !== null);
     const cell = (label: string, content: Child, extra = ""): View =>

@@ -148,8 +148,11 @@ function decisiveOf(reports: readonly Report[]): Report {
 }
 
 /** `events` begins with the last line about the problem. A member that never exited may still have it. */
-function hasEnded({ endedBy, severity }: Problem, events: readonly LogEvent[]): boolean {
+function hasEnded({ rule, endedBy, severity }: Problem, events: readonly LogEvent[]): boolean {
   if (severity === "info") return false;
+  if (rule === "disk-full" && events.some(({ kind }) => kind === "room-restored")) return true;
+  // The finding about the full volume replaces the warning that preceded it.
+  if (rule === "low-resources" && events.some(({ problem }) => problem === "volume-full")) return true;
   if (endedBy !== undefined) return events.some(({ kind }) => endedBy.includes(kind));
   const startAt = events.findLastIndex(({ kind }) => kind === "started");
   if (startAt < 0 || severity === "warning") return false;

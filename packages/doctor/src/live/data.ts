@@ -112,13 +112,17 @@ export function incomparableHashes(cluster: Cluster): readonly Draft[] {
 }
 
 /** How close a resource is to running out. */
-export function usageOf({ used, max }: Limit): {
+export function usageOf({ used, max, isFull = false }: Limit): {
   readonly share: number;
   readonly level: "good" | "warning" | "critical";
 } {
   const share = max === 0 ? 1 : used / max;
   const level =
-    share > thresholds.usageCritical ? "critical" : share > thresholds.usageHigh ? "warning" : "good";
+    isFull || share > thresholds.usageCritical
+      ? "critical"
+      : share > thresholds.usageHigh
+        ? "warning"
+        : "good";
   return { share, level };
 }
 
@@ -174,12 +178,6 @@ export function noSpace(cluster: Cluster): readonly Draft[] {
 
 const resources = [
   [
-    "disk",
-    "disk space",
-    "the database, the WAL, snapshots or other files fill the volume",
-    "df -h DIR   # free space, or grow the volume",
-  ],
-  [
     "memory",
     "memory",
     "the data or the load have outgrown the memory limit",
@@ -193,7 +191,7 @@ const resources = [
   ],
 ] as const;
 
-/** Disk space, memory or file descriptors are running out. */
+/** Memory or file descriptors are running out. */
 export function lowResources(cluster: Cluster): readonly Draft[] {
   return resources.map(([kind, name, cause, step]) => {
     const { members, evidence } = shortOf(cluster, kind);

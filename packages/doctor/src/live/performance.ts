@@ -8,6 +8,7 @@ import { endpointsFlag } from "./addressed-advice.ts";
 import { type Cluster, type Draft, type Member, namesOf, readLogsStep } from "./cluster.ts";
 import { quantileMsOf, sampleOf, sumOf } from "./metrics.ts";
 import { thresholds } from "./thresholds.ts";
+import { hasFullVolume } from "./volumes.ts";
 
 /** The histogram of WAL fsyncs. */
 export const syncMetric = "etcd_disk_wal_fsync_duration_seconds";
@@ -153,7 +154,7 @@ export function laggingMembers({ client, responding }: Cluster): readonly Draft[
         leader.status?.leader === leader.id && member.status !== null && member.readMs === null;
       const difference = isBehind ? leader.status.index - member.status.index : 0;
       const entries = sampleOf(leader.metrics, name, { To: member.id }) ?? difference;
-      if (!isLagging(entries)) return [];
+      if (!isLagging(entries) || hasFullVolume(member)) return [];
       return [
         {
           rule: "lagging",

@@ -45,6 +45,11 @@ export type Limit = {
   readonly kind: "quota" | "disk" | "memory" | "files";
   readonly used: number;
   readonly max: number;
+  /** For `disk`, unless the member runs an earlier release: a directory on the volume, and the bytes of each thing that takes room. */
+  readonly path?: string;
+  readonly uses?: Readonly<Record<string, number>>;
+  /** For `disk`: whether the member rejects writes because of it. */
+  readonly isFull?: boolean;
 };
 
 /** The responses of one endpoint. */

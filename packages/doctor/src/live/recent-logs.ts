@@ -111,12 +111,16 @@ function isSameProblem(current: Finding, logged: Finding): boolean {
   const isAbsence = (rule: string): boolean => stateRules.has(rule) || absenceRules.has(rule);
   const rule = synonyms[logged.rule] ?? logged.rule;
   if (current.severity === "info" && logged.severity !== "info") return false;
+  // A volume is nearly full before it is full.
+  if (current.rule === "disk-full" && rule === "low-resources") return overlap(current, logged);
   if (current.rule === rule) return overlap(current, logged) || clusterRules.has(rule);
   return isAbsence(current.rule) && isAbsence(rule) && overlap(current, logged);
 }
 
-function isOngoing({ rule, toMs }: Finding, nowMs: number): boolean {
+function isOngoing({ rule, severity, toMs }: Finding, nowMs: number): boolean {
   if (lastingRules.has(rule)) return true;
+  // The log has said that the volume has room again.
+  if (rule === "disk-full" && severity !== "critical") return false;
   const name = synonyms[rule] ?? rule;
   return !stateRules.has(name) && !absenceRules.has(name) && nowMs - toMs < thresholds.logCurrentMs;
 }

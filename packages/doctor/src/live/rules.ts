@@ -29,6 +29,7 @@ import {
 } from "./performance.ts";
 import type { Reading } from "./reading.ts";
 import { failingSchedules } from "./schedules.ts";
+import { fullVolumes } from "./volumes.ts";
 
 /** In the order in which findings of equal severity are shown. */
 const rules: readonly Rule[] = [
@@ -38,6 +39,7 @@ const rules: readonly Rule[] = [
   foreignMembers,
   differentData,
   noSpace,
+  fullVolumes,
   rejectedCertificates,
   downMembers,
   unresponsiveMembers,
@@ -116,6 +118,10 @@ export const examinedMetrics: readonly string[] = [
   "quorate_peer_replication_lag_entries",
   "quorate_peer_round_trip_seconds",
   "quorate_schedule_failing",
+  "quorate_volume_free_bytes",
+  "quorate_volume_full",
+  "quorate_volume_size_bytes",
+  "quorate_volume_used_bytes",
   "raft_election_attempts_total",
   "raft_election_duration_seconds",
 ];

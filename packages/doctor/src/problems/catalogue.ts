@@ -11,12 +11,14 @@ import { limitProblems } from "./limits.ts";
 import { machineProblems } from "./machine.ts";
 import type { Problem } from "./problem.ts";
 import { quorateProblems } from "./quorate.ts";
+import { volumeProblems } from "./volumes.ts";
 
 /** An error of the operating system comes first, because it explains whichever operation it made fail. */
 export const catalogue: ReadonlyMap<string, Problem> = new Map(
   Object.entries({
     ...machineProblems,
     ...limitProblems,
+    ...volumeProblems,
     ...etcdStorageProblems,
     ...etcdStartupProblems,
     ...quorateProblems,

@@ -120,7 +120,12 @@ const meanings: Meanings = {
   "disk-stalled": (field) =>
     as("slow-disk", { ms: lasting(field("forMs"), field), detail: "the disk does not answer" }),
   "disk-recovered": (field) => as("slow-disk", { ms: number(field("afterMs")) }),
-  "disk-space-low": (field) => problem(problemIn(field("error"), false) || "disk-full", field("error")),
+  "disk-space-low": (field) =>
+    field("freeBytes?") === ""
+      ? problem(problemIn(field("error"), false) || "disk-full", field("error"))
+      : problem("volume-low", field("error")),
+  "disk-space-exhausted": (field) => problem("volume-full", field("error")),
+  "disk-space-restored": () => as("room-restored"),
   // A crash leaves a write that was never acknowledged, or an unfinished clean-up; no data is lost.
   "log-repaired": (field) =>
     ["torn-tail", "leftover"].includes(field("repair"))

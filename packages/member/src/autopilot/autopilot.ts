@@ -76,6 +76,8 @@ export class Autopilot {
   private readonly aliveSinceMs = new Map<NodeId, number>();
   private readonly silentSinceMs = new Map<NodeId, number>();
   private readonly departedSinceMs = new Map<NodeId, number>();
+  /** When each member was last seen with a full volume. */
+  private readonly fullAtMs = new Map<NodeId, number>();
   private readonly failures = new Map<NodeId, FailureHistory>();
   /** The clock of `failures`. It runs only while there is a leader, because nobody can make progress without one. */
   private ledMs = 0;
@@ -270,7 +272,8 @@ export class Autopilot {
     for (const { id } of engine.replica.roster.list()) {
       const history = this.failures.get(id) ?? new FailureHistory(timing);
       this.failures.set(id, history);
-      history.observe(this.ledMs, stalled.includes(id), this.incarnationOf(id));
+      const isFull = engine.room.levelOf(id) === "full";
+      history.observe(this.ledMs, stalled.includes(id) || isFull, this.incarnationOf(id));
     }
   }
 
@@ -289,6 +292,7 @@ export class Autopilot {
       this.aliveSinceMs,
       this.silentSinceMs,
       this.departedSinceMs,
+      this.fullAtMs,
       this.failures,
       this.stopping,
     ])
@@ -308,13 +312,19 @@ export class Autopilot {
       const isStopping = isDeparted || this.seemsToStop(id);
       const isCaughtUp = isLeader && !isStopping && (id === self || checks.lag(id) <= lagMax);
       const isVoter = node.config.voters.includes(id);
+      const isFull = engine.room.levelOf(id) === "full";
+      if (isFull) this.fullAtMs.set(id, nowMs);
+      // A full member has room for a moment whenever it compacts its log.
+      const wasFull = isFull || nowMs - (this.fullAtMs.get(id) ?? Number.NEGATIVE_INFINITY) < timing.stableMs;
+      // If the voters are full too, a full standby is no worse than they are, and better than losing a vote.
+      const isUnfit = wasFull && !isVoter && !engine.room.stopsMajority("full");
       // An isolated standby is silent on purpose. Without a leader, this member may be the one that is partitioned.
       const isSilent = !isAlive && (isVoter || !conditions.isPeerIsolated(id)) && !conditions.hasLostQuorum;
       const stats = engine.transport.stats(id);
       const isHeard = (stats?.lastHeardAtMs ?? null) !== null;
       const archiveRole = engine.archiveRoleOf(id);
       return {
-        ...{ id, label: labelOf(member), isVoter, placement },
+        ...{ id, label: labelOf(member), isVoter, placement, isFull },
         // A member that cannot use the archive keeps its vote, but is nobody's first choice.
         failingMs: failingMs ?? (archiveRole === "unable" ? 0 : null),
         isNeededAsLeader: archiveRole === "needed",
@@ -322,7 +332,7 @@ export class Autopilot {
         returnsLeadership: (stats?.protocolVersion ?? 0) < interimLeadersVersion,
         link: isAlive || stats?.connected === true ? "up" : isHeard ? "down" : "new",
         addedMs: isHeard || id === self ? 0 : this.addedMs(id),
-        healthyMs: isCaughtUp ? aliveMs : null,
+        healthyMs: isCaughtUp && !isUnfit ? aliveMs : null,
         silentMs: durationOf(this.silentSinceMs, id, isSilent),
         departedMs: durationOf(this.departedSinceMs, id, isDeparted),
       };

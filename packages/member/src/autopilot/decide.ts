@@ -27,7 +27,9 @@ export type Observed = {
   readonly link?: "up" | "new" | "down";
   /** If the link is `new`: how long ago it was added. It may have been silent since, although the leader has only just started. */
   readonly addedMs?: number;
-  /** For how long it has been stalled or failing repeatedly; null if it is neither. */
+  /** Whether its volume is full. */
+  readonly isFull?: boolean;
+  /** For how long it has been stalled, full or failing repeatedly; null if it is none of these. */
   readonly failingMs: number | null;
   /** For how long its departure has been on record; null if there is none. A member that departs does not count as healthy. */
   readonly departedMs: number | null;
@@ -466,7 +468,7 @@ class Rules {
     return this.swap(
       failing,
       this.stable.filter((one) => !this.riskyVisitors([...rest, one]).includes(one)),
-      `${failing.label} has been stalled or restarting for ${seconds} s`,
+      `${failing.label} has been ${failing.isFull === true ? "out of disk space" : "stalled or restarting"} for ${seconds} s`,
     );
   }
 

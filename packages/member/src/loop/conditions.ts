@@ -64,6 +64,8 @@ export class Conditions {
   private quorum: "present" | "unknown" | "lost" = "present";
   private excludedAtMs = Number.NEGATIVE_INFINITY;
   private stalledSinceMs: number | null = null;
+  /** What delays the log write in flight. A wait for room holds the member back like a stall, but is no fault of the disk. */
+  private writeDelay: "none" | "disk" | "room" = "none";
   private hasHandedOver = false;
   /** The last stall that ended while this member was not the leader. */
   private lastStall = { endMs: Number.NEGATIVE_INFINITY, durationMs: 0 };
@@ -144,7 +146,12 @@ export class Conditions {
   }
 
   get isDiskStalled(): boolean {
-    return this.stalledSinceMs !== null;
+    return this.writeDelay === "disk";
+  }
+
+  /** Whether the log write in flight has had to wait for room. */
+  get waitsForRoom(): boolean {
+    return this.writeDelay === "room";
   }
 
   get hasLostQuorum(): boolean {
@@ -198,6 +205,13 @@ export class Conditions {
   // --- what the loop reports
 
   noteWrite({ durationMs }: WriteReport, nowMs: number): void {
+    const { waitsForRoom } = this;
+    this.writeDelay = "none";
+    if (waitsForRoom) {
+      this.stalledSinceMs = null;
+      this.hasHandedOver = false;
+      return;
+    }
     if (this.diskMs === 0) {
       this.diskMs = durationMs;
       this.diskVarMs = durationMs / 2;
@@ -266,14 +280,19 @@ export class Conditions {
   }
 
   private lookAtDisk(nowMs: number, writingSinceMs: number | null): void {
-    const { limits } = this.loop;
+    const { limits, log } = this.loop;
+    if (writingSinceMs !== null && this.writeDelay === "none" && log.volume?.isAwaited === true)
+      this.writeDelay = "room";
     if (writingSinceMs === null || nowMs - writingSinceMs < limits.diskStallMs) return;
-    if (this.stalledSinceMs === null) {
-      this.stalledSinceMs = writingSinceMs;
+    this.stalledSinceMs ??= writingSinceMs;
+    if (this.writeDelay === "none") {
+      this.writeDelay = "disk";
       this.loop.emit({ kind: "disk-stalled", forMs: nowMs - writingSinceMs });
     }
     const { node } = this.loop;
     if (node.role !== Role.leader) return;
+    // Its writes are rejected already, and as the leader it can still serve reads.
+    if (this.isSoleVoter && this.waitsForRoom) return;
     // No other member could take over, so stepping down only serves to report a stall that callers cannot wait out.
     if (this.isSoleVoter && nowMs - writingSinceMs < limits.requestTimeoutMs) return;
     const { endMs, durationMs } = this.lastStall;

@@ -55,6 +55,7 @@ import { StateFlusher } from "./state-flusher.ts";
 import { dropSupersededHeartbeats } from "./superseded-heartbeats.ts";
 import { TailGuard } from "./tail-guard.ts";
 import { Ticker } from "./ticker.ts";
+import { VolumeMonitor } from "./volume-monitor.ts";
 
 /** The consistency level of a read. */
 export type Consistency = "linearizable" | "lease" | "stale";
@@ -98,6 +99,7 @@ export class Engine implements LoopContext {
   readonly tailGuard: TailGuard;
   readonly links: PeerLinks;
   readonly room: Room;
+  readonly volumeMonitor: VolumeMonitor;
   private readonly deps: EngineDeps;
   private readonly writer: LogWriter;
   private readonly ticker: Ticker;
@@ -172,6 +174,7 @@ export class Engine implements LoopContext {
       commit: () => this.flusher.commit(),
       trim: (keepsNothing) => this.snapshotter.trim(keepsNothing),
     });
+    this.volumeMonitor = new VolumeMonitor(this, this.room);
     this.links = new PeerLinks(this, conditions);
     const { flusher, links, proposals } = this;
     const gate = new CommitGate(log.storage.initialState().hardState.commit, this.node.lastIndex);
@@ -412,8 +415,10 @@ export class Engine implements LoopContext {
 
   private writeFinished(responses: readonly Message[], report: WriteReport): void {
     if (this.tracer !== null) this.tracer.written(report);
+    const { waitsForRoom } = this.conditions;
     this.conditions.noteWrite(report, this.clock.now());
-    this.emit({ kind: "disk-write", entries: report.entries, durationMs: report.durationMs });
+    if (!waitsForRoom)
+      this.emit({ kind: "disk-write", entries: report.entries, durationMs: report.durationMs });
     for (const response of responses) this.finished.push(response);
     if (this.state === "running") this.wake();
   }
@@ -504,6 +509,7 @@ export class Engine implements LoopContext {
     this.conditions.poll(nowMs, this.writer.busySinceMs);
     this.tailGuard.poll();
     this.room.poll(nowMs);
+    this.volumeMonitor.poll(nowMs);
     this.flusher.poll(nowMs);
     this.snapshotter.poll(nowMs);
     this.writer.rest(nowMs);

@@ -89,8 +89,8 @@ export class Dashboard {
 
   /** Starts recording history and serving other members' queries. */
   attach(core: ServerCore, callers: Callers): void {
-    const { storeMember, settings } = core;
-    this.history.attach(storeMember, settings.dataDir);
+    const { storeMember } = core;
+    this.history.attach(storeMember);
     const peers = new PeerQueries(storeMember, (question) => this.answer(core, question));
     this.attached = {
       core,

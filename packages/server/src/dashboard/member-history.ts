@@ -2,8 +2,6 @@
  * A member's last hour for the dashboard: periodic samples and events, in a fixed amount of memory.
  */
 
-import { statfs } from "node:fs";
-import { promisify } from "node:util";
 import type { EventView, HistoryView, LostLeaderView } from "@quorate/dashboard";
 import { LeaderLoss, type SourcedEvent } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
@@ -43,9 +41,6 @@ export class MemberHistory {
   private leadAtMs: number;
   private lost: (Omit<LostLeaderView, "agoMs"> & { readonly atMs: number }) | null = null;
   private stopSampling: (() => void) | null = null;
-  private isPollingDisk = false;
-  /** Room on the disk of the data, in bytes; null: not known. */
-  disk: { readonly used: number; readonly max: number } | null = null;
 
   constructor(instruments: Instruments) {
     this.instruments = instruments;
@@ -86,12 +81,9 @@ export class MemberHistory {
   }
 
   /** Begins to take samples. */
-  attach({ member }: StoreMember, dataDir: string): void {
+  attach({ member }: StoreMember): void {
     this.delay?.start();
-    const takeSample = (): void => {
-      this.sample(member.term, member.commitIndex);
-      if (this.measuresProcess) void this.pollDisk(dataDir);
-    };
+    const takeSample = (): void => this.sample(member.term, member.commitIndex);
     takeSample();
     this.stopSampling = repeat(this.instruments.clock, stepMs, takeSample);
   }
@@ -213,20 +205,6 @@ export class MemberHistory {
       forMs: 0,
       ...event,
     });
-  }
-
-  /** At most one disk query is in flight and none is awaited, in case the disk hangs. */
-  private async pollDisk(dataDir: string): Promise<void> {
-    if (this.isPollingDisk) return;
-    this.isPollingDisk = true;
-    try {
-      const { bsize, blocks, bavail } = await promisify(statfs)(dataDir);
-      this.disk = { used: (blocks - bavail) * bsize, max: blocks * bsize };
-    } catch {
-      this.disk = null;
-    } finally {
-      this.isPollingDisk = false;
-    }
   }
 }
 

@@ -112,17 +112,24 @@ function linksOf(member: Member<unknown>): readonly LinkView[] {
 /** The resources of this member that can run out. */
 export function ownLimits(
   { storeMember, settings }: ServerCore,
-  { disk, measuresProcess }: MemberHistory,
+  { measuresProcess }: MemberHistory,
 ): readonly LimitView[] {
   const dbBytes = storeMember.status().dbSizeBytes;
   const quotaBytes = effectiveQuotaBytes(settings);
   const quota = quotaBytes > 0 ? [{ kind: "quota", used: dbBytes, max: quotaBytes } as const] : [];
-  if (!measuresProcess) return quota;
+  const { member } = storeMember;
+  const disks = member.volumeReports().map(
+    ({ path, totalBytes, freeBytes, uses }, at): LimitView => ({
+      ...{ kind: "disk", used: totalBytes - freeBytes, max: totalBytes, path, uses },
+      isFull: at === 0 && member.room.level === "full",
+    }),
+  );
+  if (!measuresProcess) return [...quota, ...disks];
   const memory = memoryLimitBytes();
   const files = { used: usedDescriptors(), max: descriptorLimit() };
   return [
     ...quota,
-    ...(disk === null ? [] : [{ kind: "disk", ...disk } as const]),
+    ...disks,
     { kind: "memory", used: process.memoryUsage.rss(), max: memory },
     ...(files.used === null || files.max === null
       ? []

@@ -16,7 +16,7 @@ export type HealthSource = {
   readonly archiveProblem?: string | null;
   readonly hasLeader: boolean;
   readonly isLearner: boolean;
-  /** The names of the active alarms: NOSPACE, CORRUPT. */
+  /** The names of the active alarms: NOSPACE, CORRUPT. Writes that are rejected for a full volume count as NOSPACE. */
   readonly alarms: readonly string[];
   readLinearizable(): Promise<void>;
   readSerializable(): Promise<void>;

@@ -65,7 +65,11 @@ export class MemberHealth implements HealthSource {
   }
 
   get alarms(): readonly string[] {
-    return (this.storeMember?.store.alarms ?? []).map(({ alarm }) => alarmNames[alarm] ?? `alarm ${alarm}`);
+    const raised = (this.storeMember?.store.alarms ?? []).map(
+      ({ alarm }) => alarmNames[alarm] ?? `alarm ${alarm}`,
+    );
+    // A full volume raises no alarm, but callers get the same error.
+    return this.storeMember?.member.room.levelForWrites === "full" ? [...raised, "NOSPACE"] : raised;
   }
 
   /** The member's status, or null before it has started. */

@@ -6,6 +6,7 @@ import { AlarmType, type StoreEvent } from "@quorate/store";
 import type { MeasuredWork, StoreMember, StoreStatus } from "@quorate/store-member";
 import { Buckets, bucketsBy, exponential, type Labels, type MetricSet, type Series } from "./metric-set.ts";
 import { hexOf } from "./peer-metrics.ts";
+import { exportVolumes } from "./volume-metrics.ts";
 
 /** A command or a read that takes longer is slow, as in etcd. */
 const slowMs = 100;
@@ -85,6 +86,7 @@ export class StoreMetrics {
     this.exportStatus(storeMember);
     this.exportKeys(storeMember);
     this.exportAlarms(storeMember);
+    exportVolumes(this.metricSet, storeMember);
   }
 
   private noteOther(work: MeasuredWork, durationMs: number, isOk: boolean): void {

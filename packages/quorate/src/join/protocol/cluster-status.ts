@@ -21,8 +21,8 @@ export type ReplicaStatus = {
 /** The health of the cluster, as this replica sees it. */
 export type ClusterStatus = {
   /**
-   * `degraded` means that a voter is down or behind, an election is in progress, or a second cluster is serving. `unavailable` means
-   * that writes fail, because the cluster has no quorum or has lost its lease on the archive.
+   * `degraded` means that a voter is down or behind, a volume is full, an election is in progress, or a second cluster is serving.
+   * `unavailable` means that writes fail, because the cluster has no quorum or has lost its lease on the archive.
    */
   readonly state: "healthy" | "degraded" | "unavailable";
   /** What is wrong and, if the cluster is unavailable, the remedy. The text is empty while the cluster is healthy. */
@@ -77,8 +77,11 @@ export function statusOf(member: Member<unknown>): ClusterStatus {
       return { state: "degraded", message: text, reason };
     if (leader === undefined || failed.length === voters.length)
       return { state: "degraded", message: "there is no leader at the moment" };
-    if (failed.length === 0) return { state: "healthy", message: "" };
-    return { state: "degraded", message: `these voters are down or behind: ${failed.toSorted().join(", ")}` };
+    const problems = [
+      ...describeFullVolumes(member, peers),
+      ...(failed.length === 0 ? [] : [`these voters are down or behind: ${failed.toSorted().join(", ")}`]),
+    ];
+    return { state: problems.length === 0 ? "healthy" : "degraded", message: problems.join("; ") };
   };
   const members = peers.map(
     (peer): ReplicaStatus => ({
@@ -95,6 +98,16 @@ export function statusOf(member: Member<unknown>): ClusterStatus {
     failureTolerance: Math.max(0, Math.ceil(voters.length / 2) - 1 - lost.length),
     members: members.toSorted((one, other) => (one.name < other.name ? -1 : 1)),
   };
+}
+
+/** A full volume never makes the state `unavailable`: reads, renewals and releases work, so holds must not end. */
+function describeFullVolumes({ room }: Member<unknown>, peers: readonly PeerStatus[]): readonly string[] {
+  const full = peers.filter(({ id }) => room.levelOf(id) === "full").map(nameOf);
+  if (full.length === 0) return [];
+  const effect = room.stopsMajority("full") ? "all replicas reject" : "they reject";
+  return [
+    `these replicas have a full volume: ${full.toSorted().join(", ")}; ${effect} writes that need room until you free some space or enlarge the volume`,
+  ];
 }
 
 export function stateOf({ health, placement }: PeerStatus): ReplicaStatus["state"] {
