@@ -353,7 +353,7 @@ async function assemble<Result>(
     engine.conditions.polled.push(scrubber);
     if (isIsolated) engine.conditions.isolate(true);
     if (replica.applied > 0) engine.links.follow();
-    gate.open(server, log);
+    gate.open(server);
     engine.start();
     announce(engine, settings, id === derivedId);
     const close = async (): Promise<void> => {
@@ -474,7 +474,7 @@ function starting(): TransportError {
 /** Serves only bootstrap requests until the engine runs. @internal */
 export class Gate {
   private inner: ReturnType<PeerServer["handlers"]> | null = null;
-  private log: MemberLog | null = null;
+  private snapshotter: PeerServer["snapshotter"] | null = null;
   private bootstrap: Bootstrap | null = null;
   private newcomer: Newcomer | null = null;
 
@@ -487,9 +487,9 @@ export class Gate {
     this.bootstrap = bootstrap;
   }
 
-  open(server: PeerServer, log: MemberLog): void {
+  open(server: PeerServer): void {
     this.inner = server.handlers();
-    this.log = log;
+    this.snapshotter = server.snapshotter;
   }
 
   handlers(): TransportHandlers {
@@ -518,14 +518,14 @@ export class Gate {
         if (this.inner === null) throw starting();
         return this.inner.onIsolatedInquiry(bytes);
       },
-      snapshotSource: { open: (_peer, snapshot) => this.needLog().openSnapshot(snapshot) },
-      snapshotSink: { begin: (_peer, offer) => this.needLog().receiveSnapshot(offer) },
+      snapshotSource: { open: (peer, snapshot) => this.needSnapshotter().open(peer, snapshot) },
+      snapshotSink: { begin: (_peer, offer) => this.needSnapshotter().receive(offer) },
     };
   }
 
-  private needLog(): MemberLog {
-    if (this.log === null) throw definiteError("stopped", "this member is starting");
-    return this.log;
+  private needSnapshotter(): PeerServer["snapshotter"] {
+    if (this.snapshotter === null) throw definiteError("stopped", "this member is starting");
+    return this.snapshotter;
   }
 }
 

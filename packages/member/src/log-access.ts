@@ -50,7 +50,7 @@ export class LogAccess {
   async snapshot(): Promise<{ index: number; term: number; chunks: AsyncIterable<Uint8Array> } | null> {
     const { engine } = this;
     await engine.snapshotNow();
-    const snapshot = engine.offerSnapshot(0);
+    const snapshot = engine.snapshotter.storedFull();
     return snapshot && { ...snapshot.metadata, chunks: engine.log.read(snapshot) };
   }
 

@@ -21,7 +21,12 @@ export type MemberLog = Pick<
   | "read"
   | "close"
 > &
-  Partial<Pick<LogStore, "scrub" | "volume" | "measure" | "removableBytes" | "shrink">> & {
+  Partial<
+    Pick<
+      LogStore,
+      "scrub" | "volume" | "measure" | "removableBytes" | "shrink" | "snapshotBytes" | "pruneSnapshots"
+    >
+  > & {
     /** @internal */
     freeBytes?(): number;
   };

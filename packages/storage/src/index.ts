@@ -53,6 +53,8 @@ export type { SegmentSurvey } from "./recovery/recovery.ts";
 export { DamagedLog } from "./repair/damaged-log.ts";
 export { type EntryRun, endOfFragment, type StoredFragment } from "./repair/entry-runs.ts";
 export { keepDamaged } from "./repair/kept-files.ts";
+/** @internal */
+export { ContentChecksum } from "./snapshots/content-checksum.ts";
 export {
   type SnapshotDraft,
   type SnapshotOffer,

@@ -112,7 +112,7 @@ export class LogStore {
   /** @internal */
   readonly volume: Volume | undefined;
   private readonly deps: LogStoreDeps;
-  private readonly untrack: (() => void) | undefined;
+  private readonly untrack: readonly ((() => void) | undefined)[];
   private closing: Promise<void> | null = null;
 
   private constructor(deps: LogStoreDeps) {
@@ -122,7 +122,10 @@ export class LogStore {
     this.storage = makeView(deps);
     this.volume = deps.volume;
     const { segments } = deps;
-    this.untrack = deps.volume?.track("log", () => segments.bytesOf(0, Infinity) + segments.spareBytes);
+    this.untrack = [
+      deps.volume?.track("log", () => segments.bytesOf(0, Infinity) + segments.spareBytes),
+      deps.volume?.track("snapshots", () => deps.snapshots.totalBytes),
+    ];
   }
 
   /**
@@ -311,6 +314,16 @@ export class LogStore {
     return this.snapshots.receive(offer);
   }
 
+  /** See {@link SnapshotStore.bytesOf}. @internal */
+  snapshotBytes(place: Pick<SnapshotMetadata, "index" | "term">, part: "whole" | "partial"): number {
+    return this.snapshots.bytesOf(place, part);
+  }
+
+  /** See {@link SnapshotStore.prune}. @internal */
+  pruneSnapshots(spared: Pick<SnapshotMetadata, "index" | "term"> | null): Promise<boolean> {
+    return this.snapshots.prune(spared);
+  }
+
   /** Opens a snapshot for sending. */
   openSnapshot(snapshot: Snapshot): Promise<SnapshotReader> {
     return this.snapshots.open(snapshot);
@@ -372,7 +385,7 @@ export class LogStore {
   private async shutDown(): Promise<void> {
     const { fuse, writer, states, segments, lock, directory } = this.deps;
     const remedy = "Open it again";
-    this.untrack?.();
+    for (const untrack of this.untrack) untrack?.();
     const end = (): Promise<void> => {
       fuse.blow(new StorageError("closed", { file: directory, what: "the log was closed", remedy }));
       return states.close();
@@ -427,11 +440,12 @@ async function openDeps(
   await repairSegment((files.at(-1) as { file: DiskFile }).file, recovered);
   const states = await repairStates(disk, directory, recovered, logSeed);
   opened.push(states);
-  await removeLeftovers(disk, directory, names, recovered);
+  const sizes = new Map(survey.sizes);
+  for (const name of await removeLeftovers(disk, directory, names, recovered)) sizes.delete(name);
   segments = new SegmentSet({ disk, directory, logSeed, segmentBytes, volume: options.volume, emit }, files);
   const fuse = new Fuse(emit);
   const snapshots = new SnapshotStore(
-    { disk, directory, identity, keep: options.snapshotsKept ?? 2, fuse, now, emit },
+    { disk, directory, identity, keep: options.snapshotsKept ?? 2, sizes, fuse, now, emit },
     survey.valid,
     recovered.snapshot,
   );

@@ -114,6 +114,7 @@ export async function assembleStoreMember(
     });
     const store = new Store({
       backend,
+      volume,
       sink: (event) => {
         settings.onStoreEvent?.(event);
         storeMember?.noteStore(event);

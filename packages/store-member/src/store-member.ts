@@ -193,6 +193,7 @@ export class StoreMember {
     if (volume !== undefined)
       member.room.addState({
         volume,
+        fileBytes: () => store.sizes().totalBytes,
         // A long value needs consecutive pages, and the latest commits still use theirs.
         reusableBytes: () => (store.sizes().totalBytes - store.sizes().inUseBytes) / 2,
         shrink: () =>

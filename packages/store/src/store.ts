@@ -46,7 +46,7 @@ import { scrubRecords } from "./state/scrub.ts";
 import { type Hasher, sha256 } from "./state/sha256.ts";
 import { SnapshotReader } from "./state/snapshot.ts";
 import { SnapshotFormat } from "./state/snapshot-parser.ts";
-import { nativeRecords, portableRecords, RecordWriter } from "./state/snapshot-records.ts";
+import { nativeRecords, portableRecords } from "./state/snapshot-records.ts";
 import {
   GenerationWriter,
   type RestoredGeneration,
@@ -104,6 +104,8 @@ export type StoreOptions = {
    * @internal
    */
   readonly skipsMigration?: boolean;
+  /** The account of the backend's volume. Snapshots that are sent or restored keep within it. @internal */
+  readonly volume?: { availableBytes(): number; reserveBytes(): number };
 };
 
 /** Options of {@link Store.snapshot}. */
@@ -173,10 +175,12 @@ export class Store {
   private readonly commitRecords: number;
   private flusher: Flusher | null = null;
   private readonly quotaBytes: number;
+  private readonly volume: StoreOptions["volume"];
   private readonly newHasher: () => Hasher;
   private readonly valueKeys: ValueKeys | null;
   private readonly open: Decryptor | null;
-  private keyFailure: StoreError | null = null;
+  /** Why nothing can be served: an encryption key is missing, or the state is gone. */
+  private failure: StoreError | null = null;
   private readonly sink: (event: StoreEvent) => void;
   /** The compacted revision before the present one, and that. */
   private compactions: readonly [number, number] = [-1, -1];
@@ -215,6 +219,10 @@ export class Store {
     this.settings = { sink: this.sink, counts: this.counts, tuning: storageTuning(options.tuning) };
     this.buffer.draftBytesMax = this.settings.tuning.draftBytes;
     const { pins } = this.buffer;
+    const { volume } = options;
+    this.volume = volume;
+    // The other half is for the log, which is kept for the snapshot's receiver. A member that rejects writes must still be able to send.
+    if (volume) pins.growthBytes = () => Math.max(0, volume.availableBytes() - volume.reserveBytes() / 2) / 2;
     pins.memoryBytesMax = this.settings.tuning.pinnedBytes;
     pins.fileBytesMax = Math.min(2 * this.quotaBytes || Infinity, 0.75 * (this.sizeLimitBytes ?? Infinity));
     if (options.skipsMigration === true) recoverCommit(this.backend);
@@ -855,7 +863,7 @@ export class Store {
   scrub(): Generator<number, void> {
     return scrubRecords(() => {
       this.assertUsable();
-      return { view: this.buffer, generation: this.state.generation };
+      return this.buffer.deletion === null ? { view: this.buffer, generation: this.state.generation } : null;
     });
   }
 
@@ -865,12 +873,18 @@ export class Store {
     const { generation, meta, keys, rows } = this.state;
     if (isNative) for (const part of [keys.versions, rows]) part.save();
     const view = this.buffer.pin();
-    const records = new RecordWriter();
-    const source = isNative
-      ? nativeRecords(records, view, generation, encodeMeta(meta))
-      : portableRecords(records, view, generation, encodePortableMeta(meta), keys.pinned(view));
-    const format = isNative ? SnapshotFormat.native : SnapshotFormat.portable;
-    return new SnapshotReader(view, format, source, records, this.newHasher());
+    const metaBytes = isNative ? encodeMeta(meta) : encodePortableMeta(meta);
+    const pinnedKeys = isNative ? null : keys.pinned(view);
+    return new SnapshotReader({
+      format: isNative ? SnapshotFormat.native : SnapshotFormat.portable,
+      records: (out) =>
+        pinnedKeys === null
+          ? nativeRecords(out, view, generation, metaBytes)
+          : portableRecords(out, view, generation, metaBytes, pinnedKeys),
+      newHasher: this.newHasher,
+      share: () => this.buffer.pins.share(view),
+      close: () => view.close(),
+    });
   }
 
   /**
@@ -891,6 +905,10 @@ export class Store {
     this.restoring = true;
     return {
       write: (chunk) => writer.write(chunk),
+      makeRoom: (bytes, done) => {
+        if (this.buffer.committing) done(null);
+        else writer.makeRoom(() => (this.watches.isPaused = this.lacksRoomFor(bytes)), done);
+      },
       settle: (isLast, done) => {
         // The backend takes one commit at a time: while one of the previous state is in progress, `write` and `finish`
         // wait.
@@ -905,10 +923,24 @@ export class Store {
       },
       abort: () =>
         writer.leave(() => {
+          if (this.buffer.deletion !== null) {
+            const cause = Object.assign(new Error("no room for both states"), { code: "full" });
+            const text =
+              "the state was deleted for a snapshot that is not restored yet; start the member again";
+            this.failure ??= new StoreError("io", text, cause);
+            return;
+          }
           this.state = { ...this.state, sweeper: new Sweeper(this.buffer, this.state.generation) };
           this.restoring = false;
         }),
     };
+  }
+
+  private lacksRoomFor(bytes: number): boolean {
+    const { volume } = this;
+    const { totalBytes, inUseBytes } = this.backend.sizes();
+    if (volume === undefined || this.appliedIndex === 0) return false;
+    return bytes > Math.max(0, volume.availableBytes() - volume.reserveBytes()) + totalBytes - inUseBytes;
   }
 
   private startDigest<R>(revision: number, start: (at: number) => DigestJob<R>): Result<DigestJob<R>> {
@@ -951,6 +983,7 @@ export class Store {
     this.watches.settle();
     this.running = null;
     this.buffer.discard();
+    this.buffer.deletion = null;
     this.closed = [];
     this.state = loadState(this.buffer, this.settings, versions);
     this.reads = this.makeReads();
@@ -977,11 +1010,11 @@ export class Store {
     if (this.valueKeys === null) return;
     const { names, former } = this.valueKeys;
     const missing = missingKey(this.encryption, [...names, ...former]);
-    this.keyFailure = missing === null ? null : keyMissing(missing.id, missing.isOther);
+    this.failure = missing === null ? null : keyMissing(missing.id, missing.isOther);
   }
 
   private assertUsable(): void {
-    if (this.keyFailure !== null) throw this.keyFailure;
+    if (this.failure !== null) throw this.failure;
     if (this.buffer.failure !== null) throw this.buffer.failure;
   }
 }

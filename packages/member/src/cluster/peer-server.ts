@@ -158,6 +158,10 @@ export class PeerServer {
     engine.conditions.polled.push(promoter, this.management);
   }
 
+  get snapshotter(): Engine["snapshotter"] {
+    return this.engine.snapshotter;
+  }
+
   /** The transport's handlers, except those for snapshots. */
   handlers(): Omit<Required<TransportHandlers>, "snapshotSource" | "snapshotSink"> {
     return {

@@ -14,7 +14,6 @@ import {
   type Outcome,
   RawNode,
   Role,
-  type Snapshot,
   type Status,
 } from "@quorate/raft";
 import type { Transport } from "@quorate/transport";
@@ -100,6 +99,7 @@ export class Engine implements LoopContext {
   readonly links: PeerLinks;
   readonly room: Room;
   readonly volumeMonitor: VolumeMonitor;
+  readonly snapshotter: Snapshotter;
   private readonly deps: EngineDeps;
   private readonly writer: LogWriter;
   private readonly ticker: Ticker;
@@ -107,7 +107,6 @@ export class Engine implements LoopContext {
   private readonly flusher: StateFlusher;
   private readonly reads: Reads;
   private readonly recovery: Recovery;
-  private readonly snapshotter: Snapshotter;
   private readonly leadership: LeadershipWatch;
   private readonly heartbeats: HeartbeatWatch;
   private readonly gate: CommitGate;
@@ -147,6 +146,7 @@ export class Engine implements LoopContext {
     this.snapshotter = new Snapshotter(this, {
       healthOf: (peer) => this.conditions.health(peer),
       waitsForRoom: (peer) => this.room.levelOf(peer) === "full" && this.progress.stalled().includes(peer),
+      stateVolume: () => this.room.state,
       stateQuiet: () => this.flusher.quiet(),
       onRestored: (index) => this.afterRestore(index),
       onDamagedEntry: (index) => (this.damagedEntry = index),
@@ -225,6 +225,7 @@ export class Engine implements LoopContext {
     this.endError = makeError();
     this.ticker.stop();
     this.room.stop();
+    this.snapshotter.releaseViews();
     this.batcher.reset();
     this.proposals.end(makeError);
     this.reads.rejectAll(makeError);
@@ -321,16 +322,6 @@ export class Engine implements LoopContext {
     const error = await this.snapshotter.take();
     if (error !== null)
       throw indeterminateError("failed", `the snapshot failed: ${error.message}`, { cause: error });
-  }
-
-  /** See {@link Snapshotter.offer}. */
-  offerSnapshot(atLeast: number): Snapshot | null {
-    return this.snapshotter.offer(atLeast);
-  }
-
-  /** A peer is still reading the offered snapshot. */
-  keepSnapshot(): void {
-    this.snapshotter.fullToSend();
   }
 
   status(): Status {
@@ -600,7 +591,7 @@ export class Engine implements LoopContext {
 
   reportSnapshot(peer: NodeId, isDelivered: boolean): void {
     if (this.state !== "running") return;
-    this.check(this.node.reportSnapshot(peer, isDelivered));
+    this.snapshotter.noteResult(peer, isDelivered);
     this.wake();
   }
 }

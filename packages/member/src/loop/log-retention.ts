@@ -29,8 +29,11 @@ export type Followers = {
 export class LogRetention {
   private readonly loop: LoopContext;
   private readonly followers: Followers;
+  private readonly preparedIndex: () => number | null;
 
-  constructor(loop: LoopContext, followers: Followers) {
+  /** `preparedIndex`: of a snapshot that a follower is about to be offered. */
+  constructor(loop: LoopContext, followers: Followers, preparedIndex: () => number | null = () => null) {
+    this.preparedIndex = preparedIndex;
     this.loop = loop;
     this.followers = followers;
   }
@@ -105,6 +108,13 @@ export class LogRetention {
     );
   }
 
+  /** Whether the core waits for the result of a transfer of the snapshot at `index`. */
+  isBeingSent(index: number): boolean {
+    return this.answeringFollowers().some(
+      ([, { state, pendingSnapshot }]) => state === ProgressState.snapshot && pendingSnapshot === index,
+    );
+  }
+
   /** The lowest index after which the log has at most `bytesMax`. */
   private indexWithin(bytesMax: number): number {
     const { log } = this.loop;
@@ -124,6 +134,8 @@ export class LogRetention {
     return this.answeringFollowers().map(([, progress]) => {
       if (progress.state === ProgressState.snapshot)
         return Math.max(progress.match, progress.pendingSnapshot);
+      const isCompacted = progress.next < this.loop.log.storage.firstIndex();
+      if (isCompacted) return this.preparedIndex() ?? Math.max(progress.match, progress.next - 1);
       if (progress.state === ProgressState.probe) return Math.max(progress.match, progress.next - 1);
       return progress.match;
     });

@@ -14,6 +14,8 @@ export type RoomLevel = "enough" | "short" | "full";
 /** The database of a durable state machine. @internal */
 export type StateVolume = {
   readonly volume: Volume;
+  /** The size of the file, with its free pages. */
+  fileBytes(): number;
   /** The free pages of the file that a commit can be expected to use, in bytes. */
   reusableBytes(): number;
   /** Discards the history that the settings allow to discard. Never rejects. */
@@ -43,10 +45,11 @@ const reportValidMs = 3 * repeatMs;
 export class Room {
   /** This member's own level. */
   level: RoomLevel = "enough";
+  /** Set by {@link addState}. */
+  state: StateVolume | null = null;
   private readonly loop: LoopContext;
   private readonly conditions: Conditions;
   private readonly steps: Shrinking;
-  private state: StateVolume | null = null;
   private measured = { bytes: Number.POSITIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY, lastIndex: 0 };
   /** The peers without enough room. */
   private readonly reports = new Map<NodeId, { readonly level: RoomLevel; readonly atMs: number }>();

@@ -4,12 +4,24 @@
  *
  * An in-memory machine restarts from a snapshot, so one is taken at regular intervals of entries. A durable machine
  * needs none for itself: *light* snapshots, which hold no state, allow the log to be compacted up to what is durable,
- * and a *full* one is taken only when a follower needs it. The core never sees a light snapshot.
+ * and a follower gets a *full* one from a pinned view. The core never sees a light snapshot.
  */
 
-import { toError } from "@quorate/foundation";
-import type { HardState, Snapshot, Storage } from "@quorate/raft";
-import { nativeSnapshotsVersion } from "@quorate/transport";
+import { isCausedBy, toError } from "@quorate/foundation";
+import {
+  emptyConfState,
+  type HardState,
+  type NodeId,
+  noData,
+  type Snapshot,
+  type Storage,
+} from "@quorate/raft";
+import {
+  nativeSnapshotsVersion,
+  type SnapshotOffer,
+  type SnapshotWriter,
+  type SnapshotReader as Transfer,
+} from "@quorate/transport";
 import { nextIteration } from "../clock.ts";
 import type { Replica } from "../replica/replica.ts";
 import { concatenate, encodeHead, readerOf } from "../replica/replica-head.ts";
@@ -17,14 +29,21 @@ import { restoreReplica } from "../replica/state-loading.ts";
 import type { SnapshotReader } from "../replica/state-machine.ts";
 import type { LoopContext } from "./context.ts";
 import { type Followers, LogRetention } from "./log-retention.ts";
+import { Abandoned, PinnedSnapshot } from "./pinned-snapshot.ts";
+import type { StateVolume } from "./room.ts";
+import { receiveSnapshot } from "./snapshot-intake.ts";
+import { SnapshotRetries } from "./snapshot-retries.ts";
+import { SnapshotViews, snapshotKeptMs } from "./snapshot-views.ts";
 
+/** The pauses after a full and a light snapshot that have failed. */
 const retryAfterMs = 10_000;
+const lightRetryAfterMs = 500;
+/** A stored snapshot of more than this is worth replacing with a light one when room is short. */
+const largeBytes = 256 * 1024;
 /** The minimum interval between light snapshots, each of which costs a few syncs. */
 const lightEveryMs = 1000;
 /** How far the log may exceed `laggardBytesMax`: one segment, because a smaller cut may free no file. */
 const excessBytesMax = 64 * 1024 * 1024;
-/** How long a full snapshot and the log after it are kept once it is no longer requested or awaited. */
-const fullKeptMs = 30_000;
 
 /** Writing or restoring a snapshot yields to the event loop after this many bytes. */
 const turnBytes = 256 * 1024;
@@ -34,6 +53,8 @@ type Kind = "full" | "light" | "last-resort";
 
 /** The snapshotter's dependencies besides the log. */
 export type SnapshotterDeps = Followers & {
+  /** The database of a durable machine, if its volume is known. */
+  stateVolume(): StateVolume | null;
   /** Resolves when the machine's disk has nothing to do. */
   stateQuiet(): Promise<void>;
   /** The leader's snapshot at `index` took the place of log and state. */
@@ -47,6 +68,10 @@ export class Snapshotter {
   private readonly loop: LoopContext;
   private readonly around: SnapshotterDeps;
   private readonly retention: LogRetention;
+  private readonly views: SnapshotViews;
+  private readonly retries: SnapshotRetries;
+  /** The view of each follower's latest transfer. */
+  private readonly sentViews = new Map<NodeId, PinnedSnapshot>();
   private readonly hasOwnDisk: boolean;
   private lastIndex: number;
   private lastAtMs: number;
@@ -56,7 +81,13 @@ export class Snapshotter {
   private isWanted = false;
   /** After a failure that the member survives: when to try again. */
   private notBeforeMs = 0;
-  /** Machines with their own disk: the full snapshot that may be sent, and until when it is kept. */
+  /** The same for light snapshots; null if the latest one succeeded. */
+  private lightNotBeforeMs: number | null = null;
+  /** Whether the latest view was revoked before its transfer had ended. */
+  private hasLostView = false;
+  /** Whether the stored snapshot is a full one that a light one should replace at once. */
+  private isFileObsolete = false;
+  /** Machines with their own disk: the stored full snapshot that may be sent, and until when it is kept. */
   private full: Snapshot | null = null;
   private fullUntilMs = 0;
   private makingIndex: number | null = null;
@@ -65,7 +96,10 @@ export class Snapshotter {
   constructor(loop: LoopContext, around: SnapshotterDeps) {
     this.loop = loop;
     this.around = around;
-    this.retention = new LogRetention(loop, around);
+    this.retries = new SnapshotRetries(loop);
+    this.views = new SnapshotViews(loop, (index) => this.retention.isBeingSent(index));
+    const waitsForRoom = (peer: NodeId): boolean => this.retries.isDelayed(peer) || around.waitsForRoom(peer);
+    this.retention = new LogRetention(loop, { ...around, waitsForRoom }, () => this.views.preparedIndex);
     this.hasOwnDisk = loop.replica.durable !== null;
     const latest = loop.log.storage.snapshot();
     this.lastIndex = typeof latest === "string" ? 0 : latest.metadata.index;
@@ -95,11 +129,7 @@ export class Snapshotter {
       firstIndex: () => storage.firstIndex(),
       lastIndex: () => storage.lastIndex(),
       snapshot: () => {
-        const latest = this.hasOwnDisk ? this.fullToSend() : storage.snapshot();
-        if (latest !== null && (typeof latest === "string" || latest.metadata.index >= this.changedAt))
-          return latest;
-        this.isWanted = true;
-        return "snapshot-unavailable";
+        return this.choose(this.changedAt, "follower") ?? "snapshot-unavailable";
       },
     };
   }
@@ -116,29 +146,156 @@ export class Snapshotter {
 
   /** A full snapshot of at least this index, for a peer's repair. Null while it is being taken. */
   offer(atLeast: number): Snapshot | null {
-    const latest = this.hasOwnDisk ? this.fullToSend() : this.loop.log.storage.snapshot();
-    if (latest !== null && typeof latest !== "string" && latest.metadata.index >= atLeast) return latest;
-    this.isWanted = true;
-    this.loop.wake();
-    return null;
+    const snapshot = this.choose(atLeast, "repair");
+    if (snapshot === null) this.loop.wake();
+    return snapshot;
   }
 
-  /** The full snapshot, if the log still continues from it. Each call extends its retention. */
-  fullToSend(): Snapshot | null {
-    const { full } = this;
-    if (full === null || full.metadata.index + 1 < this.loop.log.storage.firstIndex()) return null;
-    this.fullUntilMs = this.loop.clock.now() + fullKeptMs;
+  /** Asks for a new snapshot if none reaches `atLeast`. */
+  private choose(atLeast: number, to: "follower" | "repair"): Snapshot | null {
+    const stored = this.storedFull();
+    const snapshot =
+      stored !== null && stored.metadata.index >= atLeast ? stored : this.views.offer(atLeast, to);
+    this.isWanted ||= snapshot === null;
+    return snapshot;
+  }
+
+  /** The full snapshot in the log's directory, if the log still continues from it. Each call extends its retention. */
+  storedFull(): Snapshot | null {
+    const { storage } = this.loop.log;
+    const full = this.hasOwnDisk ? this.full : storage.snapshot();
+    if (full === null || typeof full === "string" || full.metadata.index + 1 < storage.firstIndex())
+      return null;
+    this.fullUntilMs = this.loop.clock.now() + snapshotKeptMs;
     return full;
   }
 
+  /** Opens the snapshot that the core sends to a follower. */
+  async open(peer: NodeId, snapshot: Snapshot): Promise<Transfer> {
+    const pinned = this.views.find(snapshot.metadata);
+    const content = pinned?.content ?? null;
+    if (pinned !== undefined) this.sentViews.set(peer, pinned);
+    const transfer = pinned && content ? pinned.open(content) : await this.openStored(snapshot);
+    return {
+      ...transfer,
+      read: (offset, bytesMax) => {
+        if (pinned?.isOpen === false && this.views.find(snapshot.metadata) === pinned) {
+          // The follower has accepted an offer that it used to refuse.
+          this.views.forget(pinned);
+          this.retries.forget(peer);
+        } else this.retries.noteRead(peer, offset + bytesMax);
+        return transfer.read(offset, bytesMax);
+      },
+    };
+  }
+
+  /** A transfer to a follower has ended. */
+  noteResult(peer: NodeId, isDelivered: boolean): void {
+    const pinned = this.sentViews.get(peer);
+    this.sentViews.delete(peer);
+    const end = this.retries.report(peer, isDelivered, this.views.passMs);
+    if (pinned !== undefined) this.views.noteTransfer(pinned, end);
+  }
+
+  /** The next bytes of an offered snapshot for a peer's repair; none at its end. */
+  async download(
+    place: Pick<Snapshot["metadata"], "index" | "term">,
+    offset: number,
+    bytesMax: number,
+  ): Promise<Uint8Array> {
+    const pinned = this.views.find(place);
+    if (pinned?.isOpen === true && pinned.content !== null) {
+      this.views.noteDownload(pinned, false);
+      const bytes = await pinned.download(offset, bytesMax);
+      this.views.noteDownload(pinned, bytes.length === 0);
+      return bytes;
+    }
+    const reader = await this.openStored({ metadata: { ...place, confState: emptyConfState }, data: noData });
+    try {
+      return offset >= reader.totalBytes ? noData : (await reader.read(offset, bytesMax)).slice();
+    } finally {
+      await reader.close();
+    }
+  }
+
+  /** A light snapshot may have taken the name of a full one, and must never be sent in its place. */
+  private openStored(snapshot: Snapshot): Promise<Transfer> {
+    const { index } = snapshot.metadata;
+    if (this.hasOwnDisk && this.full?.metadata.index !== index)
+      throw new Abandoned(`the snapshot of index ${index} is out of date; a newer one follows`);
+    this.storedFull();
+    return this.loop.log.openSnapshot(snapshot);
+  }
+
+  /** Starts or resumes receiving the leader's snapshot; see {@link receiveSnapshot}. */
+  receive(offer: SnapshotOffer): Promise<SnapshotWriter> {
+    const { loop } = this;
+    const dropLog = async (): Promise<void> => {
+      await this.trim(true, offer.snapshot.metadata);
+      if (loop.isRunning)
+        await loop.log.shrink?.().catch((error: unknown) => loop.fail("the log could not be written", error));
+      await this.trim(true, offer.snapshot.metadata);
+    };
+    return receiveSnapshot({ log: loop.log, state: this.around.stateVolume(), dropLog }, offer);
+  }
+
   /**
-   * Takes a snapshot that the core requested. Called at the end of an iteration, when the applied state is consistent.
+   * Takes a snapshot that a peer needs. Called at the end of an iteration, when the applied state is consistent.
    */
   serve(): void {
     if (!this.isWanted) return;
     this.isWanted = false;
-    if (this.hasOwnDisk && this.loop.clock.now() < this.notBeforeMs) return;
-    void this.take();
+    if (!this.hasOwnDisk) {
+      void this.take();
+      return;
+    }
+    const { clock, replica } = this.loop;
+    if (clock.now() < this.notBeforeMs || this.working !== null || this.isStopping) return;
+    if (this.views.isMeasuring || this.full?.metadata.index === replica.applied) return;
+    const { reader, metadata } = this.capture();
+    const reread = reader.reread?.bind(reader);
+    // A copy outlasts any writes, so it serves a follower that is too slow for a view.
+    if (reread === undefined || (this.hasLostView && this.hasRoomForCopy))
+      void this.begin(reader, metadata, "full");
+    else void this.pin(metadata, reread, () => reader.close());
+    this.hasLostView = false;
+  }
+
+  private get hasRoomForCopy(): boolean {
+    const { volume } = this.loop.log;
+    const stateBytes = this.around.stateVolume()?.fileBytes() ?? 0;
+    return volume === undefined || volume.availableBytes() - volume.reserveBytes() > 2 * stateBytes;
+  }
+
+  /** Never rejects. */
+  private async pin(
+    metadata: Snapshot["metadata"],
+    reread: () => SnapshotReader,
+    release: () => void,
+  ): Promise<void> {
+    const { loop } = this;
+    const { clock } = loop;
+    const { index } = metadata;
+    const startMs = clock.now();
+    const onFailure = (cause: unknown): void => {
+      loop.emit({ kind: "snapshot-failed", index, message: toError(cause).message });
+      if (!isCausedBy(cause, "busy")) return loop.fail("a snapshot could not be created", cause);
+      this.hasLostView = true;
+      const passMs = pinned.content === null ? clock.now() - startMs : this.views.passMs;
+      if (!this.hasRoomForCopy) this.notBeforeMs = clock.now() + retryAfterMs + 10 * passMs;
+    };
+    const pinned = new PinnedSnapshot(metadata, { clock, reread, release, onFailure });
+    loop.emit({ kind: "snapshot-begun", index, bytes: 0 });
+    try {
+      loop.emit({ kind: "snapshot-done", index, bytes: await this.views.add(pinned) });
+    } catch (error) {
+      if (error instanceof Abandoned) loop.emit({ kind: "snapshot-failed", index, message: error.message });
+    }
+  }
+
+  /** Ends the transfers from views, before the machine is closed. */
+  releaseViews(): void {
+    this.views.releaseAll();
   }
 
   /** Resolves when no snapshot is being taken or installed, and prevents new ones. */
@@ -149,11 +306,13 @@ export class Snapshotter {
 
   /** Takes a snapshot if the entry count or the age of the last one has reached its threshold. */
   poll(nowMs: number): void {
-    if (nowMs < this.notBeforeMs) return;
+    this.retries.poll(nowMs);
     if (this.hasOwnDisk) {
-      this.checkLog(nowMs);
+      this.views.poll(nowMs);
+      if (nowMs >= (this.lightNotBeforeMs ?? 0)) this.checkLog(nowMs);
       return;
     }
+    if (nowMs < this.notBeforeMs) return;
     const { limits, replica } = this.loop;
     const news = replica.applied - this.lastIndex;
     const isDue =
@@ -162,7 +321,7 @@ export class Snapshotter {
   }
 
   /**
-   * Takes a light snapshot when that frees enough of the log. Never while a full one is being taken or awaited: the
+   * Takes a light snapshot when that frees enough of the log. Never while a stored full one is being written or awaited: the
    * light one would replace it in the directory, and the log after it would be compacted.
    */
   private checkLog(nowMs: number): void {
@@ -172,7 +331,12 @@ export class Snapshotter {
     if (this.working !== null || this.isStopping || this.keptFrom(nowMs) !== null) return;
     const ageMs = nowMs - this.lastAtMs;
     const place = replica.durablePlace;
-    if (place === null || place.index <= this.lastIndex) return;
+    if (place === null || place.index < this.lastIndex) return;
+    if (this.isFileObsolete) {
+      void this.takeLight(place);
+      return;
+    }
+    if (place.index === this.lastIndex) return;
     // Only writes fill the volume, so an idle member does not measure it.
     const isUrgent = place.index !== this.measuredIndex && this.retention.isUrgent();
     this.measuredIndex = place.index;
@@ -181,29 +345,47 @@ export class Snapshotter {
     const isDue = isUrgent || isLarge || ageMs >= limits.snapshotAgeMs;
     // The usual case on a lightly loaded member, which is cheaper to recognize than the exact gain.
     if (!isDue && place.index + 1 - log.storage.firstIndex() < limits.snapshotEntries) return;
-    const gain = this.retention.cutIndex(null) + 1 - log.storage.firstIndex();
+    const gain = this.retention.cutIndex(this.views.keptFrom) + 1 - log.storage.firstIndex();
     if (gain < (isDue ? 1 : limits.snapshotEntries)) return;
     void this.takeLight(place);
   }
 
-  /** Compacts the log now, if that removes a file. Resolves to whether a follower holds up more. Never rejects. */
-  async trim(keepsNothing: boolean): Promise<boolean> {
+  /**
+   * Compacts the log now, if that removes a file. With `keepsNothing`, snapshots that nobody waits for go too, except the partial transfer
+   * of `spared`. Resolves to whether a follower holds up more. Never rejects.
+   */
+  async trim(keepsNothing: boolean, spared: Snapshot["metadata"] | null = null): Promise<boolean> {
     const { log, replica, clock } = this.loop;
+    if (keepsNothing) await this.prune(spared);
     while (this.working !== null && this.makingIndex === null) await this.working;
     const place = replica.durablePlace;
-    if (place === null || this.isStopping) return false;
+    if (place === null || this.isStopping || !this.loop.isRunning) return false;
+    if (keepsNothing) this.fullUntilMs = 0;
     if (this.keptFrom(clock.now()) !== null) return true;
     const removable = (index: number): number => log.removableBytes?.(index) ?? 0;
-    const upTo = this.retention.cutIndex(null, keepsNothing);
+    const upTo = this.retention.cutIndex(this.views.keptFrom, keepsNothing);
     const isHeldUp = removable(place.index) > removable(upTo);
     // What the latest snapshot covers goes first, because a new one needs room.
     if (removable(Math.min(upTo, this.lastIndex)) > 0)
       await this.cutLog(this.lastIndex, keepsNothing).catch((error: unknown) =>
         this.loop.fail("the log could not be compacted", error),
       );
-    if (removable(upTo) > 0 && this.working === null && !this.isStopping)
-      await this.takeLight(place, keepsNothing);
+    const latest = log.storage.snapshot();
+    const storedBytes = typeof latest === "string" ? 0 : (log.snapshotBytes?.(latest.metadata, "whole") ?? 0);
+    if (this.working !== null || this.isStopping || place.index < this.lastIndex) return isHeldUp;
+    this.isFileObsolete ||= keepsNothing && storedBytes > largeBytes;
+    if (removable(upTo) > 0 || this.isFileObsolete) await this.takeLight(place, keepsNothing);
     return isHeldUp;
+  }
+
+  /** Deletes older and partial snapshots. Resolves to whether there were any. Never rejects. */
+  private async prune(spared: Snapshot["metadata"] | null): Promise<boolean> {
+    try {
+      return (await this.loop.log.pruneSnapshots?.(spared)) === true;
+    } catch (error) {
+      if (this.loop.isRunning) this.loop.fail("a snapshot could not be deleted", error);
+      return false;
+    }
   }
 
   private takeLight(
@@ -213,6 +395,7 @@ export class Snapshotter {
     const { index, term, roster } = place;
     const head = encodeHead({ kind: "light", index, term, sessions: new Uint8Array(0), roster });
     const reader = concatenate(head, readerOf(new Uint8Array(0)));
+    this.full = null;
     return this.begin(
       reader,
       { index, term, confState: place.config },
@@ -220,29 +403,36 @@ export class Snapshotter {
     );
   }
 
-  /** The index of a full snapshot that is being taken or awaited, after which the log must be kept. */
+  /** The index of a stored full snapshot that is being written or awaited, after which the log must be kept. */
   private keptFrom(nowMs: number): number | null {
     if (this.makingIndex !== null) return this.makingIndex;
     const index = this.full?.metadata.index;
     if (index === undefined) return null;
-    if (this.retention.isAwaited(index)) this.fullUntilMs = Math.max(this.fullUntilMs, nowMs + fullKeptMs);
+    if (this.retention.isAwaited(index))
+      this.fullUntilMs = Math.max(this.fullUntilMs, nowMs + snapshotKeptMs);
     return nowMs < this.fullUntilMs && this.retention.isWithinBound(index) ? index : null;
   }
 
-  /** Takes a snapshot now, unless one is in progress or nothing has changed. Resolves with the error, if any. */
+  /** Stores a full snapshot now, unless one is in progress or nothing has changed. Resolves with the error, if any. */
   take(): Promise<Error | null> {
     if (this.working !== null || this.isStopping) return this.working ?? Promise.resolve(null);
     const { replica } = this.loop;
     if (replica.applied <= (this.hasOwnDisk ? (this.full?.metadata.index ?? 0) : this.lastIndex))
       return Promise.resolve(null);
-    // Captured synchronously between two iterations, so state, sessions and configuration are all those at `index`.
+    const { reader, metadata } = this.capture();
+    return this.begin(reader, metadata, "full");
+  }
+
+  /** Captured synchronously between two iterations, so state, sessions and configuration are all those at one index. */
+  private capture(): { readonly reader: SnapshotReader; readonly metadata: Snapshot["metadata"] } {
+    const { replica } = this.loop;
     const reader = replica.snapshot({ isForCurrentPeers: this.arePeersCurrent });
     const metadata = {
       index: replica.applied,
       term: replica.appliedTerm,
       confState: replica.config,
     };
-    return this.begin(reader, metadata, "full");
+    return { reader, metadata };
   }
 
   /** A peer that has not been reached yet may run any release. One that is added later gets a later snapshot. */
@@ -276,19 +466,26 @@ export class Snapshotter {
       this.lastIndex = index;
       this.lastAtMs = loop.clock.now();
       this.full = kind === "full" ? snapshot : null;
-      this.fullUntilMs = this.lastAtMs + fullKeptMs;
+      this.fullUntilMs = this.lastAtMs + snapshotKeptMs;
       if (kind === "full") loop.emit({ kind: "snapshot-done", index, bytes });
       else loop.emit({ kind: "light-snapshot", index });
+      this.lightNotBeforeMs = null;
+      if (this.isFileObsolete) await this.prune(null);
+      this.isFileObsolete = false;
       await this.cutLog(index, kind === "last-resort");
       return null;
     } catch (cause) {
       const error = toError(cause);
-      loop.emit({ kind: "snapshot-failed", index, message: error.message });
+      if (kind === "full" || this.lightNotBeforeMs === null)
+        loop.emit({ kind: "snapshot-failed", index, message: error.message });
       // A full disk or a lost view is only this snapshot's failure; of everything else the extent is not known.
       if (cause instanceof Abandoned) return error;
       const code = "code" in error ? error.code : null;
-      if (code === "full" || code === "busy") this.notBeforeMs = loop.clock.now() + retryAfterMs;
-      else loop.fail("a snapshot could not be created", error);
+      if (code !== "full" && code !== "busy") loop.fail("a snapshot could not be created", error);
+      const hasMadeRoom = code === "full" && (await this.prune(null));
+      const pauseMs = hasMadeRoom ? 0 : kind === "full" ? retryAfterMs : lightRetryAfterMs;
+      if (kind === "full") this.notBeforeMs = loop.clock.now() + pauseMs;
+      else this.lightNotBeforeMs = loop.clock.now() + pauseMs;
       return error;
     } finally {
       reader.close();
@@ -305,6 +502,9 @@ export class Snapshotter {
     try {
       for (let chunk = reader.next(); chunk !== null; chunk = reader.next()) {
         bytes += chunk.length;
+        // A durable machine does not need its full snapshot, so that leaves the reserve alone.
+        if (this.hasOwnDisk && bytes > largeBytes)
+          this.loop.log.volume?.claim("the rest of a snapshot", chunk.length).release();
         await draft.write(chunk);
         await rest(chunk.length);
         if (this.hasOwnDisk && this.isStopping) throw new Abandoned("this member is stopping");
@@ -334,7 +534,7 @@ export class Snapshotter {
   private async cutLog(index: number, keepsNothing: boolean): Promise<void> {
     const { loop } = this;
     const { log } = loop;
-    const full = this.full?.metadata.index ?? null;
+    const full = Math.min(this.full?.metadata.index ?? Infinity, this.views.keptFrom ?? Infinity);
     const upTo = this.hasOwnDisk
       ? Math.min(index, this.retention.cutIndex(full, keepsNothing))
       : index - loop.limits.catchUpEntries;
@@ -348,7 +548,8 @@ export class Snapshotter {
    * overwrite this one.
    */
   async restore(snapshot: Snapshot, hardState: HardState | null): Promise<void> {
-    await this.working;
+    this.views.releaseAll();
+    while (this.working !== null) await this.working;
     const replacing = this.replace(snapshot, hardState);
     this.working = replacing.then(
       () => null,
@@ -365,15 +566,17 @@ export class Snapshotter {
     const { index } = snapshot.metadata;
     this.loop.emit({ kind: "snapshot-restoring", index });
     await this.loop.log.install(snapshot, hardState);
+    this.full = null;
+    if (this.hasOwnDisk) await this.prune(null);
     await this.around.stateQuiet();
-    const bytes = await restoreReplica(this.loop.replica, this.loop.log, snapshot, this.makeRest());
+    const { replica, log } = this.loop;
+    const untilRetry = async (): Promise<boolean> =>
+      (await this.around.stateVolume()?.volume.untilRetry()) === true;
+    const bytes = await restoreReplica(replica, log, snapshot, this.makeRest(), untilRetry);
     this.lastIndex = index;
     this.lastAtMs = this.loop.clock.now();
-    this.full = this.hasOwnDisk ? snapshot : null;
+    this.isFileObsolete = this.hasOwnDisk;
     this.around.onRestored(index);
     this.loop.emit({ kind: "snapshot-restored", index, bytes });
   }
 }
-
-/** Signals that a snapshot was abandoned deliberately. */
-class Abandoned extends Error {}

@@ -2,7 +2,7 @@
  * A running member's responses to a peer that repairs itself. They need no leader and no quorum.
  */
 
-import { emptyConfState, noData, Role } from "@quorate/raft";
+import { Role } from "@quorate/raft";
 import { TransportError } from "@quorate/transport";
 import type { Engine } from "../loop/engine.ts";
 import { type EntrySource, piece } from "./log-chain.ts";
@@ -17,7 +17,7 @@ import {
 
 /** @throws TransportError `refused`; FormatError, StorageError */
 export async function answerRepairRequest(engine: Engine, bytes: Uint8Array): Promise<Uint8Array> {
-  const { node, log, replica } = engine;
+  const { node, replica } = engine;
   const { incarnation } = engine.incarnationGuard;
   if (incarnation === null || !engine.isRunning)
     throw new TransportError("refused", "this member has no data to offer now", false);
@@ -33,22 +33,11 @@ export async function answerRepairRequest(engine: Engine, bytes: Uint8Array): Pr
       return encodeFragment(piece(durableEntries(engine), request.link, count, responseBytesMax));
     }
     case "offer": {
-      const snapshot = engine.offerSnapshot(request.atLeast);
+      const snapshot = engine.snapshotter.offer(request.atLeast);
       return encodeOffer(snapshot && { ...snapshot.metadata, ownerTerm: node.term });
     }
-    case "chunk": {
-      engine.keepSnapshot();
-      const reader = await log.openSnapshot({
-        metadata: { ...request.snapshot, confState: emptyConfState },
-        data: noData,
-      });
-      try {
-        if (request.offset >= reader.totalBytes) return noData;
-        return (await reader.read(request.offset, responseBytesMax)).slice();
-      } finally {
-        await reader.close();
-      }
-    }
+    case "chunk":
+      return engine.snapshotter.download(request.snapshot, request.offset, responseBytesMax);
     case "reconstruct":
       throw new TransportError("refused", "this member's state is not damaged", false);
   }

@@ -116,6 +116,11 @@ export class ReplicaWriter implements PacedWriter {
     else this.machine.settle(isLast, done);
   }
 
+  makeRoom(bytes: number, done: (error: Error | null) => void): void {
+    if (this.machine.makeRoom === undefined) done(null);
+    else this.machine.makeRoom(bytes, done);
+  }
+
   finish(): void {
     const { head } = this.splitter;
     if (head === null) throw new FormatError("the snapshot is truncated within its header");
@@ -130,7 +135,9 @@ export class ReplicaWriter implements PacedWriter {
 /** The head, and then the machine's state. */
 export function concatenate(head: Uint8Array, state: SnapshotReader): SnapshotReader {
   let isHeadOut = false;
+  const reread = state.reread?.bind(state);
   return {
+    ...(reread && { reread: () => concatenate(head, reread()) }),
     next() {
       if (isHeadOut) return state.next();
       isHeadOut = true;

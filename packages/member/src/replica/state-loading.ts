@@ -3,6 +3,7 @@
  * could lose or repeat an entry is rejected; see "State on disk" in the README.
  */
 
+import { isCausedBy } from "@quorate/foundation";
 import type { Snapshot } from "@quorate/raft";
 import { definiteError } from "../member-error.ts";
 import type { MemberLog } from "../member-log.ts";
@@ -115,19 +116,30 @@ export function restoreReplica(
   log: MemberLog,
   snapshot: Snapshot,
   rest: (bytes: number) => Promise<void> = () => Promise.resolve(),
+  untilRetry?: StoredSnapshot["untilRetry"],
 ): Promise<number> {
-  return loadChunks(replica, log.read(snapshot), rest);
+  const bytes = log.snapshotBytes?.(snapshot.metadata, "whole") ?? 0;
+  return loadChunks(replica, log.read(snapshot), rest, { bytes, untilRetry });
 }
+
+/** The snapshot that is in force in the log. */
+type StoredSnapshot = {
+  readonly bytes: number;
+  /** Resolves to whether the last commit of the restore, which has found no room, is tried again. */
+  readonly untilRetry: (() => Promise<boolean>) | undefined;
+};
 
 /** Like {@link restoreReplica}, from the chunks of a snapshot. */
 export async function loadChunks(
   replica: Replica<unknown>,
   chunks: AsyncIterable<Uint8Array>,
   rest: (bytes: number) => Promise<void>,
+  stored?: StoredSnapshot,
 ): Promise<number> {
   const writer = replica.restore();
   let bytes = 0;
   try {
+    if (stored !== undefined && replica.durable !== null) await madeRoom(writer, stored.bytes);
     for await (const chunk of chunks) {
       bytes += chunk.length;
       let left = chunk;
@@ -146,8 +158,25 @@ export async function loadChunks(
     writer.abort();
     throw error;
   }
-  writer.finish();
-  return bytes;
+  for (;;) {
+    try {
+      writer.finish();
+      return bytes;
+    } catch (error) {
+      // A commit without room has changed nothing.
+      if (!isCausedBy(error, "full")) throw error;
+      if ((await stored?.untilRetry?.()) === true) continue;
+      writer.abort();
+      throw error;
+    }
+  }
+}
+
+function madeRoom(writer: PacedWriter, bytes: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    if (writer.makeRoom === undefined) resolve();
+    else writer.makeRoom(bytes, (error) => (error === null ? resolve() : reject(error)));
+  });
 }
 
 /** Resolves when a writer can take more. */

@@ -26,6 +26,11 @@ export type SnapshotReader = {
   next(): Uint8Array | null;
   /** Called once, after the last chunk or when the rest is not needed. */
   close(): void;
+  /**
+   * Returns another reader of the same bytes, from their start; it is valid until this one is closed. A durable machine that has it
+   * sends snapshots without a copy on its disk. @internal
+   */
+  reread?(): SnapshotReader;
 };
 
 /** The readers of a snapshot. If it is absent, every release must be able to read the snapshot. */
@@ -58,6 +63,11 @@ export type PacedWriter = SnapshotWriter & {
    * called. An error means that the disk is no longer reliable.
    */
   settle?(isLast: boolean, done: (error: Error | null) => void): void;
+  /**
+   * Called before the first chunk of a snapshot of about `bytes`, if a restart would restore the same snapshot. The machine may delete
+   * its state to make room, and must then be empty after a crash. @internal
+   */
+  makeRoom?(bytes: number, done: (error: Error | null) => void): void;
 };
 
 /**

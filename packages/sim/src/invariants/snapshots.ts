@@ -140,7 +140,9 @@ function seeCover(observation: Observation, covered: Covered, ghost: Ghost): str
     case "member":
       if (observation.event.kind === "state-flushed")
         covered.machine = Math.max(covered.machine, observation.event.index);
-      if (observation.event.kind === "snapshot-done") covered.full = observation.event.index;
+      // One that is sent from a view is on no disk.
+      if (observation.event.kind === "snapshot-done" && observation.event.index === covered.snapshot)
+        covered.full = covered.snapshot;
       return null;
     case "life":
       // A machine that begins empty says nothing.

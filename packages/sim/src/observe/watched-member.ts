@@ -173,6 +173,8 @@ export function watchLog(log: LogStore, watch: LogWatch): MemberLog {
     measure: () => log.measure(),
     removableBytes: (index) => log.removableBytes(index),
     shrink: () => log.shrink(),
+    snapshotBytes: (place, part) => log.snapshotBytes(place, part),
+    pruneSnapshots: (spared) => log.pruneSnapshots(spared),
     async beginSnapshot(metadata) {
       const draft = await log.beginSnapshot(metadata);
       return {
@@ -290,6 +292,8 @@ export function watchMachine(machine: StateMachine<Outcome>, see: See): StateMac
       const writer: PacedWriter = machine.restore();
       const paced: PacedWriter = {
         write: (chunk) => writer.write(chunk),
+        makeRoom: (bytes, done) =>
+          writer.makeRoom === undefined ? done(null) : writer.makeRoom(bytes, done),
         settle(isLast, done) {
           if (writer.settle === undefined) done(null);
           else writer.settle(isLast, done);

@@ -45,13 +45,13 @@ export async function repairStates(
   return states;
 }
 
-/** Removes what interrupted work left: spare segments, drafts, parts of snapshots that are of no use any more. */
+/** Removes what interrupted work left: spare segments, drafts, parts of snapshots that are of no use any more. Returns their names. */
 export async function removeLeftovers(
   disk: Disk,
   directory: string,
   names: readonly string[],
   { obsolete, snapshot }: Recovered,
-): Promise<void> {
+): Promise<readonly string[]> {
   const useless = names.filter((name) => {
     if (name === spareName || name === identityDraftName || name.startsWith("draft-")) return true;
     if (obsolete.includes(name)) return true;
@@ -60,4 +60,5 @@ export async function removeLeftovers(
   });
   for (const name of useless) await removeIfThere(disk, joinPath(directory, name));
   if (useless.length > 0) await disk.syncDirectory(directory);
+  return useless;
 }

@@ -163,6 +163,13 @@ export function addToChecksum(checksum: number, blockCrc: number): number {
   return seedWith(checksum, blockCrc);
 }
 
+/** The checksum of the whole content, as an offer carries it. */
+export function encodeChecksum(checksum: number): Uint8Array {
+  const bytes = new Uint8Array(4);
+  new DataView(bytes.buffer).setUint32(0, checksum, true);
+  return bytes;
+}
+
 function checksumOf(bytes: Uint8Array, logSeed: number): number {
   return crc32(bytes, 12, bytes.length, crc32(bytes, 0, fileHeaderBytes, logSeed));
 }

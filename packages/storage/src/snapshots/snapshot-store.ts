@@ -10,7 +10,7 @@ import { describeIdentity, type Identity, logSeedOf } from "../identity.ts";
 import { snapshotName } from "../layout.ts";
 import { assertUse, StorageError } from "../storage-error.ts";
 import { removeIfThere, SnapshotFileReader, SnapshotFileWriter } from "./snapshot-file.ts";
-import type { SnapshotContent } from "./snapshot-format.ts";
+import { encodeChecksum, type SnapshotContent } from "./snapshot-format.ts";
 
 /** A snapshot that is being made. One call at a time. */
 export type SnapshotDraft = {
@@ -54,6 +54,8 @@ export type SnapshotReader = {
   close(): Promise<void>;
 };
 
+type Place = { readonly index: number; readonly term: number };
+
 /** The maximum chunk that a read returns, so that its consumer can do other work in between. */
 const chunkBytesMax = 256 * 1024;
 
@@ -63,6 +65,8 @@ export type SnapshotStoreOptions = {
   readonly directory: string;
   readonly identity: Identity;
   readonly keep: number;
+  /** The sizes of the files that are there, by name. @internal */
+  readonly sizes?: ReadonlyMap<string, number>;
   readonly fuse: Fuse;
   readonly now: () => number;
   readonly emit: (event: StorageEvent) => void;
@@ -73,6 +77,8 @@ export class SnapshotStore {
   private readonly options: SnapshotStoreOptions;
   private readonly logSeed: number;
   private readonly busy = new Set<string>();
+  /** About how many bytes each file has, drafts and partial transfers included. */
+  private readonly sizes: Map<string, number>;
   private completing = Promise.resolve();
   /** All durable ones, oldest first. */
   private durable: SnapshotMetadata[];
@@ -87,6 +93,7 @@ export class SnapshotStore {
     this.options = options;
     this.logSeed = logSeedOf(options.identity);
     this.durable = [...durable];
+    this.sizes = new Map(options.sizes);
     this.current = latest;
   }
 
@@ -103,6 +110,18 @@ export class SnapshotStore {
   /** Whether a snapshot is there and durable. */
   has({ index, term }: { readonly index: number; readonly term: number }): boolean {
     return this.durable.some((one) => one.index === index && one.term === term);
+  }
+
+  /** About how many bytes all the files have. @internal */
+  get totalBytes(): number {
+    return [...this.sizes.values()].reduce((sum, bytes) => sum + bytes, 0);
+  }
+
+  /** About how many bytes a snapshot has, or its partial transfer; 0 if there is none. @internal */
+  bytesOf(place: Place, part: "whole" | "partial"): number {
+    return (
+      this.sizes.get(part === "whole" ? snapshotName(place.index, place.term) : incomingName(place)) ?? 0
+    );
   }
 
   /** Begins to make one. */
@@ -130,11 +149,11 @@ export class SnapshotStore {
       try {
         await end();
       } finally {
-        await removeIfThere(this.options.disk, path);
+        await this.remove(name);
       }
     };
     return {
-      write: (chunk) => this.guard(() => writer.write(chunk)),
+      write: (chunk) => this.write(name, writer, chunk),
       commit: () =>
         this.guard(async () => {
           const writtenMs = now();
@@ -144,7 +163,7 @@ export class SnapshotStore {
           });
           open = false;
           await this.complete(name, writer, async () => {
-            await this.publish(path, metadata);
+            await this.publish(name, metadata, totalBytes);
             this.current =
               this.current !== null && this.current.index > metadata.index ? this.current : metadata;
             this.tell(metadata, totalBytes, false, beganMs, writtenMs);
@@ -164,7 +183,7 @@ export class SnapshotStore {
       totalBytes: offer.totalBytes,
       checksum: decodeChecksum(offer.checksum),
     };
-    const name = `incoming-${metadata.index}-${metadata.term}`;
+    const name = incomingName(metadata);
     this.claim(name);
     const path = this.path(name);
     const header = { metadata, content };
@@ -177,6 +196,7 @@ export class SnapshotStore {
       this.busy.delete(name);
       throw error;
     });
+    this.sizes.set(name, writer.totalBytes);
     return this.receiver({ name, path, metadata, content, writer });
   }
 
@@ -199,7 +219,7 @@ export class SnapshotStore {
     };
     return {
       receivedBytes: Math.min(writer.totalBytes, content.totalBytes),
-      write: (bytes) => this.guard(() => writer.write(bytes)),
+      write: (bytes) => this.write(name, writer, bytes),
       finish: () =>
         this.guard(async () => {
           const writtenMs = now();
@@ -207,14 +227,14 @@ export class SnapshotStore {
           open = false;
           await this.complete(name, writer, async () => {
             if (trailer.totalBytes !== content.totalBytes || trailer.checksum !== content.checksum) {
-              await removeIfThere(this.options.disk, path);
+              await this.remove(name);
               throw new StorageError("mismatch", {
                 file: path,
                 what: "the snapshot received is not the one that was offered",
                 remedy: "The snapshot was discarded; the transfer will restart",
               });
             }
-            await this.publish(path, metadata);
+            await this.publish(name, metadata, trailer.totalBytes);
             this.tell(metadata, trailer.totalBytes, true, beganMs, writtenMs);
           });
         }),
@@ -296,14 +316,36 @@ export class SnapshotStore {
   }
 
   /** Removes all but the newest few; the one in force and everything newer stays. */
-  async retain(): Promise<void> {
-    const { disk, directory, keep } = this.options;
+  retain(): Promise<void> {
+    return this.removeOlder(this.options.keep);
+  }
+
+  /**
+   * Removes the snapshots before the one in force, and the partial transfers that are not in progress, except that of `spared`.
+   * Resolves to whether there were any. @internal
+   */
+  prune(spared: Place | null): Promise<boolean> {
+    return this.guard(async () => {
+      const { size } = this.sizes;
+      for (const name of [...this.sizes.keys()]) {
+        if (!name.startsWith("incoming-") || this.busy.has(name)) continue;
+        if (spared !== null && name === incomingName(spared)) continue;
+        this.claim(name);
+        await this.remove(name).finally(() => this.busy.delete(name));
+      }
+      await this.removeOlder(1);
+      return this.sizes.size < size;
+    });
+  }
+
+  private async removeOlder(keep: number): Promise<void> {
+    const { disk, directory } = this.options;
     const before = this.current?.index ?? 0;
     const removable = this.durable.filter((one) => one.index < before);
     const surplus = removable.slice(0, Math.max(0, removable.length - (keep - 1)));
     if (surplus.length === 0) return;
     for (const one of surplus) {
-      await removeIfThere(disk, this.path(snapshotName(one.index, one.term)));
+      await this.remove(snapshotName(one.index, one.term));
       this.options.emit({ kind: "snapshot-removed", snapshot: one });
     }
     this.durable = this.durable.filter((one) => !surplus.includes(one));
@@ -329,14 +371,27 @@ export class SnapshotStore {
   }
 
   /** From here on it is durable: the file was synced, now its name. */
-  private async publish(path: string, metadata: SnapshotMetadata): Promise<void> {
+  private async publish(name: string, metadata: SnapshotMetadata, bytes: number): Promise<void> {
     const { disk, directory } = this.options;
-    await disk.rename(path, this.path(snapshotName(metadata.index, metadata.term)));
+    const published = snapshotName(metadata.index, metadata.term);
+    await disk.rename(this.path(name), this.path(published));
+    this.sizes.delete(name);
+    this.sizes.set(published, bytes);
     await disk.syncDirectory(directory);
     const others = this.durable.filter((one) => one.index !== metadata.index || one.term !== metadata.term);
     this.durable = [...others, metadata].toSorted(
       (one, other) => one.index - other.index || one.term - other.term,
     );
+  }
+
+  private write(name: string, writer: SnapshotFileWriter, bytes: Uint8Array): Promise<void> {
+    this.sizes.set(name, writer.totalBytes + bytes.length);
+    return this.guard(() => writer.write(bytes));
+  }
+
+  private async remove(name: string): Promise<void> {
+    await removeIfThere(this.options.disk, this.path(name));
+    this.sizes.delete(name);
   }
 
   private tell(
@@ -372,10 +427,8 @@ export class SnapshotStore {
   }
 }
 
-function encodeChecksum(checksum: number): Uint8Array {
-  const bytes = new Uint8Array(4);
-  new DataView(bytes.buffer).setUint32(0, checksum, true);
-  return bytes;
+function incomingName({ index, term }: Place): string {
+  return `incoming-${index}-${term}`;
 }
 
 function decodeChecksum(bytes: Uint8Array): number {

@@ -12,6 +12,8 @@ import { SnapshotFileReader } from "./snapshot-file.ts";
 export type SnapshotSurvey = {
   /** The good ones, oldest first. */
   readonly valid: readonly SnapshotMetadata[];
+  /** The content bytes of those, and the sizes of partial transfers, by file name. */
+  readonly sizes: ReadonlyMap<string, number>;
   readonly newest: SnapshotMetadata | null;
   /** The errors of the other snapshots. */
   readonly problems: readonly StorageError[];
@@ -31,7 +33,16 @@ export async function surveySnapshots(
 ): Promise<SnapshotSurvey> {
   const valid: SnapshotMetadata[] = [];
   const problems: StorageError[] = [];
+  const sizes = new Map<string, number>();
   for (const name of names) {
+    if (name.startsWith("incoming-")) {
+      const file = await disk.open(joinPath(directory, name), "read");
+      try {
+        sizes.set(name, await file.size());
+      } finally {
+        await file.close();
+      }
+    }
     const named = parseSnapshotName(name);
     if (named === null) continue;
     const path = joinPath(directory, name);
@@ -42,10 +53,11 @@ export async function surveySnapshots(
       if (index !== named.index || term !== named.term)
         throw corrupt(path, 16, `this is the snapshot of ${index}/${term}`);
       valid.push(reader.metadata);
+      sizes.set(name, reader.trailer.totalBytes);
     } catch (error) {
       if (!(error instanceof StorageError && error.code === "corrupt")) throw error;
       problems.push(error);
     }
   }
-  return { valid, newest: valid.at(-1) ?? null, problems, damaged: problems.at(-1) ?? null };
+  return { valid, sizes, newest: valid.at(-1) ?? null, problems, damaged: problems.at(-1) ?? null };
 }

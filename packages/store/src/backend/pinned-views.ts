@@ -4,6 +4,7 @@
  * - The file: while a view is open, LMDB reuses no page, so the file needs the bytes that were in use when it was pinned plus all
  *   that are written since. A view is revoked before that sum exceeds the limit. The file's own size would be no measure: it never
  *   shrinks, so each further slow reader would add a commit to it.
+ * - The volume: a view that a snapshot is sent from is revoked before the file takes more than its share of the free space.
  * - Memory: a view keeps the layers of the write buffer that it sees alive after their commit.
  *
  * A revoked view throws `busy` on every read. So that only slow readers lose their views, {@link PinnedViews.delayMs} slows the
@@ -33,8 +34,13 @@ type Pin = {
   readonly commits: { readonly bytes: number }[];
   readonly inUseBytes: number;
   /** What may be written while it is open, and what is left of that. */
-  readonly allowanceBytes: number;
+  allowanceBytes: number;
   leftBytes: number;
+  /** The free pages of the file when it was pinned, less what has been written since, in bytes. */
+  freeBytes: number;
+  /** Whether a snapshot is sent from it, and since when writes have met it then. */
+  isShared: boolean;
+  sharedAtMs: number | null;
   /** When a reader at a normal speed has finished; set by the first write. */
   dueMs: number | null;
 };
@@ -45,6 +51,8 @@ export class PinnedViews {
   fileBytesMax = Number.POSITIVE_INFINITY;
   /** The memory of finished commits that all views together may keep. A single view may keep more. */
   memoryBytesMax = Number.POSITIVE_INFINITY;
+  /** How much a shared view may let the file grow from now on. */
+  growthBytes: () => number = () => Number.POSITIVE_INFINITY;
   private readonly pins = new Set<Pin>();
   private readonly reads = { count: 0 };
   private writtenBytes = 0;
@@ -63,7 +71,7 @@ export class PinnedViews {
 
   /** Pins the backend as it is seen through `layers` now. */
   add(backend: Backend, layers: readonly Layer[]): PinnedView {
-    const { inUseBytes } = backend.sizes();
+    const { inUseBytes, totalBytes } = backend.sizes();
     const base = backend.pin();
     const source = new LayeredView(
       layers.map((layer) => layer.clone()),
@@ -83,15 +91,38 @@ export class PinnedViews {
       inUseBytes,
       allowanceBytes,
       leftBytes: allowanceBytes,
+      freeBytes: totalBytes - inUseBytes,
+      isShared: false,
+      sharedAtMs: null,
       dueMs: null,
     };
     this.pins.add(pin);
     return view.handle;
   }
 
+  /** Declares that a snapshot is sent from a view that was just pinned: it keeps within the volume, and writes wait for it however long it takes. */
+  share(handle: PinnedView): void {
+    const pin = [...this.pins].find(({ view }) => view.handle === handle);
+    if (pin === undefined || pin.isShared) return;
+    pin.isShared = true;
+    pin.allowanceBytes = Math.min(pin.allowanceBytes, pin.freeBytes + this.growthBytes());
+    pin.leftBytes = Math.min(pin.leftBytes, pin.allowanceBytes);
+  }
+
+  revokeAll(message: string): void {
+    for (const { view } of this.pins) view.revoke(message);
+  }
+
   /** Revokes the views that leave no room for a commit of this size. */
   beforeCommit(bytes: number): void {
-    for (const { view, leftBytes, inUseBytes, allowanceBytes } of this.pins) {
+    for (const { view, leftBytes, inUseBytes, allowanceBytes, freeBytes, isShared } of this.pins) {
+      // Another program may have taken the room since the view was pinned.
+      if (isShared && bytes > Math.min(leftBytes, freeBytes + this.growthBytes())) {
+        view.revoke(
+          `the snapshot was given up, because concurrent writes would have grown the database file beyond the room for it (at most ${mebibytes(inUseBytes + allowanceBytes)}); it is repeated later. If that recurs, write less, enlarge the volume, or raise --quota-backend-bytes`,
+        );
+        continue;
+      }
       if (bytes <= leftBytes) continue;
       view.revoke(
         `the read was cancelled, because concurrent writes would have grown the database file beyond ${mebibytes(inUseBytes + allowanceBytes)} while it was open; read faster, try again under less load, or raise --quota-backend-bytes`,
@@ -105,6 +136,7 @@ export class PinnedViews {
     const commit = { bytes };
     for (const pin of this.pins) {
       pin.leftBytes -= writtenBytes;
+      pin.freeBytes = Math.max(0, pin.freeBytes - writtenBytes);
       if (layers.some((layer) => pin.layers.includes(layer))) pin.commits.push(commit);
     }
     const holders = [...this.pins].filter(({ commits }) => commits.length > 0);
@@ -134,6 +166,11 @@ export class PinnedViews {
     if (this.pins.size === 0) return 0;
     for (const pin of this.pins) {
       pin.dueMs ??= nowMs + readerStartMs + pin.inUseBytes / readerBytesPerMs;
+      if (pin.isShared) {
+        // A peer may be slower. It is assumed to need as long again as it has taken so far.
+        pin.sharedAtMs ??= nowMs;
+        pin.dueMs = Math.max(pin.dueMs, 2 * nowMs - pin.sharedAtMs);
+      }
       const leftBytes = pin.leftBytes - bufferedBytes;
       if (newBytes <= 0 || leftBytes >= pin.allowanceBytes / 2) continue;
       const delayMs = Math.min(delayMsMax, ((pin.dueMs - nowMs) * newBytes) / Math.max(1, leftBytes));

@@ -46,6 +46,8 @@ export class WriteBuffer implements BackendView {
   rowCount = 0;
   /** What a draft keeps in memory. */
   draftBytesMax = Number.POSITIVE_INFINITY;
+  /** A generation that is being deleted behind this buffer, and what its readers get instead of a part of it. */
+  deletion: { readonly generation: number; readonly error: StoreError } | null = null;
   /** The layers with a scratch file. */
   private readonly spilled = new Set<Layer>();
   /** The draft's count while it is closed, and the other one while it is open. */
@@ -76,19 +78,24 @@ export class WriteBuffer implements BackendView {
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    return this.view.get(key);
+    return this.viewOf(key).get(key);
   }
 
   peek(key: Uint8Array): Uint8Array | undefined {
-    return this.view.peek(key);
+    return this.viewOf(key).peek(key);
   }
 
   cursor(low: Uint8Array, high: Uint8Array | null, reverse = false): Cursor {
-    return this.view.cursor(low, high, reverse);
+    return this.viewOf(low).cursor(low, high, reverse);
   }
 
   count(low: Uint8Array, high: Uint8Array | null): number {
-    return this.view.count(low, high);
+    return this.viewOf(low).count(low, high);
+  }
+
+  private viewOf(key: Uint8Array): LayeredView {
+    if (this.deletion !== null && key[0] === this.deletion.generation) throw this.deletion.error;
+    return this.view;
   }
 
   /** Writes a record. The key is copied, and so is a value of up to 8 KiB; a longer one must not change. */
@@ -269,6 +276,7 @@ export class WriteBuffer implements BackendView {
 
   /** Pins everything that is visible now. Costs no copying. Reads throw `busy` if the view is revoked ({@link PinnedViews}). */
   pin(): PinnedView {
+    if (this.deletion !== null) throw this.deletion.error;
     // A copy of an empty layer would keep all that is written to it later.
     const layers = [this.active, ...this.older].filter(({ size }) => size > 0);
     return this.pins.add(this.backend, layers);

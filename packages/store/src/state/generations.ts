@@ -37,6 +37,17 @@ export function freeGeneration(backend: BackendView, current: number, other: num
   return -1;
 }
 
+/** The first keys that belong to another generation than `kept`: up to `entriesMax`, fewer if their values are large. */
+export function keysOfOtherGenerations(view: BackendView, kept: number, entriesMax: number): Uint8Array[] {
+  const [first, end] = hasRecords(view, 1, kept) ? [1, kept] : [kept + 1, generationMax + 1];
+  const cursor = view.cursor(Uint8Array.of(first), Uint8Array.of(end), false);
+  const keys: Uint8Array[] = [];
+  for (let cost = 0; cost < entriesMax && cursor.next(); cost += 1 + costOfBytes(cursor.value.length))
+    keys.push(cursor.key);
+  cursor.close();
+  return keys;
+}
+
 /** Deletes what other generations left behind. */
 export class Sweeper {
   isDone: boolean;

@@ -9,12 +9,14 @@ import { checkedCursor } from "../backend/checked-records.ts";
 const stepBytes = 256 * 1024;
 const stepRecords = 500;
 
-/** Yields the bytes of each step. `current` is called each time, because a snapshot may replace the state. Throws `corrupt`. */
+/** Yields the bytes of each step. `current` is called each time, because a snapshot may replace the state; null ends the scan. Throws `corrupt`. */
 export function* scrubRecords(
-  current: () => { readonly view: BackendView; readonly generation: number },
+  current: () => { readonly view: BackendView; readonly generation: number } | null,
 ): Generator<number, void> {
   for (let from: Uint8Array | null = Uint8Array.of(0); from !== null; ) {
-    const { view, generation } = current();
+    const state = current();
+    if (state === null) return;
+    const { view, generation } = state;
     from[0] = generation;
     const cursor = checkedCursor(view.cursor(from, Uint8Array.of(generation + 1), false));
     let bytes = 0;

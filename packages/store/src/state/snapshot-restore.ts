@@ -2,14 +2,17 @@
  * Restores a snapshot into a free generation.
  */
 
+import { compareBytes } from "@quorate/bytes";
 import { toError } from "@quorate/foundation";
-import { type Backend, changesOf } from "../backend/backend.ts";
+import { type Backend, type Change, changesOf } from "../backend/backend.ts";
 import type { WriteBuffer } from "../backend/write-buffer.ts";
+import { generationPointerKey } from "../keys/key-layout.ts";
 import type { StorageTuning } from "../keys/storage-tuning.ts";
 import { Versions } from "../keys/versions.ts";
 import type { Steps } from "../steps.ts";
 import { invariant, StoreError } from "../store-error.ts";
-import { freeGeneration } from "./generations.ts";
+import { freeGeneration, keysOfOtherGenerations } from "./generations.ts";
+import { encodePortableMeta, freshMeta, metaKey } from "./meta.ts";
 import { Migration } from "./migration.ts";
 import type { Hasher } from "./sha256.ts";
 import { SnapshotFormat, SnapshotParser } from "./snapshot-parser.ts";
@@ -25,6 +28,8 @@ const pacedRecordsMin = 6000;
 const pacedBytesMax = 64 * 1024 * 1024;
 /** Records of a portable snapshot that are converted between two commits: about ten milliseconds. */
 const convertedRecords = 2000;
+/** Records that one commit deletes to make room. */
+const deletedRecords = 1000;
 
 /** Named byte strings of the store's owner, which become durable together with a restored state. */
 export type Sidecars = ReadonlyMap<string, Uint8Array>;
@@ -39,6 +44,12 @@ export type SnapshotRestore = {
    */
   settle(isLast: boolean, done: (error: Error | null) => void): void;
   /**
+   * Before the first chunk, for a caller that keeps the snapshot until it is restored. Deletes what earlier restores left behind and, if
+   * the volume has no room for `bytes` more, the current state. Reads of it then throw `busy`, and a crash leaves an empty store.
+   * @internal
+   */
+  makeRoom(bytes: number, done: (error: Error | null) => void): void;
+  /**
    * Everything came: checks it, and makes it the state at once and for good. Sidecars that are given take the place of
    * those in the snapshot, in the same transaction. Throws `corrupt`; abort then.
    */
@@ -47,7 +58,7 @@ export type SnapshotRestore = {
   abort(): void;
 };
 
-/** The generation that holds a restored state. Its versions are open if the restore was paced. */
+/** The generation that holds a restored state. Its versions may be open already. */
 export type RestoredGeneration = { readonly generation: number; readonly versions: Versions | null };
 
 /** Writes a snapshot into a free generation of a backend; nothing of it counts before `finish`. */
@@ -67,6 +78,8 @@ export class GenerationWriter {
   private readonly buffer: WriteBuffer;
   private opening: Steps<Versions> | null = null;
   private versions: Versions | null = null;
+  /** The generations that were deleted to make room. The buffer may still hold deletions in them. */
+  private readonly emptied = new Set<number | undefined>();
   private isLeft = false;
   private damage: Error | null = null;
 
@@ -79,6 +92,44 @@ export class GenerationWriter {
     this.received = freeGeneration(backend, current);
     invariant(this.received > 0, "no generation is free: compactStep was never called");
     this.parser = new SnapshotParser(this.received, hasher);
+  }
+
+  /** See {@link SnapshotRestore.makeRoom}. */
+  makeRoom(lacksRoom: () => boolean, done: (error: Error | null) => void): void {
+    const { backend, buffer, current } = this;
+    this.deleteAllBut(current, done, () => {
+      if (!lacksRoom()) return done(null);
+      const empty = freeGeneration(backend, current, this.received);
+      const message =
+        "this member is replacing its data with the leader's snapshot; try again later, or use another member";
+      buffer.deletion = { generation: current, error: new StoreError("busy", message) };
+      buffer.pins.revokeAll(message);
+      // An empty state of the earlier format is this one record, and every release opens it.
+      const changes = [
+        { key: generationPointerKey, value: Uint8Array.of(empty) },
+        { key: metaKey(empty), value: encodePortableMeta(freshMeta()) },
+      ].sort((one, other) => compareBytes(one.key, other.key));
+      this.commitThen(changes, done, () => this.deleteAllBut(empty, done, () => done(null)));
+    });
+  }
+
+  private deleteAllBut(kept: number, fail: (error: Error) => void, next: () => void): void {
+    let keys: readonly Uint8Array[];
+    try {
+      keys = keysOfOtherGenerations(this.backend, kept, deletedRecords);
+    } catch (error) {
+      fail(toError(error));
+      return;
+    }
+    for (const key of keys) this.emptied.add(key[0]);
+    const changes = keys.map((key) => ({ key, value: null }));
+    if (keys.length === 0) next();
+    else this.commitThen(changes, fail, () => this.deleteAllBut(kept, fail, next));
+  }
+
+  private commitThen(changes: readonly Change[], fail: (error: Error) => void, next: () => void): void {
+    this.whenIdle = () => (this.failure === null ? next() : fail(this.failure));
+    this.startCommit((end) => this.backend.commit(changesOf(changes), end));
   }
 
   /** Takes the next bytes. Throws `corrupt` or `format` as soon as they cannot be right. */
@@ -144,7 +195,8 @@ export class GenerationWriter {
         if (this.needsConversion) {
           const { buffer } = this.convertSome(convertedRecords);
           this.startCommit((end) => buffer.commit(end));
-        } else if (!this.openSome()) this.startCommit((end) => this.backend.commit(changesOf([]), end));
+        } else if (this.emptied.has(this.generation)) break;
+        else if (!this.openSome()) this.startCommit((end) => this.backend.commit(changesOf([]), end));
         if (!this.isCommitting) continue;
         this.whenIdle = () => this.convert(done);
         return;

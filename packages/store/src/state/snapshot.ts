@@ -3,40 +3,47 @@
  */
 
 import { ByteWriter, crc32c } from "@quorate/bytes";
-import type { PinnedView } from "../backend/backend.ts";
 import type { Steps } from "../steps.ts";
 import type { Hasher } from "./sha256.ts";
 import { type SnapshotFormat, snapshotMagic } from "./snapshot-parser.ts";
-import { partBytesMax, type RecordWriter } from "./snapshot-records.ts";
+import { partBytesMax, RecordWriter } from "./snapshot-records.ts";
 
 const chunkBytesMin = 256 * 1024;
 /** Short records end a chunk by their number. */
 const chunkRecordsMax = 2000;
 
+/** The pinned state that snapshots are read from. */
+export type SnapshotView = {
+  readonly format: SnapshotFormat;
+  /** Starts a pass that writes the records to `out`. Every pass writes the same. */
+  records(out: RecordWriter): Steps<void>;
+  newHasher(): Hasher;
+  /** Declares that the view is read several times, at a peer's pace. */
+  share(): void;
+  close(): void;
+};
+
 /** A state at one moment, read chunk by chunk. */
 export class SnapshotReader {
-  private readonly view: PinnedView;
-  private readonly format: SnapshotFormat;
+  private readonly view: SnapshotView;
   private readonly source: Steps<void>;
   private readonly hasher: Hasher;
   private crc = 0;
-  private readonly records: RecordWriter;
+  private readonly records = new RecordWriter();
   private stage: "head" | "records" | "done" = "head";
   private closed = false;
 
-  /** `source` reads `view`, which is closed in the end, and writes to `records`. */
-  constructor(
-    view: PinnedView,
-    format: SnapshotFormat,
-    source: Steps<void>,
-    records: RecordWriter,
-    hasher: Hasher,
-  ) {
+  /** The view is closed in the end. @internal */
+  constructor(view: SnapshotView) {
     this.view = view;
-    this.format = format;
-    this.source = source;
-    this.records = records;
-    this.hasher = hasher;
+    this.source = view.records(this.records);
+    this.hasher = view.newHasher();
+  }
+
+  /** Another reader of the same bytes, from their start. It is valid until this one has ended or is closed. @internal */
+  reread(): SnapshotReader {
+    this.view.share();
+    return new SnapshotReader({ ...this.view, close: () => undefined });
   }
 
   /** The next chunk, at most about 1 MiB, and empty after much work without a record; null at the end. Throws `corrupt`. */
@@ -55,7 +62,7 @@ export class SnapshotReader {
     const start = writer.length;
     if (this.stage === "head") {
       writer.raw(snapshotMagic);
-      writer.u8(this.format);
+      writer.u8(this.view.format);
       this.stage = "records";
     }
     for (

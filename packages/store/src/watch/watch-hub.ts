@@ -62,6 +62,8 @@ type Work = { versions: number; readBytes: number; handedBytes: number };
 
 /** All watches of a store. */
 export class WatchHub {
+  /** While the history is being deleted for a snapshot, lagging watchers wait for {@link reset}. @internal */
+  isPaused = false;
   private readonly source: () => WatchSource;
   private readonly onReady: () => void;
   private readonly limits: WatchLimits;
@@ -239,6 +241,7 @@ export class WatchHub {
 
   /** The state was replaced: every watcher's position is recomputed. {@link settle} must have been called first. */
   reset(): void {
+    this.isPaused = false;
     this.late = null;
     for (const watcher of this.watchers.keys()) {
       this.move(watcher, null);
@@ -413,6 +416,7 @@ export class WatchHub {
 
   /** Reads on for a pass, and returns it, or the pass into which it was merged. */
   private step(first: WatchGroup, admission: Admission, isFinishing: boolean): WatchGroup {
+    if (this.isPaused) return first;
     const { reader, revision, compactRevision } = this.source();
     const { catchUpRevisionsMax, catchUpBytesMax } = this.limits;
     const work: Work = { versions: 0, readBytes: 0, handedBytes: 0 };
