@@ -37,6 +37,8 @@ export class Volume {
   private claimedBytes = 0;
   /** The number of running members that call {@link retry}. */
   private pollers = 0;
+  /** Whether the latest {@link retry} has found a write, which may be about to wait again. */
+  private isRetrying = false;
   private waiting: ((mayRetry: boolean) => void)[] = [];
 
   private constructor(disk: Volume["disk"], path: string) {
@@ -113,7 +115,7 @@ export class Volume {
 
   /** Whether a write that cannot be refused waits for room. */
   get isAwaited(): boolean {
-    return this.waiting.length > 0;
+    return this.isRetrying || this.waiting.length > 0;
   }
 
   /**
@@ -134,6 +136,7 @@ export class Volume {
   }
 
   retry(): void {
+    this.isRetrying = this.waiting.length > 0;
     for (const resolve of this.waiting.splice(0)) resolve(true);
   }
 }

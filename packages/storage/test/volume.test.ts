@@ -7,7 +7,7 @@ import { statfsSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { EntryType } from "@quorate/raft";
-import { scratch, until } from "@quorate/testkit";
+import { iterations, scratch, until } from "@quorate/testkit";
 import { LogStore, MemoryDisk, NodeDisk, Volume } from "../src/index.ts";
 
 const kibibyte = 1024;
@@ -89,8 +89,10 @@ test("on a full volume, appends use the reserve, and then wait until there is ro
   })();
   await until(() => volume.isAwaited);
   assert.ok(state.appended > 200 && log.measure().roomBytes < 0 && log.error === null);
+  const { appended } = state;
   volume.retry();
-  await until(() => volume.isAwaited);
+  await iterations();
+  assert.equal(state.appended, appended);
   await disk.remove("log/other");
   volume.retry();
   await appending;

@@ -345,6 +345,7 @@ export class Engine implements LoopContext {
       return;
     }
     this.receivedMessages++;
+    if (message.type === MessageType.MsgApp && !this.room.takes(message)) return;
     // With fewer slots than peers, the fastest response to every heartbeat would be the one that is dropped.
     const { length } = this.inbox;
     if (length >= this.limits.inboxMax && length >= this.transport.peers().length) {
@@ -406,6 +407,7 @@ export class Engine implements LoopContext {
 
   private writeFinished(responses: readonly Message[], report: WriteReport): void {
     if (this.tracer !== null) this.tracer.written(report);
+    this.room.noteWritten();
     const { waitsForRoom } = this.conditions;
     this.conditions.noteWrite(report, this.clock.now());
     if (!waitsForRoom)
@@ -499,6 +501,7 @@ export class Engine implements LoopContext {
     this.recovery.expire(nowMs);
     this.conditions.poll(nowMs, this.writer.busySinceMs);
     this.tailGuard.poll();
+    if (this.writer.busySinceMs === null) this.room.noteWritten();
     this.room.poll(nowMs);
     this.volumeMonitor.poll(nowMs);
     this.flusher.poll(nowMs);

@@ -2,7 +2,7 @@
  * How much room this member's volumes have for writes, and how much its peers report. See "Room on the volumes" in the README.
  */
 
-import { type NodeId, none, Role } from "@quorate/raft";
+import { type Message, type NodeId, none, Role } from "@quorate/raft";
 import type { Volume } from "@quorate/storage";
 import { requestKind } from "../peer-requests.ts";
 import type { Conditions } from "./conditions.ts";
@@ -36,6 +36,8 @@ const levels: readonly RoomLevel[] = ["enough", "short", "full"];
 const stateBytesPerLogByte = 1.25;
 /** Far more than a member takes in between two measurements. */
 const ampleBytes = 512 * 1024 * 1024;
+/** Votes, releases, deletes and compactions are smaller than this. */
+const smallAppendBytes = 4096;
 const measuredValidMs = 100;
 /** How often an idle member measures, a full one shrinks, and one without enough room tells its peers. */
 const repeatMs = 1000;
@@ -54,6 +56,8 @@ export class Room {
   /** The peers without enough room. */
   private readonly reports = new Map<NodeId, { readonly level: RoomLevel; readonly atMs: number }>();
   private repeatAtMs = 0;
+  /** The bytes of the appends that were taken since the log was last written or idle. */
+  private takenBytes = 0;
   private shrinking: Promise<boolean> | null = null;
   private readonly endWaiting: (() => void)[] = [];
 
@@ -128,6 +132,23 @@ export class Room {
     const factor = 1 + stateBytesPerLogByte;
     const leftBytes = this.measure() - factor * earlierBytes;
     return leftBytes >= 0 && factor * bytes <= leftBytes + this.reserveBytes / 2;
+  }
+
+  /**
+   * Whether to take a leader's append. The leader sends a dropped one again, so it paces a follower that could not store a whole backlog
+   * in its log and its database at once.
+   */
+  takes({ entries }: Message): boolean {
+    if (entries.length === 0 || this.isAmple) return true;
+    const bytes = entries.reduce((sum, { data }) => sum + data.length, 0);
+    const fits = this.fits(bytes, this.takenBytes) || (this.takenBytes === 0 && this.level !== "short");
+    if (!fits && bytes + this.takenBytes > smallAppendBytes) return false;
+    this.takenBytes += bytes;
+    return true;
+  }
+
+  noteWritten(): void {
+    this.takenBytes = 0;
   }
 
   /** Gives up what this member can, until `hasEnough`. Resolves to whether nothing more can be expected. Never rejects. */
