@@ -164,3 +164,22 @@ test("a follower that is too slow for a view gets the next snapshot from a copy"
   assert.equal(cluster.events.of("snapshot-failed", lead.name).length, 1);
   assert.ok((await snapshotFiles(scene, lead)).some((bytes) => bytes > 3 * mebibyte));
 });
+
+test("a receiver that crashes during the restore replaces the file after its restart", async () => {
+  const scene = await leaveBehind();
+  const { cluster, away } = scene;
+  away.start();
+  away.flushMs = 500;
+  assert.ok(
+    await cluster.clock.until(() => cluster.events.of("snapshot-restoring", away.name).length > 0, 5000),
+  );
+  await cluster.advance(100);
+  assert.equal(cluster.events.of("snapshot-restored", away.name).length, 0);
+  away.crash();
+  away.flushMs = 5;
+  away.start();
+  await cluster.ready();
+  assert.equal((await cluster.converged()).length, 101);
+  await cluster.advance(500);
+  assert.ok((await snapshotFiles(scene, away)).every((bytes) => bytes < 8192));
+});

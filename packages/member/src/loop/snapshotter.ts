@@ -38,7 +38,7 @@ import { SnapshotViews, snapshotKeptMs } from "./snapshot-views.ts";
 /** The pauses after a full and a light snapshot that have failed. */
 const retryAfterMs = 10_000;
 const lightRetryAfterMs = 500;
-/** A stored snapshot of more than this is worth replacing with a light one when room is short. */
+/** A stored snapshot of more than this is worth replacing with a light one when room is short, or after a crash. */
 const largeBytes = 256 * 1024;
 /** The minimum interval between light snapshots, each of which costs a few syncs. */
 const lightEveryMs = 1000;
@@ -86,7 +86,7 @@ export class Snapshotter {
   /** Whether the latest view was revoked before its transfer had ended. */
   private hasLostView = false;
   /** Whether the stored snapshot is a full one that a light one should replace at once. */
-  private isFileObsolete = false;
+  private isFileObsolete: boolean;
   /** Machines with their own disk: the stored full snapshot that may be sent, and until when it is kept. */
   private full: Snapshot | null = null;
   private fullUntilMs = 0;
@@ -104,7 +104,15 @@ export class Snapshotter {
     const latest = loop.log.storage.snapshot();
     this.lastIndex = typeof latest === "string" ? 0 : latest.metadata.index;
     this.lastAtMs = loop.clock.now();
+    // A crash has interrupted a restore, or the light snapshot after it.
+    this.isFileObsolete = this.hasOwnDisk && loop.replica.applied === this.lastIndex && this.isFileLarge;
     this.storage = this.makeView();
+  }
+
+  private get isFileLarge(): boolean {
+    const { log } = this.loop;
+    const latest = log.storage.snapshot();
+    return typeof latest !== "string" && (log.snapshotBytes?.(latest.metadata, "whole") ?? 0) > largeBytes;
   }
 
   /** Index of the latest membership change. */
@@ -370,10 +378,8 @@ export class Snapshotter {
       await this.cutLog(this.lastIndex, keepsNothing).catch((error: unknown) =>
         this.loop.fail("the log could not be compacted", error),
       );
-    const latest = log.storage.snapshot();
-    const storedBytes = typeof latest === "string" ? 0 : (log.snapshotBytes?.(latest.metadata, "whole") ?? 0);
     if (this.working !== null || this.isStopping || place.index < this.lastIndex) return isHeldUp;
-    this.isFileObsolete ||= keepsNothing && storedBytes > largeBytes;
+    this.isFileObsolete ||= keepsNothing && this.isFileLarge;
     if (removable(upTo) > 0 || this.isFileObsolete) await this.takeLight(place, keepsNothing);
     return isHeldUp;
   }
