@@ -2,8 +2,10 @@
  * What a continuous backup needs from a running member.
  */
 
-import { type Entry, RaftError } from "@quorate/raft";
+import { type Entry, RaftError, type Snapshot } from "@quorate/raft";
 import type { ArchiveRole, Engine } from "./loop/engine.ts";
+import { definiteError } from "./member-error.ts";
+import { HeadSplitter } from "./replica/replica-head.ts";
 
 /** @internal */
 export class LogAccess {
@@ -51,7 +53,21 @@ export class LogAccess {
     const { engine } = this;
     await engine.snapshotNow();
     const snapshot = engine.snapshotter.storedFull();
-    return snapshot && { ...snapshot.metadata, chunks: engine.log.read(snapshot) };
+    return snapshot && { ...snapshot.metadata, chunks: this.readFull(snapshot) };
+  }
+
+  /** A member that is short of room may put a light snapshot in the file's place before it is opened. */
+  private async *readFull(snapshot: Snapshot): AsyncGenerator<Uint8Array> {
+    const splitter = new HeadSplitter();
+    for await (const chunk of this.engine.log.read(snapshot)) {
+      splitter.take(chunk);
+      if (splitter.head?.kind === "light")
+        throw definiteError(
+          "failed",
+          "the snapshot was deleted to make room; free some space, or enlarge the volume",
+        );
+      yield chunk;
+    }
   }
 
   /** A linearizable read that passes the fence. @throws MemberError */

@@ -183,3 +183,13 @@ test("a receiver that crashes during the restore replaces the file after its res
   await cluster.advance(500);
   assert.ok((await snapshotFiles(scene, away)).every((bytes) => bytes < 8192));
 });
+
+test("a stored snapshot gives way when room is short, and a backup never reads the light one in its place", async () => {
+  const scene = await leaveBehind();
+  const { cluster, lead } = scene;
+  const taken = await cluster.run(lead.running.logAccess.snapshot());
+  assert.ok(taken);
+  await cluster.run(lead.running.room.shrink(() => false));
+  assert.ok((await snapshotFiles(scene, lead)).every((bytes) => bytes < 8192));
+  await assert.rejects(cluster.run(taken.chunks[Symbol.asyncIterator]().next()), /deleted to make room/);
+});
