@@ -118,9 +118,8 @@ test("data fate: a new owner deletes a log only if it is damaged or keeps failin
     kind: ["adoption"],
     contents,
     failures: [0, 11, 12],
-    fullStops: [0, 2, 3],
   })) {
-    const isUseless = one.contents === "damaged" || one.failures === 12 || one.fullStops === 3;
+    const isUseless = one.contents === "damaged" || one.failures === 12;
     assertActions([one], one.contents === "data" && !isUseless ? "keep" : "delete");
     assert.equal(decideFate(one).reason === "useless", isUseless);
   }

@@ -159,27 +159,9 @@ test("one file with other arguments is another program, and the arguments are no
   assert.doesNotMatch(programs.join(), /serve|migrate/);
 });
 
-test("data that keep filling their volume are given up, unless recoverAfterMs is infinite", async (context) => {
-  const place = { folder: scratch(context), key: "full", program: "app.js", fillingBytes: 100_000 };
-  const resumed = [];
-  for (let count = 0; count < 4; count++) {
-    const directory = new ResumableDirectory(place);
-    const log = join(directory.choose(), "log");
-    await directory.adopt("name", () => undefined);
-    resumed.push(directory.isResumed);
-    fs.mkdirSync(log, { recursive: true });
-    fs.writeFileSync(join(log, "identity"), randomBytes(200_000), { flush: true });
-    directory.noteReady();
-    directory.noteEnd("disk-full");
-  }
-  assert.deepEqual(resumed, [false, true, true, false]);
-  assert.ok(placeFor(common)?.fillingBytes);
-  assert.equal(placeFor({ ...common, recoverAfterMs: Number.POSITIVE_INFINITY })?.fillingBytes, undefined);
-});
-
-test("data are kept if another program fills the volume, or if they do not fill it three times in a row", async (context) => {
-  const place = { folder: scratch(context), key: "full", program: "app.js", fillingBytes: 100_000 };
-  for (const [count, bytes] of [10, 10, 10, 200_000, 200_000, 10, 200_000, 10].entries()) {
+test("data are kept however often their volume is full, whatever an earlier release has counted", async (context) => {
+  const place = { folder: scratch(context), key: "full", program: "app.js" };
+  for (const [count, bytes] of [10, 10, 10, 200_000, 200_000, 200_000, 200_000, 10].entries()) {
     const directory = new ResumableDirectory(place);
     const log = join(directory.choose(), "log");
     await directory.adopt("name", () => undefined);
@@ -188,9 +170,12 @@ test("data are kept if another program fills the volume, or if they do not fill 
     fs.writeFileSync(join(log, "identity"), randomBytes(bytes), { flush: true });
     directory.noteReady();
     directory.noteEnd("disk-full");
+    const file = join(directory.path, "replica.json");
+    const record = JSON.parse(fs.readFileSync(file, "utf8")) as object;
+    // An earlier release would continue the count after a downgrade.
+    assert.ok(!("fullStops" in record));
+    fs.writeFileSync(file, JSON.stringify({ ...record, fullStops: 3 }));
   }
-  // An archive does not change these rules.
-  assert.ok(placeFor({ ...common, archive: { url: place.folder, autoRecover: true } })?.fillingBytes);
 });
 
 test("only replicas on loopback without recoverAfterMs count as a test, whose last copy close() removes at once", () => {

@@ -143,4 +143,13 @@ export const exceptions: readonly Exception[] = [
     },
     error: "not run",
   },
+  {
+    correctedResult: "A temporary replica deleted its data after they had filled their volume three times.",
+    tests: {
+      "c01f57cd:packages/quorate/test/resumable-directory.test.ts": [
+        "data that keep filling their volume are given up, unless recoverAfterMs is infinite",
+      ],
+    },
+    error: /deep-equal/,
+  },
 ];
