@@ -8,7 +8,7 @@
 
 import { type CancelTimer, type Clock, toError } from "@quorate/foundation";
 import { keyOf, packRecord, type RegistryJournal, type RegistryRecord } from "@quorate/registry";
-import { DataPaths, type Disk, DiskError, type DiskFile } from "@quorate/storage";
+import { DataPaths, type Disk, DiskError, type DiskFile, type Volume } from "@quorate/storage";
 import { chunkBytes, headLine, JournalReader, lineOf } from "./journal-format.ts";
 
 /** Times in milliseconds. */
@@ -26,6 +26,8 @@ export type JournalSettings = {
   /** The member's data directory. No other process may write there. */
   readonly directory: string;
   readonly disk: Disk;
+  /** The account of its volume. Default: none. @internal */
+  readonly volume?: Volume | undefined;
   readonly clock: Clock;
   /** Milliseconds since 1970. */
   readonly wallNow: () => number;
@@ -206,8 +208,10 @@ class JournalWriter implements RegistryJournal {
   private async writeBatch(): Promise<void> {
     if (this.hasFailed) return;
     const isLong = this.bytes > rewriteBytesMin && this.bytes > 2 * this.liveBytes;
+    // Without room for a copy, a long file grows a little more.
+    const isDue = isLong && (this.settings.volume?.availableBytes() ?? Infinity) > this.liveBytes;
     try {
-      if (this.file === null || isLong) await this.rewrite();
+      if (this.file === null || isDue) await this.rewrite();
       else await this.write(this.file, "", this.pending.values());
       this.error = null;
     } catch (error) {
@@ -219,6 +223,7 @@ class JournalWriter implements RegistryJournal {
   private async rewrite(): Promise<void> {
     const { disk } = this.settings;
     const draftPath = `${this.path}.new`;
+    this.settings.volume?.claim("a copy of the journal", this.liveBytes, "borrow").release();
     // Windows cannot replace a file that is open.
     await this.closeFile();
     await disk.createDirectory(this.folder);

@@ -4,7 +4,14 @@ import { join } from "node:path";
 import { after, describe, test } from "node:test";
 import { makeNodeClock } from "@quorate/member/node";
 import { type Instance, keyOf, type RegistryRecord, type Removal } from "@quorate/registry";
-import { type Disk, type DiskOperation, type InjectedFault, MemoryDisk, NodeDisk } from "@quorate/storage";
+import {
+  type Disk,
+  type DiskOperation,
+  type InjectedFault,
+  MemoryDisk,
+  NodeDisk,
+  Volume,
+} from "@quorate/storage";
 import { scratch, until } from "@quorate/testkit";
 import { type JournalTiming, type OpenJournal, openJournal } from "../src/journal.ts";
 
@@ -63,12 +70,14 @@ async function open(
   directory: string,
   timing: Partial<JournalTiming> = {},
   disk: Disk = new NodeDisk(),
+  volume?: Volume,
 ): Promise<Opened> {
   const warnings: string[] = [];
   const failures: Error[] = [];
   const opened = await openJournal({
     directory,
     disk,
+    volume,
     clock: makeNodeClock(),
     wallNow: Date.now,
     onWarning: (text) => warnings.push(text),
@@ -333,6 +342,24 @@ describe("sync", () => {
     const next = await open("data", {}, copy);
     await next.close();
     assert.equal(next.restored.records.length, 100);
+  });
+
+  test("appends to a long file while the volume has no room for a copy", async () => {
+    const disk = await memoryDisk(() => null);
+    const journal = await open("data", {}, disk, Volume.of(disk.attach(), "data"));
+    const keepAll = (seq: number): Promise<void> => {
+      journal.keep(...Array.from({ length: 3000 }, (_, at) => instance(`web-${at}`, seq)));
+      return journal.journal.sync();
+    };
+    for (const seq of [1, 2]) await keepAll(seq);
+    const longBytes = disk.usedBytes;
+    disk.quotaBytes = longBytes + 10_000;
+    journal.keep(instance("web-0", 3));
+    await journal.journal.sync();
+    assert.ok(disk.usedBytes > longBytes);
+    disk.quotaBytes = Number.POSITIVE_INFINITY;
+    await journal.close();
+    assert.ok(disk.usedBytes < 0.6 * longBytes);
   });
 
   test("rejects while the disk is full, and resolves again when there is room", async () => {

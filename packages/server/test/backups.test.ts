@@ -3,9 +3,10 @@
  */
 
 import assert from "node:assert/strict";
-import { readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { Volume } from "@quorate/member/node";
 import { MemoryBackend, putRequest, Store } from "@quorate/store";
 import { SnapshotFile } from "@quorate/store-member/node";
 import { scratch } from "@quorate/testkit";
@@ -21,6 +22,19 @@ class Kit {
   wallMs = Date.parse("2026-12-20T04:30:00Z");
   /** Called for each chunk that is read of the state. */
   onRead: () => void = () => undefined;
+  /** The size of the volume, which holds nothing but the backups. */
+  volumeBytes = 2 ** 40;
+  readonly volume = Volume.of(
+    {
+      freeBytes: () => 0,
+      measure: () => ({
+        device: "",
+        totalBytes: this.volumeBytes,
+        freeBytes: this.volumeBytes - this.usedBytes(),
+      }),
+    },
+    "backups",
+  );
   private due: { readonly delayMs: number; readonly run: () => void } | null = null;
   private events: BackupEvent[] = [];
   private wake: () => void = () => undefined;
@@ -49,10 +63,16 @@ class Kit {
         },
         wallNow: () => this.wallMs,
         usedBytes: () => 1000,
+        volume: () => this.volume,
         read: (signal) => this.read(signal),
         onEvent: (event) => this.events.push(event),
       },
     );
+  }
+
+  usedBytes(): number {
+    const names = existsSync(this.dir) && statSync(this.dir).isDirectory() ? readdirSync(this.dir) : [];
+    return names.reduce((sum, name) => sum + statSync(join(this.dir, name)).size, 0);
   }
 
   put(key: string): void {
@@ -182,3 +202,40 @@ test("a stopping member aborts its backup, and leaves no partial file", async (c
   await stopped;
   assert.deepEqual(readdirSync(kit.dir), []);
 });
+
+/** Makes two backups, and shrinks the volume so that a third fits only in the place of one. */
+async function fillVolume(kit: Kit): Promise<readonly string[]> {
+  for (let count = 0; count < 50; count++) kit.put(`key ${count}`);
+  await kit.next();
+  await kit.next();
+  kit.volumeBytes = kit.usedBytes() + 64 * 1024 + 500;
+  return readdirSync(kit.dir).sort();
+}
+
+test("a backup without room first deletes the one that it would replace, and the account counts all", async (context) => {
+  const kit = new Kit(context);
+  const backups = kit.begin();
+  const before = await fillVolume(kit);
+  const made = await kit.next();
+  assert.ok(made.kind === "backup-made" && made.removed === 1);
+  assert.equal(readdirSync(kit.dir).sort()[0], before[1]);
+  assert.equal(kit.volume.usage().get("backups"), kit.usedBytes());
+  await backups.stop();
+});
+
+for (const [which, keptCount] of [
+  ["that the retention keeps", 3],
+  ["that is the last intact one", 2],
+] as const)
+  test(`a backup without room is rejected with the sizes, and deletes no backup ${which}`, async (context) => {
+    const kit = new Kit(context);
+    const backups = kit.begin({ keptCount });
+    const before = await fillVolume(kit);
+    const latest = join(kit.dir, before[1] ?? "");
+    if (keptCount === 2) writeFileSync(latest, Buffer.alloc(statSync(latest).size));
+    const failed = await kit.next();
+    assert.ok(failed.kind === "backup-failed");
+    assert.match(failed.message, /a backup needs 1 MiB, and the volume has 0 MiB .* keep fewer backups/);
+    assert.deepEqual(readdirSync(kit.dir).sort(), before);
+    await backups.stop();
+  });

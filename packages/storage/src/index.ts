@@ -13,6 +13,8 @@ export {
 } from "./directory/data-directory.ts";
 export { type IsolationMark, isolationMark } from "./directory/mark.ts";
 export { joinRecord, type RecordFile } from "./directory/record-file.ts";
+/** @internal */
+export { trackSetAside } from "./directory/set-aside-usage.ts";
 export { type AddressSpace, addressSpaceFor } from "./disk/address-space.ts";
 export {
   type Disk,
@@ -40,7 +42,6 @@ export {
 } from "./disk/node-disk.ts";
 export { nodeSha256, type Sha256 } from "./disk/node-sha256.ts";
 export { type ReplaceFileOptions, replaceFile } from "./disk/replace-file.ts";
-/** @internal */
 export { openScratchFile } from "./disk/scratch-file.ts";
 export { shortenFile } from "./disk/shorten-file.ts";
 export type { RecoveryWarning, StorageEvent, StorageEventSink } from "./event.ts";

@@ -95,13 +95,17 @@ export class Volume {
 
   /**
    * Promises room to a task that can be refused, and leaves the reserve untouched. `task` is the subject of the error, such as "a backup".
+   * A task may `borrow` the reserve if it replaces a file that is at least as large, or if no member runs.
    * @throws DiskError `full`
    */
-  claim(task: string, bytes: number): VolumeClaim {
+  claim(task: string, bytes: number, reserve: "leave" | "borrow" = "leave"): VolumeClaim {
     const availableBytes = this.availableBytes();
-    const roomBytes = Math.max(0, availableBytes - this.reserveBytes(availableBytes));
+    const roomBytes = Math.max(
+      0,
+      availableBytes - (reserve === "leave" ? this.reserveBytes(availableBytes) : 0),
+    );
     if (bytes > roomBytes) {
-      const sizes = `${task} needs ${Math.ceil(bytes / mebibyte)} MiB, and the volume has ${Math.floor(roomBytes / mebibyte)} MiB beyond its reserve`;
+      const sizes = `${task} needs ${Math.ceil(bytes / mebibyte)} MiB, and the volume has ${Math.floor(roomBytes / mebibyte)} MiB ${reserve === "leave" ? "beyond its reserve" : "free"}`;
       throw new DiskError("full", this.path, `${sizes}; free some space, or enlarge the volume`);
     }
     let leftBytes = bytes;

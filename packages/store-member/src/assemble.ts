@@ -108,6 +108,7 @@ export async function assembleStoreMember(
   const volume = seams.volume ?? Volume.of({ freeBytes: () => seams.backend.freeBytes?.() ?? Infinity }, "");
   try {
     const backend = waitingBackend(seams.backend, (failures) => untilWorthRetrying(volume, failures));
+    backend.spareBytes = () => volume.availableBytes() - volume.reserveBytes();
     await new Promise<void>((resolve, reject) => {
       const sink = settings.onStoreEvent ?? (() => undefined);
       migrateTuned(backend, tuning, sink, (error) => (error === null ? resolve() : reject(error)));

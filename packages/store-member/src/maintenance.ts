@@ -5,6 +5,7 @@
 
 import { pause } from "@quorate/foundation";
 import { definiteError, indeterminateError, type MemberClock, type MemberLimits } from "@quorate/member";
+import { DiskError, type Volume } from "@quorate/storage";
 import { type Store, StoreError } from "@quorate/store";
 
 /** Interval between commits, unless the volume of changes makes the store commit earlier. */
@@ -54,10 +55,27 @@ export class StoreMaintenance {
     await this.flushed(appliedIndex);
   }
 
-  /** Returns free space in the backend's file. @throws MemberError `failed` with the reason; the call may be retried */
-  async defragment(): Promise<void> {
-    await this.compact();
-    await this.settle();
+  /**
+   * Returns free space in the backend's file. `shrink` makes room on the file's volume until its argument returns true.
+   * @throws MemberError `failed` with the reason; the call may be retried
+   */
+  async defragment(volume?: Volume, shrink?: (hasEnough: () => boolean) => Promise<unknown>): Promise<void> {
+    const neededBytes = (): number => this.store.sizes().inUseBytes;
+    const hasEnough = (): boolean => volume === undefined || volume.availableBytes() >= neededBytes();
+    try {
+      await this.unlessAwaited(volume, async () => {
+        await this.compact();
+        await this.settle();
+        if (!hasEnough()) await shrink?.(hasEnough).then(() => this.settle());
+      });
+      // Commits wait during the copy, so they need no reserve. The free space shows its progress, so the claim is not held.
+      volume?.claim("a dense copy", neededBytes(), "borrow").release();
+    } catch (cause) {
+      if (!(cause instanceof DiskError)) throw cause;
+      throw indeterminateError("failed", `the state was not defragmented: the disk is full: ${cause.what}`, {
+        cause,
+      });
+    }
     for (let tries = 1; ; tries++) {
       try {
         return await this.store.defragment();
@@ -67,6 +85,16 @@ export class StoreMaintenance {
           throw indeterminateError("failed", `the state was not defragmented: ${cause.message}`, { cause });
         await pause(this.clock, defragmentRetryMs);
       }
+    }
+  }
+
+  /** Waits for `work`, but not for a commit that waits for room. @throws DiskError `full` */
+  private async unlessAwaited(volume: Volume | undefined, work: () => Promise<void>): Promise<void> {
+    const ended = work().then(() => true);
+    while (!(await Promise.race([ended, pause(this.clock, defragmentRetryMs).then(() => false)]))) {
+      if (volume?.isAwaited !== true) continue;
+      const sizes = `the volume has ${Math.floor(volume.measure().freeBytes / 1024)} KiB free, and earlier writes wait for room`;
+      throw new DiskError("full", volume.path, `${sizes}; free some space, or enlarge the volume`);
     }
   }
 

@@ -13,7 +13,14 @@ import {
   type StartHooks,
   startFromDirectory,
 } from "@quorate/member/node";
-import { asStorageError, DataDirectory, type DataPaths, nodeSha256, Volume } from "@quorate/storage";
+import {
+  asStorageError,
+  DataDirectory,
+  type DataPaths,
+  nodeSha256,
+  trackSetAside,
+  Volume,
+} from "@quorate/storage";
 import { assembleStoreMember, type StoreMemberSeams, type StoreMemberSettings } from "./assemble.ts";
 import { makeNodeStoreHost, type OpenBackend, type StoreHost } from "./host.ts";
 import { limitsWithin } from "./memory-limits.ts";
@@ -142,11 +149,19 @@ export async function startStoreMemberOn(
           await closeLinks(seams);
           throw asStorageError(error);
         });
+      const untracks = await Promise.all(
+        [...new Set([dataDir, directory.paths.logDir, directory.paths.stateDir])].map((folder) =>
+          trackSetAside(host.disk, folder, () => host.clock.now()),
+        ),
+      );
       const opened: StoreMemberSeams = {
         ...seams,
         backend,
         volume: Volume.of(host.disk, directory.paths.stateDir),
-        closeBackend: () => backend.close(),
+        closeBackend() {
+          for (const untrack of untracks) untrack();
+          return backend.close();
+        },
       };
       const started = await assembleStoreMember(
         { sha256: nodeSha256, corruptCheckMs, ...identified },

@@ -51,6 +51,7 @@ export function repairableState(
         },
       );
     },
+    removeExpired: async (number) => void (await keepDamaged(disk, stateDir, [], number)),
     async replace(number, by) {
       const kept = (await exists()) ? await keepDamaged(disk, stateDir, [databaseName], number) : [];
       if (by === "reconstructed") await disk.rename(joinPath(stateDir, reconstructedName), path);

@@ -557,7 +557,9 @@ export class StoreMember {
 
   /** Defragments this member's backend file and returns its free space. @throws MemberError */
   defragment(): Promise<void> {
-    return this.measured("defragment", () => this.maintenance.defragment());
+    return this.measured("defragment", () =>
+      this.maintenance.defragment(this.deps.volume, (hasEnough) => this.member.room.shrink(hasEnough)),
+    );
   }
 
   /**

@@ -8,7 +8,12 @@ import { execFileSync } from "node:child_process";
 import fs from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isCausedBy } from "@quorate/foundation";
+import { DataDirectory, trackSetAside, Volume } from "@quorate/storage";
+import { deleteRangeRequest, type Outcome, putRequest } from "@quorate/store";
+import { freePort } from "@quorate/testkit";
 import { makeNodeStoreHost, type OpenBackend } from "../src/host.ts";
+import { startStoreMember } from "../src/node.ts";
+import type { StoreMember } from "../src/store-member.ts";
 
 const [name = "", folder = ""] = process.argv.slice(2);
 execFileSync("mount", ["-t", "tmpfs", "-o", "size=32m", "tmpfs", folder]);
@@ -63,9 +68,73 @@ const cases: Record<string, () => Promise<void>> = {
     assert.equal(await commit(backend, range(0, 1000), value), null);
     for (const lo of [0, 500, 501]) assert.equal(await commit(backend, range(lo, lo + 400), null), null);
     leaveFree(0);
-    await sleep(1);
     assert.equal(await commit(backend, range(0, 100), value), null);
     await backend.close();
+  },
+
+  async member() {
+    const peers = { a: `127.0.0.1:${await freePort()}` };
+    const start = (): Promise<StoreMember> => startStoreMember({ name: "a", dataDir: `${folder}/a`, peers });
+    const put = (member: StoreMember, number: number): Promise<Outcome> =>
+      member.execute(putRequest({ key: keyOf(number), value: Buffer.alloc(100_000) }));
+    let member = await start();
+    for (let number = 0; number < 4; number++) assert.ok((await put(member, number)).ok);
+    for (let round = 0; round < 2; round++) {
+      leaveFree(0);
+      const deleted = await member.execute(deleteRangeRequest({ key: keyOf(round) }));
+      assert.ok(deleted.ok);
+      await assert.rejects(member.defragment(), /the disk is full.*free some space/);
+      assert.deepEqual(await put(member, 9), { ok: false, code: "no-space" });
+      await member.stop();
+      leaveFree(0);
+      member = await start();
+    }
+    fs.rmSync(ballast);
+    while (!(await put(member, 9)).ok) await sleep(20);
+    await member.defragment();
+    assert.equal(member.store.revision, 8);
+    await member.stop();
+  },
+
+  async parts() {
+    const peers = { a: `127.0.0.1:${await freePort()}` };
+    const settings = { name: "a", dataDir: `${folder}/a`, peers, limits: { flushIntervalMs: 100 } };
+    const all = { key: keyOf(0), rangeEnd: Uint8Array.of(0) };
+    let member = await startStoreMember(settings);
+    for (let lo = 0; lo < 40_000; lo += 1000) {
+      const puts = range(lo, lo + 1000).map((number) => putRequest({ key: keyOf(number), value: keyOf(0) }));
+      await Promise.all(puts.map((put) => member.execute(put)));
+    }
+    await member.defragment();
+    leaveFree(0);
+    assert.ok((await member.execute(deleteRangeRequest(all))).ok);
+    const { revision } = member.store;
+    for (let round = 0; round < 4; round++) {
+      await member.stop();
+      leaveFree(round * 300 * 1024);
+      member = await startStoreMember(settings);
+      while (member.store.revision < revision) await sleep(20);
+      assert.equal(member.store.figures().keys, 0);
+    }
+    fs.rmSync(ballast);
+    while (member.store.durableIndex() < member.store.appliedIndex) await sleep(20);
+    await member.stop();
+  },
+
+  async setAside() {
+    fs.mkdirSync(`${folder}/removed-1f.state`);
+    for (const file of ["removed-1f.state/data.mdb", "damaged-2.log", "other"])
+      fs.writeFileSync(`${folder}/${file}`, Buffer.alloc(1000));
+    const untrack = await trackSetAside(host.disk, folder, () => 0);
+    assert.equal(Volume.of(host.disk, folder).usage().get("set-aside data"), 2000);
+    untrack();
+  },
+
+  async mark() {
+    leaveFree(0);
+    const directory = new DataDirectory(host.disk, { dataDir: folder, walDir: folder });
+    await directory.setVerdict("copy", "text");
+    assert.equal((await directory.read()).verdict, "copy");
   },
 
   async lock() {
@@ -74,4 +143,5 @@ const cases: Record<string, () => Promise<void>> = {
   },
 };
 
-await (cases[name] ?? assert.fail)();
+const run = cases[name] ?? assert.fail(`unknown case ${name}`);
+await run();

@@ -11,11 +11,16 @@ const skip =
 const titles = {
   repeat: "a commit without room changes nothing, prints nothing, gives its room back and can be repeated",
   reuse: "a commit uses free pages on a volume without a free byte",
+  member:
+    "a member whose commit waits takes deletions, rejects defragmentation, stops in order and starts again",
+  parts: "a large deletion outlasts restarts without room, and is committed when there is some",
+  setAside: "the account counts set-aside data",
+  mark: "a verdict is recorded without a free byte",
   lock: "a new database on a full volume is an error, and does not kill the process",
 };
 
 for (const [name, title] of Object.entries(titles))
-  test(`LMDB: ${title}`, { skip, timeout: 60_000 }, (context) => {
+  test(`full volume: ${title}`, { skip, timeout: 60_000 }, (context) => {
     const folder = mkdtempSync(join(tmpdir(), "quorate-test-"));
     context.after(() => rmSync(folder, { recursive: true }));
     const program = join(import.meta.dirname, "full-volume-program.ts");

@@ -4,7 +4,7 @@
  */
 
 import { OfflineReplica } from "@quorate/member";
-import { nodeSha256 } from "@quorate/storage";
+import { nodeSha256, Volume } from "@quorate/storage";
 import { Store, StoreMachine } from "@quorate/store";
 import type { StoreHost } from "@quorate/store-member/node";
 import { ArchiveError, hasCode } from "../archive-error.ts";
@@ -70,7 +70,7 @@ export async function replay<Value>(
     try {
       const store = new Store({ backend, sha256: nodeSha256, quotaBytes: 0 });
       const run = new Replay(catalog, store, options);
-      const damage = await run.load(base).then(
+      const damage = await run.load(base, Volume.of(host.disk, path)).then(
         () => null,
         (error: unknown) => {
           if (hasCode(error, "damaged") && bases.length > 0 && onDamage !== undefined) return error;
@@ -106,8 +106,9 @@ class Replay {
     this.options = options;
   }
 
-  async load(snapshot: RecordName): Promise<void> {
+  async load(snapshot: RecordName, volume: Volume): Promise<void> {
     const { header, chunks } = await this.openStream(snapshot);
+    volume.claim("a restore from the archive", header.bytes, "borrow").release();
     let done = 0;
     await this.replica.load(chunks, (bytes) => {
       done += bytes;

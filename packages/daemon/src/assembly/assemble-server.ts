@@ -52,7 +52,7 @@ import {
   Teardown,
   toRpcError,
 } from "@quorate/server";
-import type { Disk } from "@quorate/storage";
+import type { Disk, Volume } from "@quorate/storage";
 import type { EncryptionSettings, StoreMember, StoreMemberSettings } from "@quorate/store-member";
 import { makeBudget } from "./member-budget.ts";
 import { withRealPorts } from "./member-settings.ts";
@@ -87,6 +87,8 @@ export type ServerSeams = {
   readonly openPasswords: (cost: number) => PasswordThread;
   readonly keyStore: KeyStore;
   readonly backupFiles: BackupFiles;
+  /** The account of the volume that holds a path. */
+  readonly volumeOf: (path: string) => Volume;
   /** Called only if Consul's API or DNS is enabled. */
   readonly loadConsul: () => Promise<typeof ConsulServer>;
   /** Called only if the settings have an archive. */
@@ -349,13 +351,14 @@ function memberWiring(
 function startBackups(
   { backups, name }: ServerSettings,
   { storeMember, registryBackup }: ServerCore,
-  { clock, wallNow, backupFiles: files }: ServerSeams,
+  { clock, wallNow, volumeOf, backupFiles: files }: ServerSeams,
   http: ServerHttp,
   log: Logger,
 ): Backups | null {
   if (backups === undefined || backups === null) return null;
   return new Backups(backups, {
     ...{ name, clock, wallNow, files },
+    volume: () => volumeOf(backups.dir),
     usedBytes: () => storeMember.store.usedBytes(),
     read: (signal) => storeMember.snapshot(signal, "maintenance"),
     readRegistry: registryBackup,

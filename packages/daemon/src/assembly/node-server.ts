@@ -21,6 +21,7 @@ import {
   type ServerSettings,
   WorkerThread,
 } from "@quorate/server";
+import { Volume } from "@quorate/storage";
 import {
   allowNewClusterOn,
   forceNewClusterOn,
@@ -78,6 +79,7 @@ export async function startNodeServer(
     openPasswords: (cost) => new WorkerThread(cost),
     keyStore: nodeKeyStore,
     backupFiles: nodeBackupFiles,
+    volumeOf: (path) => Volume.of(host.disk, path),
     interfaceAddresses: nodeInterfaceAddresses,
     loadConsul: async () => (await import("@quorate/consul")).ConsulServer,
     async openArchive(resolved, log) {

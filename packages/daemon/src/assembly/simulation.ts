@@ -20,7 +20,7 @@ import {
   type Server,
   type ServerOptions,
 } from "@quorate/server";
-import { type Disk, DiskError } from "@quorate/storage";
+import { type Disk, DiskError, type HostDisk, Volume } from "@quorate/storage";
 import { SnapshotFile, type StartStoreSettings, type StoreHost } from "@quorate/store-member/node";
 import { type AssemblySettings, assembleServer, type ServerSeams } from "./assemble-server.ts";
 import { startMemberOn } from "./node-server.ts";
@@ -87,6 +87,9 @@ export function simulatedSeams(host: SimulatedHost): ServerSeams {
     openPasswords: () => inlinePasswords(clock, fillRandom),
     keyStore: keyStoreOn(disk),
     backupFiles: backupFilesOn(disk),
+    // A disk that cannot measure itself is a volume of unknown size.
+    volumeOf: (path) =>
+      Volume.of("measure" in disk ? (disk as HostDisk) : { freeBytes: () => Infinity }, path),
     simulatedSockets: sockets,
     interfaceAddresses: () => [],
     loadConsul: async () => ConsulServer,
@@ -136,7 +139,13 @@ function backupFilesOn(disk: Disk): BackupFiles {
     rename: (from, to) => disk.rename(from, to),
     remove: (path) => disk.remove(path),
     syncDirectory: (dir) => disk.syncDirectory(dir),
-    // A full disk shows as a failed write.
-    freeBytes: async () => Number.POSITIVE_INFINITY,
+    async size(path) {
+      const file = await disk.open(path, "read");
+      try {
+        return await file.size();
+      } finally {
+        await file.close();
+      }
+    },
   };
 }

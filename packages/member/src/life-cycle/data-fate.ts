@@ -54,22 +54,22 @@ export type Situation =
       readonly event: "idle" | "success" | "failure" | "timeout" | "superseded";
       readonly program: Program;
     }
-  /** A new owner has read a resumable directory, and the counts of failures that its data may have caused. */
+  /** A new owner has read a resumable directory, and the count of failures that its data may have caused. */
   | {
       readonly kind: "adoption";
       readonly contents: "data" | "none" | "damaged";
       readonly failures: number;
-      readonly fullStops: number;
     }
   /** A neighbor has found a directory without an owner. `vacantMs` counts from the first such time. */
   | { readonly kind: "vacant-random"; readonly wasOwned: boolean }
   | { readonly kind: "vacant"; readonly vacantMs: number }
   /** A temporary member serves beside data that a repair or a removal has set aside. */
-  | { readonly kind: "set-aside"; readonly isJustResumed: boolean; readonly ageMs: number };
+  | { readonly kind: "set-aside"; readonly isJustResumed: boolean; readonly ageMs: number }
+  /** The same, on a volume that is running out of room. The running cluster has the good copy. */
+  | { readonly kind: "set-aside-without-room" };
 
 /** A kill while the data are opened counts as one, because it rarely has to do with the data. */
 export const failuresMax = 12;
-const fullStopsMax = 3;
 /** Far longer than a supervisor waits between two restarts. */
 const keptMs = 3_600_000;
 
@@ -85,14 +85,15 @@ export function decideFate(found: Situation): Fate {
       // A test runner sets the exit code after any failure.
       return found.program === "deployed" ? keep("in-use") : remove("test");
     case "adoption":
-      if (found.contents === "damaged" || found.failures >= failuresMax || found.fullStops >= fullStopsMax)
-        return remove("useless");
+      if (found.contents === "damaged" || found.failures >= failuresMax) return remove("useless");
       // A join record alone could bind this replica to founders that are gone.
       return found.contents === "data" ? keep("restart") : remove("empty");
     case "vacant-random":
       return found.wasOwned ? remove("abandoned") : keep("recent");
     case "vacant":
       return found.vacantMs > keptMs ? remove("abandoned") : keep("recent");
+    case "set-aside-without-room":
+      return remove("abandoned");
     case "set-aside":
       return found.isJustResumed || found.ageMs > keptMs ? remove("abandoned") : keep("recent");
   }

@@ -2,7 +2,15 @@
  * The life cycle's step `repair`: opens the damaged data and the peer links, and runs one repair.
  */
 
-import { asStorageError, DamagedLog, type Identity, joinPath, StorageError } from "@quorate/storage";
+import { isCausedBy } from "@quorate/foundation";
+import {
+  asStorageError,
+  DamagedLog,
+  type Identity,
+  joinPath,
+  keepDamaged,
+  StorageError,
+} from "@quorate/storage";
 import { closeLinks, type MemberSeams, type MemberSettings, peerSpecs } from "../assemble.ts";
 import type { MemberEvent } from "../event.ts";
 import type { Host } from "../host.ts";
@@ -55,6 +63,12 @@ export async function repairData(
         await log.close();
       }
     } catch (error) {
+      if (attempt === 1 && isCausedBy(error, "full")) {
+        // The repair would have removed the files of the oldest repair at its end.
+        await keepDamaged(disk, dataDir, [], history.count + 1);
+        await context.machine?.removeExpired?.(history.count + 1);
+        continue;
+      }
       // Entries are read again when the new log is written. If some were damaged meanwhile, a new salvage leaves them out.
       const isDamage = error instanceof StorageError && error.code === "corrupt";
       if (!isDamage || attempt === attemptsMax) throw asStorageError(error);

@@ -50,6 +50,8 @@ export type RepairableState = {
   owner?(): Promise<NodeId | undefined>;
   /** Null if nothing is left of the state. */
   openReconstructor?(): Promise<StateReconstructor | null>;
+  /** Removes the files of earlier repairs that `replace` would remove. */
+  removeExpired?(number: number): Promise<void>;
   /**
    * Keeps the files under the number of the repair, and returns their new paths. In their place comes the state that the reconstructor has
    * prepared, or an empty one.

@@ -3,7 +3,6 @@
  */
 
 import { hash, randomBytes } from "node:crypto";
-import { statfsSync } from "node:fs";
 import { hostname, tmpdir } from "node:os";
 import { basename, resolve } from "node:path";
 import type { ClientOptions } from "@quorate/client";
@@ -204,24 +203,12 @@ export function placeOf(options: JoinOptions, settings: StartServerSettings): Pl
   const [, file = "", ...args] = process.argv;
   const program = basename(file) + (args.length === 0 ? "" : ` ${hash("sha256", JSON.stringify(args))}`);
   const folder = resolve(tmpdir());
-  const keepsData = settings.autopilot?.recoverAfterMs === Number.POSITIVE_INFINITY;
   return {
     folder,
     key: keyOf(first),
     otherKeys: others.map(keyOf),
     program,
-    fillingBytes: keepsData ? undefined : halfOfVolume(folder),
   };
-}
-
-/** In bytes; undefined if the size is unknown. */
-function halfOfVolume(folder: string): number | undefined {
-  try {
-    const { blocks, bsize } = statfsSync(folder);
-    return (blocks * bsize) / 2 || undefined;
-  } catch {
-    return undefined;
-  }
 }
 
 /**

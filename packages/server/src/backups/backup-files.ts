@@ -2,7 +2,7 @@
  * The file seam of scheduled backups, and its implementation on Node's file system.
  */
 
-import { open, readdir, rm, statfs } from "node:fs/promises";
+import { open, readdir, rm, stat } from "node:fs/promises";
 import { NodeDisk, renameFile, syncDirectory } from "@quorate/member/node";
 import { SnapshotFile } from "@quorate/store-member/node";
 
@@ -24,7 +24,8 @@ export type BackupFiles = {
   rename(from: string, to: string): Promise<void>;
   remove(path: string): Promise<void>;
   syncDirectory(dir: string): Promise<void>;
-  freeBytes(dir: string): Promise<number>;
+  /** In bytes. */
+  size(path: string): Promise<number>;
 };
 
 /** Node's file system. Only the owner may read the files. */
@@ -43,8 +44,5 @@ export const nodeBackupFiles: BackupFiles = {
   rename: renameFile,
   remove: (path) => rm(path),
   syncDirectory,
-  async freeBytes(dir) {
-    const { bavail, bsize } = await statfs(dir);
-    return bavail * bsize;
-  },
+  size: async (path) => (await stat(path)).size,
 };

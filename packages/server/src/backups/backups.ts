@@ -8,6 +8,7 @@
 import { join } from "node:path";
 import { errorMessage } from "@quorate/foundation";
 import type { MemberClock } from "@quorate/member";
+import type { Volume } from "@quorate/member/node";
 import { type SnapshotSummary, snapshotBlobs } from "@quorate/store-member/node";
 import type { BackupDraft, BackupFiles } from "./backup-files.ts";
 
@@ -48,6 +49,8 @@ export type BackupDeps = {
   readonly name: string;
   readonly clock: MemberClock;
   readonly files: BackupFiles;
+  /** The account of the volume that holds the directory now. Default: none, and a full volume shows as a failed write. */
+  readonly volume?: () => Volume;
   /** Milliseconds since 1970. */
   readonly wallNow: () => number;
   /** Bytes in use, to compare with the free disk space. */
@@ -59,14 +62,15 @@ export type BackupDeps = {
   readonly onEvent: (event: BackupEvent) => void;
 };
 
+type Backup = { readonly path: string; readonly atMs: number };
+
 /** The longest delay before a failed backup is retried. */
 const retryMsMax = 5 * 60_000;
-/** Disk space that a backup leaves free, because the member's data may be on the same disk. */
-const reserveBytes = 256 * 1024 * 1024;
+/** On the volume of the member's data, backups leave this share for its writes, up to the bound. */
+const leftShare = 1 / 4;
+const leftBytesMax = 256 * 1024 * 1024;
 const writeBytes = 1024 * 1024;
-/**
- * Bytes between two syncs and free-space checks. Frequent syncs keep the log's sync from waiting for a whole backup.
- */
+/** Bytes between two syncs. Frequent syncs keep the log's sync from waiting for a whole backup. */
 const syncBytes = 16 * 1024 * 1024;
 
 /** Makes backups of one member until it is stopped. */
@@ -76,6 +80,7 @@ export class Backups {
   private readonly stopping = new AbortController();
   private cancelTimer: () => void = () => undefined;
   private running: Promise<void> = Promise.resolve();
+  private untrack: (() => void) | undefined;
 
   /** The first backup starts one interval after the latest existing one. */
   constructor(settings: BackupSettings, deps: BackupDeps) {
@@ -89,6 +94,7 @@ export class Backups {
     this.stopping.abort(new Error("the member is stopping"));
     this.cancelTimer();
     await this.running;
+    this.untrack?.();
   }
 
   private async begin(): Promise<void> {
@@ -97,6 +103,7 @@ export class Backups {
       (files) => files.map(({ atMs }) => wallNow() - atMs).filter((ageMs) => ageMs >= 0),
       () => [],
     );
+    await this.track();
     this.schedule(Math.max(0, this.settings.intervalMs - Math.min(...ages)));
   }
 
@@ -112,12 +119,16 @@ export class Backups {
     const { dir, intervalMs } = this.settings;
     const beganMs = clock.now();
     try {
+      await this.deps.files.createDirectory(dir);
+      const removedEarly = await this.makeRoom();
       const made = await this.make();
-      const removed = await this.removeOld(made.path);
+      const removed = removedEarly + (await this.removeOld(made.path));
+      await this.track();
       onEvent({ kind: "backup-made", ...made, durationMs: clock.now() - beganMs, removed });
       this.schedule(Math.max(0, intervalMs - (clock.now() - beganMs)));
     } catch (error) {
       if (this.stopping.signal.aborted) return;
+      await this.track();
       const retryMs = Math.min(retryMsMax, intervalMs);
       const message = errorMessage(error);
       onEvent({ kind: "backup-failed", dir, message, retryMs });
@@ -134,7 +145,6 @@ export class Backups {
   }> {
     const { name, wallNow, files } = this.deps;
     const { dir } = this.settings;
-    await files.createDirectory(dir);
     const atMs = wallNow();
     const draft = join(dir, `${prefixOf(name)}draft`);
     try {
@@ -160,12 +170,16 @@ export class Backups {
 
   private async write(file: BackupDraft): Promise<void> {
     const { signal } = this.stopping;
-    await this.checkRoom(this.deps.usedBytes());
+    const volume = this.deps.volume?.();
+    const claim = claimRoom(volume, this.deps.usedBytes());
     let position = 0;
     let syncedTo = 0;
     let waiting: Uint8Array[] = [];
     let waitingBytes = 0;
     const put = async (): Promise<void> => {
+      // Other programs may have taken the room, and the state may have grown.
+      claim?.use(waitingBytes);
+      claimRoom(volume, waitingBytes)?.release();
       await file.append(Buffer.concat(waiting));
       position += waitingBytes;
       waiting = [];
@@ -173,44 +187,82 @@ export class Backups {
       if (position - syncedTo < syncBytes) return;
       await file.datasync();
       syncedTo = position;
-      await this.checkRoom(0);
     };
-    for await (const blob of snapshotBlobs(this.deps.read(signal), this.deps.readRegistry?.())) {
+    try {
+      for await (const blob of snapshotBlobs(this.deps.read(signal), this.deps.readRegistry?.())) {
+        signal.throwIfAborted();
+        waiting.push(blob);
+        waitingBytes += blob.length;
+        if (waitingBytes >= writeBytes) await put();
+      }
       signal.throwIfAborted();
-      waiting.push(blob);
-      waitingBytes += blob.length;
-      if (waitingBytes >= writeBytes) await put();
+      await put();
+    } finally {
+      claim?.release();
     }
-    signal.throwIfAborted();
-    await put();
   }
 
-  private async checkRoom(neededBytes: number): Promise<void> {
-    const { dir } = this.settings;
-    const freeBytes = await this.deps.files.freeBytes(dir);
-    if (freeBytes >= neededBytes + reserveBytes) return;
-    const mebibytes = (bytes: number): string => `${Math.ceil(bytes / 1024 / 1024)} MiB`;
-    throw new Error(
-      `the disk of ${dir} has ${mebibytes(freeBytes)} left, and a backup needs ${mebibytes(neededBytes + reserveBytes)}: free some space, keep fewer backups, or choose another disk`,
-    );
+  /**
+   * Deletes the backups that the next one would replace, if that makes enough room for it, and returns their number. The latest one
+   * that is intact stays.
+   */
+  private async makeRoom(): Promise<number> {
+    const { files, usedBytes } = this.deps;
+    const volume = this.deps.volume?.();
+    if (volume === undefined) return 0;
+    const missingBytes = (): number =>
+      usedBytes() + leftBytesOn(volume) + volume.reserveBytes() - volume.availableBytes();
+    if (missingBytes() <= 0) return 0;
+    await files.remove(join(this.settings.dir, `${prefixOf(this.deps.name)}draft`)).catch(() => undefined);
+    const all = await this.list();
+    const expired = this.expiredAmong(all);
+    const chosen: string[] = [];
+    let bytes = missingBytes();
+    for (const { path } of expired.toReversed()) {
+      if (bytes <= 0 || path === all[0]?.path) break;
+      bytes -= await files.size(path);
+      chosen.push(path);
+    }
+    if (bytes > 0 || chosen.length === 0) return 0;
+    for (const { path } of all.filter((one) => !chosen.includes(one.path)))
+      if ((await summaryOf(files, path).catch(() => null)) !== null) return this.remove(chosen);
+    return 0;
   }
 
   /** Deletes expired backups and returns their number. The one just made stays, even if the clock was set back. */
   private async removeOld(latest: string): Promise<number> {
-    const { wallNow } = this.deps;
-    const { keptCount, keptMs, dir } = this.settings;
     const earlier = (await this.list()).filter(({ path }) => path !== latest);
-    const old = earlier.filter(({ atMs }, at) => {
+    return this.remove(this.expiredAmong(earlier).map(({ path }) => path));
+  }
+
+  /** Those that are not kept beside one more backup. */
+  private expiredAmong(earlier: readonly Backup[]): readonly Backup[] {
+    const { keptCount, keptMs } = this.settings;
+    return earlier.filter(({ atMs }, at) => {
       const isSurplus = keptCount > 0 && at + 1 >= keptCount;
-      return isSurplus || (keptMs > 0 && wallNow() - atMs > keptMs);
+      return isSurplus || (keptMs > 0 && this.deps.wallNow() - atMs > keptMs);
     });
-    for (const { path } of old) await this.deps.files.remove(path);
-    if (old.length > 0) await this.deps.files.syncDirectory(dir);
-    return old.length;
+  }
+
+  private async remove(paths: readonly string[]): Promise<number> {
+    for (const path of paths) await this.deps.files.remove(path);
+    if (paths.length > 0) await this.deps.files.syncDirectory(this.settings.dir);
+    return paths.length;
+  }
+
+  /** Reports the size of all backups to the account. Never rejects. */
+  private async track(): Promise<void> {
+    const volume = this.deps.volume?.();
+    if (volume === undefined || volume.measure().totalBytes === Infinity) return;
+    let bytes = 0;
+    for (const { path } of await this.list().catch(() => []))
+      bytes += await this.deps.files.size(path).catch(() => 0);
+    this.untrack?.();
+    this.untrack = volume.track("backups", () => bytes);
   }
 
   /** This member's backups, the latest first. */
-  private async list(): Promise<readonly { readonly path: string; readonly atMs: number }[]> {
+  private async list(): Promise<readonly Backup[]> {
     const { dir } = this.settings;
     const prefix = prefixOf(this.deps.name);
     return (await this.deps.files.list(dir))
@@ -223,6 +275,26 @@ export class Backups {
         return [{ path: join(dir, file), atMs: Date.parse(`${day}T${hour}:${minute}:${second}Z`) }];
       })
       .toSorted((one, other) => other.atMs - one.atMs);
+  }
+}
+
+function leftBytesOn(volume: Volume): number {
+  if (!volume.usage().has("database") && !volume.usage().has("log")) return 0;
+  const bytes = Math.min(leftBytesMax, leftShare * volume.totalBytes);
+  return Math.max(0, bytes - volume.reserveBytes());
+}
+
+/** @throws Error that names the sizes and the remedy */
+function claimRoom(volume: Volume | undefined, bytes: number): ReturnType<Volume["claim"]> | undefined {
+  if (volume === undefined) return undefined;
+  const leftBytes = leftBytesOn(volume);
+  try {
+    const task = leftBytes > 0 ? "a backup, with the room that it leaves for writes," : "a backup";
+    const claim = volume.claim(task, bytes + leftBytes);
+    claim.use(leftBytes);
+    return claim;
+  } catch (cause) {
+    throw new Error(`${errorMessage(cause)}; or keep fewer backups, or choose another disk`, { cause });
   }
 }
 

@@ -27,7 +27,8 @@ export function mark(disk: Disk, directory: string, name: string): IsolationMark
       const file = await unless("exists", disk.open(path, "create"));
       if (file !== null) {
         try {
-          await file.write(new TextEncoder().encode(`${text}\n`), 0);
+          // An empty file needs no block.
+          await unless("full", file.write(new TextEncoder().encode(`${text}\n`), 0));
           await file.datasync();
         } finally {
           await file.close();

@@ -126,6 +126,8 @@ export type Backend = BackendView & {
   sizes(): BackendSizes;
   /** The free bytes of its volume; infinite if they are unknown. @internal */
   freeBytes?(): number;
+  /** The part of them that is neither reserved nor promised to a task. Left out if nothing keeps that account. @internal */
+  spareBytes?(): number;
   /** Creates a file on that volume, or throws. It is closed with the backend at the latest. @internal */
   openScratch?(): ScratchFile;
   /**

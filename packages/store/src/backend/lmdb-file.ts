@@ -125,7 +125,11 @@ export class LmdbFile {
       done(error === null ? null : new Error(this.explain(error), { cause: error }));
     const freeBytes = this.volume.freeBytes();
     const prospect = this.prospect(changes, freeBytes);
-    const refusal = this.mayOverflow(changes) ? mapFull() : prospect === "full" ? volumeFull() : null;
+    const refusal = this.mayOverflow(changes)
+      ? mapFull()
+      : prospect === "full"
+        ? volumeFull(freeBytes)
+        : null;
     if (refusal !== null) {
       queueMicrotask(() => report(refusal));
       return;
@@ -158,7 +162,7 @@ export class LmdbFile {
     try {
       if (this.mayOverflow(changes)) throw mapFull();
       const freeBytes = this.volume.freeBytes();
-      if (this.prospect(changes, freeBytes) === "full") throw volumeFull();
+      if (this.prospect(changes, freeBytes) === "full") throw volumeFull(freeBytes);
       const error = this.transactNow(changes, freeBytes);
       if (error !== null) throw toError(error);
     } catch (error) {
@@ -265,7 +269,7 @@ export class LmdbFile {
     this.lackingBytes = freeBytes;
     // LMDB's own thread may be writing behind the last page.
     if (this.committing === null) this.volume.shorten(this.sizes().totalBytes);
-    return volumeFull(error);
+    return volumeFull(freeBytes, error);
   }
 
   private hasFreeList(): boolean {
@@ -405,8 +409,8 @@ function mapFull(): Error {
   return Object.assign(new Error("MDB_MAP_FULL"), { code: mapFullCode });
 }
 
-function volumeFull(cause?: unknown): Error {
-  return Object.assign(new Error("no space left", { cause }), { code: "full" });
+function volumeFull(freeBytes: number, cause?: unknown): Error {
+  return Object.assign(new Error("no space left", { cause }), { code: "full", freeBytes });
 }
 
 const noSpaceCodes: ReadonlySet<unknown> = new Set<unknown>(["full", "ENOSPC", 28, "EDQUOT", 122]);
@@ -429,8 +433,11 @@ export function explainLmdbFailure(error: unknown, file: FailedFile, whenFull: s
   if (code === mapFullCode) {
     return `${file.path} has outgrown the address space of this process: raise its limit (ulimit -v) or, if it has none, add memory; then start the member again`;
   }
+  const free =
+    error instanceof Error && "freeBytes" in error ? Math.floor(Number(error.freeBytes) / 1024) : null;
+  const sizes = free === null ? "" : ` (a commit needs more than the ${free} KiB that are free)`;
   return isLackOfRoom(error, file.freeBytes)
-    ? `the disk is full: no room is left on the volume of ${file.path}; ${whenFull}`
+    ? `the disk is full: no room is left on the volume of ${file.path}${sizes}; ${whenFull}`
     : `${file.path}: ${text}`;
 }
 

@@ -49,8 +49,12 @@ export function waitingBackend(
     commit(changes, done) {
       let failures = 0;
       const end = (error: Error | null): void => {
-        if (!isCausedBy(error, "full")) done(error);
-        else void untilRetry(++failures).then((mayRetry) => (mayRetry ? attempt() : done(error)));
+        if (isCausedBy(error, "full")) void repeat(error);
+        else done(error);
+      };
+      const repeat = async (error: Error | null): Promise<void> => {
+        if (await untilRetry(++failures)) attempt();
+        else done(error);
       };
       const attempt = (): void => {
         try {

@@ -5,7 +5,7 @@
 import * as fs from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { decideFate, type Fate } from "@quorate/member/data-fate";
-import { DataPaths, NodeDisk } from "@quorate/storage";
+import { DataPaths, NodeDisk, Volume } from "@quorate/storage";
 import { deleteData, leaveDirectory } from "./deletion.ts";
 import { namesIn, randomPrefix, resumablePrefix } from "./replica-directories.ts";
 import { closedPrefix, isPrivate, vacantName } from "./resumable-directory.ts";
@@ -46,17 +46,29 @@ export async function removeAbandoned(own: string): Promise<void> {
   }
 }
 
+/** A volume with fewer free bytes than this share of it, and than the bound, is running out of room. */
+const shortShare = 1 / 4;
+const shortBytesMax = 256 * 1024 * 1024;
+
 /** Call only while the member serves. Never rejects. */
-export async function removeSetAside(dataDir: string, which: "all" | "old"): Promise<void> {
+export async function removeSetAside(dataDir: string, which: "all" | "old" | "all-if-short"): Promise<void> {
+  if (which === "all-if-short") {
+    const { freeBytes, totalBytes } = Volume.of(new NodeDisk(), dataDir).measure();
+    if (freeBytes >= Math.min(shortBytesMax, shortShare * totalBytes)) return;
+  }
   const paths = [dataDir, new DataPaths({ dataDir }).logDir].flatMap((folder) =>
     namesIn(folder).flatMap((name) => (/^(?:removed|damaged)-/.test(name) ? join(folder, name) : [])),
   );
   for (const path of paths) {
-    const fate = decideFate({
-      kind: "set-aside",
-      isJustResumed: which === "all",
-      ageMs: ageMs(path, "ctimeMs"),
-    });
+    const fate = decideFate(
+      which === "all-if-short"
+        ? { kind: "set-aside-without-room" }
+        : {
+            kind: "set-aside",
+            isJustResumed: which === "all",
+            ageMs: ageMs(path, "ctimeMs"),
+          },
+    );
     await deleteData(fate, new NodeDisk(), path).catch(() => undefined);
   }
 }

@@ -31,8 +31,6 @@ type OwnerRecord = {
   readonly network: string;
   /** The weighted number of failures that the data may have caused, since the replica was last ready. */
   readonly failures: number;
-  /** The number of consecutive processes that have ended because these data fill the volume. */
-  readonly fullStops?: number;
 };
 
 const recordName = "replica.json";
@@ -119,7 +117,6 @@ export class ResumableDirectory {
       kind: "adoption",
       contents: contents === null ? "damaged" : contents.hasLog ? "data" : "none",
       failures: found?.failures ?? 0,
-      fullStops: found?.fullStops ?? 0,
     });
     this.isResumed = fate.action === "keep";
     if (fate.reason === "useless")
@@ -134,14 +131,9 @@ export class ResumableDirectory {
     for (const name of namesIn(path))
       if (join(path, name) !== shareDir && name !== recordName && name !== leftName)
         await deleteData(fate, new NodeDisk(), join(path, name));
-    const {
-      name = newName,
-      program = place.program,
-      failures = 0,
-      fullStops = 0,
-    } = (this.isResumed && found) || {};
+    const { name = newName, program = place.program, failures = 0 } = (this.isResumed && found) || {};
     this.isBorrowed ||= program !== place.program;
-    this.record = { name, program, network, failures, fullStops };
+    this.record = { name, program, network, failures };
     this.failures = failures;
     this.save(failures);
     return name;
@@ -164,13 +156,8 @@ export class ResumableDirectory {
     this.hasLeftCopy = false;
   }
 
-  /** `failure` is null after a stop. Wrong options, a busy port, a failing disk and one that others have filled say nothing about the data. */
+  /** `failure` is null after a stop. Wrong options, a busy port, and a failing or full disk say nothing about the data. */
   noteEnd(failure: JoinErrorCode | null): void {
-    const { fillingBytes = Number.POSITIVE_INFINITY } = this.place;
-    const fillsVolume = failure === "disk-full" && bytesIn(this.path) > fillingBytes;
-    // Such a replica may become ready each time, and fail at its next write, so it has a count of its own.
-    if (this.record !== null)
-      this.record = { ...this.record, fullStops: fillsVolume ? (this.record.fullStops ?? 0) + 1 : 0 };
     const isSuspect = failure === "other" && this.isOpened;
     this.save(
       failure !== null && uselessDataCodes.includes(failure)
@@ -233,16 +220,6 @@ export function isPrivate(path: string): boolean {
 
 function prefixOf(key: string): string {
   return `${resumablePrefix}${pbkdf2Sync(key, resumablePrefix, hashRounds, 16, "sha256").toString("hex", 0, 8)}-`;
-}
-
-/** The space that a directory's files take; 0 if it cannot be read. */
-function bytesIn(path: string): number {
-  try {
-    const names = fs.readdirSync(path, { recursive: true, encoding: "utf8" });
-    return names.reduce((sum, name) => sum + 512 * fs.lstatSync(join(path, name)).blocks, 0);
-  } catch {
-    return 0;
-  }
 }
 
 function readRecord(path: string): OwnerRecord | null {

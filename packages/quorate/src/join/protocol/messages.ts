@@ -19,8 +19,6 @@ export type Place = {
   readonly otherKeys?: readonly string[];
   /** The file name of the application's entry, and a hash of its arguments. */
   readonly program: string;
-  /** Data above this size are themselves the cause if the disk is full. Absent if they are never given up for that. */
-  readonly fillingBytes?: number | undefined;
 };
 
 /** What the thread is started with. */

@@ -53,6 +53,7 @@ const standaloneToken = "quorate-standalone";
 const remindEveryMs = 1000;
 const checkSchedulesEveryMs = 10_000;
 const cleanUpEveryMs = 600_000;
+const checkRoomEveryMs = 5000;
 
 const events = new EventLog([]);
 const recent = new RecentLines();
@@ -176,6 +177,9 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
       void removeAbandoned(dataDir);
       if (isAvailable) void removeSetAside(dataDir, "old");
     }, cleanUpEveryMs);
+    setInterval(() => {
+      if (isAvailable) void removeSetAside(dataDir, "all-if-short");
+    }, checkRoomEveryMs);
   }
   setInterval(() => void replica.checkSchedules(Date.now()), checkSchedulesEveryMs);
   const port = URL.parse(settings.listenPeerUrls?.[0] ?? "")?.port ?? "";
