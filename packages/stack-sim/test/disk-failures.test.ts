@@ -9,7 +9,7 @@ import { simulate } from "./simulated-deployment.ts";
 
 const largePut = (key: string) => putRequest({ key: bytesOf(key), value: new Uint8Array(1_000_000) });
 
-test("a server on a full volume exits without a repair, and returns with its data when there is room", () =>
+test("a server on a full volume waits without a repair, and catches up when there is room", () =>
   new SelfFormingCluster(1).run(async (cluster) => {
     await cluster.form("abc");
     const [machine = assert.fail()] = cluster.machines("a");
@@ -17,13 +17,16 @@ test("a server on a full volume exits without a repair, and returns with its dat
     const { memory } = machine.machine.disk;
     // Small files still fit, such as the record of a repair.
     memory.quotaBytes = memory.usedBytes + 500_000;
-    machine.expectedExits.add(/full|no space/);
     const other = cluster.machines("b")[0]?.machine.process?.running?.storeMember ?? assert.fail();
     await Promise.allSettled([other.execute(largePut("1"))]);
-    await cluster.until(() => machine.lastExit !== null);
-    assert.match(machine.lastExit ?? "", /full|no space/);
+    const own = machine.machine.process?.running?.storeMember ?? assert.fail();
+    await cluster.until(() => own.member.room.level === "full");
+    await cluster.sleep(5000);
+    assert.ok(own.store.durableIndex() < other.store.appliedIndex);
     memory.quotaBytes = Number.POSITIVE_INFINITY;
-    await cluster.until(() => cluster.running.length === 3);
+    const { appliedIndex } = other.store;
+    await cluster.until(() => own.store.durableIndex() >= appliedIndex);
+    assert.equal(machine.lastExit, null);
     assert.deepEqual([machine.machine.member?.id, machine.machine.member?.repairCount], [id, 0]);
   }));
 
