@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { fileURLToPath } from "node:url";
 
 const skip =
   spawnSync("unshare", ["-rm", "mount", "-t", "tmpfs", "tmpfs", tmpdir()]).status !== 0 &&
@@ -23,7 +24,7 @@ for (const [name, title] of Object.entries(titles))
   test(`full volume: ${title}`, { skip, timeout: 60_000 }, (context) => {
     const folder = mkdtempSync(join(tmpdir(), "quorate-test-"));
     context.after(() => rmSync(folder, { recursive: true }));
-    const program = join(import.meta.dirname, "full-volume-program.ts");
+    const program = fileURLToPath(new URL("./full-volume-program.ts", import.meta.url));
     const { status, stderr } = spawnSync("unshare", ["-rm", process.execPath, program, name, folder], {
       encoding: "utf8",
       timeout: 50_000,

@@ -1,29 +1,31 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Backend, type BackendView, type Changes, changesOf } from "../src/backend/backend.ts";
+import { type Backend, type BackendView, changesOf } from "../src/backend/backend.ts";
 import { commitInParts } from "../src/backend/large-commit.ts";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { waitingBackend } from "../src/backend/waiting-backend.ts";
 
 /** A backend whose volume takes a given number of commits. */
-class SmallBackend extends MemoryBackend {
-  commitsLeft = Number.POSITIVE_INFINITY;
-  code = "full";
-
-  override commit(changes: Changes, done: (error: Error | null) => void): void {
-    if (this.commitsLeft <= 0) return done(this.failure());
-    this.commitNow(changes);
-    done(null);
-  }
-
-  override commitNow(changes: Changes): void {
-    if (this.commitsLeft-- <= 0) throw this.failure();
-    super.commitNow(changes);
-  }
-
-  private failure(): Error {
-    return new Error("the commit failed", { cause: Object.assign(new Error("no"), { code: this.code }) });
-  }
+function smallBackend(commitsLeft: number, code = "full"): Backend & { commitsLeft: number } {
+  const memory = new MemoryBackend();
+  const failure = new Error("the commit failed", { cause: Object.assign(new Error("no"), { code }) });
+  return {
+    commitsLeft,
+    isPersistent: true,
+    get: (key) => memory.get(key),
+    cursor: (low, high, reverse) => memory.cursor(low, high, reverse),
+    count: (low, high) => memory.count(low, high),
+    pin: () => memory.pin(),
+    sizes: () => memory.sizes(),
+    commit(changes, done) {
+      if (this.commitsLeft-- <= 0) done(failure);
+      else memory.commit(changes, done);
+    },
+    commitNow(changes) {
+      if (this.commitsLeft-- <= 0) throw failure;
+      memory.commitNow(changes);
+    },
+  };
 }
 
 const records = 12_000;
@@ -47,8 +49,7 @@ function commitLarge(backend: Backend): Promise<Error | null> {
 }
 
 test("waiting backend: repeats each part of a large commit that finds no room", async () => {
-  const small = new SmallBackend();
-  small.commitsLeft = 0;
+  const small = smallBackend(0);
   const backend = waitingBackend(small, async (failures) => {
     if (failures === 3) small.commitsLeft = 1;
     return true;
@@ -58,14 +59,14 @@ test("waiting backend: repeats each part of a large commit that finds no room", 
 });
 
 test("waiting backend: reports any other failure at once", async () => {
-  const small = Object.assign(new SmallBackend(), { commitsLeft: 0, code: "io" });
+  const small = smallBackend(0, "io");
   assert.notEqual(await commit(waitingBackend(small, () => assert.fail("it waits"))), null);
 });
 
 test("waiting backend: opens without room after any part of a large commit, and shows all of it or nothing", async () => {
   const seen = new Set<number>();
   for (let commits = 0; commits < 8; commits++) {
-    const small = Object.assign(new SmallBackend(), { commitsLeft: commits });
+    const small = smallBackend(commits);
     assert.notEqual(await commitLarge(waitingBackend(small, async () => false)), null);
     const backend = waitingBackend(small, async () => false);
     const [size, pinned] = [sizeOf(backend), backend.pin()];
