@@ -1,6 +1,6 @@
 /**
- * A full disk or a failed sync makes a member log one line and exit with code 70. The others continue, and the
- * member has all its data when restarted on a healthy disk.
+ * A full disk makes a member wait, and a failed sync makes it log one line and exit with code 70. The others continue, and the
+ * member has all its data once its disk is healthy.
  */
 
 import assert from "node:assert/strict";
@@ -31,7 +31,7 @@ async function assertEnded(member: RealMember, trouble: RegExp): Promise<void> {
   assert.match(said[0] ?? "", trouble);
 }
 
-test("on a full disk a member logs one line and exits with 70, and recovers once there is space", async (t) => {
+test("on a full disk a member waits while the others continue, and catches up once there is space", async (t) => {
   const cluster = await RealCluster.make(t, ["a", "b"], ["--segment-bytes", String(segmentBytes)]);
   const small = join(cluster.directory, "small");
   if (!mountSmall(cluster, small)) {
@@ -47,19 +47,12 @@ test("on a full disk a member logs one line and exits with 70, and recovers once
   fill(ballast, small);
   // Large names fill the log until it needs a segment that there is no space for.
   const others = [cluster.member("a"), cluster.member("b")];
-  let isEnded = false;
-  const ended = assertEnded(member, /no space|ENOSPC|full/i).finally(() => {
-    isEnded = true;
-  });
-  let written = 0;
-  while (!isEnded && written < 2000) await cluster.add1(`${"x".repeat(4000)}${written++}`, others);
-  await ended;
+  for (let written = 0; written < 400; written++) await cluster.add1(`${"x".repeat(4000)}${written}`, others);
   await cluster.add1("default", others);
 
   rmSync(ballast);
-  member.start();
-  await cluster.leader();
   assert.equal((await cluster.agreement()).get("default"), 2);
+  assert.doesNotMatch(member.lines.join("\n"), /member c failed/);
 });
 
 /** Fills the remaining space. */
