@@ -103,9 +103,9 @@ test("a log of few large entries is compacted when it exceeds its limit in bytes
 
 for (const [name, volumeBytes, isArchived, isCut] of [
   ["is kept on a large volume", 1e9, true, false],
-  ["is compacted on a small volume", 200e6, true, true],
-  ["is kept for the archive on a small volume", 200e6, false, false],
-  ["is compacted ahead of the archive on a nearly full volume", 50e6, false, true],
+  ["is compacted on a small volume", 18e6, true, true],
+  ["is kept for the archive on a small volume", 18e6, false, false],
+  ["is compacted ahead of the archive on a nearly full volume", 5e6, false, true],
 ] as const) {
   test(`a log of few large entries ${name}`, async () => {
     const cluster = await VirtualCluster.started({
@@ -131,7 +131,7 @@ test("a small volume keeps the log for a follower that is down, because a snapsh
     settings: { limits: { catchUpBytes: 1_000_000 } },
   });
   const [host, [down = assert.fail()]] = [await cluster.leader(), cluster.followers()];
-  host.disk.quotaBytes = 200e6;
+  host.disk.quotaBytes = 18e6;
   down.crash();
   await cluster.advance(5000);
   const large = text("x".repeat(250_000));

@@ -77,7 +77,6 @@ test("a receiver replaces the restored snapshot with a light one, keeps no other
 test("a receiver without room takes no byte, keeps its data, costs the leader one pass, and catches up once it has room", async () => {
   const scene = await leaveBehind();
   const { cluster, lead, away } = scene;
-  away.hasAccount = true;
   away.disk.quotaBytes = away.disk.usedBytes + 2 * mebibyte;
   away.start();
   await cluster.advance(5000);
@@ -98,6 +97,7 @@ test("a receiver without room takes no byte, keeps its data, costs the leader on
 
 test("transfers that keep failing halfway cost the leader ever fewer passes", async () => {
   const { cluster, lead, away } = await leaveBehind();
+  away.hasAccount = false;
   away.disk.quotaBytes = away.disk.usedBytes + 2 * mebibyte;
   away.start();
   await cluster.advance(30_000);
