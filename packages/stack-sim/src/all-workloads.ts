@@ -30,6 +30,7 @@ import { overloadWorkload } from "./workloads/overload/overload.ts";
 import { discoveryWorkload } from "./workloads/registry/discovery.ts";
 import { registryWorkload } from "./workloads/registry/registry.ts";
 import { rolesWorkload } from "./workloads/registry/roles.ts";
+import { volumesWorkload } from "./workloads/volumes/volumes.ts";
 
 export const allWorkloads: readonly Workload[] = [
   keysWorkload,
@@ -59,6 +60,7 @@ export const allWorkloads: readonly Workload[] = [
   archiveOperator,
   archiveRestoreOperator,
   archiveRecoveryOperator,
+  volumesWorkload,
 ];
 
 /** Titles by invariant ID. */

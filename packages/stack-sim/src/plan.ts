@@ -24,6 +24,8 @@ import {
   mixedRun,
   operatorPercents,
   runKinds,
+  volumesPercent,
+  volumesRun,
 } from "./run-kinds.ts";
 
 /** Options of {@link stackPlan}. */
@@ -110,7 +112,8 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
     streams.stream(`draws ${name}`).chance(percent * 10_000);
   const pick = <Value>(name: string, values: readonly Value[]): Value =>
     streams.stream(`value ${name}`).pick(values);
-  const turn = options.workloads === undefined ? pickInRotation(seed, runKinds).choice : mixedRun;
+  const usual = isDrawn("volumes", volumesPercent) ? volumesRun : pickInRotation(seed, runKinds).choice;
+  const turn = options.workloads === undefined ? usual : mixedRun;
   const hasOperator = turn.workloads?.some((name) => name in operatorPercents) === true;
   const kind = hasOperator && isDrawn("combined", combinedPercent) ? combinedRun : turn;
   const safetyMs = (kind.activeMs / 100) * random.between(70, 130);
@@ -125,8 +128,8 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
     drawn.push("self-forming");
   const companion = isDrawn("companion", 15) ? [pick("companion", companions)] : [];
   const archive = kind.hasOwnArchive !== true && isDrawn("archive", archivePercent) ? ["archive"] : [];
-  const workloads =
-    options.workloads ?? kind.workloads?.concat(companion, isCombined ? drawn : archive) ?? drawn;
+  const others = kind === volumesRun ? [] : [...companion, ...(isCombined ? drawn : archive)];
+  const workloads = options.workloads ?? kind.workloads?.concat(others) ?? drawn;
   const faults = drawFaults(streams.stream("stack faults"), safetyMs);
   if (workloads.some((name) => name.startsWith("archive")))
     faults.push(...drawFaults(streams.stream("bucket faults"), safetyMs, bucketFaultKinds, "b"));

@@ -59,6 +59,17 @@ export const combinedRun: RunKind = {
   members: three,
 };
 
+/** The share of all seeds that are runs on small volumes instead, in percent. */
+export const volumesPercent = 8;
+
+/** It has no companion and no archive, because their checks expect every write to find room. */
+export const volumesRun: RunKind = {
+  workloads: ["volumes"],
+  weight: 0,
+  activeMs: 2000,
+  members: mostlyThree,
+};
+
 export const mixedRun: RunKind = { workloads: null, weight: 1, activeMs: 8000, members: mostlyThree };
 
 export const runKinds: readonly RunKind[] = [

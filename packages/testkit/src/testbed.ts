@@ -110,6 +110,12 @@ export type Infrastructure = {
   budgetOf(machine: ServerMachine): MemoryBudget | null;
   /** Makes writes to a machine's disk fail or hang, until the returned function is called or the faults end. */
   breakDisk(machine: ServerMachine, fault: "full" | "stalled"): () => void;
+  /** Sets the size of a machine's volume, which has no limit at first. */
+  resizeVolume(machine: ServerMachine, bytes: number): void;
+  /** Lets another program take all that is free on a volume that has a size, except `leftBytes`. */
+  fillVolume(machine: ServerMachine, leftBytes: number): void;
+  /** Deletes the files of that program. */
+  freeVolume(machine: ServerMachine): void;
   /** Damages a file, whether or not the server runs. */
   overwrite(machine: ServerMachine, path: string, position: number, bytes: Uint8Array): void;
   /** Damages a record of the database; false if there is none, or a commit is in progress. */

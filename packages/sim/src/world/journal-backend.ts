@@ -3,7 +3,7 @@
  * and its commits suffer the disk's latency, errors and power failures.
  *
  * The file is a journal with one record per commit, which is replayed into a MemoryBackend on open. A torn last record is
- * dropped, as LMDB drops a commit whose meta page was not written.
+ * dropped, as LMDB drops a commit whose meta page was not written. The file takes the room that LMDB's would, not that of the journal.
  *
  * ```
  * record: CRC-32 of the rest · length of the changes · changes
@@ -22,6 +22,7 @@ import {
 } from "@quorate/store";
 import type { BackendFile, OpenBackend } from "@quorate/store-member/node";
 import type { ProcessGate } from "@quorate/testkit/process-gate";
+import { PageUse } from "./page-use.ts";
 
 /** A process's disk. What LMDB does synchronously goes to `memory` directly, without latency or faults. */
 type Medium = { readonly disk: HostDisk; readonly memory: MemoryDisk; readonly gate: ProcessGate };
@@ -46,6 +47,7 @@ export class JournalBackend implements OpenBackend {
   private readonly path: string;
   private readonly isDraft: boolean;
   private readonly tables = new MemoryBackend();
+  private readonly pages = new PageUse();
   private file: DiskFile;
   private journalBytes = 0;
   /** Like LMDB's file, the reported size shrinks only by defragmentation. */
@@ -84,6 +86,7 @@ export class JournalBackend implements OpenBackend {
       backend.apply(record);
       backend.journalBytes += record.length;
     }
+    backend.peakBytes = Math.max(backend.peakBytes, memory.allocate(path, 0));
     // LMDB shows only durable commits, but a killed process may have left one in the page cache.
     memory.tamper(path, { size: backend.journalBytes, write: journal.subarray(0, backend.journalBytes) });
     opened.set(memory, (opened.get(memory) ?? new Map<string, JournalBackend>()).set(path, backend));
@@ -128,7 +131,15 @@ export class JournalBackend implements OpenBackend {
   }
 
   pin(): PinnedView {
-    return this.tables.pin();
+    const view = this.tables.pin();
+    const unpin = this.pages.pin();
+    return {
+      ...view,
+      close() {
+        unpin();
+        view.close();
+      },
+    };
   }
 
   sizes(): BackendSizes {
@@ -140,7 +151,7 @@ export class JournalBackend implements OpenBackend {
     this.isCommitting = true;
     const record = encodeRecord(changes);
     void this.enqueue(async () => {
-      const error = this.failure ?? (await this.append(record));
+      const error = this.failure ?? this.makeRoom(record) ?? (await this.append(record));
       if (error === null) this.apply(record);
       this.isCommitting = false;
       done(error);
@@ -158,6 +169,8 @@ export class JournalBackend implements OpenBackend {
       flight.isDurable = true;
     }
     const record = encodeRecord(changes);
+    const error = this.makeRoom(record);
+    if (error !== null) throw error;
     medium.memory.tamper(path, { write: record, position: this.journalBytes });
     this.journalBytes += record.length;
     this.apply(record);
@@ -186,6 +199,20 @@ export class JournalBackend implements OpenBackend {
     const result = this.queue.then(task);
     this.queue = result.catch(() => undefined);
     await result;
+  }
+
+  /** Grows the file for a commit, and returns the error if the volume has no room. Pages count only on a volume that has a size. */
+  private makeRoom(record: Uint8Array): DiskError | null {
+    const { memory, gate } = this.medium;
+    if (!gate.isAlive || memory.quotaBytes === Number.POSITIVE_INFINITY) return null;
+    try {
+      const fileBytes = this.pages.fileBytes(this.tables.sizes().inUseBytes, changesIn(record));
+      this.peakBytes = memory.allocate(this.path, Math.max(this.peakBytes, fileBytes));
+      return null;
+    } catch (error) {
+      if (error instanceof DiskError) return error;
+      throw error;
+    }
   }
 
   /** Returns null when the record is durable, and otherwise the reason why it never will be. */
@@ -220,6 +247,7 @@ export class JournalBackend implements OpenBackend {
     try {
       await disk.removeTree(densePath);
       const dense = await disk.open(densePath, "create");
+      this.medium.memory.allocate(densePath, this.tables.sizes().inUseBytes);
       await dense.write(record, 0);
       await dense.datasync();
       await dense.close();
@@ -242,8 +270,12 @@ export class JournalBackend implements OpenBackend {
   }
 
   private apply(record: Uint8Array): void {
-    this.tables.commitNow(changesIn(record));
-    this.peakBytes = Math.max(this.peakBytes, this.tables.sizes().inUseBytes);
+    const changes = changesIn(record);
+    const beforeBytes = this.tables.sizes().inUseBytes;
+    this.tables.commitNow(changes);
+    const { inUseBytes } = this.tables.sizes();
+    this.pages.noteCommit(changes, inUseBytes - beforeBytes);
+    this.peakBytes = Math.max(this.peakBytes, inUseBytes);
   }
 
   private assertAlive(): void {

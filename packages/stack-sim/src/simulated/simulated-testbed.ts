@@ -270,6 +270,19 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     return () => disk.end(trouble);
   }
 
+  resizeVolume({ machine }: SimulatedMachine, bytes: number): void {
+    machine.disk.memory.quotaBytes = bytes;
+  }
+
+  fillVolume({ machine }: SimulatedMachine, leftBytes: number): void {
+    const { memory } = machine.disk;
+    memory.foreignBytes += Math.max(0, memory.freeBytes - leftBytes);
+  }
+
+  freeVolume({ machine }: SimulatedMachine): void {
+    machine.disk.memory.foreignBytes = 0;
+  }
+
   overwrite(machine: SimulatedMachine, path: string, position: number, bytes: Uint8Array): void {
     machine.damageCount++;
     machine.machine.disk.memory.tamper(path, { write: bytes, position });

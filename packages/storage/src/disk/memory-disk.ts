@@ -46,6 +46,8 @@ type Directory = {
 export class MemoryDisk implements Disk, OperationTarget {
   onOperation: MemoryDiskOptions["onOperation"];
   quotaBytes: number;
+  /** What other programs take of the quota. @internal */
+  foreignBytes = 0;
   readonly hasDurableWrites: boolean;
   private readonly schedule: NonNullable<MemoryDiskOptions["schedule"]>;
   private directories = new Map<string, Directory>();
@@ -177,7 +179,7 @@ export class MemoryDisk implements Disk, OperationTarget {
   private async copyFile(from: string, to: string, life: number): Promise<void> {
     const copy = await this.create(to, life, () => {
       const source = this.inode(from);
-      if (source.size > this.freeBytes) throw new DiskError("full", to, "no space left");
+      if (source.usedBytes > this.freeBytes) throw new DiskError("full", to, "no space left");
       return source.copyAs(to);
     });
     try {
@@ -316,17 +318,32 @@ export class MemoryDisk implements Disk, OperationTarget {
     inode.sync(inode.changes);
   }
 
+  /**
+   * For a file that stands in for one of another layout: it takes at least `bytes` from now on, whatever is written to it.
+   * Returns what it takes. @throws DiskError `full` @internal
+   */
+  allocate(path: string, bytes: number): number {
+    const inode = this.inode(path);
+    const allocatedBytes = Math.max(bytes, inode.allocatedBytes ?? 0);
+    if (allocatedBytes - inode.usedBytes > Math.max(0, this.freeBytes))
+      throw new DiskError("full", path, "no space left");
+    inode.allocatedBytes = allocatedBytes;
+    return allocatedBytes;
+  }
+
   /** Bytes that files may still grow by together. */
   get freeBytes(): number {
     // Without a limit nothing needs to be added up.
-    return this.quotaBytes === Number.POSITIVE_INFINITY ? this.quotaBytes : this.quotaBytes - this.usedBytes;
+    return this.quotaBytes === Number.POSITIVE_INFINITY
+      ? this.quotaBytes
+      : this.quotaBytes - this.foreignBytes - this.usedBytes;
   }
 
   /** Bytes of all files together. */
   get usedBytes(): number {
     let used = 0;
     for (const { current } of this.directories.values())
-      for (const inode of current.values()) used += inode.size;
+      for (const inode of current.values()) used += inode.usedBytes;
     return used;
   }
 

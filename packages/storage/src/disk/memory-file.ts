@@ -70,7 +70,8 @@ export class MemoryFile implements DiskFile {
   private store(bytes: Uint8Array, position: number, fault: InjectedFault | null): void {
     this.assertWritable();
     if (fault?.kind === "lie") return;
-    const room = this.disk.freeBytes + Math.max(0, this.inode.size - position);
+    const { allocatedBytes, size } = this.inode;
+    const room = allocatedBytes === null ? this.disk.freeBytes + Math.max(0, size - position) : bytes.length;
     const short = fault?.kind === "short" ? fault.bytes : bytes.length;
     const stored = Math.max(0, Math.min(bytes.length, short, room));
     if (stored > 0)

@@ -134,6 +134,8 @@ type Pending = Flight & {
 /** The content of one file: what a reader sees, and what the platter has. */
 export class MemoryInode {
   path: string;
+  /** The room that the file takes, whatever its size; null if that is its size. */
+  allocatedBytes: number | null = null;
   private current = new SparseBytes();
   /**
    * The contents after a power failure, if they differ from `current` with `pending` undone; see the top of this file.
@@ -150,6 +152,10 @@ export class MemoryInode {
 
   get size(): number {
     return this.current.size;
+  }
+
+  get usedBytes(): number {
+    return this.allocatedBytes ?? this.size;
   }
 
   /** How many changes were ever made: what a sync that begins now is to make durable. */
@@ -276,6 +282,7 @@ export class MemoryInode {
     copy.platter = this.platter?.clone() ?? null;
     copy.pending = this.pending.map((change) => ({ ...change, inLife: null }));
     copy.made = this.made;
+    copy.allocatedBytes = this.allocatedBytes;
     copy.rot = new Map(this.rot);
     return copy;
   }
@@ -284,6 +291,7 @@ export class MemoryInode {
   copyAs(path: string): MemoryInode {
     const copy = new MemoryInode(path);
     copy.current = this.current.clone();
+    copy.allocatedBytes = this.allocatedBytes;
     copy.rot = new Map(this.rot);
     return copy;
   }

@@ -1,0 +1,137 @@
+/** Three servers in virtual time whose volumes of 1 MiB fill up. A server that exits fails every test. `SEED=N` changes the seed. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { VirtualScenario, withoutFeatures } from "@quorate/testkit/fixtures/virtual-scenario";
+import type { ServerMachine } from "@quorate/testkit/testbed";
+import { Round, RoundState } from "../src/run/round.ts";
+import { whileFilled } from "../src/workloads/volumes/other-program.ts";
+import { isNoSpace, VolumeUser } from "../src/workloads/volumes/volume-user.ts";
+
+const options = { timeout: 60_000 };
+const volumeBytes = 1024 * 1024;
+const greedy = { appetite: "greedy" } as const;
+
+type Scene = {
+  readonly round: Round;
+  readonly user: VolumeUser;
+  readonly all: readonly ServerMachine[];
+  readonly leader: ServerMachine;
+  readonly followers: readonly ServerMachine[];
+  /** Waits until the members on these machines have noticed that they are full. */
+  readonly untilFull: (machines: readonly ServerMachine[]) => Promise<void>;
+};
+
+function simulate(script: (scene: Scene) => Promise<void>, flags: readonly string[] = []): Promise<void> {
+  const virtual = new VirtualScenario(Number(process.env["SEED"] ?? 1), {
+    members: 3,
+    plan: withoutFeatures,
+  });
+  const { testbed, until } = virtual;
+  const all = testbed.machines.slice(0, 3);
+  const state = new RoundState();
+  state.active.abort();
+  const untilFull: Scene["untilFull"] = (machines) =>
+    until(() => all.every((one) => !machines.includes(one) || testbed.memberOf(one)?.room.level === "full"));
+  const run = async (): Promise<void> => {
+    for (const machine of all) {
+      testbed.resizeVolume(machine, volumeBytes);
+      for (const flag of flags) machine.flags.set(flag, "true");
+      machine.start();
+    }
+    const round = new Round(virtual.context, state, "volumes", 1, 0);
+    const user = new VolumeUser(round);
+    await user.expectWrites("XF5", all);
+    const leader = all.find((one) => testbed.memberOf(one)?.isLeader === true) ?? assert.fail();
+    await script({ round, user, all, leader, followers: all.filter((one) => one !== leader), untilFull });
+    for (const machine of all) await user.verify(machine);
+  };
+  return virtual.run(run());
+}
+
+test("full volumes: no acknowledged write is lost in a power failure of all members", options, () =>
+  simulate(async ({ round, user, all }) => {
+    await user.fill(8192, volumeBytes, 4);
+    await whileFilled(round, all, greedy, async () => {
+      await Promise.all(all.map((machine) => machine.stop("power-loss")));
+      for (const machine of all) machine.start();
+      await user.verify();
+    });
+  }),
+);
+
+test("full volumes: a write that is rejected as no-space has no effect", options, () =>
+  simulate(async ({ round, user, all, untilFull }) => {
+    await whileFilled(round, all, greedy, async () => {
+      await untilFull(all);
+      for (const machine of all)
+        for (const key of ["probe", "new"]) assert.ok(isNoSpace(await user.put(key, 100, machine)));
+    });
+  }),
+);
+
+test("full volumes: no member exits when another program takes all room during writes", options, () =>
+  simulate(async ({ round, user, all }) => {
+    const load = user.fill(4096, volumeBytes, 8);
+    await round.sleep(20);
+    await whileFilled(round, all, greedy, () => round.sleep(15_000));
+    await load;
+    assert.deepEqual(
+      all.map(({ lastExit }) => lastExit),
+      [null, null, null],
+    );
+  }),
+);
+
+test("full volumes: reads, renewals, releases and deletes work on every member", options, () =>
+  simulate(async ({ round, user, all, untilFull }) => {
+    const checks = await Promise.all(all.map(async (machine) => [machine, await user.hold()] as const));
+    await whileFilled(round, all, greedy, async () => {
+      await untilFull(all);
+      for (const [machine, check] of checks) await check(machine);
+    });
+  }),
+);
+
+test("full volumes: one full follower does not stop the majority, and catches up later", options, () =>
+  simulate(async ({ round, user, all, leader, followers }) => {
+    await whileFilled(round, followers.slice(0, 1), greedy, async () => {
+      // More than the follower's reserve takes.
+      for (let key = 0; key < 40; key++) assert.equal((await user.put(`${key}`, 4096, leader)).kind, "ok");
+    });
+    await user.expectWrites("XF5", all);
+  }),
+);
+
+test("full volumes: a full leader hands over to a member with room", options, () =>
+  simulate(async ({ round, user, leader, followers, untilFull }) => {
+    await whileFilled(round, [leader], greedy, async () => {
+      await untilFull([leader]);
+      await user.expectWrites("XF4", followers);
+      for (let key = 0; key < 40; key++)
+        assert.equal((await user.put(`${key}`, 4096, followers[key % 2])).kind, "ok");
+    });
+  }),
+);
+
+test("full volumes: writes resume when another program frees its room", options, () =>
+  simulate(async ({ round, user, all, leader, untilFull }) => {
+    await whileFilled(round, all, greedy, async () => {
+      await untilFull(all);
+      assert.ok(isNoSpace(await user.put("key", 100, leader)));
+    });
+    await user.expectWrites("XF5", all);
+  }),
+);
+
+test("full volumes: writes resume when the keys are deleted and the history is compacted", options, () =>
+  simulate(async ({ user, all, leader }) => {
+    await user.fill(8192, volumeBytes, 4);
+    await user.compact(await user.deleteFill(leader), leader);
+    await user.expectWrites("XF5", all);
+  }),
+);
+
+test("small volumes: with compaction on quota, rewrites of four times the volume all succeed", options, () =>
+  simulate(({ user }) => user.rewrite(8192, 4 * volumeBytes, 3), ["auto-compaction-on-quota"]),
+);
