@@ -20,7 +20,7 @@ export type VolumeClaim = {
 const mebibyte = 1024 * 1024;
 /** The reserve is this share of what the member has or can get, within the bounds. */
 const reserveShare = 1 / 16;
-const reserveBytesMin = 64 * 1024;
+const reserveBytesMin = 128 * 1024;
 const reserveBytesMax = 64 * mebibyte;
 const unknownSize: VolumeSize = { device: "", totalBytes: Infinity, freeBytes: Infinity };
 

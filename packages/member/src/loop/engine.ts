@@ -17,7 +17,7 @@ import {
   type Status,
 } from "@quorate/raft";
 import type { Transport } from "@quorate/transport";
-import type { MemberClock } from "../clock.ts";
+import { type MemberClock, nextIteration } from "../clock.ts";
 import type { MemberEvent } from "../event.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import {
@@ -33,6 +33,7 @@ import { describeMember } from "../replica/roster.ts";
 import { type TickTiming, tickMs } from "../timing.ts";
 import type { MemberTracer } from "../tracer.ts";
 import { AppendBatcher } from "./append-batcher.ts";
+import { AppendGate } from "./append-gate.ts";
 import { Applier } from "./apply.ts";
 import { CommitGate } from "./commit-gate.ts";
 import { Conditions } from "./conditions.ts";
@@ -102,6 +103,7 @@ export class Engine implements LoopContext {
   readonly snapshotter: Snapshotter;
   private readonly deps: EngineDeps;
   private readonly writer: LogWriter;
+  private readonly appendGate: AppendGate;
   private readonly ticker: Ticker;
   private readonly applier: Applier;
   private readonly flusher: StateFlusher;
@@ -175,6 +177,10 @@ export class Engine implements LoopContext {
       trim: (keepsNothing) => this.snapshotter.trim(keepsNothing),
     });
     this.volumeMonitor = new VolumeMonitor(this, this.room);
+    this.appendGate = new AppendGate(this, this.room, {
+      deliver: (message) => this.enqueue(message),
+      untilWritten: () => nextIteration(clock).then(() => this.writer.drained()),
+    });
     this.links = new PeerLinks(this, conditions);
     const { flusher, links, proposals } = this;
     const gate = new CommitGate(log.storage.initialState().hardState.commit, this.node.lastIndex);
@@ -345,7 +351,11 @@ export class Engine implements LoopContext {
       return;
     }
     this.receivedMessages++;
-    if (message.type === MessageType.MsgApp && !this.room.takes(message)) return;
+    if (message.type === MessageType.MsgApp && !this.appendGate.isOpen) this.appendGate.add(message);
+    else this.enqueue(message);
+  }
+
+  private enqueue(message: Message): void {
     // With fewer slots than peers, the fastest response to every heartbeat would be the one that is dropped.
     const { length } = this.inbox;
     if (length >= this.limits.inboxMax && length >= this.transport.peers().length) {
@@ -407,7 +417,6 @@ export class Engine implements LoopContext {
 
   private writeFinished(responses: readonly Message[], report: WriteReport): void {
     if (this.tracer !== null) this.tracer.written(report);
-    this.room.noteWritten();
     const { waitsForRoom } = this.conditions;
     this.conditions.noteWrite(report, this.clock.now());
     if (!waitsForRoom)
@@ -501,7 +510,6 @@ export class Engine implements LoopContext {
     this.recovery.expire(nowMs);
     this.conditions.poll(nowMs, this.writer.busySinceMs);
     this.tailGuard.poll();
-    if (this.writer.busySinceMs === null) this.room.noteWritten();
     this.room.poll(nowMs);
     this.volumeMonitor.poll(nowMs);
     this.flusher.poll(nowMs);

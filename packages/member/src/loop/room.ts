@@ -2,7 +2,7 @@
  * How much room this member's volumes have for writes, and how much its peers report. See "Room on the volumes" in the README.
  */
 
-import { type Message, type NodeId, none, Role } from "@quorate/raft";
+import { type NodeId, none, Role } from "@quorate/raft";
 import type { Volume } from "@quorate/storage";
 import { requestKind } from "../peer-requests.ts";
 import type { Conditions } from "./conditions.ts";
@@ -36,8 +36,6 @@ const levels: readonly RoomLevel[] = ["enough", "short", "full"];
 const stateBytesPerLogByte = 1.25;
 /** Far more than a member takes in between two measurements. */
 const ampleBytes = 512 * 1024 * 1024;
-/** Votes, releases, deletes and compactions are smaller than this. */
-const smallAppendBytes = 4096;
 const measuredValidMs = 100;
 /** How often an idle member measures, a full one shrinks, and one without enough room tells its peers. */
 const repeatMs = 1000;
@@ -56,8 +54,6 @@ export class Room {
   /** The peers without enough room. */
   private readonly reports = new Map<NodeId, { readonly level: RoomLevel; readonly atMs: number }>();
   private repeatAtMs = 0;
-  /** The bytes of the appends that were taken since the log was last written or idle. */
-  private takenBytes = 0;
   private shrinking: Promise<boolean> | null = null;
   private readonly endWaiting: (() => void)[] = [];
 
@@ -114,9 +110,11 @@ export class Room {
 
   /** The bytes that can be written before only the reserve is left; negative beyond that. It costs a system call. */
   measure(): number {
-    const { clock, node } = this.loop;
+    const { clock, log, node } = this.loop;
     const pendingBytes = this.pendingBytes();
-    const bytes = this.roomAfter(pendingBytes);
+    // The log cannot use the database's free pages, so it is compacted while it has room for the writes that are on their way.
+    const logMarginBytes = Math.min(this.reserveBytes, log.removableBytes?.(node.lastIndex) ?? 0);
+    const bytes = this.roomAfter(pendingBytes, logMarginBytes);
     this.measured = { bytes, atMs: clock.now(), lastIndex: node.lastIndex };
     // Small commits let the log and the history be compacted before they take the room.
     if (16 * pendingBytes > Math.max(bytes, this.reserveBytes)) void this.steps.commit();
@@ -134,21 +132,21 @@ export class Room {
     return leftBytes >= 0 && factor * bytes <= leftBytes + this.reserveBytes / 2;
   }
 
-  /**
-   * Whether to take a leader's append. The leader sends a dropped one again, so it paces a follower that could not store a whole backlog
-   * in its log and its database at once.
-   */
-  takes({ entries }: Message): boolean {
-    if (entries.length === 0 || this.isAmple) return true;
-    const bytes = entries.reduce((sum, { data }) => sum + data.length, 0);
-    const fits = this.fits(bytes, this.takenBytes) || (this.takenBytes === 0 && this.level !== "short");
-    if (!fits && bytes + this.takenBytes > smallAppendBytes) return false;
-    this.takenBytes += bytes;
-    return true;
+  /** The bytes of the leader's entries that fit. It costs a system call. */
+  bytesForEntries(): number {
+    return this.measure() / (1 + stateBytesPerLogByte);
   }
 
-  noteWritten(): void {
-    this.takenBytes = 0;
+  /** The bytes of entries that a follower takes at a time when none fit. */
+  get stepBytes(): number {
+    return Math.max(1, this.reserveBytes / 16);
+  }
+
+  /** The steps of {@link shrink} that need no further entry. Never rejects. */
+  async makeRoomForEntries(): Promise<void> {
+    if (!this.volumes.some(({ isAwaited }) => isAwaited)) await this.commit();
+    for (const keepsNothing of [false, true])
+      if (this.loop.isRunning && this.measure() <= 0) await this.steps.trim(keepsNothing);
   }
 
   /** Gives up what this member can, until `hasEnough`. Resolves to whether nothing more can be expected. Never rejects. */
@@ -192,7 +190,7 @@ export class Room {
     return Math.max(stateBytesPerLogByte * log.bytesFrom(durableIndex + 1), bufferedBytes);
   }
 
-  private roomAfter(pendingBytes: number): number {
+  private roomAfter(pendingBytes: number, logMarginBytes = 0): number {
     const { state } = this;
     const { log } = this.loop;
     const { roomBytes = Number.POSITIVE_INFINITY, owedBytes = 0 } = log.measure?.() ?? {};
@@ -200,7 +198,8 @@ export class Room {
     const availableBytes = state.volume.availableBytes();
     const takenBytes = pendingBytes + (state.volume === log.volume ? owedBytes : 0);
     const stateBytes = availableBytes - state.volume.reserveBytes(availableBytes) - takenBytes;
-    return Math.min(roomBytes, stateBytes > ampleBytes ? stateBytes : stateBytes + state.reusableBytes());
+    const reusableBytes = stateBytes > ampleBytes ? 0 : state.reusableBytes();
+    return Math.min(roomBytes - logMarginBytes, stateBytes + reusableBytes);
   }
 
   private async shrinkOnce(hasEnough: () => boolean): Promise<boolean> {
@@ -208,9 +207,7 @@ export class Room {
     const { log, replica } = loop;
     const { applied } = replica;
     const follower = { needsLog: false };
-    // A commit that waits for room must not hold up the steps that make some.
-    const commit = (): Promise<unknown> =>
-      Promise.race([steps.commit(), new Promise<void>((done) => loop.clock.setTimer(done, repeatMs))]);
+    const commit = (): Promise<void> => this.commit();
     const all = [
       commit,
       () => steps.trim(false),
@@ -228,6 +225,14 @@ export class Room {
     // Entries that have arrived meanwhile are for the next round.
     if (isFinal && this.roomAfter(0) < 0) this.setLevel("full");
     return isFinal;
+  }
+
+  /** A commit that waits for room must not hold up the steps that make some. */
+  private commit(): Promise<void> {
+    return new Promise((resolve) => {
+      this.loop.clock.setTimer(resolve, repeatMs);
+      void this.steps.commit().then(resolve);
+    });
   }
 
   private setLevel(level: RoomLevel): void {
