@@ -99,7 +99,10 @@ async function fill(round: Round, user: VolumeUser, bytes: readonly number[]): P
   await user.verify(largest);
   const revision = await user.deleteFill(largest);
   if (!round.hasFlag("auto-compaction-on-quota")) await user.compact(revision, largest);
-  await user.expectWrites("XF5", machines.filter((_, at) => (bytes[at] ?? 0) >= majorityBytes));
+  await user.expectWrites(
+    "XF5",
+    machines.filter((_, at) => (bytes[at] ?? 0) >= majorityBytes),
+  );
   // A member that could not store the keys cannot get past them to their deletion, so it needs as much room as the majority.
   for (const machine of machines.filter((_, at) => (bytes[at] ?? 0) < majorityBytes)) {
     round.mark("a volume is enlarged");
