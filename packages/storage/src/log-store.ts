@@ -16,7 +16,7 @@ import { type Disk, type DiskFile, type DiskLock, joinPath } from "./disk/disk.t
 import type { RecoveryWarning, StorageEventSink } from "./event.ts";
 import { Fuse } from "./fuse.ts";
 import { type Identity, logSeedOf } from "./identity.ts";
-import { segmentName } from "./layout.ts";
+import { segmentName, spareName } from "./layout.ts";
 import { LogIndex } from "./log/log-index.ts";
 import { LogWriter } from "./log/log-writer.ts";
 import { scrubSegments } from "./log/segment-scrub.ts";
@@ -440,9 +440,11 @@ async function openDeps(
   await repairSegment((files.at(-1) as { file: DiskFile }).file, recovered);
   const states = await repairStates(disk, directory, recovered, logSeed);
   opened.push(states);
-  const sizes = new Map(survey.sizes);
-  for (const name of await removeLeftovers(disk, directory, names, recovered)) sizes.delete(name);
   segments = new SegmentSet({ disk, directory, logSeed, segmentBytes, volume: options.volume, emit }, files);
+  const keepsSpare = names.includes(spareName) && (await segments.adoptSpare());
+  const others = keepsSpare ? names.filter((name) => name !== spareName) : names;
+  const sizes = new Map(survey.sizes);
+  for (const name of await removeLeftovers(disk, directory, others, recovered)) sizes.delete(name);
   const fuse = new Fuse(emit);
   const snapshots = new SnapshotStore(
     { disk, directory, identity, keep: options.snapshotsKept ?? 2, sizes, fuse, now, emit },

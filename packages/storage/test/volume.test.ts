@@ -124,3 +124,21 @@ test("a log gives up its large segments when another program has filled the volu
   await log.close();
   assert.equal((await place.open())?.storage.lastIndex(), 2);
 });
+
+test("a log that is opened on a full volume keeps its spare, whatever that holds", async () => {
+  const { log, fill, disk, place } = await openLog(2 * mebibyte);
+  await fill();
+  await log.close();
+  const spare = await disk.open("log/log-spare", "write");
+  await spare.write(new Uint8Array(await spare.size()).fill(7), 0);
+  await spare.close();
+  const opened = (await place.open()) ?? assert.fail();
+  assert.deepEqual([disk.freeBytes("log"), opened.measure().owedBytes], [0, 0]);
+  for (let index = 1; index <= 3; index++) {
+    const entry = { index, term: 1, type: EntryType.normal, data: new Uint8Array(50 * kibibyte).fill(1) };
+    await opened.append({ hardState: { term: 1, vote: 1, commit: index }, entries: [entry] });
+  }
+  await opened.close();
+  const again = (await place.open()) ?? assert.fail();
+  assert.deepEqual([again.storage.lastIndex(), again.warnings], [3, []]);
+});

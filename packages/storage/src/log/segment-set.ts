@@ -153,6 +153,34 @@ export class SegmentSet {
     return this.spare;
   }
 
+  /**
+   * On a small volume, reuses the spare of an earlier process, whose room another program could take if it were removed. It may hold
+   * anything, so it is zeroed. Resolves to whether it is the spare now.
+   */
+  async adoptSpare(): Promise<boolean> {
+    const { disk, directory } = this.options;
+    if (!this.isVolumeSmall) return false;
+    try {
+      const file = await disk.open(joinPath(directory, spareName), "write");
+      try {
+        const sizeBytes = inSteps(Math.min(await file.size(), floorBytesMax));
+        if (sizeBytes === 0) return false;
+        await file.truncate(sizeBytes);
+        await file.write(new Uint8Array(sizeBytes), 0);
+        await file.datasync();
+        this.spareBytes = sizeBytes;
+      } finally {
+        await file.close();
+      }
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      this.spareBytes = 0;
+      return false;
+    }
+    this.spare = Promise.resolve(true);
+    return true;
+  }
+
   /** Cuts a spare that is far larger than the volume now allows. Never rejects. */
   async shrinkSpare(): Promise<void> {
     const { regularBytes } = this.sizes;
@@ -166,6 +194,10 @@ export class SegmentSet {
   async roll(bytes: number, log: LogState): Promise<void> {
     this.rolling = this.untilSpare(segmentHeaderBytes + bytes).then(() => this.begin(bytes, log));
     await this.rolling.finally(() => (this.rolling = null));
+  }
+
+  private get isVolumeSmall(): boolean {
+    return this.sizes.availableBytes * segmentShare < this.options.segmentBytes;
   }
 
   /** The size of the next segment; 0 if the volume has no room for one. */
@@ -254,6 +286,8 @@ export class SegmentSet {
       } finally {
         await file.close();
       }
+      // The reserve must outlast a power failure.
+      if (this.isVolumeSmall) await disk.syncDirectory(directory);
       this.failure = null;
       this.spareBytes = sizeBytes;
       emit({ kind: "spare-ready" });
