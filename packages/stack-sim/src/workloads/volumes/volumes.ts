@@ -4,6 +4,7 @@
 
 import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
+import { untilHealed } from "../../run/until-healed.ts";
 import { whileFilled } from "./other-program.ts";
 import { VolumeUser, volumeInvariants } from "./volume-user.ts";
 
@@ -93,12 +94,12 @@ async function fill(round: Round, user: VolumeUser, bytes: readonly number[]): P
   await user.fill(random.pick([4, 8, 16]) * kibibyte, Math.max(...bytes), random.pick([1, 2, 8]));
   if (random.chance(400_000)) await restart(round, pickMachines(round));
   await untilFaultsEnd(round);
-  // A smaller volume than the majority's has used up its reserve.
-  const largest = machines[bytes.indexOf(Math.max(...bytes))] as ServerMachine;
-  await checkReserve(largest);
-  await user.verify(largest);
-  const revision = await user.deleteFill(largest);
-  if (!round.hasFlag("auto-compaction-on-quota")) await user.compact(revision, largest);
+  // A follower may have used up its reserve, or need a snapshot for which it has no room.
+  const leader = await untilLeader(round);
+  await checkReserve(leader);
+  await user.verify(leader);
+  const revision = await user.deleteFill(leader);
+  if (!round.hasFlag("auto-compaction-on-quota")) await user.compact(revision, leader);
   await user.expectWrites(
     "XF5",
     machines.filter((_, at) => (bytes[at] ?? 0) >= majorityBytes),
@@ -116,10 +117,20 @@ function rewrite(round: Round, user: VolumeUser, bytes: readonly number[]): Prom
 }
 
 /** One member, the leader, a majority or all. */
-function pickMachines({ random, enabledMachines: machines, testbed }: Round): readonly ServerMachine[] {
-  const leader = machines.find((machine) => infrastructureOf(testbed).memberOf(machine)?.isLeader === true);
+function pickMachines(round: Round): readonly ServerMachine[] {
+  const { random, enabledMachines: machines } = round;
+  const leader = leaderOf(round);
   const majority = random.sample(machines, Math.floor(machines.length / 2) + 1);
   return random.pick([[random.pick(machines)], [leader ?? random.pick(machines)], majority, machines]);
+}
+
+function leaderOf({ enabledMachines, testbed }: Round): ServerMachine | undefined {
+  return enabledMachines.find((machine) => infrastructureOf(testbed).memberOf(machine)?.isLeader === true);
+}
+
+async function untilLeader(round: Round): Promise<ServerMachine> {
+  await untilHealed(round, "XF3", async () => (leaderOf(round) ? null : "there is no leader"));
+  return leaderOf(round) as ServerMachine;
 }
 
 async function restart(round: Round, machines: readonly ServerMachine[]): Promise<void> {
