@@ -325,8 +325,7 @@ export class MemoryDisk implements Disk, OperationTarget {
   allocate(path: string, bytes: number): number {
     const inode = this.inode(path);
     const allocatedBytes = Math.max(bytes, inode.allocatedBytes ?? 0);
-    if (allocatedBytes - inode.usedBytes > Math.max(0, this.freeBytes))
-      throw new DiskError("full", path, "no space left");
+    if (allocatedBytes - inode.usedBytes > this.freeBytes) throw new DiskError("full", path, "no space left");
     inode.allocatedBytes = allocatedBytes;
     return allocatedBytes;
   }
@@ -334,9 +333,9 @@ export class MemoryDisk implements Disk, OperationTarget {
   /** Bytes that files may still grow by together. */
   get freeBytes(): number {
     // Without a limit nothing needs to be added up.
-    return this.quotaBytes === Number.POSITIVE_INFINITY
-      ? this.quotaBytes
-      : this.quotaBytes - this.foreignBytes - this.usedBytes;
+    if (this.quotaBytes === Number.POSITIVE_INFINITY) return this.quotaBytes;
+    // A power failure may bring back a removed file whose room has been taken.
+    return Math.max(0, this.quotaBytes - this.foreignBytes - this.usedBytes);
   }
 
   /** Bytes of all files together. */
