@@ -65,6 +65,8 @@ async function besideProgram(round: Round, user: VolumeUser): Promise<void> {
     }
   };
   const load = Promise.all(Array.from({ length: 2 }, write));
+  // A full member's reserve ends while it follows a majority that keeps writing.
+  const spent = new Set<ServerMachine>();
   for (let isLast = false; !isLast; ) {
     await round.think(random.below(Math.ceil(round.activeMs / 2)));
     const full = pickMachines(round);
@@ -75,12 +77,14 @@ async function besideProgram(round: Round, user: VolumeUser): Promise<void> {
       await round.think(random.below(round.activeMs));
       if (random.chance(400_000)) await restart(round, full);
       isLast = !round.isActive;
+      const isMinority = 2 * healthy.length > machines.length;
+      if (isMinority) for (const machine of full) spent.add(machine);
       if (!isLast) return;
       await load;
-      const isMinority = 2 * healthy.length > machines.length;
       round.mark(isMinority ? "a minority is full" : "a majority is full");
-      // A full member's reserve ends while it follows a majority that keeps writing.
-      await checkReserve(random.pick(isMinority ? healthy : machines));
+      const able = machines.filter((machine) => !spent.has(machine));
+      const candidates = able.length === 0 ? machines : able;
+      await checkReserve(random.pick(isMinority ? healthy : candidates));
       if (isMinority) await user.expectWrites("XF4", healthy);
     });
   }
