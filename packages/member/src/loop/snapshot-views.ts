@@ -28,10 +28,14 @@ export class SnapshotViews {
   private readonly isAwaited: (index: number) => boolean;
   /** The oldest first. Only the last is offered; the others serve the transfers that have begun. */
   private views: View[] = [];
+  /** The room that the database took when an offer was last refused, in bytes. */
+  private refusedBytes = 0;
+  private readonly stateBytes: () => number;
   private logKept = { index: 0, untilMs: 0 };
 
   /** `isAwaited`: whether the core has sent the snapshot at an index, and waits for the result. */
-  constructor(loop: LoopContext, isAwaited: (index: number) => boolean) {
+  constructor(loop: LoopContext, isAwaited: (index: number) => boolean, stateBytes: () => number) {
+    this.stateBytes = stateBytes;
     this.loop = loop;
     this.isAwaited = isAwaited;
   }
@@ -99,6 +103,7 @@ export class SnapshotViews {
     if (end !== "refused" || !pinned.isOpen || this.isNeeded(pinned)) return;
     pinned.release();
     view.stage = "refused";
+    this.refusedBytes = this.stateBytes();
     view.untilMs = nowMs + refusedKeptMs + 10 * this.passMs;
   }
 
@@ -111,7 +116,8 @@ export class SnapshotViews {
   poll(nowMs: number): void {
     for (const { pinned, stage, untilMs } of this.views) {
       const isLost = !pinned.isOpen && stage !== "refused";
-      if (!isLost && (nowMs < untilMs || this.isNeeded(pinned))) continue;
+      const hasShrunk = stage === "refused" && this.stateBytes() < 0.9 * this.refusedBytes;
+      if (!isLost && ((nowMs < untilMs && !hasShrunk) || this.isNeeded(pinned))) continue;
       pinned.release();
       this.forget(pinned);
     }

@@ -97,7 +97,11 @@ export class Snapshotter {
     this.loop = loop;
     this.around = around;
     this.retries = new SnapshotRetries(loop);
-    this.views = new SnapshotViews(loop, (index) => this.retention.isBeingSent(index));
+    const stateBytes = (): number => {
+      const state = around.stateVolume();
+      return state === null ? 0 : state.fileBytes() - state.reusableBytes();
+    };
+    this.views = new SnapshotViews(loop, (index) => this.retention.isBeingSent(index), stateBytes);
     const waitsForRoom = (peer: NodeId): boolean => this.retries.isDelayed(peer) || around.waitsForRoom(peer);
     this.retention = new LogRetention(loop, { ...around, waitsForRoom }, () => this.views.preparedIndex);
     this.hasOwnDisk = loop.replica.durable !== null;
