@@ -71,6 +71,8 @@ test("a voter that drops recoverAfterMs still gives up its holds if it is cut of
     const pods = await found(deployment);
     deployment.recoverAfterMs = undefined;
     const next = deployment.restart(pods.find(({ member }) => !member?.isLeader) ?? assert.fail(), true);
+    // Freeing the former holds would leave the leader time to record the change.
+    next.endedTags.clear();
     while (!next.isReady) await deployment.round.sleep(1);
     deployment.partition([next]);
     deployment.dns.respond = (pod, records) => (pod === next ? "failure" : records);
