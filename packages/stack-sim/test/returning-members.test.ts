@@ -69,15 +69,27 @@ test("a whole cluster that learns that the name lists only a later one joins tha
 test("a voter that drops recoverAfterMs still gives up its holds if it is cut off before that is recorded", () =>
   simulate(async (deployment) => {
     const pods = await found(deployment);
-    deployment.recoverAfterMs = undefined;
-    const next = deployment.restart(pods.find(({ member }) => !member?.isLeader) ?? assert.fail(), true);
-    // Freeing the former holds would leave the leader time to record the change.
-    next.endedTags.clear();
-    while (!next.isReady) await deployment.round.sleep(1);
-    deployment.partition([next]);
+    let next = pods.find(({ member }) => !member?.isLeader) ?? assert.fail();
+    const isRecorded = (): boolean =>
+      next.member?.members().find(({ name }) => name === next.name)?.placement?.trustsName === true;
+    const restartWith = async (recoverAfterMs: number | undefined): Promise<void> => {
+      deployment.recoverAfterMs = recoverAfterMs;
+      next = deployment.restart(next, true);
+      while (!next.isReady) await deployment.round.sleep(1);
+    };
+    // The leader may record the change before the replica is cut off. Then the option is set and dropped again.
+    for (;;) {
+      await restartWith(undefined);
+      const heal = deployment.partition([next]);
+      await deployment.round.sleep(50);
+      if (isRecorded()) break;
+      heal();
+      await restartWith(graceMs);
+      await until(deployment, isRecorded);
+    }
     deployment.dns.respond = (pod, records) => (pod === next ? "failure" : records);
     await until(deployment, () => next.status?.holds?.hasLapsed === true, 30_000);
-    assert.equal(next.member?.members().find(({ name }) => name === next.name)?.placement?.trustsName, true);
+    assert.ok(isRecorded());
   }));
 
 function hasLeader(cluster: SelfFormingCluster, name: string): boolean {
