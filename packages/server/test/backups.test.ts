@@ -208,7 +208,7 @@ async function fillVolume(kit: Kit): Promise<readonly string[]> {
   for (let count = 0; count < 50; count++) kit.put(`key ${count}`);
   await kit.next();
   await kit.next();
-  kit.volumeBytes = kit.usedBytes() + 64 * 1024 + 500;
+  kit.volumeBytes = kit.usedBytes() + kit.volume.reserveBytes(0) + 500;
   return readdirSync(kit.dir).sort();
 }
 

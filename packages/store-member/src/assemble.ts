@@ -107,7 +107,10 @@ export async function assembleStoreMember(
   const tuning = { pinnedBytes, ...tuningWithin(settings.memory), ...seams.storageTuning };
   const volume = seams.volume ?? Volume.of({ freeBytes: () => seams.backend.freeBytes?.() ?? Infinity }, "");
   try {
-    const backend = waitingBackend(seams.backend, (failures) => untilWorthRetrying(volume, failures));
+    const backend = waitingBackend(
+      seams.backend,
+      (failures, resume) => void untilWorthRetrying(volume, failures).then(resume),
+    );
     backend.spareBytes = () => volume.availableBytes() - volume.reserveBytes();
     await new Promise<void>((resolve, reject) => {
       const sink = settings.onStoreEvent ?? (() => undefined);

@@ -50,9 +50,9 @@ function commitLarge(backend: Backend): Promise<Error | null> {
 
 test("waiting backend: repeats each part of a large commit that finds no room", async () => {
   const small = smallBackend(0);
-  const backend = waitingBackend(small, async (failures) => {
+  const backend = waitingBackend(small, (failures, resume) => {
     if (failures === 3) small.commitsLeft = 1;
-    return true;
+    queueMicrotask(() => resume(true));
   });
   assert.equal(await commitLarge(backend), null);
   assert.equal(sizeOf(small), records + 1);
@@ -67,8 +67,8 @@ test("waiting backend: opens without room after any part of a large commit, and 
   const seen = new Set<number>();
   for (let commits = 0; commits < 8; commits++) {
     const small = smallBackend(commits);
-    assert.notEqual(await commitLarge(waitingBackend(small, async () => false)), null);
-    const backend = waitingBackend(small, async () => false);
+    assert.notEqual(await commitLarge(waitingBackend(small, (_, resume) => resume(false))), null);
+    const backend = waitingBackend(small, (_, resume) => resume(false));
     const [size, pinned] = [sizeOf(backend), backend.pin()];
     seen.add(size);
     assert.deepEqual(backend.get(guard.key), size === 0 ? undefined : Uint8Array.of(7));

@@ -10,7 +10,7 @@ import { recoverCommit } from "./large-commit.ts";
 import { Layer, LayeredView } from "./layers.ts";
 
 /**
- * Repeats each commit that fails as `full` when `untilRetry` resolves to true, and reports the failure when it resolves to false.
+ * Repeats each commit that fails as `full` when `wait` calls back with true, and reports the failure after false.
  * `failures` counts the attempts at that commit. `commitNow` does not wait.
  *
  * It also completes an interrupted large commit. Without room for that, reads see the result from memory, and the next commit does it.
@@ -19,7 +19,7 @@ import { Layer, LayeredView } from "./layers.ts";
  */
 export function waitingBackend(
   backend: Backend,
-  untilRetry: (failures: number) => Promise<boolean>,
+  wait: (failures: number, resume: (mayRetry: boolean) => void) => void,
 ): Backend {
   let unwritten = recoverOrRead(backend);
   const over = (base: BackendView): BackendView =>
@@ -49,11 +49,7 @@ export function waitingBackend(
     commit(changes, done) {
       let failures = 0;
       const end = (error: Error | null): void => {
-        if (isCausedBy(error, "full")) void repeat(error);
-        else done(error);
-      };
-      const repeat = async (error: Error | null): Promise<void> => {
-        if (await untilRetry(++failures)) attempt();
+        if (isCausedBy(error, "full")) wait(++failures, (mayRetry) => (mayRetry ? attempt() : done(error)));
         else done(error);
       };
       const attempt = (): void => {
