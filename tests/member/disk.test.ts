@@ -49,6 +49,10 @@ test("on a full disk a member waits while the others continue, and catches up on
   const others = [cluster.member("a"), cluster.member("b")];
   for (let written = 0; written < 400; written++) await cluster.add1(`${"x".repeat(4000)}${written}`, others);
   await cluster.add1("default", others);
+  const appliedAt = async (one: RealMember): Promise<number> =>
+    Number((await one.ask("GET", "/digest")).body["applied"]);
+  // The volume has had room for less than half of those entries.
+  assert.ok((await appliedAt(member)) < (await appliedAt(cluster.member("a"))) - 200);
 
   rmSync(ballast);
   assert.equal((await cluster.agreement()).get("default"), 2);

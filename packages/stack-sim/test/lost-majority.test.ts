@@ -453,7 +453,8 @@ for (const ageMs of [2000, 45_000])
       for (const pod of pods) deployment.crash(pod);
       await deployment.round.sleep(1000);
       const next = pods.slice(1).map((pod) => deployment.restart(pod, true));
-      await deployment.untilReady(next, 3000);
+      // That allows for a split vote. A wait for the third replica would take at least 20 s.
+      await deployment.untilReady(next, 5000);
       await deployment.verify();
     },
     { recoverAfterMs: 42_000 },

@@ -2,7 +2,7 @@
  * Tells other members that this process is exiting, so that its holds are freed without a restart.
  *
  * The application's further `exit` listeners and its threads still work at that moment. So the notice only takes effect when its link
- * closes, and the link stays open until the process ends.
+ * closes, and the link stays open until Node stops this thread. Node stops the threads that were started before `join()` only after that.
  */
 
 import type { Socket } from "node:net";
