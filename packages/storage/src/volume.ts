@@ -20,6 +20,8 @@ export type VolumeClaim = {
 const mebibyte = 1024 * 1024;
 /** The reserve is this share of what the member has or can get, within the bounds. */
 const reserveShare = 1 / 16;
+/** With many small keys it is up to this share, because deleting them writes nearly as much as they take. */
+const reserveShareMax = 0.4;
 const reserveBytesMin = 128 * 1024;
 const reserveBytesMax = 64 * mebibyte;
 const unknownSize: VolumeSize = { device: "", totalBytes: Infinity, freeBytes: Infinity };
@@ -32,6 +34,8 @@ export class Volume {
   readonly path: string;
   private readonly disk: Pick<HostDisk, "freeBytes" | "measure">;
   private readonly uses = new Map<() => number, VolumeUse>();
+  /** What a deletion of all keys in the database would write. */
+  deletionBytes = (): number => 0;
   /** As last measured. */
   totalBytes = Infinity;
   private claimedBytes = 0;
@@ -77,7 +81,8 @@ export class Volume {
     if (availableBytes * reserveShare >= reserveBytesMax) return reserveBytesMax;
     let bytes = availableBytes + this.claimedBytes;
     for (const [sizeOf, use] of this.uses) if (use === "log" || use === "database") bytes += sizeOf();
-    return Math.min(reserveBytesMax, Math.max(reserveBytesMin, Math.floor(bytes * reserveShare)));
+    const wantedBytes = Math.min(bytes * reserveShareMax, bytes * reserveShare + this.deletionBytes());
+    return Math.min(reserveBytesMax, Math.max(reserveBytesMin, Math.floor(wantedBytes)));
   }
 
   /** Counts the bytes that `sizeOf` reports, until the returned function is called. */

@@ -15,6 +15,9 @@ const compactEveryMs = 5;
 const compactionChanges = 1000;
 /** Compaction starts a commit after writing this many records: a scan must skip the uncommitted deletions. */
 const committedRecords = 5000;
+/** Each record copies a page, which is free again two commits later. On a nearly full volume, that limits the commits. */
+const roomBytesPerRecord = 6 * 4096;
+const committedRecordsMin = 16;
 const defragmentTries = 10;
 const defragmentRetryMs = 100;
 
@@ -24,10 +27,13 @@ export class StoreMaintenance {
   private readonly clock: MemberClock;
   /** The same limit in bytes. A commit copies its pages, so the file needs room for about two of them. */
   private readonly committedBytes: number;
+  private readonly roomBytes: () => number;
   private isStopped = false;
   private compacting: Promise<void> | null = null;
 
-  constructor(store: Store, clock: MemberClock, limits: MemberLimits) {
+  /** `roomBytes` gives the room that is left for commits. */
+  constructor(store: Store, clock: MemberClock, limits: MemberLimits, roomBytes = (): number => Infinity) {
+    this.roomBytes = roomBytes;
     this.store = store;
     this.clock = clock;
     this.committedBytes = Math.min(limits.flushBytes, limits.bufferedBytesMax) / 4;
@@ -107,10 +113,11 @@ export class StoreMaintenance {
         await pause(this.clock, compactEveryMs);
         this.checkRunning();
         const { bufferedBytes, pendingEntries } = store;
-        if (store.compactStep(compactionChanges)) return;
+        const fitting = Math.max(committedRecordsMin, Math.floor(this.roomBytes() / roomBytesPerRecord));
+        if (store.compactStep(Math.min(compactionChanges, fitting))) return;
         bytes += store.bufferedBytes - bufferedBytes;
         records += store.pendingEntries - pendingEntries;
-        if (bytes <= this.committedBytes && records <= committedRecords) continue;
+        if (bytes <= this.committedBytes && records <= Math.min(committedRecords, fitting)) continue;
         [bytes, records] = [0, 0];
         await this.flushed(store.durableIndex());
         this.checkRunning();

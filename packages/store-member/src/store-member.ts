@@ -45,6 +45,7 @@ import { AuthCalls, type StoreCallOptions } from "./auth-calls.ts";
 import { type AutoCompaction, AutoCompactor } from "./auto-compaction.ts";
 import { doInTurns } from "./call-deadline.ts";
 import { CorruptionCheck } from "./corruption-check.ts";
+import { deletionBytes, followFullDeletion } from "./deletion-size.ts";
 import { type EncryptionSettings, noKeys, ValueEncryption } from "./encryption/value-encryption.ts";
 import { type KeepAliveOptions, type KeptAlive, LeaseCalls, type LeaseTime } from "./lease-calls.ts";
 import { Lessor } from "./lessor.ts";
@@ -135,7 +136,9 @@ export class StoreMember {
     this.member = member;
     this.store = store;
     this.auth = new AuthCalls(store, (look, options) => this.read(look, "linearizable", options));
-    this.maintenance = new StoreMaintenance(store, clock, member.limits);
+    this.maintenance = new StoreMaintenance(store, clock, member.limits, () =>
+      member.room.isAmple ? Infinity : member.room.leftForCommits(),
+    );
     this.longReads = new LongReads(clock);
     this.pages = new RangePages(store, deps.rangePageRows, this.longReads);
     this.writes = new WriteQueue(
@@ -190,6 +193,7 @@ export class StoreMember {
     );
     const { volume } = deps;
     this.untrack = volume?.track("database", () => store.sizes().totalBytes);
+    if (volume !== undefined) volume.deletionBytes = followFullDeletion(store);
     if (volume !== undefined)
       member.room.addState({
         volume,
@@ -261,10 +265,18 @@ export class StoreMember {
       );
     }
     if (this.store.quotaRefusal(command) === null)
-      return this.member.room.levelForWrites === "full" && commandCostBytes(command) > 0 ? "no-space" : null;
+      return this.fitsVolume(command, options) ? null : "no-space";
     // A caller without write permission must not be able to block those that have it.
     if (this.auth.view.authorize(options.principal ?? null, command) === null) this.raiseNoSpace();
     return "no-space";
+  }
+
+  private fitsVolume(command: Command, { principal = null }: StoreCallOptions): boolean {
+    const { room } = this.member;
+    if (room.levelForWrites === "full" && commandCostBytes(command) > 0) return false;
+    const bytes = room.isAmple ? 0 : deletionBytes(this.store, command);
+    // A caller without permission must not learn how many keys there are.
+    return bytes === 0 || room.fitsDeletion(bytes) || this.auth.view.authorize(principal, command) !== null;
   }
 
   private propose(command: Command, options: StoreCallOptions): Promise<Outcome> {

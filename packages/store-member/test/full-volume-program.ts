@@ -5,6 +5,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
 import fs from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isCausedBy } from "@quorate/foundation";
@@ -119,6 +120,25 @@ const cases: Record<string, () => Promise<void>> = {
     fs.rmSync(ballast);
     while (member.store.durableIndex() < member.store.appliedIndex) await sleep(20);
     await member.stop();
+  },
+
+  async smallKeys() {
+    const peers = { a: `127.0.0.1:${await freePort()}` };
+    await using member = await startStoreMember({ name: "a", dataDir: `${folder}/a`, peers });
+    // Unordered keys are spread over all blocks, which is the worst case for a compaction.
+    const put = (number: number): Promise<Outcome> => {
+      const key = createHash("sha512").update(`${number}`).digest();
+      return member.execute(putRequest({ key, value: key.subarray(0, 20) }));
+    };
+    for (let lo = 0; (await Promise.all(range(lo, lo + 500).map(put))).every(({ ok }) => ok); ) lo += 500;
+    const remove = (from: number, to: number): Promise<Outcome> =>
+      member.execute(deleteRangeRequest({ key: Uint8Array.of(from), rangeEnd: Uint8Array.of(to % 256) }));
+    assert.deepEqual(await remove(0, 256), { ok: false, code: "no-space" });
+    for (let from = 0; from < 256; from += 64) {
+      assert.ok((await remove(from, from + 64)).ok);
+      assert.ok((await member.compact(member.store.revision, true)).ok);
+    }
+    while (!(await put(0)).ok) await sleep(20);
   },
 
   async setAside() {

@@ -15,6 +15,7 @@ const titles = {
   member:
     "a member whose commit waits takes deletions, rejects defragmentation, stops in order and starts again",
   parts: "a large deletion outlasts restarts without room, and is committed when there is some",
+  smallKeys: "many small keys can be deleted, in parts if all at once would not fit, and writes resume",
   setAside: "the account counts set-aside data",
   mark: "a verdict is recorded without a free byte",
   lock: "a new database on a full volume is an error, and does not kill the process",

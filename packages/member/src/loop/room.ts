@@ -132,6 +132,25 @@ export class Room {
     return leftBytes >= 0 && factor * bytes <= leftBytes + this.reserveBytes / 2;
   }
 
+  /**
+   * Whether a deletion that writes this much leaves room for the compaction that frees it. Otherwise neither could ever be committed.
+   * If another program has taken the reserve, commits wait for that one anyway.
+   */
+  fitsDeletion(bytes: number): boolean {
+    const { state, reserveBytes } = this;
+    if (state === null || bytes <= reserveBytes / 64) return true;
+    if (bytes + this.pendingBytes() <= this.leftForCommits() - reserveBytes / 8) return true;
+    const { totalBytes, freeBytes } = state.volume.measure();
+    const ownBytes = [...state.volume.usage().values()].reduce((sum, size) => sum + size, 0);
+    return freeBytes < reserveBytes / 2 && totalBytes - freeBytes - ownBytes >= bytes;
+  }
+
+  /** The room that a commit of the database can use, the reserve included. It costs a system call. */
+  leftForCommits(): number {
+    const { state } = this;
+    return state === null ? Number.POSITIVE_INFINITY : state.volume.availableBytes() + state.reusableBytes();
+  }
+
   /** The bytes of the leader's entries that fit. It costs a system call. */
   bytesForEntries(): number {
     return this.measure() / (1 + stateBytesPerLogByte);
