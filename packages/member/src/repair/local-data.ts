@@ -2,10 +2,19 @@
  * Takes stock of what a damaged member still has besides its entries: snapshots, its state, and its knowledge of the cluster.
  */
 
-import { emptyConfState, type NodeId, type SnapshotMetadata } from "@quorate/raft";
+import {
+  asV2,
+  ConfChangeType,
+  decodeConfChange,
+  decodeConfChangeV2,
+  EntryType,
+  emptyConfState,
+  type NodeId,
+  type SnapshotMetadata,
+} from "@quorate/raft";
 import type { DamagedLog } from "@quorate/storage";
 import { HeadSplitter } from "../replica/replica-head.ts";
-import { Roster } from "../replica/roster.ts";
+import { decodeChangeContext, Roster } from "../replica/roster.ts";
 import { termIn } from "./log-chain.ts";
 import type { PendingRepair } from "./repair-history.ts";
 import type { RepairableState, StatePlace } from "./repairable-state.ts";
@@ -49,6 +58,8 @@ export async function readLocalData(
   const roster = new Roster();
   if (latest !== undefined) roster.decode(latest.roster);
   const members = (damage.peers ?? roster.list()).filter(({ id }) => id !== self);
+  const peers = new Map(members.map(({ id, addresses }) => [id, addresses]));
+  const isOutdated = damage.peers === undefined && state === null && peers.size === 0;
   return {
     snapshots: intact.map((metadata) => ({
       ...metadata,
@@ -57,9 +68,26 @@ export async function readLocalData(
     stateHealth,
     state,
     incarnation: damage.incarnation ?? (latest === undefined ? null : roster.incarnation),
-    peers: new Map(members.map(({ id, addresses }) => [id, addresses])),
+    peers: isOutdated ? await addedMembers(log, latest?.index ?? 0, self) : peers,
     roster,
   };
+}
+
+/** The other members that entries after `afterIndex` have added. The latest snapshot of a cluster's only founder lists none of them. */
+async function addedMembers(log: DamagedLog, afterIndex: number, self: NodeId): Promise<LocalData["peers"]> {
+  const added = new Map<NodeId, readonly string[]>();
+  for (const run of log.fragments.flatMap(({ runs }) => runs).filter(({ last }) => last > afterIndex))
+    for (const { index, type, data } of await log.read(run)) {
+      if (type === EntryType.normal || index <= afterIndex) continue;
+      const { changes, context } = asV2(
+        type === EntryType.confChange ? decodeConfChange(data) : decodeConfChangeV2(data),
+      );
+      for (const { id, addresses } of decodeChangeContext(context)?.members ?? []) added.set(id, addresses);
+      for (const change of changes)
+        if (change.type === ConfChangeType.removeNode) added.delete(change.nodeId);
+    }
+  added.delete(self);
+  return added;
 }
 
 /** Whether the log lacks the last entry that was applied, and so may lack any number of later ones. */
