@@ -12,6 +12,7 @@ export const runInvariants = {
   X2: "workloads finish on a healed cluster",
   X3: "members agree on the stored keys",
   X4: "a server exits, or reports damage, only for a known cause",
+  X5: "the pause of an application does not use up the timeout of its call",
 };
 
 /** Limits, in milliseconds, for operators to finish, for the cluster to serve, and for the final checks. */
