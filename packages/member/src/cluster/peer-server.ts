@@ -301,12 +301,12 @@ export class PeerServer {
     }
     return new Promise((resolve) => {
       const { term, batch, carried = null } = decodeProposals(bytes);
-      this.engine.proposals.takeRemote({
-        peer,
-        term,
-        batch,
-        carried,
-        answer: (placement) => resolve(encodePlacement(placement)),
+      const { engine } = this;
+      const answer = (placement: Parameters<typeof encodePlacement>[0]): void =>
+        resolve(encodePlacement(placement));
+      engine.proposalGate.pass(batch, () => {
+        if (engine.isRunning) engine.proposals.takeRemote({ peer, term, batch, carried, answer });
+        else answer(definiteError("stopped", "this member is not accepting proposals"));
       });
     });
   }

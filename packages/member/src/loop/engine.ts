@@ -46,6 +46,7 @@ import type { LinkErrors } from "./link-errors.ts";
 import { LogWriter, type WriteReport } from "./log-writer.ts";
 import { PeerLinks } from "./peer-links.ts";
 import { ProgressMonitor } from "./progress-monitor.ts";
+import { ProposalGate } from "./proposal-gate.ts";
 import { Proposals } from "./proposals.ts";
 import { Reads } from "./reads.ts";
 import { Recovery } from "./recovery.ts";
@@ -99,6 +100,7 @@ export class Engine implements LoopContext {
   readonly tailGuard: TailGuard;
   readonly links: PeerLinks;
   readonly room: Room;
+  readonly proposalGate: ProposalGate;
   readonly volumeMonitor: VolumeMonitor;
   readonly snapshotter: Snapshotter;
   private readonly deps: EngineDeps;
@@ -177,9 +179,11 @@ export class Engine implements LoopContext {
       trim: (keepsNothing) => this.snapshotter.trim(keepsNothing),
     });
     this.volumeMonitor = new VolumeMonitor(this, this.room);
+    const untilWritten = (): Promise<void> => nextIteration(clock).then(() => this.writer.drained());
+    this.proposalGate = new ProposalGate(this, this.room, untilWritten);
     this.appendGate = new AppendGate(this, this.room, {
       deliver: (message) => this.enqueue(message),
-      untilWritten: () => nextIteration(clock).then(() => this.writer.drained()),
+      untilWritten,
     });
     this.links = new PeerLinks(this, conditions);
     const { flusher, links, proposals } = this;

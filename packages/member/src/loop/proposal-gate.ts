@@ -1,0 +1,48 @@
+/**
+ * Holds the followers' proposals back while this leader makes room for them. Each follower has checked only its own room, and their writes
+ * can arrive together. The leader's log would then take the room that its database needs to commit them.
+ *
+ * Like the gate of appends, it only slows them down: a batch passes after one attempt to make room, because it may hold a deletion.
+ */
+
+import type { LoopContext } from "./context.ts";
+import type { Room } from "./room.ts";
+
+/** The gate of one member. */
+export class ProposalGate {
+  private readonly loop: LoopContext;
+  private readonly room: Room;
+  private readonly untilWritten: () => Promise<void>;
+  /** Resolves when the latest batch has passed; null if none waits. */
+  private tail: Promise<void> | null = null;
+  /** What has passed since the log last had all entries. */
+  private passedBytes = 0;
+
+  /** `untilWritten` resolves when the write of what has passed has ended, and never rejects. */
+  constructor(loop: LoopContext, room: Room, untilWritten: () => Promise<void>) {
+    this.loop = loop;
+    this.room = room;
+    this.untilWritten = untilWritten;
+  }
+
+  /** Calls `deliver` now or later, in the order of the calls. */
+  pass(batch: readonly Uint8Array[], deliver: () => void): void {
+    if (this.tail === null && this.room.isAmple) return deliver();
+    const bytes = batch.reduce((sum, { length }) => sum + length, 0);
+    const turn: Promise<void> = (this.tail ?? Promise.resolve()).then(async () => {
+      if (this.loop.isRunning && !this.fits(bytes)) {
+        await this.untilWritten();
+        this.passedBytes = 0;
+        if (this.loop.isRunning && !this.fits(bytes)) await this.room.makeRoomForEntries();
+      }
+      this.passedBytes += bytes;
+      if (this.tail === turn) this.tail = null;
+      deliver();
+    });
+    this.tail = turn;
+  }
+
+  private fits(bytes: number): boolean {
+    return this.passedBytes + bytes <= Math.max(this.room.stepBytes, this.room.bytesForEntries());
+  }
+}
