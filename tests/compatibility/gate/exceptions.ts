@@ -152,4 +152,17 @@ export const exceptions: readonly Exception[] = [
     },
     error: /deep-equal/,
   },
+  {
+    correctedResult:
+      "A member exited when its volume was full. It waits for room, and then catches up by itself.",
+    tests: {
+      "0e20403:tests/member/disk.test.ts": [
+        "on a full disk a member logs one line and exits with 70, and recovers once there is space",
+      ],
+      "c01f57cd:tests/member/disk.test.ts": [
+        "on a full disk a member logs one line and exits with 70, and recovers once there is space",
+      ],
+    },
+    error: "not run",
+  },
 ];
