@@ -144,15 +144,6 @@ export const exceptions: readonly Exception[] = [
     error: "not run",
   },
   {
-    correctedResult: "A temporary replica deleted its data after they had filled their volume three times.",
-    tests: {
-      "c01f57cd:packages/quorate/test/resumable-directory.test.ts": [
-        "data that keep filling their volume are given up, unless recoverAfterMs is infinite",
-      ],
-    },
-    error: /deep-equal/,
-  },
-  {
     correctedResult:
       "A member exited when its volume was full. It waits for room, and then catches up by itself.",
     tests: {
