@@ -27,6 +27,15 @@ function leaveFree(bytes: number): void {
   fs.writeFileSync(ballast, Buffer.alloc(host.disk.freeBytes(folder) - bytes));
 }
 
+/** Whether a deleted file still takes room. That room would become free after the volume has been filled. */
+function holdsDeletedFile(): boolean {
+  const { blocks, bfree, bsize } = fs.statfsSync(folder);
+  const sizes = fs
+    .readdirSync(folder, { recursive: true, encoding: "utf8" })
+    .map((file) => 512 * (fs.lstatSync(`${folder}/${file}`, { throwIfNoEntry: false })?.blocks ?? 0));
+  return (blocks - bfree) * bsize > sizes.reduce((sum, size) => sum + size, 0);
+}
+
 function commit(
   backend: OpenBackend,
   numbers: readonly number[],
@@ -107,6 +116,7 @@ const cases: Record<string, () => Promise<void>> = {
       await Promise.all(puts.map((put) => member.execute(put)));
     }
     await member.defragment();
+    while (holdsDeletedFile()) await sleep(20);
     leaveFree(0);
     assert.ok((await member.execute(deleteRangeRequest(all))).ok);
     const { revision } = member.store;
