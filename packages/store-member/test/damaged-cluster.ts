@@ -12,7 +12,12 @@ import { freePorts, until } from "@quorate/testkit";
 import { responseOf } from "@quorate/testkit/fixtures/member/virtual-store";
 import { bytesOf, textOf } from "@quorate/testkit/text";
 import type { StoreMember } from "../src/index.ts";
-import { type StartStoreSettings, startStoreMember } from "../src/node.ts";
+import {
+  makeNodeStoreHost,
+  type StartStoreSettings,
+  type StoreHost,
+  startStoreMemberOn,
+} from "../src/node.ts";
 
 /** Long enough for a record of its own. */
 export const valueOf = (number: number): string => `value-${number}-`.padEnd(3000, "x");
@@ -63,9 +68,9 @@ export class DamagedCluster {
   }
 
   /** `names` has a letter for each member. */
-  async start(names: string, settings: Partial<StartStoreSettings> = {}): Promise<void> {
+  async start(names: string, settings: Partial<StartStoreSettings> = {}, host?: StoreHost): Promise<void> {
     const starts = names.split("").map(async (name) => {
-      const member = await startStoreMember({
+      const member = await startStoreMemberOn(host ?? makeNodeStoreHost(), {
         ...{
           name,
           dataDir: this.path(name),

@@ -14,11 +14,23 @@ import {
 import { test } from "node:test";
 import { until } from "@quorate/testkit";
 import { replaceStoredText } from "@quorate/testkit/fixtures/store/stored-state";
+import { makeNodeStoreHost, type StoreHost } from "../src/node.ts";
 import { DamagedCluster } from "./damaged-cluster.ts";
 
 function lastSegment(cluster: DamagedCluster, name: string): string {
   const segments = readdirSync(cluster.path(name, "log")).filter((file) => /^log-\d+$/.test(file));
   return cluster.path(name, "log", segments.toSorted().at(-1) ?? "");
+}
+
+/** A real host, except that the timer of `manualMs` fires when the test calls `expire`. */
+function hostWithManualTimer(manualMs: number): { host: StoreHost; expire: () => void } {
+  const real = makeNodeStoreHost();
+  let fire = (): void => assert.fail(`no timer of ${manualMs} ms was set`);
+  const setTimer: StoreHost["clock"]["setTimer"] = (callback, delayMs) => {
+    if (delayMs === manualMs) fire = callback;
+    return real.clock.setTimer(callback, delayMs);
+  };
+  return { host: { ...real, clock: { ...real.clock, setTimer } }, expire: () => fire() };
 }
 
 test("members whose logs are damaged at different entries repair each other without state transfer", async (context) => {
@@ -118,7 +130,13 @@ test("a repair ends with the start's timeout, and continues at the next start", 
   await cluster.stop("abc");
   rmSync(cluster.path("a", "state"), { recursive: true });
   const timeout = { code: "timeout", message: /it is repairing its data: no peer has an intact state/ };
-  await assert.rejects(cluster.start("a", { startTimeoutMs: 500 }), timeout);
+  const startTimeoutMs = 3_600_001;
+  const { host, expire } = hostWithManualTimer(startTimeoutMs);
+  const rejected = assert.rejects(cluster.start("a", { startTimeoutMs }, host), timeout);
+  // The first poll of the peers begins with this event, and a timeout lets it finish.
+  await until(() => cluster.eventsOf("a", "repair-started")[0]);
+  expire();
+  await rejected;
   await cluster.start("abc");
   await cluster.verify();
 });
