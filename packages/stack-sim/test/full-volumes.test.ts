@@ -132,6 +132,21 @@ test("full volumes: writes resume when the keys are deleted and the history is c
   }),
 );
 
+test("full volumes: a full member that has missed the deletion of its keys accepts a snapshot", options, () =>
+  simulate(async ({ round, user, all, leader, followers: [absent = assert.fail()] }) => {
+    await user.fill(8192, volumeBytes, 4);
+    await absent.stop("kill");
+    await user.compact(await user.deleteFill(leader), leader);
+    await user.expectWrites("XF4", [leader]);
+    // The leader compacts its log beyond the absent member's last entry.
+    for (let count = 0; count < 30; count++) await user.put("probe", 4096, leader);
+    await user.compact(await user.deleteFill(leader), leader);
+    await round.sleep(5000);
+    absent.start();
+    await user.expectWrites("XF5", all);
+  }),
+);
+
 test("small volumes: with compaction on quota, rewrites of four times the volume all succeed", options, () =>
   simulate(({ user }) => user.rewrite(8192, 4 * volumeBytes, 3), ["auto-compaction-on-quota"]),
 );

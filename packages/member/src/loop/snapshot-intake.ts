@@ -59,7 +59,11 @@ export async function receiveSnapshot(deps: IntakeDeps, offer: SnapshotOffer): P
   };
 }
 
-/** What the snapshot would replace anyway goes first, if there is no room beside it. */
+/**
+ * What the snapshot would replace anyway goes first, if there is no room beside it. After that, a snapshot that frees at
+ * least its own size in the database may borrow the reserve. A full member that has missed a deletion has no other way to
+ * get its room back.
+ */
 async function claimRoom(deps: IntakeDeps, volume: Volume, offer: SnapshotOffer): Promise<VolumeClaim[]> {
   const steps = [() => deps.log.pruneSnapshots?.(offer.snapshot.metadata), () => deps.dropLog()];
   for (const step of steps) {
@@ -70,11 +74,18 @@ async function claimRoom(deps: IntakeDeps, volume: Volume, offer: SnapshotOffer)
     }
     await step();
   }
-  return claimNow(deps, volume, offer);
+  const { state } = deps;
+  const freesRoom = state?.volume === volume && 2 * offer.totalBytes <= state.fileBytes();
+  return claimNow(deps, volume, offer, freesRoom ? "borrow" : "leave");
 }
 
 /** The file's claim comes first. */
-function claimNow({ log, state }: IntakeDeps, volume: Volume, offer: SnapshotOffer): VolumeClaim[] {
+function claimNow(
+  { log, state }: IntakeDeps,
+  volume: Volume,
+  offer: SnapshotOffer,
+  reserve: "leave" | "borrow" = "leave",
+): VolumeClaim[] {
   const task = `a snapshot of ${mebibytes(offer.totalBytes)}`;
   const fileBytes = Math.max(
     0,
@@ -83,7 +94,7 @@ function claimNow({ log, state }: IntakeDeps, volume: Volume, offer: SnapshotOff
   // If need be, the old state is deleted before the new one is written, so every page of the database counts as free.
   const stateBytes = state === null ? 0 : Math.max(0, offer.totalBytes - state.fileBytes());
   if (state === null || state.volume === volume)
-    return [volume.claim(`receiving and installing ${task}`, fileBytes + stateBytes)];
+    return [volume.claim(`receiving and installing ${task}`, fileBytes + stateBytes, reserve)];
   const file = volume.claim(`receiving ${task}`, fileBytes);
   try {
     return [file, state.volume.claim(`installing ${task}`, stateBytes)];
