@@ -86,6 +86,18 @@ export const sections: readonly Section[] = [
     ],
   },
   {
+    heading: "mutex",
+    calls: ["Client.mutex", "Client.mutexOwners"],
+    guide: "guide-distributed-lock.md",
+    tables: [
+      options("MutexOptions", "mutex"),
+      result("Mutex"),
+      options("MutexAcquireOptions", "acquire` and `run"),
+      options("OwnerOptions", "acquire` and `tryAcquire` for an `owner"),
+      members("MultiPermit", "The permit of a list of names"),
+    ],
+  },
+  {
     heading: "semaphore",
     calls: ["Client.semaphore"],
     guide: "guide-distributed-lock.md",

@@ -80,7 +80,7 @@ class Renderer {
     const columns =
       kind === "options" ? ["Option", "Type", "Default", "Description"] : ["Member", "Description"];
     const rows = members.flatMap((member) =>
-      kind === "options" ? this.optionRows(type, "", member) : [this.memberRow(type, member)],
+      kind === "options" ? this.optionRows(type, "", member) : this.memberRows(type, member),
     );
     const lines = [columns, columns.map(() => "---"), ...rows].map(
       (cells) => `| ${cells.map(toMarkdown).join(" | ")} |`,
@@ -92,9 +92,12 @@ class Renderer {
     return [`### ${heading}`, ...note, lines.join("\n")];
   }
 
-  private memberRow(owner: string, member: TypeSymbol): string[] {
-    const { signature, doc } = this.documented(`${owner}.${member.name}`, member);
-    return [`\`${signature}\``, doc];
+  /** One row, or one for each overload that has a docstring. */
+  private memberRows(owner: string, member: TypeSymbol): string[][] {
+    const overloads = member.declarations.map((_, at) => read(member, at)).filter(({ doc }) => doc !== "");
+    const isOverloaded = (member.flags & SymbolFlags.Method) !== 0 && overloads.length > 1;
+    const all = isOverloaded ? overloads : [this.documented(`${owner}.${member.name}`, member)];
+    return all.map(({ signature, doc }) => [`\`${signature}\``, doc]);
   }
 
   /** The row of an option, followed by those of its fields. */
@@ -159,8 +162,8 @@ function originOf({ declarations }: TypeSymbol): string {
 }
 
 /** Reads the last declaration, which in an intersection is the more specific one. */
-function read(symbol: TypeSymbol): Written {
-  const node: (Node & { readonly body?: Node }) | undefined = symbol.declarations.at(-1)?.resolve();
+function read(symbol: TypeSymbol, at = -1): Written {
+  const node: (Node & { readonly body?: Node }) | undefined = symbol.declarations.at(at)?.resolve();
   const text = node?.getSourceFile().text.slice(node.pos, node.body?.pos ?? node.end) ?? "";
   const [, comment = "", code = ""] = /^\s*(\/\*\*.*?\*\/)?(.*)$/s.exec(text) ?? [];
   const signature = code

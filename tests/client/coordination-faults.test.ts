@@ -75,6 +75,45 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     });
   });
 
+  test("with authentication, any user who may write a mutex's keys can use an owner's lock, and no other", async (context) => {
+    await using cluster = await start();
+    const { endpoints } = cluster;
+    const { auth } = await clientFor(context, { endpoints });
+    for (const name of ["root", "first", "second", "reader"]) {
+      await auth.addUser(name, "secret");
+      await auth.addRole(name);
+      await auth.grantRole(name, name);
+      await auth.grantPermission(name, name === "reader" ? "read" : "readwrite", { prefix: "/quorate/" });
+    }
+    await auth.enable();
+    const login = (username: string) =>
+      clientFor(context, { endpoints, credentials: { username, password: "secret" } });
+    const [first, second, reader] = await Promise.all([login("first"), login("second"), login("reader")]);
+    const [names, options] = [["a", "b"], { owner: "w", holdMs: 3_600_000 }];
+
+    assert.equal(await first.mutex(names).run(() => "done"), "done");
+    await first.mutex(names).acquire(options);
+    await first.close();
+    const denied = reader.mutex(names);
+    for (const call of [
+      () => denied.acquire(options),
+      () => denied.extend(options),
+      () => denied.release({ owner: "w" }),
+      () => denied.forceRelease(),
+      () => reader.mutex("free").tryAcquire(),
+    ])
+      await assert.rejects(call, { code: "permission-denied", message: /^mutex .*coordination\.prefix/ });
+    for (const { lease } of await reader.getAll("/quorate/semaphore/"))
+      await assert.rejects(reader.revokeLease(lease), { code: "permission-denied" });
+    assert.deepEqual([await denied.isLocked(), (await reader.mutexOwners()).length], [true, 2]);
+
+    assert.equal(await second.mutex(names).tryAcquire(), null);
+    assert.equal(await second.mutex(names).extend(options), true);
+    assert.equal(await second.mutex("a").release({ owner: "w" }), true);
+    assert.equal(await second.mutex("b").forceRelease(), true);
+    assert.equal(await denied.isLocked(), false);
+  });
+
   test("a release is repeated after errors that are not transient", async (context) => {
     await using cluster = await start();
     const { endpoints } = cluster;

@@ -10,7 +10,7 @@ import * as current from "@quorate/quorate";
 import { freePorts, scratch, until } from "@quorate/testkit";
 import { noEtcd, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { onlyInDrills } from "../support/drill.ts";
-import { lastReleases, previousRelease } from "../support/previous-release.ts";
+import { lastReleases, previousRelease, release } from "../support/previous-release.ts";
 
 const quota = { limit: 150, windowMs: 365 * 86_400_000, timeoutMs: 30_000 };
 /** What every replica must have done before the next one is replaced. */
@@ -119,6 +119,34 @@ async function joinAll(context: TestContext, versions: readonly (typeof current)
     ),
   );
 }
+
+test("a replica of the last release waits for an owner's lock and for a list of names, and they wait for it", async (context) => {
+  const former = await load(context, release);
+  const members = await joinAll(context, [former, former, current]);
+  await using stack = new AsyncDisposableStack();
+  stack.defer(async () => void (await Promise.all(members.map((member) => member.close()))));
+  const [old, , client] = members as [Client, Client, Client];
+  const [semaphore, both] = [old.semaphore("b", { limit: 1 }), client.mutex(["a", "b"])];
+  const holds = async (): Promise<string> => (await semaphore.requests()).map(({ isHeld }) => isHeld).join();
+  const options = { owner: "w", holdMs: 3_600_000 };
+
+  const first = await semaphore.acquire();
+  const owning = both.acquire(options);
+  await until(async () => (await holds()) === "true,false");
+  const waiting = semaphore.acquire();
+  await until(async () => (await holds()) === "true,false,false");
+  await first.release();
+  const { fencingTokens } = await owning;
+  assert.equal(await both.extend(options), true);
+  assert.equal(await holds(), "true,false");
+  await assert.rejects(old.semaphore("a", { limit: 5 }).acquire({ waitMs: 0 }), { code: "busy" });
+  assert.equal(await both.release({ owner: "w" }), true);
+  const second = await waiting;
+  assert.ok(second.fencingToken > (fencingTokens["b"] ?? Number.NaN));
+  assert.equal(await both.tryAcquire(), null);
+  await second.release();
+  await both.run(() => assert.rejects(semaphore.acquire({ waitMs: 0 }), { code: "busy" }));
+});
 
 const drill = onlyInDrills("join() covers the same primitives");
 const kinds = [

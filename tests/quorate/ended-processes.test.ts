@@ -103,6 +103,24 @@ test("a restart in place frees the holds and queue positions of a killed process
   );
 });
 
+test("an owner's lock outlives a kill with a restart in place, and an exit", async (context) => {
+  const { start, spawn } = await makeDeployment(context, 3);
+  const code = `await cluster.mutex("owned " + name).acquire({ owner: "w", holdMs: 600_000 }); ${takePermit}`;
+  const spawning = spawn("killed", code);
+  const [other] = await Promise.all([start(1), start(2)]);
+  await (await spawning).stop();
+  (await spawn("exits", code, "process.exit()")).write("");
+  for (const name of ["killed", "exits"]) {
+    await until(() =>
+      requestsOf(other, name).then(
+        (count) => count === 0,
+        () => false,
+      ),
+    );
+    assert.equal(await other.mutex(`owned ${name}`).release({ owner: "w" }), true);
+  }
+});
+
 async function checkExit(context: TestContext, options: JoinOptions): Promise<void> {
   const { start, spawn, folder } = await makeDeployment(context, 3);
   const finished = joinPath(folder, "finished");

@@ -156,3 +156,10 @@ export function asUnknown(error: ClientError): ClientError {
   const details = { grpcCode, serverText, endpoint, compactRevision, isTransient, cause: error };
   return new ClientError(code, message, { ...details, outcome: "unknown" });
 }
+
+/** The error for work that has thrown after its hold was lost. The loss comes first, because it may be why the work failed. */
+export function lossWithCause(loss: ClientError, thrown: unknown): ClientError {
+  if (thrown === loss) return loss;
+  const { code, outcome, remedy, isTransient } = loss;
+  return new ClientError(code, problemOf(loss), { outcome, remedy, isTransient, cause: thrown });
+}

@@ -21,11 +21,14 @@ import { type SessionListener, type SessionOptions, StreamSession } from "./call
 import { ClientError, closedError } from "./client-error.ts";
 import { Coordinator, type Observer } from "./coordination/coordinator.ts";
 import { Counter } from "./coordination/counter.ts";
+import type { MultiPermit } from "./coordination/multi-permit.ts";
+import { Mutex, type MutexOptions } from "./coordination/mutex.ts";
+import { listOwners, type MutexOwner } from "./coordination/owned-locks.ts";
 import { RateLimiter, type RateLimitOptions } from "./coordination/rate-limiter.ts";
 import type { Job } from "./coordination/schedule/local-run.ts";
 import { Schedule } from "./coordination/schedule/schedule.ts";
 import type { ScheduleOptions } from "./coordination/schedule/schedule-options.ts";
-import { Semaphore, type SemaphoreOptions } from "./coordination/semaphore.ts";
+import { type Permit, Semaphore, type SemaphoreOptions } from "./coordination/semaphore.ts";
 import { SharedMap, type SharedMapOptions } from "./coordination/shared-map.ts";
 import { Singleton, type SingletonOptions, type SingletonTask } from "./coordination/singleton.ts";
 import type { KeyValue } from "./keys/key-value.ts";
@@ -253,6 +256,7 @@ export class Client implements AsyncDisposable {
 
   /**
    * Waits for a lock that `etcdctl` and other etcd clients can share, and resolves when the lock is held. The lock is not reentrant.
+   * If only your own replicas need the lock, use `mutex`.
    */
   lock(name: Bytes, options: LockOptions = {}): Promise<Lock> {
     // oxlint-disable-next-line prefer-rest-params -- as in `get`
@@ -260,8 +264,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Runs `work` while holding a lock. Rejects with the error of `work`, or with `lease-lost` if the lock was lost before `work`
-   * finished.
+   * Runs `work` while holding a lock that other etcd clients can share. If only your own replicas need the lock, use `mutex`. Rejects
+   * with the error of `work`, or with `lease-lost` if the lock was lost before `work` finished. An error of `work` is then the `cause`.
    */
   withLock<T>(name: Bytes, work: (lock: Lock) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
     return withLock(this.deps, name, work, options);
@@ -300,7 +304,23 @@ export class Client implements AsyncDisposable {
     return new Schedule(this.coordinator, name, cron, job, options);
   }
 
-  /** Returns a semaphore that all replicas share. With a limit of 1 it is a lock. */
+  /**
+   * Returns a lock that all replicas share. It is the same lock as a semaphore with this name and a limit of 1. With a list of up to
+   * 64 names, it takes all of them in sorted order, so that two lists cannot deadlock.
+   */
+  mutex<Names extends string | readonly string[]>(
+    names: Names,
+    options: MutexOptions = {},
+  ): Mutex<Names extends string ? Permit : MultiPermit> {
+    return new Mutex(this.coordinator, names, options);
+  }
+
+  /** Lists the mutexes that are held for an `owner`, each with its `name`, `owner` and `fencingToken`. It reads every lock's keys. */
+  mutexOwners(): Promise<readonly MutexOwner[]> {
+    return listOwners(this.coordinator);
+  }
+
+  /** Returns a semaphore that all replicas share. For one holder at a time, use `mutex`. */
   semaphore(name: string, options: SemaphoreOptions): Semaphore {
     return new Semaphore(this.coordinator, name, options);
   }

@@ -34,6 +34,15 @@ export { connect, createClient } from "./connect.ts";
 export type { Counter, NextOptions } from "./coordination/counter.ts";
 export type { Hold } from "./coordination/hold.ts";
 export type { SemaphoreRequest } from "./coordination/key-layout.ts";
+export type { MultiPermit } from "./coordination/multi-permit.ts";
+export type {
+  Mutex,
+  MutexAcquireOptions,
+  MutexOptions,
+  OwnedLock,
+  OwnerOptions,
+} from "./coordination/mutex.ts";
+export type { MutexOwner } from "./coordination/owned-locks.ts";
 export type { RateLimiter, RateLimitOptions, RateLimitResult } from "./coordination/rate-limiter.ts";
 export type { Job, JobContext } from "./coordination/schedule/local-run.ts";
 export type { Schedule, ScheduleStatus } from "./coordination/schedule/schedule.ts";

@@ -20,6 +20,7 @@ export type {
   JobContext,
   Leadership,
   Lock,
+  Mutex,
   Permit,
   RateLimiter,
   Schedule,
@@ -50,7 +51,7 @@ export { JoinError } from "./join/protocol/join-error.ts";
 export type { StartServerSettings };
 
 /**
- * Makes this process a member of a cluster, and returns a client with singletons, schedules, semaphores, maps, counters and rate
+ * Makes this process a member of a cluster, and returns a client with singletons, schedules, locks, maps, counters and rate
  * limits. The member runs in a worker thread, and keeps the process alive until you close the client. The promise resolves when the
  * member has the cluster's current data. Unknown options are rejected. After a failed start, nothing is left running.
  * @throws JoinError with a `code` such as `bad-configuration`, `address-in-use`, `data-locked` or `timeout`, or ClientError for an

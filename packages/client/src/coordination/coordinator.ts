@@ -38,8 +38,8 @@ export type Task = { stop(): Promise<void> };
 type Phase = "jobs" | "rest";
 
 /** A holder gives up after this share of its TTL, so that its clock may run 5 % slower than the leader's. */
-const trustedTtlShare = 0.95;
-const nameLengthMax = 200;
+export const trustedTtlShare = 0.95;
+export const nameLengthMax = 200;
 const tasksMax = 250_000;
 const sharedMax = 10_000;
 
@@ -59,6 +59,8 @@ export class Coordinator {
   /** The store may lack what was written up to this time, in milliseconds since 1970. */
   lostUntilMs = 0;
   observer: Observer | null = null;
+  /** When this client frees the brief locks that it has written for their owners, by lease; see `owned-locks.ts`. */
+  readonly briefLocks = new Map<bigint, { readonly endMs: number; readonly cancel: () => void }>();
   private originAtMs: number | null = null;
   private readonly tasks = { jobs: new ShortLivedSet<Task>(), rest: new ShortLivedSet<Task>() };
   private readonly stopped = new Set<Phase>();

@@ -18,6 +18,8 @@ export type SemaphoreRequest = {
   readonly fencingToken: number;
   /** False while it waits. */
   readonly isHeld: boolean;
+  /** The `owner` of a mutex's request, if it has one. */
+  readonly owner?: string;
 };
 
 /** The default of `coordination.prefix`. */
@@ -64,10 +66,16 @@ export function readRequests(keyValues: Iterable<QueueEntry>): SemaphoreRequest[
   return [...keyValues]
     .sort((one, other) => one.createRevision - other.createRevision)
     .map((keyValue) => {
-      const { replica, weight, limit } = readRequest(keyValue);
+      const { replica, weight, limit, owner } = readRequest(keyValue);
       total += weight;
       lowestLimit = Math.min(lowestLimit, limit);
-      return { replica, weight, fencingToken: keyValue.createRevision, isHeld: total <= lowestLimit };
+      const request = {
+        replica,
+        weight,
+        fencingToken: keyValue.createRevision,
+        isHeld: total <= lowestLimit,
+      };
+      return owner === null ? request : { ...request, owner };
     });
 }
 
@@ -78,7 +86,14 @@ export function hasRoom(keyValues: Iterable<QueueEntry>, weight: number, limit: 
   return total <= limit && requests.every((request) => total <= request.limit);
 }
 
-type Demand = { readonly replica: string; readonly weight: number; readonly limit: number };
+type Demand = {
+  readonly replica: string;
+  readonly weight: number;
+  readonly limit: number;
+  readonly owner: string | null;
+  /** Whether the key is an owner's lock. Until then, it is a request that ends with its process. */
+  readonly isOwned: boolean;
+};
 
 /** Each request of a semaphore looks at all others, which a mirror keeps as the same objects. */
 const demands = new WeakMap<QueueEntry, Demand>();
@@ -91,10 +106,11 @@ export function readRequest(entry: QueueEntry): Demand {
 }
 
 function parseRequest(entry: QueueEntry): Demand {
-  const { replica, weight, limit } = fieldsOf(entry);
+  const { replica, weight, limit, owner: given, holdMs } = fieldsOf(entry);
+  const owner = typeof given === "string" ? given : null;
   if (typeof replica === "string" && typeof weight === "number" && typeof limit === "number" && weight > 0)
-    return { replica, weight, limit };
-  return { replica: "", weight: 1, limit: Number.POSITIVE_INFINITY };
+    return { replica, weight, limit, owner, isOwned: owner !== null && holdMs !== undefined };
+  return { replica: "", weight: 1, limit: Number.POSITIVE_INFINITY, owner: null, isOwned: false };
 }
 
 function fieldsOf(entry: QueueEntry): Readonly<Record<string, unknown>> {

@@ -17,6 +17,7 @@ import { goneError, QueueKey } from "../locks/queue-key.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { hasRoom, readRequests } from "./key-layout.ts";
 import { Mirror } from "./mirror.ts";
+import { isLockOf } from "./owned-locks.ts";
 
 /** The minimum timeout for the requests that distinguish `busy` from `no-quorum`, however short the wait. */
 export const callTimeoutMsMin = 2_000;
@@ -27,7 +28,13 @@ const probeEveryMs = 5_000;
 const keysWithoutMirrorMax = 16;
 
 /** What a key asks for. */
-type Demand = { readonly weight: number; readonly limit: number; readonly ttlSeconds: number };
+type Demand = {
+  readonly weight: number;
+  readonly limit: number;
+  readonly ttlSeconds: number;
+  /** The key may become this owner's lock; see `owned-locks.ts`. */
+  readonly owner: string | undefined;
+};
 
 /** One client's state of a semaphore. */
 export class SemaphoreQueue {
@@ -53,18 +60,13 @@ export class SemaphoreQueue {
 
   /** The recipe of a request. Equal requests in a row share one, which keeps a long queue small. */
   recipeFor(demand: Demand): Recipe {
-    const { caller, leasePool } = this.coordinator;
-    const id = `${demand.weight} ${demand.limit} ${demand.ttlSeconds}`;
+    const { caller } = this.coordinator;
+    const id = `${demand.weight} ${demand.limit} ${demand.ttlSeconds} ${demand.owner ?? ""}`;
     if (this.latestRecipe?.id === id) return this.latestRecipe;
     this.latestRecipe = {
       caller,
       id,
-      createKey: async (limits) =>
-        new QueueKey(
-          caller,
-          await leasePool.take(demand.ttlSeconds, this.prefix, limits),
-          toBytes(this.prefix),
-        ),
+      createKey: (limits) => this.createKey(demand, limits),
       put: (key, isTry, limits) => this.put(key, demand, isTry, limits),
       wait: (key, signal) => this.wait(key, signal),
       isBlocked: (key, signal) => this.isBlocked(key, signal),
@@ -82,6 +84,14 @@ export class SemaphoreQueue {
     if (await mirror.until(() => this.isGone(key), Number.POSITIVE_INFINITY, signal)) key.lose();
   }
 
+  /** Resolves to true when the owner has the lock after `revision`, and to false at the signal. Call it only while a request waits. */
+  untilOwned(owner: string, revision: number, signal: AbortSignal): Promise<boolean> {
+    const { mirror } = this;
+    const isOwned = (): boolean =>
+      mirror.revision > revision && [...mirror.values()].some((key) => isLockOf(key, owner));
+    return mirror.until(isOwned, Number.POSITIVE_INFINITY, signal);
+  }
+
   /** A copy of the store's queue, which is opened on first use and closed when the local queue is empty. */
   private get mirror(): Mirror {
     this.openMirror ??= new Mirror(this.coordinator, this.prefix, {
@@ -91,10 +101,22 @@ export class SemaphoreQueue {
     return this.openMirror;
   }
 
+  private async createKey({ ttlSeconds, owner }: Demand, limits: Limits): Promise<QueueKey> {
+    const { coordinator, prefix } = this;
+    const { caller, leasePool } = coordinator;
+    if (owner === undefined)
+      return new QueueKey(caller, await leasePool.take(ttlSeconds, prefix, limits), toBytes(prefix));
+    // This key can outlast its lease, whose ID may return. So no other key gets its lease or its name.
+    const lease = await leasePool.take(ttlSeconds, null, limits);
+    const key = new QueueKey(caller, lease, toBytes(`${prefix}${coordinator.nextNumber()}-`));
+    key.isTransferable = true;
+    return key;
+  }
+
   /** A try that would not fit is refused without a key, which would turn other tries away. */
   private async put(
     queueKey: QueueKey,
-    { weight, limit }: Demand,
+    { weight, limit, owner }: Demand,
     isTry: boolean,
     limits: Limits,
   ): ReturnType<Recipe["put"]> {
@@ -110,7 +132,7 @@ export class SemaphoreQueue {
     const read = op.range(isLong ? { key } : { prefix });
     const txn = beginTxn(caller)
       .if(compare.missing(key))
-      .do(read, op.put(key, JSON.stringify({ replica, weight, limit }), { lease }))
+      .do(read, op.put(key, JSON.stringify({ replica, weight, limit, owner }), { lease }))
       .else(read);
     const hadRoom = compare.createRevision({ prefix }).lessThan(this.roomAt + 1);
     for (let next = !isLong && isTry ? txn.if(hadRoom) : txn; ; next = txn) {

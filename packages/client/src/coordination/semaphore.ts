@@ -5,13 +5,14 @@
 import { Cancellation, onAbort } from "../abort.ts";
 import { checkFunction, checkInteger, checkOptions, checkSignal, type Rules } from "../arguments.ts";
 import { canceledError } from "../calls/endpoint.ts";
-import { ClientError, closedError, toClientError } from "../client-error.ts";
+import { ClientError, closedError } from "../client-error.ts";
 import { range } from "../keys/kv.ts";
 import { type QueueKey, watchAfterMs } from "../locks/queue-key.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { busyError, explain, lostError } from "./errors.ts";
 import { createHold, type Hold } from "./hold.ts";
 import { readRequests, type SemaphoreRequest } from "./key-layout.ts";
+import { runScoped, type Scope, type Taken } from "./scoped-work.ts";
 import { callTimeoutMsMin, SemaphoreQueue } from "./semaphore-queue.ts";
 
 /** Options of `semaphore`. */
@@ -69,15 +70,30 @@ export class Semaphore {
   private readonly queue: SemaphoreQueue;
 
   /** Use `client.semaphore`. */
-  constructor(coordinator: Coordinator, name: string, options: SemaphoreOptions) {
+  constructor(coordinator: Coordinator, name: string, options: SemaphoreOptions, kind = "semaphore") {
     this.prefix = `${coordinator.keyOf("semaphore", name)}/`;
     this.limit = checkInteger("the option limit", options?.limit, 1);
     checkOptions("semaphore", options, optionNames);
     this.ttlSeconds = coordinator.ttlSeconds(options.ttlSeconds);
     this.name = name;
     this.coordinator = coordinator;
-    this.subject = `semaphore "${name}"`;
+    this.subject = `${kind} "${name}"`;
     this.queue = coordinator.share(this.prefix, () => new SemaphoreQueue(coordinator, this.prefix));
+  }
+
+  /** Takes a permit for a mutex. @internal */
+  static take(
+    semaphore: Semaphore,
+    options: AcquireOptions,
+    scope: Scope | null,
+    owner?: string,
+  ): Promise<Taken<Permit>> {
+    return semaphore.take(options, scope, owner);
+  }
+
+  /** @internal */
+  static queueOf(semaphore: Semaphore): SemaphoreQueue {
+    return semaphore.queue;
   }
 
   /**
@@ -90,38 +106,15 @@ export class Semaphore {
 
   /**
    * Runs `work` with permits, and releases them afterwards. Rejects with the error of `work`, or as `acquire` does. Rejects with
-   * `lost` if the permits were lost before `work` ended, because another holder may have run at the same time.
+   * `lost` if the permits were lost before `work` ended, because another holder may have run at the same time. If `work` has
+   * thrown too, its error is the `cause`.
    */
   async run<Result>(
     work: (permit: Permit) => Result | Promise<Result>,
     options: AcquireOptions = {},
   ): Promise<Result> {
     checkFunction("the work of a semaphore", work);
-    const finished = Promise.withResolvers<void>();
-    const running = { finished: finished.promise, wasCutShort: false };
-    const { permit, queueKey } = await this.take(options, running);
-    queueKey.isVerified = true;
-    queueKey.isScoped = true;
-    let result: Result;
-    try {
-      result = await work(permit);
-      try {
-        permit.throwIfLost();
-      } catch (error) {
-        // After a close or an early release, no other holder has come in unexpectedly.
-        if (toClientError(error).code === "lost") throw error;
-      }
-    } finally {
-      finished.resolve();
-      await permit.release();
-    }
-    if (queueKey.wasGone) throw this.deletedError();
-    if (running.wasCutShort)
-      throw lostError(
-        `a permit of ${this.subject}`,
-        new Error(`its work ran for more than ${stopTimeoutMs} ms after the client began to close`),
-      );
-    return result;
+    return runScoped((scope) => this.take(options, scope), work);
   }
 
   /**
@@ -142,10 +135,7 @@ export class Semaphore {
     }
   }
 
-  private async take(
-    options: AcquireOptions,
-    work: { readonly finished: Promise<void>; wasCutShort: boolean } | null,
-  ): Promise<{ permit: Permit; queueKey: QueueKey }> {
+  private async take(options: AcquireOptions, work: Scope | null, owner?: string): Promise<Taken<Permit>> {
     checkOptions("acquire", options, acquireOptionNames);
     const { coordinator, queue, limit } = this;
     const weight = checkInteger("weight", options.weight ?? 1, 1, limit);
@@ -167,7 +157,7 @@ export class Semaphore {
     const forget = onAbort(signal, () => signal && canceled.abort(canceledError(signal, null)));
     try {
       const queueKey = await queue.local.acquire({
-        recipe: queue.recipeFor({ weight, limit, ttlSeconds: this.ttlSeconds }),
+        recipe: queue.recipeFor({ weight, limit, ttlSeconds: this.ttlSeconds, owner }),
         weight,
         limit,
         waitMs,
@@ -181,7 +171,9 @@ export class Semaphore {
         remove();
       });
       acquired.resolve(permit);
-      return { permit, queueKey };
+      queueKey.isVerified = work !== null;
+      queueKey.isScoped = work !== null;
+      return { permit, lateLoss: () => this.lateLoss(queueKey, work) };
     } catch (cause) {
       acquired.resolve(null);
       remove();
@@ -196,6 +188,13 @@ export class Semaphore {
     return busyError(
       `${this.subject} is busy: ${permits} of ${this.limit} did not become free within ${waitMs} ms`,
     );
+  }
+
+  private lateLoss(queueKey: QueueKey, work: Scope | null): ClientError | null {
+    if (queueKey.wasGone) return this.deletedError();
+    if (work?.wasCutShort !== true) return null;
+    const why = new Error(`its work ran for more than ${stopTimeoutMs} ms after the client began to close`);
+    return lostError(`a permit of ${this.subject}`, why);
   }
 
   private deletedError(): ClientError {

@@ -3,6 +3,7 @@
  */
 
 import { checkFunction } from "../arguments.ts";
+import { type ClientError, lossWithCause, toClientError } from "../client-error.ts";
 import type { Bytes } from "../keys/selection.ts";
 import { onGuardedDeletion } from "../keys/txn.ts";
 import type { HeldPosition, QueuePosition } from "./position.ts";
@@ -37,7 +38,7 @@ function toLock({ position, leave }: HeldPosition): Lock {
 
 /**
  * Runs `work` while holding the lock. Throws the error of `work`, or ClientError `lease-lost` if the lock was lost
- * before `work` finished, in which case another holder may have run concurrently.
+ * before `work` finished, in which case another holder may have run concurrently. If `work` has thrown too, its error is the `cause`.
  */
 export async function withLock<T>(
   deps: QueueDeps,
@@ -57,8 +58,10 @@ export async function withLock<T>(
   const { caller } = deps;
   let latestDeletion = 0;
   let finalDeletion: number;
+  let hasDeleted = false;
   const stopListening = caller.ownDeletions.listen(queueKey.key, (revision) => {
     latestDeletion = revision;
+    hasDeleted = true;
     caller.settings.clock.setTimer(() => (latestDeletion = 0), 0);
   });
   let result: T;
@@ -66,6 +69,9 @@ export async function withLock<T>(
     await using held = toLock(acquired);
     try {
       result = await work(held);
+    } catch (thrown) {
+      const loss = hasUnlocked || hasDeleted ? null : await lossAfterFailure(acquired);
+      throw loss === null ? thrown : lossWithCause(loss, thrown);
     } finally {
       stopListening();
       stopGuarding();
@@ -78,4 +84,13 @@ export async function withLock<T>(
   const before = { revision: finalDeletion - 1 };
   if (finalDeletion > 0 && (await queueKey.exists(before).catch(() => false))) return result;
   throw goneError(queueKey.key);
+}
+
+/** Releases the lock of work that has thrown. Resolves to its loss, or to null if it was held, released or closed. */
+async function lossAfterFailure({ position, queueKey }: HeldPosition): Promise<ClientError | null> {
+  const isLost = !position.isHeld() && (queueKey.lostWith !== null || queueKey.isOutdated);
+  await position[Symbol.asyncDispose]();
+  if (!isLost) return queueKey.wasGone ? goneError(queueKey.key) : null;
+  const reason = toClientError(position.signal.reason);
+  return reason.code === "lease-lost" ? reason : null;
 }

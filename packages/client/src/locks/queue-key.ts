@@ -68,6 +68,8 @@ export class QueueKey {
   onLeft: (() => void) | null = null;
   /** Whether the client runs the holder's work, and removes the key when that ends. */
   isScoped = false;
+  /** Whether the key may move to another lease. Only the end of its own lease removes it then. */
+  isTransferable = false;
   /** Null until the grant. */
   private onOutdated: ((reason: ClientError) => void) | null = null;
   private tokenFloor = 0;
@@ -192,6 +194,7 @@ export class QueueKey {
 
   /** Deletes the key alone, if it is known to exist. Throws ClientError. */
   async delete(options: CallOptions): Promise<void> {
+    if (this.isTransferable) return;
     const { caller, key, createRevision } = this;
     let isRepeated = false;
     const onUnknown = (): void => {

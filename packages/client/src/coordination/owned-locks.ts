@@ -1,0 +1,150 @@
+/**
+ * The stored form of locks that have an owner and a duration.
+ *
+ * A request for an owner waits in a semaphore's queue like any other, under a lease of its process. Once it is first, it is rewritten
+ * under a lease that nobody renews, and whose ID belongs to no process. It keeps its create revision, so it keeps its fencing token,
+ * and replicas that know nothing of owners see an ordinary holder.
+ *
+ * 1. Every write and every release compares the key's modification revision, so a late or repeated request changes nothing.
+ * 2. Every write has a new lease with no other key. Revoking that lease therefore ends this write's hold, and never a later one.
+ * 3. No wall clock is read. A lease counts whole seconds, so the writer of a brief lock revokes the lease when the time is over.
+ */
+
+import { onAbort } from "../abort.ts";
+import { toClientError } from "../client-error.ts";
+import { grantExpiringLease, ttlSecondsMax } from "../keys/expiring-lease.ts";
+import type { KeyValue } from "../keys/key-value.ts";
+import { iterate } from "../keys/kv.ts";
+import { op } from "../keys/operation.ts";
+import { beginTxn, compare } from "../keys/txn.ts";
+import { releaseTimeoutMs, revokeLease } from "../leases/lease.ts";
+import { type Coordinator, trustedTtlShare } from "./coordinator.ts";
+import { explain } from "./errors.ts";
+import { readRequest, unescapeName } from "./key-layout.ts";
+
+/** A mutex that is held for an owner. */
+export type MutexOwner = { readonly name: string; readonly owner: string; readonly fencingToken: number };
+
+/** The first key of each queue at one revision; null for an empty queue. */
+export type FirstKeys = { readonly keys: readonly (KeyValue | null)[]; readonly revision: number };
+
+/** A longer lock ends with its lease. Its timer would keep the process alive, and would gain little. */
+const briefMsMax = 10_000;
+
+/** Whether the key is this owner's lock. */
+export function isLockOf(key: KeyValue | null, owner: string): key is KeyValue {
+  return key !== null && readRequest(key).isOwned && readRequest(key).owner === owner;
+}
+
+/** Reads the holders of the queues. It first frees those whose time this client knows to be over. Throws ClientError. */
+export async function readFirstKeys(
+  { caller, clock, briefLocks }: Coordinator,
+  prefixes: readonly string[],
+  options: { readonly signal?: AbortSignal; readonly timeoutMs?: number } = {},
+): Promise<FirstKeys> {
+  const read = beginTxn(caller).do(
+    ...prefixes.map((prefix) => op.range({ prefix }, { sortBy: "createRevision", limit: 1 })),
+  );
+  for (;;) {
+    const { results, revision } = await read.commit(options);
+    const keys = results.map(({ keyValues }) => keyValues[0] ?? null);
+    const overdue = keys.flatMap((key) =>
+      key !== null && (briefLocks.get(key.lease)?.endMs ?? Number.POSITIVE_INFINITY) <= clock.now()
+        ? [key.lease]
+        : [],
+    );
+    if (overdue.length === 0) return { keys, revision };
+    await Promise.all(overdue.map((lease) => revokeLease(caller, lease, options)));
+  }
+}
+
+/** Makes the keys the owner's locks for `holdMs` from now. Resolves to false if any has changed since it was read. Throws ClientError. */
+export async function writeLocks(
+  coordinator: Coordinator,
+  keys: readonly KeyValue[],
+  owner: string,
+  holdMs: number,
+): Promise<boolean> {
+  const { caller, clock, replica, history } = coordinator;
+  const ttlSeconds = Math.min(ttlSecondsMax, Math.ceil(holdMs / trustedTtlShare / 1_000));
+  const leases = await Promise.all(keys.map(() => grantExpiringLease(caller, ttlSeconds, {})));
+  // JSON has null for Infinity.
+  const value = JSON.stringify({ replica, weight: 1, limit: 1, owner, holdMs });
+  const endMs = clock.now() + holdMs;
+  const result = await beginTxn(caller)
+    .if(...keys.map(({ key, modRevision }) => compare.modRevision(key).equals(modRevision)))
+    .do(...keys.map(({ key }, at) => op.put(key, value, { lease: leases[at] as bigint })))
+    .else(...keys.map(({ key }) => op.get(key)))
+    .commit({ repeatable: true })
+    .catch((error: unknown) => {
+      if (toClientError(error).code === "lease-not-found") return null;
+      throw error;
+    });
+  // A lease has expired on the way.
+  if (result === null) return false;
+  // After a lost response, the repeated request finds the keys under the new leases.
+  const used = leases.filter((lease, at) => result.succeeded || result.results[at]?.lease === lease);
+  for (const lease of leases) if (!used.includes(lease)) discard(coordinator, lease);
+  if (used.length === 0) return false;
+  for (const key of keys) if (readRequest(key).isOwned) discard(coordinator, key.lease);
+  if (holdMs <= briefMsMax) for (const lease of used) freeAt(coordinator, lease, endMs);
+  history.noteWrite((keys[0] as KeyValue).keyText(), result.revision);
+  return used.length === leases.length;
+}
+
+/** Deletes a holder's key, even if its time restarts meanwhile. Resolves to false if the key was already gone. Throws ClientError. */
+export async function deleteLock(coordinator: Coordinator, first: KeyValue): Promise<boolean> {
+  const { key, createRevision } = first;
+  let isRepeated = false;
+  const onUnknown = (): void => {
+    isRepeated = true;
+  };
+  const options = { repeatable: true, onUnknown };
+  for (let found: KeyValue | null = first; found?.createRevision === createRevision; ) {
+    const { modRevision, lease }: KeyValue = found;
+    const result = await beginTxn(coordinator.caller)
+      .if(compare.modRevision(key).equals(modRevision))
+      .do(op.delete(key))
+      .else(op.get(key))
+      .commit(options);
+    if (readRequest(found).isOwned) discard(coordinator, lease);
+    if (result.succeeded) return true;
+    found = result.results[0];
+  }
+  return isRepeated;
+}
+
+/** See `Client.mutexOwners`. */
+export async function listOwners({ caller }: Coordinator): Promise<MutexOwner[]> {
+  const prefix = `${caller.settings.coordination.prefix}semaphore/`;
+  const owners: MutexOwner[] = [];
+  try {
+    for await (const key of iterate(caller, { prefix }, {})) {
+      const { owner, isOwned } = readRequest(key);
+      const [name = ""] = key.keyText().slice(prefix.length).split("/");
+      if (isOwned && owner !== null)
+        owners.push({ name: unescapeName(name), owner, fencingToken: key.createRevision });
+    }
+  } catch (error) {
+    throw explain(error, "mutexOwners");
+  }
+  return owners;
+}
+
+function freeAt(coordinator: Coordinator, lease: bigint, endMs: number): void {
+  const { caller, clock, briefLocks } = coordinator;
+  const cancelTimer = clock.setTimer(() => discard(coordinator, lease), Math.max(0, endMs - clock.now()));
+  const forget = onAbort(caller.lifetime, cancelTimer);
+  const cancel = (): void => {
+    cancelTimer();
+    forget();
+  };
+  briefLocks.set(lease, { endMs, cancel });
+}
+
+/** Revokes a lease in the background. After a failure, it expires. */
+function discard({ caller, leasePool, briefLocks }: Coordinator, lease: bigint): void {
+  briefLocks.get(lease)?.cancel();
+  const revoked = revokeLease(caller, lease, { timeoutMs: releaseTimeoutMs }).catch(() => undefined);
+  void leasePool.track(revoked).then(() => briefLocks.delete(lease));
+}
