@@ -83,6 +83,7 @@ export const sections: readonly Section[] = [
       options("SingletonOptions", "singleton"),
       members("Hold", "What the task receives"),
       result("Singleton"),
+      members("SingletonHolder", "The result of `holder`"),
     ],
   },
   {
@@ -132,7 +133,7 @@ export const sections: readonly Section[] = [
     tables: [
       options("RateLimitOptions", "rateLimit"),
       result("RateLimiter"),
-      members("RateLimitResult", "The result of `consume`"),
+      members("RateLimitResult", "The result of `consume` and `peek`"),
     ],
   },
   {

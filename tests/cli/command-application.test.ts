@@ -109,6 +109,30 @@ suite("map", { timeout: 60_000 }, () => {
     assert.equal((await run("map", "get", "limits", "other")).code, 1);
   });
 
+  test("deletes one entry, and reports one that is missing", async (context) => {
+    const { cluster, run } = await alone(context, { coordination: { prefix: "/shop" } });
+    const map = await cluster.map("limits/eu");
+    for (const key of ["api", "api/v1", "web"]) await map.set(key, { max: 1 });
+    assert.deepEqual(await run("map", "delete", "limits/eu", "api"), { code: 0, stdout: "OK\n", stderr: "" });
+    assert.equal(
+      (await run("map", "delete", "limits/eu", "web", "-w=json")).stdout,
+      '{"key":"web","previous":{"max":1}}\n',
+    );
+    for (const [args, message] of [
+      [["limits/eu", "api"], /the map "limits\/eu" has no entry "api"/],
+      [["limits", "eu/api/v1"], /has no entry/],
+      [["limits/eu"], /give a map's name and a key/],
+      [["limits/eu", ""], /give a map's name and a key/],
+      [["limits/eu", "api/v1", "web"], /give a map's name and one key/],
+    ] as const) {
+      const { code, stderr } = await run("map", "delete", ...args);
+      assert.match(stderr, message);
+      assert.notEqual(code, 0);
+    }
+    await map.sync();
+    assert.deepEqual([...map.keys()], ["api/v1"]);
+  });
+
   test("no command makes a flag vanish, or changes its type by accident", async (context) => {
     const { cluster, run, endpoints } = await alone(context);
     const flags = await cluster.map("flags");

@@ -54,6 +54,7 @@ const testedElsewhere: Readonly<Record<string, readonly string[]>> = {
     "dashboard",
     "map get",
     "map set",
+    "map delete",
     ...["list", "run", "pause", "resume"].map((name) => `schedule ${name}`),
   ],
   "command-check.test.ts": ["check perf", "check datascale"],

@@ -55,6 +55,7 @@ const clusterCommands: Readonly<Record<string, ClusterCommand>> = {
   holders: {},
   "map get": { args: "flags" },
   "map set": { args: "flags beta true" },
+  "map delete": { args: "flags beta" },
   dashboard: { ...local, ...open },
   "member add": { args: "x --learner --peer-urls PEER" },
   "member remove": { args: "MEMBER" },

@@ -35,6 +35,59 @@ async function proxyFor(context: TestContext, { endpoints }: ProcessTestbed, por
   return proxy;
 }
 
+/** Enables authentication through `admin`, and calls `holder()` and `peek()` with and without a permission. */
+async function checkReadsWithLogin(
+  { auth }: Client,
+  open: (options: Pick<ClientOptions, "credentials" | "coordination">) => Promise<Client>,
+): Promise<void> {
+  for (const name of ["root", "app"]) {
+    await auth.addUser(name, "secret");
+    await auth.addRole(name);
+    await auth.grantRole(name, name);
+  }
+  await auth.grantPermission("app", "readwrite", { prefix: "/app/" });
+  await auth.enable();
+  const start = async (prefix: string, replica: string) => {
+    const client = await open({
+      credentials: { username: "app", password: "secret" },
+      coordination: { prefix, replica },
+    });
+    const singleton = client.singleton("one", () => undefined, { onError: () => undefined });
+    return { singleton, limiter: client.rateLimit("api", { limit: 2, ...longWindow }) };
+  };
+  const first = await start("/app/", "first");
+  await first.singleton.holder();
+  await first.limiter.consume();
+  const second = await start("/app/", "second");
+  assert.equal((await second.singleton.holder()).replica, "first");
+  assert.equal((await second.limiter.peek()).remaining, 1);
+  const stranger = await start("/other/", "stranger");
+  const denied = { code: "permission-denied", message: /coordination\.prefix/ };
+  await assert.rejects(stranger.singleton.holder(), denied);
+  await assert.rejects(stranger.limiter.peek(), denied);
+}
+
+test("holder() and peek() of join() work with a permission for the prefix, and name it if it is missing", async (context) => {
+  const ports = await freePorts(4);
+  const peers = `127.0.0.1:${ports[0]}`;
+  const replicas: Client[] = [];
+  context.after(() => Promise.all(replicas.map((replica) => replica.close())));
+  const open = async (options: object): Promise<Client> => {
+    const place = { host: "127.0.0.1", port: ports[replicas.length] };
+    const replica = await join({
+      peers,
+      expect: 1,
+      secret: "a secret of some length",
+      log: { write() {} },
+      ...place,
+      ...options,
+    });
+    replicas.push(replica);
+    return replica;
+  };
+  await checkReadsWithLogin(await open({}), open);
+});
+
 onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 }, (start) => {
   test("the primitives need a permission for their prefix only, and name it if it is missing", async (context) => {
     await using cluster = await start();
@@ -112,6 +165,14 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     assert.equal(await second.mutex("a").release({ owner: "w" }), true);
     assert.equal(await second.mutex("b").forceRelease(), true);
     assert.equal(await denied.isLocked(), false);
+  });
+
+  test("holder() and peek() work with a permission for the prefix, and name it if it is missing", async (context) => {
+    await using cluster = await start();
+    const { endpoints } = cluster;
+    await checkReadsWithLogin(await clientFor(context, { endpoints }), (options) =>
+      clientFor(context, { endpoints, ...options }),
+    );
   });
 
   test("a release is repeated after errors that are not transient", async (context) => {

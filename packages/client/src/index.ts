@@ -50,7 +50,12 @@ export type { ScheduleOptions } from "./coordination/schedule/schedule-options.t
 export type { ScheduleRun } from "./coordination/schedule/schedule-state.ts";
 export type { AcquireOptions, Permit, Semaphore, SemaphoreOptions } from "./coordination/semaphore.ts";
 export type { MapChange, MapWriteOptions, SharedMap, SharedMapOptions } from "./coordination/shared-map.ts";
-export type { Singleton, SingletonOptions, SingletonTask } from "./coordination/singleton.ts";
+export type {
+  Singleton,
+  SingletonHolder,
+  SingletonOptions,
+  SingletonTask,
+} from "./coordination/singleton.ts";
 export type { StandardSchema } from "./coordination/standard-schema.ts";
 // oxlint-disable-next-line typescript/no-deprecated -- released names stay importable
 export type { TurnOptions } from "./deprecated.ts";

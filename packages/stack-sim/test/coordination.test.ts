@@ -19,6 +19,8 @@ test(
     }
     for (const mark of [
       "singleton started",
+      "holder is another replica",
+      "peek checked",
       "frequent slot started",
       "permit granted",
       "map stale",

@@ -13,7 +13,7 @@ import { onAbort } from "../abort.ts";
 import { checkInteger, checkOptions, type Rules } from "../arguments.ts";
 import { ClientError, closedError } from "../client-error.ts";
 import { grantExpiringLease } from "../keys/expiring-lease.ts";
-import { get } from "../keys/kv.ts";
+import { get, range } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { releaseTimeoutMs } from "../leases/lease.ts";
@@ -207,6 +207,36 @@ export class RateLimiter {
     return result.promise;
   }
 
+  /**
+   * Reports whether this replica would allow a request for one permit, without using a permit or writing anything. It reads the
+   * store, unless this replica knows that the key is used up. `remaining` is this replica's unused permits plus those that no replica
+   * has taken. The store does not show how much of its batch another replica has used, so all of that batch counts as used. `peek`
+   * reserves nothing: concurrent callers can all see the same last permit.
+   * @throws {ClientError} `no-quorum`, `invalid` or `closed`.
+   */
+  async peek(key = ""): Promise<RateLimitResult> {
+    const { caller } = this.coordinator;
+    if (caller.lifetime.aborted) throw closedError();
+    const stored = storedKey(key);
+    const buckets = this.current();
+    const { startMs, limit } = this;
+    const known = buckets.get(stored);
+    if (known?.available === 0 && known.taken >= limit && !this.mayHaveRefunds(known))
+      return this.resultOf(false, 0, startMs);
+    const prefix = this.prefix + counterPrefix(startMs, this.windowMs, stored);
+    const found = await range(caller, { prefix }, { timeoutMs: this.timeoutMs }).catch((error: unknown) => {
+      throw explain(error, this.subject);
+    });
+    let [taken, takenHere] = [0, 0];
+    for (const keyValue of found.keyValues) {
+      const permits = this.readTaken(keyValue.text());
+      taken += permits;
+      if (keyValue.keyText() === prefix + this.taker) takenHere = permits;
+    }
+    const remaining = this.remainingOf(buckets.get(stored), { taken, takenHere, revision: found.revision });
+    return this.resultOf(remaining > 0, remaining, startMs);
+  }
+
   /** Gives back permits that this replica has used in the current window. Only this replica can use them again. */
   refund(key = "", cost = 1): void {
     checkInteger("the cost", cost, 1);
@@ -240,6 +270,20 @@ export class RateLimiter {
       this.lease = null;
       throw explain(error, this.subject);
     }
+  }
+
+  /** The permits that this replica can still get, from its bucket and a read of the store. Either may be the older one. */
+  private remainingOf(
+    bucket: Bucket | undefined,
+    read: Pick<Bucket, "taken" | "takenHere" | "revision">,
+  ): number {
+    if (bucket === undefined) return Math.max(0, this.limit - read.taken);
+    const { taken, takenHere } = bucket.revision > read.revision ? bucket : read;
+    // The store may already count a batch whose response is on its way. A new bucket cannot tell that from earlier use.
+    const isRefilling = bucket.waiting.length > 0 && bucket.revision > 0;
+    const arriving = isRefilling ? Math.max(0, takenHere - bucket.takenHere) : 0;
+    // A reset that this replica has not seen yet has deleted its batch.
+    return Math.min(bucket.available, takenHere) + Math.max(0, this.limit - taken + arriving);
   }
 
   private mayHaveRefunds({ taken, takenHere, readAtMs }: Bucket): boolean {
@@ -299,9 +343,13 @@ export class RateLimiter {
       bucket.available -= cost;
       bucket.used += cost;
     }
-    const resetAtMs = bucket.startMs + this.windowMs;
+    return this.resultOf(isAllowed, bucket.available + untaken, bucket.startMs);
+  }
+
+  private resultOf(isAllowed: boolean, remaining: number, startMs: number): RateLimitResult {
+    const resetAtMs = startMs + this.windowMs;
     const retryAfterMs = isAllowed ? 0 : Math.max(1, resetAtMs - this.coordinator.wallMs());
-    return { isAllowed, limit, remaining: bucket.available + untaken, resetAtMs, retryAfterMs };
+    return { isAllowed, limit: this.limit, remaining, resetAtMs, retryAfterMs };
   }
 
   private async refillAll(): Promise<void> {

@@ -4,16 +4,20 @@
 
 import { aborted, pause } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
-import { checkFunction, checkInteger, checkOptions, type Rules } from "../arguments.ts";
+import { checkFunction, checkInteger, checkOptions, type Rules, rule } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
-import { ClientError } from "../client-error.ts";
+import { canceledError } from "../calls/endpoint.ts";
+import { ClientError, closedError } from "../client-error.ts";
 import { waitClock } from "../former-clock.ts";
 import { releaseTimeoutMs } from "../leases/lease.ts";
+import { leader } from "../locks/election.ts";
 import type { HeldPosition, QueuePosition } from "../locks/position.ts";
 import { acquireFirstPosition } from "../locks/queue.ts";
+import type { QueueKey } from "../locks/queue-key.ts";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "./coordinator.ts";
 import { explain, stoppedError } from "./errors.ts";
 import { createHold, type Hold, isCausedByAbort } from "./hold.ts";
+import { readReplica } from "./key-layout.ts";
 
 /** The work of a singleton. It must stop when the signal is aborted. */
 export type SingletonTask = (hold: Hold) => unknown;
@@ -37,6 +41,14 @@ export type SingletonOptions = {
    * warning.
    */
   readonly onError?: ErrorListener;
+};
+
+/** The result of `holder`. */
+export type SingletonHolder = {
+  /** The holder's `coordination.replica`. */
+  readonly replica: string;
+  /** The token that the holder's task receives. */
+  readonly fencingToken: number;
 };
 
 const optionNames: Rules<SingletonOptions> = {
@@ -65,6 +77,8 @@ export class Singleton implements AsyncDisposable {
   private readonly stopping = new AbortController();
   private readonly running: Promise<void>;
   private position: QueuePosition | null = null;
+  /** This replica's latest key in the queue. */
+  private candidate: QueueKey | null = null;
 
   /** Use `client.singleton`. */
   constructor(coordinator: Coordinator, name: string, task: SingletonTask, options: SingletonOptions) {
@@ -91,6 +105,36 @@ export class Singleton implements AsyncDisposable {
   }
 
   /**
+   * Resolves to the replica that holds the singleton, and waits while nobody does. If this replica has just won the role, `isActive`
+   * is true by then. A replica that has died or lost contact remains the holder until its TTL ends. To limit the wait, pass a
+   * `signal`, such as `AbortSignal.timeout()`.
+   * @throws {ClientError} `no-quorum`, `canceled` when the signal is aborted, or `closed` after a stop.
+   */
+  async holder(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<SingletonHolder> {
+    checkOptions("holder", options, { signal: rule.signal });
+    const { clock, random, caller } = this.coordinator;
+    const ended = new AbortController();
+    const stops = [
+      onAbort(options.signal, () => ended.abort(canceledError(options.signal ?? null, null))),
+      onAbort(this.stopping.signal, () => ended.abort(stoppedError(this.subject))),
+      onAbort(caller.lifetime, () => ended.abort(closedError())),
+    ];
+    try {
+      // This replica is a candidate, so the role is rarely vacant for long, and a watch would cost more than it saves.
+      for (let attempts = 1; ; attempts++) {
+        ended.signal.throwIfAborted();
+        const holder = this.ownRole() ?? (await this.readHolder(ended.signal));
+        if (holder !== null) return holder;
+        await pause(clock, backOffMs(attempts, random), ended.signal);
+      }
+    } catch (cause) {
+      throw explain(ended.signal.aborted ? ended.signal.reason : cause, this.subject);
+    } finally {
+      for (const stop of stops) stop();
+    }
+  }
+
+  /**
    * Aborts the task's signal, waits for the task to end, and hands over to the next replica. If the task itself awaits this call,
    * the call resolves at once. The handover then follows when the task has ended, or after `stopTimeoutMs`. Never rejects.
    */
@@ -100,6 +144,22 @@ export class Singleton implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
+  }
+
+  private ownRole(): SingletonHolder | null {
+    const { position, coordinator } = this;
+    return position?.isHeld() ? { replica: coordinator.replica, fencingToken: position.fencingToken } : null;
+  }
+
+  /** Resolves to null if the queue is empty, or if this replica is first and does not know it yet. */
+  private async readHolder(signal: AbortSignal): Promise<SingletonHolder | null> {
+    const first = await leader(this.coordinator, this.key, { signal });
+    const { candidate } = this;
+    // `serve` makes a key scoped when it starts the task.
+    const isStarting = candidate?.lease.id === first?.lease && candidate?.isScoped === false;
+    const own = this.ownRole();
+    if (own !== null || first === null || isStarting) return own;
+    return { replica: readReplica(first), fencingToken: first.createRevision };
   }
 
   private end(): Promise<void> {
@@ -135,7 +195,8 @@ export class Singleton implements AsyncDisposable {
     for (let failures = 1; !signal.aborted; failures++) {
       try {
         const { ttlSeconds } = this.settings;
-        return await acquireFirstPosition(coordinator, this.key, value, { ttlSeconds, signal });
+        const onKey = (key: QueueKey): void => void (this.candidate = key);
+        return await acquireFirstPosition(coordinator, this.key, value, { ttlSeconds, signal }, onKey);
       } catch (cause) {
         const error = explain(cause, this.subject);
         // A replica that only loses its queue position has lost nothing that its program knew of.

@@ -67,16 +67,18 @@ export function queuePrefix(name: Bytes): Uint8Array {
 
 /**
  * Joins the queue and resolves when first in it. `value` is a leader's, or null for a lock. Throws ClientError after leaving
- * the queue.
+ * the queue. `onKey` gets each key before it is put.
  */
 export async function acquireFirstPosition(
   deps: QueueDeps,
   name: Bytes,
   value: Bytes | null,
   options: QueueOptions,
+  onKey?: (key: QueueKey) => void,
 ): Promise<HeldPosition> {
   checkQueueOptions(options);
   const recipe = new FirstPosition(deps, queuePrefix(name), value, options);
+  recipe.onKey = onKey;
   const { waitMs = Number.POSITIVE_INFINITY, signal, lease } = options;
   const cancellation = new Cancellation();
   const settled = Promise.withResolvers<void>();
@@ -134,6 +136,7 @@ function lateError(waitMs: number): ClientError {
 class FirstPosition implements Recipe {
   readonly caller: Caller;
   readonly id: string;
+  onKey: ((key: QueueKey) => void) | undefined = undefined;
   private readonly deps: QueueDeps;
   private readonly prefix: Uint8Array;
   private readonly value: Uint8Array | null;
@@ -169,7 +172,9 @@ class FirstPosition implements Recipe {
       given === null
         ? await this.deps.leasePool.take(this.ttlSeconds, this.value === null ? keyId(prefix) : null, limits)
         : useGivenLease(caller, given, () => localQueues.get(given)?.has(keyId(prefix)) ?? false);
-    return new QueueKey(caller, keyLease, prefix);
+    const key = new QueueKey(caller, keyLease, prefix);
+    this.onKey?.(key);
+    return key;
   }
 
   /** A try puts its key only if the queue is empty. */

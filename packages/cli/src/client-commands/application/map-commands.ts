@@ -1,5 +1,5 @@
 /**
- * `map get|set`: the entries of an application's shared maps.
+ * `map get|set|delete`: the entries of an application's shared maps.
  */
 
 import { escapeName } from "@quorate/client/key-layout";
@@ -13,9 +13,10 @@ import { prefixFlags, prefixOf, readPrimitives, showRows } from "./primitive-key
 
 /** Adds the commands. */
 export function addMapCommands(program: Command, io: CommandIo): void {
-  const group = defineGroup(program, io, "map", "get and set the entries of an application's maps");
+  const group = defineGroup(program, io, "map", "get, set and delete the entries of an application's maps");
   addGet(group, io);
   addSet(group, io);
+  addDelete(group, io);
 }
 
 function addGet(group: Command, io: CommandIo): void {
@@ -66,11 +67,7 @@ function addGet(group: Command, io: CommandIo): void {
           ],
           ...{ rows, whenEmpty: `The map ${name} has no entries; see quorate map get` },
         });
-      if (rows[0] === undefined)
-        throw new CommandFailure(
-          clientExitCode.failure,
-          `the map "${name}" has no entry "${key}"; see quorate map get`,
-        );
+      if (rows[0] === undefined) throw missingEntry(name, key);
       output.line(JSON.stringify(parse(rows[0].json)));
     },
   });
@@ -130,6 +127,37 @@ treats a value that fails it as missing. A value of another type than the presen
       }
     },
   });
+}
+
+function addDelete(group: Command, io: CommandIo): void {
+  defineCommand(group, io, {
+    name: "delete",
+    usage: "<map> <key>",
+    summary: "delete an entry",
+    details: "The command fails if the entry does not exist. With -w json, it prints the deleted value.",
+    examples: ["quorate map delete flags beta"],
+    flags: prefixFlags,
+    isForApplications: true,
+    async run({ args, flags }, context) {
+      const { connect, output } = context;
+      rejectExtraArguments(args, 2, "give a map's name and one key");
+      const [name = "", key = ""] = args;
+      if (name === "" || key === "") throw badArguments("give a map's name and a key");
+      rejectOtherFormats(output);
+      const stored = `${await prefixOf(flags, context)}map/${escapeName(name)}/${key}`;
+      const { client } = await connect();
+      const [deleted] = (await client.delete(stored, { withPrevious: true })).previous;
+      if (deleted === undefined) throw missingEntry(name, key);
+      output.line(output.format === "json" ? JSON.stringify({ key, previous: parse(deleted.text()) }) : "OK");
+    },
+  });
+}
+
+function missingEntry(name: string, key: string): CommandFailure {
+  return new CommandFailure(
+    clientExitCode.failure,
+    `the map "${name}" has no entry "${key}"; see quorate map get`,
+  );
 }
 
 /** Undefined if the text is not JSON. */

@@ -38,6 +38,8 @@ export const coordinationWorkload: Workload = {
     XP17: "a closed client leaves nothing running",
     XP18: "a paused schedule claims no slot",
     XP19: "requested runs start, and no others",
+    XP40: "holder() names the replica that holds a singleton",
+    XP41: "peek() is right within the slack of a rate limit",
   },
   async run(round) {
     const { random } = round;

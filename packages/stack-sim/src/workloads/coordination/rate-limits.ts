@@ -1,5 +1,5 @@
 /**
- * Bursts of requests against one rate limit, with refunds and resets. The replicas' clocks differ by less than 30 s.
+ * Bursts of requests against one rate limit, with refunds, resets and peeks. The replicas' clocks differ by less than 30 s.
  */
 
 import type { RateLimiter, RateLimitOptions } from "@quorate/client";
@@ -10,10 +10,13 @@ import type { PrimitiveUsers, Replica, WallTime } from "./replica.ts";
 class Usage {
   readonly allowed: { readonly startMs: number; readonly cost: number }[] = [];
   readonly rejected: { readonly endMs: number; readonly cost: number }[] = [];
+  /** What `peek()` reported as remaining. */
+  readonly peeked: { readonly endMs: number; readonly remaining: number }[] = [];
   /** Each may keep a batch: a replica, counted anew after each jump of its clock. */
   readonly takers = new Set<string>();
   /** Allowed and not refunded. */
   used = 0;
+  refunded = 0;
   resets = 0;
   /** Whether permits may be stranded beyond the slack: by a failed call, or by a request that outlasted the window. */
   hasStranded = false;
@@ -56,7 +59,13 @@ export class RateLimitUsers implements PrimitiveUsers {
       if (random.chance(50_000)) {
         this.usageOf("b", replica.wallMs()).resets++;
         await replica.attempt("rate limit reset", limiter.reset("b"));
-      } else await Promise.all(random.pick([["a"], ["a", "a"], ["a", "b"]]).map(burst));
+      } else {
+        const keys = random.pick([["a"], ["a", "a"], ["a", "b"]]);
+        await Promise.all([
+          ...keys.map(burst),
+          this.peek(replica, limiter, random.pick(["a", "a", "b", "unused"])),
+        ]);
+      }
       this.pending--;
     });
   }
@@ -68,14 +77,25 @@ export class RateLimitUsers implements PrimitiveUsers {
     const { client } = round.random.pick(replicas);
     const prefix = `${round.prefix}rate-limit/api/`;
     const stored = await round.insist(() => client.getAll(prefix));
-    for (const [id, { allowed, rejected, takers, hasStranded }] of this.usages) {
+    if (stored.some((one) => one.keyText().includes("/unused/")))
+      round.fail("XP41", "peek() has written a key");
+    for (const [id, { allowed, rejected, peeked, takers, hasStranded }] of this.usages) {
       // A reset of one window also empties the batches of replicas whose clocks are in another.
       if (hasStranded || id.endsWith("/b")) continue;
+      const usedBy = (endMs: number): number =>
+        allowed.reduce((sum, one) => (one.startMs <= endMs ? sum + one.cost : sum), 0);
+      for (const { endMs, remaining } of peeked) {
+        round.mark("peek checked");
+        // Each replica may keep a batch, and a part of a request that was rejected.
+        const keptMax = takers.size * (batchSize - 1 + Math.max(1, ...rejected.map(({ cost }) => cost)) - 1);
+        if (usedBy(endMs) + keptMax + remaining < limit)
+          round.fail("XP41", `${id} showed ${remaining} permits when ${usedBy(endMs)} of ${limit} were used`);
+      }
       // The request that reaches the limit may get only a part of its cost, which stays with its replica.
       const slack = (takers.size - 1) * (batchSize - 1) + Math.max(...rejected.map(({ cost }) => cost)) - 1;
       for (const { endMs, cost } of rejected) {
         round.mark("rejection checked");
-        const used = allowed.reduce((sum, one) => (one.startMs <= endMs ? sum + one.cost : sum), 0);
+        const used = usedBy(endMs);
         if (used + slack + cost <= limit)
           round.fail(
             "XP14",
@@ -98,6 +118,28 @@ export class RateLimitUsers implements PrimitiveUsers {
     const usage = this.usages.get(id) ?? new Usage();
     this.usages.set(id, usage);
     return usage;
+  }
+
+  /** `peek()` must not show permits that were used before the call. {@link checkHealed} checks that it hides none beyond the slack. */
+  private async peek(replica: Replica, limiter: RateLimiter, key: string): Promise<void> {
+    const { round } = this;
+    const { limit } = this.options;
+    await replica.think(round.random.pick([0, 2, 10, 100]));
+    const usage = this.usageOf(key, replica.wallMs());
+    const { used, refunded } = usage;
+    const outcome = await replica.attempt("rate limit peek", limiter.peek(key));
+    if (outcome.kind !== "ok") return;
+    const { isAllowed, remaining, resetAtMs } = outcome.value;
+    const subject = `peek() of ${key} on ${replica.name}`;
+    if (this.usageOf(key, resetAtMs - 1) !== usage || isAllowed !== remaining > 0)
+      round.fail("XP41", `${subject} returned ${JSON.stringify(outcome.value)}`);
+    usage.peeked.push({ endMs: round.nowMs, remaining });
+    // The count of a window that has ended may have expired.
+    if (key !== "b" && replica.wallMs() < resetAtMs && remaining > limit - used + usage.refunded - refunded)
+      round.failUnlessRolledBack(
+        "XP41",
+        `${subject} shows ${remaining} permits after ${used} of ${limit} were used`,
+      );
   }
 
   /** Resolves to whether the request was allowed. */
@@ -135,6 +177,7 @@ export class RateLimitUsers implements PrimitiveUsers {
     if (usage === current && round.random.chance(50_000)) {
       limiter.refund(key, cost);
       usage.used -= cost;
+      usage.refunded += cost;
     }
     return true;
   }

@@ -3,7 +3,7 @@
  */
 
 import type { Connection } from "@quorate/client";
-import { leaseService, watchService } from "@quorate/etcd-api";
+import { kvService, leaseService, watchService } from "@quorate/etcd-api";
 import { type Clock, pause } from "@quorate/foundation";
 import type { RandomStream } from "@quorate/sim";
 import { type Dial, wrapDial } from "../wrap-dial.ts";
@@ -44,7 +44,8 @@ export class ReplicaConnections {
     return {
       unary: async (method, message, ...rest) => {
         const response = await connection.unary(method, message, ...rest).catch((error: unknown) => {
-          if (message.includes("/rate-limit/")) this.failedRefills++;
+          const isRead = method.path === kvService.methods.range.path;
+          if (!isRead && message.includes("/rate-limit/")) this.failedRefills++;
           throw error;
         });
         const delayMs = this.nextGrantDelayMs;

@@ -1,8 +1,8 @@
 /**
- * A singleton on every replica, whose task works, returns, fails, or is slow to stop.
+ * A singleton on every replica, whose task works, returns, fails, or is slow to stop. The replicas also ask for its holder.
  */
 
-import type { Hold, Singleton } from "@quorate/client";
+import type { Hold, Singleton, SingletonHolder } from "@quorate/client";
 import type { Round } from "../../run/round.ts";
 import { untilHealed } from "../../run/until-healed.ts";
 import { HoldLedger } from "./hold-ledger.ts";
@@ -12,6 +12,10 @@ export class SingletonUsers implements PrimitiveUsers {
   private readonly round: Round;
   private readonly holds: HoldLedger;
   private readonly singletons = new Map<Replica, Singleton>();
+  /** The replica of each token whose task has started. */
+  private readonly started = new Map<number, Replica>();
+  /** The results of `holder()`, and who got them. */
+  private readonly reports: (SingletonHolder & { readonly caller: Replica })[] = [];
 
   constructor(round: Round) {
     this.round = round;
@@ -37,15 +41,65 @@ export class SingletonUsers implements PrimitiveUsers {
         replica.checkError("singleton", error, replica.hasEnded ? ["lost", "timeout"] : ["lost"]),
     });
     this.singletons.set(replica, singleton);
+    await this.askHolder(replica);
+    await replica.repeat(1500, () => this.askHolder(replica));
   }
 
   /** A replica must hold the role, and another must take it over from a holder that is disconnected. */
   async checkHealed(replicas: readonly Replica[]): Promise<void> {
     const holder = await this.untilActive(replicas);
     if (holder === undefined) return;
+    for (const replica of replicas)
+      await untilHealed(this.round, "XP40", async () =>
+        (await this.askHolder(replica)) ? null : `${replica.name} does not learn who holds the singleton`,
+      );
     const reconnect = holder.disconnectWithSlowClock();
     await this.untilActive(replicas.filter((replica) => replica !== holder));
     reconnect();
+  }
+
+  /** Calls `holder()`, and checks its result. Resolves to whether there was one. */
+  private async askHolder(caller: Replica): Promise<boolean> {
+    const { round, singletons } = this;
+    const singleton = singletons.get(caller) as Singleton;
+    const { highestToken } = this.holds;
+    const timeout = new AbortController();
+    const cancel = round.testbed.clock.setTimer(() => timeout.abort(), 3000);
+    const outcome = await caller.attempt("holder", singleton.holder({ signal: timeout.signal }), [
+      "canceled",
+    ]);
+    cancel();
+    if (outcome.kind !== "ok") return false;
+    const { replica, fencingToken } = outcome.value;
+    const fail = (problem: string): void =>
+      round.failUnlessRolledBack(
+        "XP40",
+        `holder() on ${caller.name} names ${replica} with the token ${fencingToken}, but ${problem}`,
+      );
+    round.mark(replica === caller.name ? "holder is the caller" : "holder is another replica");
+    this.reports.push({ replica, fencingToken, caller });
+    if (fencingToken < highestToken) fail(`the token ${highestToken} was granted before the call`);
+    const owner = this.started.get(fencingToken);
+    if (owner !== undefined && owner.name !== replica) fail(`that token is ${owner.name}'s`);
+    const [, latest] = [...this.started].at(-1) ?? [];
+    if (
+      fencingToken > this.holds.highestToken &&
+      latest?.isPaused === false &&
+      singletons.get(latest)?.isActive
+    )
+      fail(`${latest.name} is still active`);
+    return true;
+  }
+
+  /** Checks the earlier results of `holder()` against a task that starts. */
+  private checkStart(replica: Replica, token: number): void {
+    this.started.set(token, replica);
+    for (const { caller, ...report } of this.reports)
+      if (report.fencingToken === token && (report.replica !== replica.name || caller === replica))
+        this.round.failUnlessRolledBack(
+          "XP40",
+          `holder() on ${caller.name} named ${report.replica} with the token ${token}, before ${replica.name} became active with it`,
+        );
   }
 
   private async untilActive(replicas: readonly Replica[]): Promise<Replica | undefined> {
@@ -63,6 +117,7 @@ export class SingletonUsers implements PrimitiveUsers {
     const { round, holds } = this;
     const { random } = round;
     round.mark("singleton started");
+    this.checkStart(replica, hold.fencingToken);
     const kind = round.isActive ? random.pick(["works", "works", "works", "returns", "fails"]) : "works";
     await holds.work(replica, hold, kind === "works" ? Number.POSITIVE_INFINITY : random.below(1000));
     if (kind === "fails") throw new TaskFailure();
