@@ -80,7 +80,8 @@ export async function compileSnippets({ folder, env }: Project, snippets = all):
     writeFileSync(join(place, file), text);
   }
   mkdirSync(join(place, "node_modules"));
-  symlinkSync(join(root, "node_modules/fastify"), join(place, "node_modules/fastify"));
+  for (const name of ["fastify", "@verrou"])
+    symlinkSync(join(root, "node_modules", name), join(place, "node_modules", name));
   const typeRoots = [join(root, "node_modules/@types")];
   const compilerOptions = {
     noUnusedLocals: false,
