@@ -8,6 +8,7 @@ import { noteCompaction } from "../keys/retention.ts";
 import { drawCalendar } from "./calendar.ts";
 import { CounterUsers } from "./counters.ts";
 import { MapUsers } from "./maps.ts";
+import { MutexUsers } from "./mutexes.ts";
 import { RateLimitUsers } from "./rate-limits.ts";
 import { type PrimitiveUsers, Replica, type WallTime } from "./replica.ts";
 import { ScheduleUsers } from "./schedules.ts";
@@ -40,6 +41,9 @@ export const coordinationWorkload: Workload = {
     XP19: "requested runs start, and no others",
     XP40: "holder() names the replica that holds a singleton",
     XP41: "peek() is right within the slack of a rate limit",
+    XP30: "each name of a mutex has one holder, and an owner keeps it for holdMs",
+    XP31: "the tokens of a mutex's name rise from holder to holder",
+    XP32: "extensions, releases and reads of a mutex agree with its holder",
   },
   async run(round) {
     const { random } = round;
@@ -53,6 +57,7 @@ export const coordinationWorkload: Workload = {
       new ScheduleUsers(round, "frequent", calendar.frequent),
       new ScheduleUsers(round, "daily", calendar.daily),
       new SemaphoreUsers(round),
+      new MutexUsers(round),
     ];
     const data: readonly PrimitiveUsers[] = [
       new MapUsers(round),

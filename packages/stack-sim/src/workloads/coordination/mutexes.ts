@@ -1,0 +1,265 @@
+/**
+ * Mutexes of one name and of several, which processes and owners hold. An owner's calls come from any replica, also at the same time.
+ *
+ * A *claim* is a time in which a holder may be sure of a name: a permit until it is lost or released, and an owner's lock for `holdMs`
+ * from the start of the call. Claims of different holders must not overlap, in true time and without tolerance.
+ */
+
+import type { Client, ClientErrorCode, MultiPermit, Permit } from "@quorate/client";
+import type { Outcome, Round } from "../../run/round.ts";
+import { untilHealed } from "../../run/until-healed.ts";
+import type { PrimitiveUsers, Replica } from "./replica.ts";
+
+const allNames = ["north", "east", "south"];
+/** No replica's clock runs faster than this. */
+const speedMax = 1.03;
+
+type Claim = {
+  readonly name: string;
+  readonly holder: string;
+  /** Null after an extension, which reports none. */
+  readonly token: number | null;
+  /** No key of this holder existed before this time. */
+  readonly sinceMs: number;
+  readonly lasts: () => boolean;
+};
+
+/** Its duration is fixed, so none of its calls can shorten its lock, except for the release. */
+type Owner = {
+  readonly owner: string;
+  readonly names: readonly string[];
+  readonly holdMs: number;
+  readonly sinceMs: number;
+  isReleased: boolean;
+};
+
+export class MutexUsers implements PrimitiveUsers {
+  private readonly round: Round;
+  private claims: Claim[] = [];
+  private readonly owners: Owner[] = [];
+  private readonly latest = new Map<string, Claim>();
+  private ownerCount = 0;
+  /** The forced releases in progress, and when the last one ended. Each voids the claims whose keys it may have seen. */
+  private forcing = 0;
+  private forcedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(round: Round) {
+    this.round = round;
+  }
+
+  async use(replica: Replica): Promise<void> {
+    const { random } = this.round;
+    await Promise.all([
+      replica.repeat(3000, () => (random.chance(60_000) ? this.force(replica) : this.hold(replica))),
+      replica.repeat(1200, () => this.actForOwner(replica)),
+    ]);
+  }
+
+  /** Every name must become free, although owners leave their locks behind, and waiting requests die with their replicas. */
+  checkHealed(replicas: readonly Replica[]): Promise<void> {
+    const replica = this.round.random.pick(replicas);
+    return untilHealed(this.round, "XP3", async () => {
+      const outcome = await this.call(replica, "run", ["busy", "lost"], (client) =>
+        client.mutex(allNames).run(() => undefined, { waitMs: 10_000 }),
+      );
+      return outcome.kind === "ok" ? null : outcome.error.message;
+    });
+  }
+
+  private async hold(replica: Replica): Promise<void> {
+    const { round } = this;
+    const { random } = round;
+    const names = this.drawNames();
+    const target = names.length === 1 ? (names[0] as string) : names;
+    const sinceMs = round.nowMs;
+    const work = async (permit: Permit | MultiPermit): Promise<void> => {
+      const lasts = (): boolean => !replica.isPaused && isHeld(permit);
+      const holder = `${replica.name} at ${sinceMs} ms`;
+      round.mark(names.length === 1 ? "mutex granted" : "list of mutexes granted");
+      for (const name of new Set(names)) {
+        const token = "fencingTokens" in permit ? permit.fencingTokens[name] : permit.fencingToken;
+        this.record({ name, holder, token: token ?? 0, sinceMs, lasts });
+      }
+      await replica.think(random.below(600), permit.signal);
+    };
+    const options = this.drawWait(replica);
+    const how = random.pick(["run", "acquire", "tryAcquire"] as const);
+    await this.call(replica, how, ["busy", "canceled", "lost"], async (client) => {
+      const mutex = client.mutex(target);
+      if (how === "run") return mutex.run(work, options);
+      await using permit = await (how === "acquire" ? mutex.acquire(options) : mutex.tryAcquire());
+      if (permit !== null) await work(permit);
+    });
+  }
+
+  private async actForOwner(replica: Replica): Promise<void> {
+    const { round, owners } = this;
+    const { random } = round;
+    if (owners.length < 2)
+      owners.push({
+        ...{ owner: `owner ${++this.ownerCount}`, names: this.drawNames() },
+        ...{ holdMs: random.pick([300, 1500, 1500, 4000]), sinceMs: round.nowMs, isReleased: false },
+      });
+    const owner = owners.find((each) => this.isSure(each) && random.chance(700_000)) ?? random.pick(owners);
+    if (random.chance(this.isSure(owner) ? 200_000 : 700_000)) return this.acquire(replica, owner);
+    const action = random.pick(["extend", "extend", "release", "release", "read"] as const);
+    return this[action](replica, owner);
+  }
+
+  private async acquire(replica: Replica, owner: Owner): Promise<void> {
+    const { round } = this;
+    const { random } = round;
+    const startMs = round.nowMs;
+    const options = { owner: owner.owner, holdMs: owner.holdMs, reentrant: random.chance(850_000) };
+    const wait = this.drawWait(replica);
+    const how = random.pick(["acquire", "acquire", "tryAcquire"] as const);
+    const outcome = await this.call(replica, `${how} for an owner`, ["busy", "canceled"], (client) => {
+      const mutex = client.mutex(owner.names);
+      return how === "acquire" ? mutex.acquire({ ...options, ...wait }) : mutex.tryAcquire(options);
+    });
+    if (outcome.kind !== "ok" || outcome.value === null) return;
+    round.mark(this.isSure(owner) ? "owner's lock taken again" : "owner's lock granted");
+    this.recordOwner(owner, startMs, outcome.value.fencingTokens);
+  }
+
+  private async extend(replica: Replica, owner: Owner): Promise<void> {
+    const [startMs, wasSure] = [this.round.nowMs, this.sureness(owner)];
+    const outcome = await this.call(replica, "extend", ["busy"], (client) =>
+      client.mutex(owner.names).extend({ owner: owner.owner, holdMs: owner.holdMs }),
+    );
+    if (outcome.kind !== "ok") return;
+    if (outcome.value) this.recordOwner(owner, startMs, {});
+    else if (wasSure()) this.round.failUnlessRolledBack("XP32", `${owner.owner} cannot extend its lock`);
+  }
+
+  /** An owner that has lost its lock releases too, which must not end another's claim. */
+  private async release(replica: Replica, owner: Owner): Promise<void> {
+    const wasSure = this.isSure(owner);
+    owner.isReleased = true;
+    this.owners.splice(this.owners.indexOf(owner), 1);
+    const tokens = owner.names
+      .map((name) => this.latest.get(name))
+      .filter((claim) => claim?.holder === owner.owner);
+    const outcome = await this.call(replica, "release", [], async (client) => {
+      await client.mutex(owner.names).release({ owner: owner.owner });
+      return client.mutexOwners();
+    });
+    if (outcome.kind !== "ok") return;
+    if (wasSure) this.round.mark("owner's lock released");
+    if (
+      wasSure &&
+      outcome.value.some(({ name, fencingToken }) =>
+        tokens.some((claim) => claim?.name === name && claim.token === fencingToken),
+      )
+    )
+      this.round.failUnlessRolledBack("XP32", `${owner.owner} still has its lock after the release`);
+  }
+
+  private async read(replica: Replica, owner: Owner): Promise<void> {
+    const wasSure = this.sureness(owner);
+    const outcome = await this.call(replica, "isLocked", [], (client) =>
+      Promise.all([client.mutex(owner.names).isLocked(), client.mutexOwners()]),
+    );
+    if (outcome.kind !== "ok" || !wasSure()) return;
+    const [isLocked, listed] = outcome.value;
+    if (
+      !isLocked ||
+      !owner.names.every((name) => listed.some((each) => each.name === name && each.owner === owner.owner))
+    )
+      this.round.failUnlessRolledBack("XP32", `the lock of ${owner.owner} is not reported`);
+  }
+
+  private async force(replica: Replica): Promise<void> {
+    const name = this.round.random.pick(allNames);
+    const token = this.latest.get(name)?.token;
+    this.forcing++;
+    const outcome = await this.call(replica, "forceRelease", [], async (client) => {
+      await client.mutex(name).forceRelease();
+      return client.semaphore(name, { limit: 1 }).requests();
+    });
+    this.forcing--;
+    this.forcedMs = this.round.nowMs;
+    if (outcome.kind === "ok" && outcome.value.some(({ fencingToken }) => fencingToken === token))
+      this.round.failUnlessRolledBack("XP32", `${name} is still held after a forced release`);
+  }
+
+  private recordOwner(owner: Owner, startMs: number, tokens: Readonly<Record<string, number>>): void {
+    const lasts = (): boolean => !owner.isReleased && this.round.nowMs < startMs + owner.holdMs / speedMax;
+    for (const name of new Set(owner.names))
+      this.record({ name, holder: owner.owner, token: tokens[name] ?? null, sinceMs: owner.sinceMs, lasts });
+  }
+
+  private record(claim: Claim): void {
+    const { round } = this;
+    const { name, holder, token } = claim;
+    if (!this.isValid(claim)) return;
+    round.note(`${holder} holds the mutex ${name} with the token ${token}`);
+    this.claims = this.claims.filter((other) => this.isValid(other));
+    for (const other of this.claims) {
+      if (other.name !== name) continue;
+      if (other.holder !== holder)
+        round.failUnlessRolledBack(
+          "XP30",
+          `the mutex ${name} was granted to ${holder} despite ${other.holder}`,
+        );
+      else if (token !== null && other.token !== null && token !== other.token)
+        round.failUnlessRolledBack(
+          "XP31",
+          `the token of ${holder} for ${name} has changed while it held the lock`,
+        );
+    }
+    this.claims.push(claim);
+    if (token === null) return;
+    const former = this.latest.get(name);
+    if (token < (former?.token ?? 0) + (former?.holder === holder ? 0 : 1))
+      round.failUnlessRolledBack("XP31", `the mutex ${name} has the token ${token} after ${former?.token}`);
+    this.latest.set(name, claim);
+  }
+
+  private isValid({ sinceMs, lasts }: Claim): boolean {
+    return this.forcing === 0 && this.forcedMs < sinceMs && lasts();
+  }
+
+  private isSure(owner: Owner): boolean {
+    return this.sureness(owner)();
+  }
+
+  /** Returns whether a claim that the owner has now still lasts. */
+  private sureness({ owner }: Owner): () => boolean {
+    const claims = this.claims.filter(({ holder }) => holder === owner);
+    return () => claims.some((claim) => this.isValid(claim));
+  }
+
+  /** In any order, and sometimes with a duplicate. */
+  private drawNames(): string[] {
+    const { random } = this.round;
+    return Array.from({ length: random.pick([1, 1, 2, 3]) }, () => random.pick(allNames));
+  }
+
+  private drawWait(replica: Replica): { readonly waitMs: number; readonly signal: AbortSignal } {
+    const { random } = this.round;
+    const canceling = new AbortController();
+    if (random.chance(150_000)) void replica.sleep(random.pick([2, 20, 500])).then(() => canceling.abort());
+    return { waitMs: random.pick([0, 500, 500, Number.POSITIVE_INFINITY]), signal: canceling.signal };
+  }
+
+  private call<Value>(
+    replica: Replica,
+    method: string,
+    codes: readonly ClientErrorCode[],
+    action: (client: Client) => Promise<Value>,
+  ): Promise<Outcome<Value>> {
+    this.round.mark(`mutex ${method}`);
+    // A closed client throws at once.
+    return replica.attempt(`mutex ${method}`, (async () => action(replica.client))(), codes);
+  }
+}
+
+function isHeld(permit: Permit | MultiPermit): boolean {
+  try {
+    permit.throwIfLost();
+    return true;
+  } catch {
+    return false;
+  }
+}
