@@ -94,6 +94,18 @@ test("holders lists each singleton, permit, election and lock once, with its hol
   assert.equal(rows[3]?.["fencingToken"], lock.fencingToken);
 });
 
+test("holders names the owner of a mutex, and revoking its lease frees it", {
+  timeout: 60_000,
+}, async (context) => {
+  const { cluster, run } = await alone(context);
+  await cluster.mutex("cart/1").acquire({ owner: "checkout-7", holdMs: Number.POSITIVE_INFINITY });
+  assert.match((await run("holders")).stdout, /^semaphore +cart\/1 +owner checkout-7 +0/m);
+  const [row] = JSON.parse((await run("holders", "-w=json")).stdout) as Record<string, string>[];
+  assert.deepEqual([row?.["holder"], row?.["owner"]], ["app", "checkout-7"]);
+  await run("lease", "revoke", row?.["lease"] ?? "");
+  assert.equal(await cluster.mutex("cart/1").isLocked(), false);
+});
+
 suite("map", { timeout: 60_000 }, () => {
   test("sets an entry that the application sees, and keeps its lifetime", async (context) => {
     const { cluster, run, endpoints } = await alone(context);

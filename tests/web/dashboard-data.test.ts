@@ -262,6 +262,8 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
       await waiting;
       await sees("Singletons", /queue\/50%\s+<b>web-2<\/b>\s+\d+\s+none/);
       await sees("Semaphores", /exports\s+2 of 3\s+<b>web-2<\/b> 2 permits\s+none/);
+      await one.mutex("cart").acquire({ owner: "checkout-7", holdMs: 600_000 });
+      await sees("Semaphores", /cart\s+1 of 1\s+owner checkout-7\s+none/);
     });
 
     await context.test("shows the next, active and last runs of schedules", async () => {

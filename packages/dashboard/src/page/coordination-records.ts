@@ -90,7 +90,9 @@ export function singletonOf({ keys }: Group): Queue {
 export function semaphoreOf({ keys }: Group): Queue {
   const entries = keys.map(entryOf);
   const requests = readRequests(entries);
-  const claims = requests.map(({ replica, fencingToken, weight }) => claimOf(replica, fencingToken, weight));
+  const claims = requests.map(({ replica, owner, fencingToken, weight }) =>
+    claimOf(owner === undefined ? replica : `owner ${owner}`, fencingToken, weight),
+  );
   const held = requests.filter(({ isHeld }) => isHeld).length;
   const limit = Math.min(...entries.slice(0, held).map((entry) => readRequest(entry).limit));
   return { holders: claims.slice(0, held), waiters: claims.slice(held), limit };

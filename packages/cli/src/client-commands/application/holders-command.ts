@@ -16,6 +16,8 @@ type Hold = {
   readonly name: string;
   /** A replica's name, or the value of a lock's key. */
   readonly holder: string;
+  /** Set if a mutex is held for this owner. `holder` is then only the replica that wrote it last. */
+  readonly owner?: string;
   readonly lease: string;
   readonly fencingToken: number;
   /** The number of keys that wait. A client has one, however many of its tasks wait for a lock. */
@@ -27,7 +29,7 @@ const holderLengthMax = 200;
 const columns: readonly Column<Hold>[] = [
   { title: "KIND", cell: ({ kind }) => kind },
   { title: "NAME", cell: ({ name }) => name },
-  { title: "HOLDER", cell: ({ holder }) => holder || "-" },
+  { title: "HOLDER", cell: ({ holder, owner }) => (owner === undefined ? holder || "-" : `owner ${owner}`) },
   { title: "WAITING", isNumber: true, cell: ({ waiting }) => String(waiting) },
   { title: "LEASE", isExtra: true, cell: ({ lease }) => lease },
   { title: "TOKEN", isNumber: true, isExtra: true, cell: ({ fencingToken }) => String(fencingToken) },
@@ -40,7 +42,7 @@ export function addHoldersCommand(program: Command, io: CommandIo): void {
     usage: "",
     summary: "show who holds each singleton, semaphore, lock and election",
     details: `An election is shown as a lock, with the leader's value as its holder. A replica that has died stays the holder
-until its lease expires.`,
+until its lease expires. A mutex is shown as a semaphore, with its owner as the holder if it has one.`,
     examples: ["quorate holders", "quorate holders -w json"],
     flags: prefixFlags,
     isForApplications: true,
@@ -56,12 +58,13 @@ until its lease expires.`,
           });
       for (const [name, keys] of await readPrimitives(context, `${prefix}semaphore/`)) {
         const held = readRequests(keys.map(({ keyValue }) => keyValue)).filter(({ isHeld }) => isHeld);
-        for (const [at, { replica, fencingToken }] of held.entries())
+        for (const [at, { replica, fencingToken, owner }] of held.entries())
           rows.push({
             ...{
               kind: "semaphore",
               name,
               holder: replica,
+              ...(owner !== undefined && { owner }),
               lease: keys[at]?.keyValue.lease.toString(16) ?? "",
             },
             ...{ fencingToken, waiting: keys.length - held.length },
