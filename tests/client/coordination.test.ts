@@ -7,6 +7,7 @@ import { type Client, connect } from "@quorate/client";
 import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { onBothServers } from "./both-servers.ts";
 import { coordinationSuite } from "./coordination-suite.ts";
+import { schedulesSuite } from "./schedules-suite.ts";
 
 onBothServers("a separate cluster", {}, (start) => {
   let cluster: ProcessTestbed;
@@ -21,5 +22,7 @@ onBothServers("a separate cluster", {}, (start) => {
     await Promise.all(replicas.map((client) => client.close()));
     await cluster.stop();
   });
-  coordinationSuite({ replicas: () => replicas, connect: () => open("extra") });
+  const backend = { replicas: () => replicas, connect: () => open("extra") };
+  coordinationSuite(backend);
+  schedulesSuite(backend);
 });

@@ -14,6 +14,7 @@ import { restoreSnapshot, saveSnapshot } from "@quorate/operations";
 import { connect, type JoinError, type JoinedCluster, type JoinOptions, join } from "@quorate/quorate";
 import { freePorts, until } from "@quorate/testkit";
 import { abortCode, coordinationSuite } from "../client/coordination-suite.ts";
+import { schedulesSuite } from "../client/schedules-suite.ts";
 
 const root = mkdtempSync(joinPath(tmpdir(), "join-test-"));
 const log = { write: () => undefined };
@@ -47,6 +48,9 @@ suite("three replicas", { timeout: 240_000 }, () => {
 
   suite("through join()", () =>
     coordinationSuite({ replicas: () => replicas, connect: () => open("extra") }));
+
+  // A further call with the same options shares the replica's member.
+  schedulesSuite({ replicas: () => replicas, connect: () => join(optionsOf(1)) });
 
   suite("through connect()", () => {
     let clients: [Client, Client, Client];

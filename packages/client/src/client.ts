@@ -28,6 +28,8 @@ import { RateLimiter, type RateLimitOptions } from "./coordination/rate-limiter.
 import type { Job } from "./coordination/schedule/local-run.ts";
 import { Schedule } from "./coordination/schedule/schedule.ts";
 import type { ScheduleOptions } from "./coordination/schedule/schedule-options.ts";
+import { Schedules } from "./coordination/schedule/schedules.ts";
+import type { ScheduleTime } from "./coordination/schedule/timing.ts";
 import { type Permit, Semaphore, type SemaphoreOptions } from "./coordination/semaphore.ts";
 import { SharedMap, type SharedMapOptions } from "./coordination/shared-map.ts";
 import { Singleton, type SingletonOptions, type SingletonTask } from "./coordination/singleton.ts";
@@ -82,6 +84,8 @@ export class Client implements AsyncDisposable {
   readonly maintenance: Maintenance;
   /** Users and roles. */
   readonly auth: Auth;
+  /** Reads and steers the schedules of all replicas, and stores schedules that are created at run time. */
+  readonly schedules: Schedules;
 
   constructor(settings: Settings) {
     const caller = new Caller(settings);
@@ -98,6 +102,7 @@ export class Client implements AsyncDisposable {
     this.cluster = new Cluster(caller);
     this.maintenance = new Maintenance(caller);
     this.auth = new Auth(caller);
+    this.schedules = new Schedules(this.coordinator);
   }
 
   /** Has a client give up its queue keys with fencing tokens below `floor`. @internal */
@@ -296,12 +301,12 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Runs a job on one replica at each slot, which is a time that matches the cron expression. The expression has five fields, or six
-   * with seconds in front. The job is a function that receives a `JobContext`. The call returns at once, and the replica keeps
-   * trying while there is no quorum.
+   * Runs a job on one replica at each slot. The slots come from a cron expression, an interval such as `{ everyMs: 90_000 }`, or a
+   * single `Date`. The job is a function that receives a `JobContext`. The call returns at once, and the replica keeps trying while
+   * there is no quorum. To steer a schedule without running it, or to create one at run time, use {@link schedules}.
    */
-  schedule(name: string, cron: string, job: Job, options: ScheduleOptions = {}): Schedule {
-    return new Schedule(this.coordinator, name, cron, job, options);
+  schedule(name: string, when: ScheduleTime, job: Job, options: ScheduleOptions = {}): Schedule {
+    return new Schedule(this.coordinator, name, when, job, options);
   }
 
   /**

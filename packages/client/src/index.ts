@@ -45,9 +45,18 @@ export type {
 export type { MutexOwner } from "./coordination/owned-locks.ts";
 export type { RateLimiter, RateLimitOptions, RateLimitResult } from "./coordination/rate-limiter.ts";
 export type { Job, JobContext } from "./coordination/schedule/local-run.ts";
-export type { Schedule, ScheduleStatus } from "./coordination/schedule/schedule.ts";
-export type { ScheduleOptions } from "./coordination/schedule/schedule-options.ts";
+export type { Schedule } from "./coordination/schedule/schedule.ts";
+export type { RescheduleOptions, ScheduleControl } from "./coordination/schedule/schedule-control.ts";
+export type {
+  ScheduleHandler,
+  StoredJob,
+  StoredJobContext,
+} from "./coordination/schedule/schedule-handler.ts";
+export type { ScheduleHandlerOptions, ScheduleOptions } from "./coordination/schedule/schedule-options.ts";
 export type { ScheduleRun } from "./coordination/schedule/schedule-state.ts";
+export type { ScheduleInfo, ScheduleStatus } from "./coordination/schedule/schedule-status.ts";
+export type { Schedules, StoredScheduleOptions } from "./coordination/schedule/schedules.ts";
+export type { ScheduleTime } from "./coordination/schedule/timing.ts";
 export type { AcquireOptions, Permit, Semaphore, SemaphoreOptions } from "./coordination/semaphore.ts";
 export type { MapChange, MapWriteOptions, SharedMap, SharedMapOptions } from "./coordination/shared-map.ts";
 export type {

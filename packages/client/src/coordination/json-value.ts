@@ -1,5 +1,5 @@
 /**
- * Values of a shared map as JSON, without the silent changes of `JSON.stringify`.
+ * Values of a shared map or a schedule as JSON, without the silent changes of `JSON.stringify`.
  */
 
 import { isBoxedPrimitive } from "node:util/types";
@@ -10,6 +10,7 @@ import { ClientError } from "../client-error.ts";
 const opaqueClasses = [Map, Set, Promise, Error, RegExp, ArrayBuffer];
 /** Classes that hold no readable data. A value that has one as a property is complete without it. */
 const accessoryClasses = /^(?:Weak(?:Map|Set)|Abort(?:Signal|Controller)|Intl\.(?:\w+Format|Collator))$/;
+const smallBytesMax = 1_024;
 
 /** Encodes a value. A Date becomes its ISO text. Throws ClientError `invalid` for what JSON would drop or distort. */
 export function encodeJson(value: unknown, subject: string): string {
@@ -43,6 +44,20 @@ export function encodeJson(value: unknown, subject: string): string {
     if (error instanceof ClientError) throw error;
     return reject(error instanceof Error ? (error.message.split("\n")[0] ?? "") : String(error), error);
   }
+}
+
+/** Encodes a value that each write of a schedule's record repeats. Throws ClientError `invalid` or `too-large`. */
+export function encodeSmallJson(value: unknown, subject: string): string {
+  const text = encodeJson(value, subject);
+  const bytes = Buffer.byteLength(text);
+  if (bytes <= smallBytesMax) return text;
+  throw new ClientError(
+    "too-large",
+    `${subject} has ${bytes} bytes as JSON, and the limit is ${smallBytesMax}`,
+    {
+      remedy: "store the data elsewhere, and use their ID",
+    },
+  );
 }
 
 function hasNoProperties(part: unknown): part is object {

@@ -209,11 +209,14 @@ class SharedLease {
   private async audit(): Promise<void> {
     const { caller, lease } = this;
     const request = LeaseTimeToLiveRequest.create({ id: lease.id, keys: true });
-    const prefix = keyId(toBytes(`${caller.settings.coordination.prefix}schedule/`));
+    const prefixes = ["schedule/", "stored-schedule/"].map((kind) =>
+      keyId(toBytes(caller.settings.coordination.prefix + kind)),
+    );
     const { keys } = await caller.unary(leaseService.methods.leaseTimeToLive, request, { once: true });
     for (const key of keys) {
       const isUsed = (): boolean => this.owners.has(keyId(key));
-      if (keyId(key).startsWith(prefix) && !isUsed()) await deleteUnusedKey(caller, lease, key, isUsed);
+      if (prefixes.some((prefix) => keyId(key).startsWith(prefix)) && !isUsed())
+        await deleteUnusedKey(caller, lease, key, isUsed);
     }
   }
 

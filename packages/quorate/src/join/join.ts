@@ -217,7 +217,8 @@ async function createClient(
     const { status, attempt, startedAt, slot } = run;
     const isFirst = attempt === 1 && status !== "lost";
     const latenessMs = isFirst ? Math.max(0, startedAt.getTime() - slot.getTime()) : null;
-    member.noteSchedule({ schedule, status, latenessMs });
+    // Stored schedules are too many for a label each.
+    member.noteSchedule({ schedule: run.handler ?? schedule, status, latenessMs });
     // A job's own failure is reported with its error.
     if (status !== "failed" && isFailure(run)) {
       const what =

@@ -14,7 +14,7 @@ export type ScheduleSample = {
   readonly prefix?: string;
 };
 
-const statuses = ["succeeded", "failed", "lost", "skipped"];
+const statuses = ["succeeded", "failed", "lost", "skipped", "canceled"];
 const latenessBounds = [0.05, 0.25, 1, 5, 60];
 /** Further schedules share the empty name. */
 const namesMax = 200;
@@ -37,7 +37,7 @@ export class ScheduleMetrics {
     this.now = now;
     metricSet.counter(
       "quorate_schedule_runs_total",
-      "Runs of scheduled jobs on this replica. The status is succeeded, failed, lost or skipped.",
+      "Runs of scheduled jobs on this replica. The status is succeeded, failed, lost, skipped or canceled. Stored schedules count under their handler's name.",
       () => this.runs,
     );
     metricSet.gauge(

@@ -6,10 +6,11 @@ import { onAbort } from "../../abort.ts";
 import { ClientError } from "../../client-error.ts";
 import type { Lease } from "../../leases/lease.ts";
 import type { Coordinator } from "../coordinator.ts";
-import { messageWithCauses } from "../errors.ts";
+import { messageOf, messageWithCauses } from "../errors.ts";
 import { createHold, type Hold, isCausedByAbort, type OwnedHold } from "../hold.ts";
+import { encodeSmallJson } from "../json-value.ts";
 import type { ScheduleSettings } from "./schedule-options.ts";
-import type { RunOutcome } from "./schedule-rules.ts";
+import type { RunOutcome, ScheduleRules } from "./schedule-rules.ts";
 import type { ActiveRun, RunStatus } from "./schedule-state.ts";
 
 /** What a scheduled job gets. */
@@ -31,14 +32,19 @@ export type RunDeps = {
   readonly coordinator: Coordinator;
   readonly subject: string;
   readonly settings: ScheduleSettings;
-  readonly job: Job;
   /** Aborted when the schedule has stopped. */
   readonly closed: AbortSignal;
   readonly report: (error: unknown) => void;
 };
 
-/** A claim in the store. */
-export type Claim = { readonly key: string; readonly fencingToken: number; readonly lease: Lease };
+/** A claim in the store, with the job and the rules that apply to its run. */
+export type Claim = {
+  readonly key: string;
+  readonly fencingToken: number;
+  readonly lease: Lease;
+  readonly job: Job;
+  readonly rules: ScheduleRules;
+};
 
 /** A run without a timeout is reported when it has taken this long, and holds up a later slot. */
 const overdueMs = 60_000;
@@ -56,16 +62,16 @@ export class LocalRun {
   private readonly resolve: (outcome: RunOutcome) => void;
 
   /** Calls the job. */
-  constructor(deps: RunDeps, run: ActiveRun, { key, fencingToken, lease }: Claim) {
+  constructor(deps: RunDeps, run: ActiveRun, { key, fencingToken, lease, job, rules }: Claim) {
     this.run = run;
     this.deps = deps;
     this.lease = lease;
     this.owned = createHold(`a run of ${deps.subject}`, key, fencingToken, lease);
     ({ promise: this.finished, resolve: this.resolve } = Promise.withResolvers<RunOutcome>());
     // A job that ignores a lost hold still keeps this replica from claiming, so the timer outlasts that.
-    const cancelTimer = this.watchDuration();
+    const cancelTimer = this.watchDuration(rules);
     void this.finished.then(onAbort(deps.closed, cancelTimer)).then(cancelTimer);
-    void this.call();
+    void this.call(job);
   }
 
   /** Aborts the job's signal. */
@@ -75,12 +81,13 @@ export class LocalRun {
     this.owned.end(reason);
   }
 
-  private async call(): Promise<void> {
+  private async call(job: Job): Promise<void> {
     const { deps, run } = this;
     const { hold } = this.owned;
     try {
-      await deps.job({ ...hold, slot: new Date(run.slot), attempt: run.attempt });
-      this.finish("succeeded", "");
+      const result: unknown = await job({ ...hold, slot: new Date(run.slot), attempt: run.attempt });
+      if (deps.settings.keepResult && result !== undefined) this.succeedWith(result);
+      else this.finish("succeeded", "");
     } catch (error) {
       if (hold.signal.aborted && isCausedByAbort(error, hold.signal)) return this.finish("lost", "");
       deps.report(error);
@@ -88,7 +95,22 @@ export class LocalRun {
     }
   }
 
-  private finish(status: RunStatus, detail: string, reason?: ClientError): void {
+  /** The job has done its work, so a result that cannot be kept must not cause another attempt. */
+  private succeedWith(value: unknown): void {
+    try {
+      const result: unknown = JSON.parse(encodeSmallJson(value, `the result of ${this.deps.subject}`));
+      this.finish("succeeded", "", { result });
+    } catch (error) {
+      this.deps.report(error);
+      this.finish("succeeded", messageOf(error));
+    }
+  }
+
+  private finish(
+    status: RunStatus,
+    detail: string,
+    { reason, result }: { readonly reason?: ClientError; readonly result?: unknown } = {},
+  ): void {
     if (this.outcome !== null) return;
     const { coordinator, subject, report } = this.deps;
     const { signal } = this.owned.hold;
@@ -99,23 +121,24 @@ export class LocalRun {
       status: signal.aborted ? "lost" : status,
       detail: detail.slice(0, detailLengthMax),
       endedAt: coordinator.wallMs(),
+      ...(result !== undefined && !signal.aborted && { result }),
     };
-    if (signal.aborted) report(signal.reason);
+    if (signal.aborted && (signal.reason as ClientError).code !== "canceled") report(signal.reason);
     this.abort(reason ?? new ClientError("closed", `this run of ${subject} has ended`));
     this.resolve(this.outcome);
   }
 
   /** Reports a run that takes too long, and ends it if it has a limit. Returns the function that cancels this. */
-  private watchDuration(): () => void {
+  private watchDuration(rules: ScheduleRules): () => void {
     const { coordinator, settings, report } = this.deps;
-    const { timeoutMs, rules } = settings;
+    const { timeoutMs } = settings;
     const subject = (): string =>
       `the run of ${this.deps.subject} for ${new Date(this.run.slot).toISOString()}`;
     if (timeoutMs !== undefined)
       return coordinator.clock.setTimer(() => {
         const error = new ClientError("timeout", `${subject()} has exceeded timeoutMs, ${timeoutMs} ms`);
         report(error);
-        this.finish("failed", error.message, error);
+        this.finish("failed", error.message, { reason: error });
       }, timeoutMs);
     const nowMs = coordinator.wallMs();
     const nextMs = rules.overlap === "allow" ? null : rules.slots.next(nowMs);

@@ -1,5 +1,5 @@
 /**
- * What the schedules of one client share: a mirror of their keys, batches of writes, and the event loop's time.
+ * What the declared or the stored schedules of one client share: a mirror of their keys, batches of writes, and the event loop's time.
  */
 
 import type { ClientError } from "../../client-error.ts";
@@ -17,33 +17,64 @@ const waitingStepsMin = 4;
 const noKeys: ReadonlyMap<string, KeyValue> = new Map();
 const decoder = new TextDecoder();
 
+/** The first part of a schedule's keys. */
+export type ScheduleKind = "schedule" | "stored-schedule";
+
 /** See the top of this file. A schedule is named by the prefix of its keys. */
 export class ScheduleHub {
   readonly writes: WriteBatcher;
+  /** The start of all its keys. */
+  readonly root: string;
   private readonly coordinator: Coordinator;
-  private readonly root: string;
-  private readonly listeners = new Map<string, Set<() => void>>();
+  private readonly kind: ScheduleKind;
+  private readonly listeners = new Map<string, Set<(prefix: string) => void>>();
   private readonly keys = new Map<string, Map<string, KeyValue>>();
   /** By prefix, while a schedule follows them: the root's, or each schedule's own if the user may not read the root. */
   private readonly mirrors = new Map<string, Mirror>();
+  /** The synchronization of each mirror that has not begun yet, which its callers share. */
+  private readonly nextSyncs = new WeakMap<Mirror, Promise<void>>();
   private isRootDenied = false;
   private cancelDateWatch: () => void = () => undefined;
   private readonly urgent: (() => void)[] = [];
   private readonly waiting: (() => void)[] = [];
   private steps = 0;
 
-  private constructor(coordinator: Coordinator) {
+  private constructor(coordinator: Coordinator, kind: ScheduleKind) {
     this.coordinator = coordinator;
-    this.root = `${coordinator.caller.settings.coordination.prefix}schedule/`;
+    this.kind = kind;
+    this.root = `${coordinator.caller.settings.coordination.prefix}${kind}/`;
     this.writes = new WriteBatcher(coordinator);
   }
 
-  static of(coordinator: Coordinator): ScheduleHub {
-    return coordinator.share("schedules", () => new ScheduleHub(coordinator));
+  static of(coordinator: Coordinator, kind: ScheduleKind): ScheduleHub {
+    return coordinator.share(`${kind}s`, () => new ScheduleHub(coordinator, kind));
+  }
+
+  /** The prefixes of the schedules that have keys. */
+  prefixes(): Iterable<string> {
+    return this.keys.keys();
+  }
+
+  /** The revision of the store that a schedule's keys are from; 0 until they are loaded. */
+  revisionOf(prefix: string): number {
+    return this.mirrors.get(this.scopeOf(prefix))?.revision ?? 0;
+  }
+
+  /** Resolves when a schedule's keys have every change that was made before the call. Throws ClientError. */
+  async sync(prefix: string): Promise<void> {
+    const { nextSyncs, coordinator } = this;
+    const mirror = this.mirrors.get(this.scopeOf(prefix));
+    if (mirror === undefined) return;
+    const start = (): Promise<void> => {
+      nextSyncs.delete(mirror);
+      return mirror.sync(coordinator.caller.settings.requestTimeoutMs);
+    };
+    if (!nextSyncs.has(mirror)) nextSyncs.set(mirror, Promise.resolve().then(start));
+    await nextSyncs.get(mirror);
   }
 
   isLoaded(prefix: string): boolean {
-    return (this.mirrors.get(this.scopeOf(prefix))?.revision ?? 0) > 0;
+    return this.revisionOf(prefix) > 0;
   }
 
   /** Why a schedule's keys are not loaded yet, if that is known. */
@@ -56,8 +87,11 @@ export class ScheduleHub {
     return this.keys.get(prefix) ?? noKeys;
   }
 
-  /** Calls the listener when the schedule's keys change, are loaded, or fail to load. Returns the function that cancels this. */
-  follow(prefix: string, listener: () => void): () => void {
+  /**
+   * Calls the listener when the schedule's keys change, are loaded, or fail to load. A listener for the root is called for every
+   * schedule, with its prefix. Returns the function that cancels this.
+   */
+  follow(prefix: string, listener: (prefix: string) => void): () => void {
     if (this.listeners.size === 0)
       this.cancelDateWatch = onFakeDate(this.coordinator.clock, () => this.notifyAll());
     const listeners = this.listeners.get(prefix) ?? new Set();
@@ -109,17 +143,21 @@ export class ScheduleHub {
 
   private open(scope: string): void {
     if (this.mirrors.has(scope)) return;
-    let wasLoaded = false;
+    let revision = 0;
     const mirror = new Mirror(this.coordinator, scope, {
       probeEveryMs,
       afterChanges: (changes) => this.apply(changes),
       onUpdate: () => {
         // Also called for the close, which in a closed client precedes the constructor's return.
         const current = this.mirrors.get(scope);
-        if (wasLoaded || current === undefined) return;
-        wasLoaded = current.revision > 0;
+        if (current === undefined) return;
+        // The revision falls when the store is restored.
+        const isNews = revision === 0 || current.revision < revision;
+        revision = current.revision;
+        if (!isNews) return;
         if (scope !== this.root) return this.notify(scope);
-        if (current.error?.code === "permission-denied") {
+        // A handler needs all stored schedules.
+        if (revision === 0 && current.error?.code === "permission-denied" && this.kind === "schedule") {
           this.isRootDenied = true;
           this.close(scope);
           for (const prefix of this.listeners.keys()) this.open(prefix);
@@ -146,6 +184,7 @@ export class ScheduleHub {
       if (keys.size === 0) this.keys.delete(prefix);
       else this.keys.set(prefix, keys);
       this.notify(prefix);
+      for (const listener of this.listeners.get(this.root) ?? []) listener(prefix);
     }
   }
 
@@ -154,6 +193,6 @@ export class ScheduleHub {
   }
 
   private notify(prefix: string): void {
-    for (const listener of this.listeners.get(prefix) ?? []) listener();
+    for (const listener of this.listeners.get(prefix) ?? []) listener(prefix);
   }
 }

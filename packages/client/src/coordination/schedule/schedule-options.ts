@@ -2,10 +2,12 @@
  * The options of a schedule, with their checks and defaults.
  */
 
-import { checkChoice, checkInteger, checkOptions, checkText, type Rules } from "../../arguments.ts";
+import { checkChoice, checkInteger, checkText, type Rules, rule } from "../../arguments.ts";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "../coordinator.ts";
 import type { ScheduleRules } from "./schedule-rules.ts";
+import { dateOf, type Timing } from "./schedule-state.ts";
 import { Slots } from "./slots.ts";
+import { type ScheduleTime, timingText } from "./timing.ts";
 
 /** Options of `schedule`. */
 export type ScheduleOptions = {
@@ -23,16 +25,19 @@ export type ScheduleOptions = {
   /**
    * What happens to slots that no replica could run in time. `skip` runs only the latest slot, and only if it is at most `graceMs`
    * late. `latest` runs only the latest slot, however late it is. `all` runs every slot, in order. Default: `"skip"`, or `"all"`
-   * with `at-least-once`.
+   * with `at-least-once`, or `"latest"` for a single date.
    */
   readonly missed?: "skip" | "latest" | "all";
   /**
    * What happens to a slot that is due while a run is in progress or waits for another attempt. `skip` drops the slot. `wait` treats
    * the slot as missed when the run has ended. `allow` starts the slot, up to 64 runs at once. Default: `"skip"`, or `"wait"` with
-   * `at-least-once`.
+   * `at-least-once` and for a single date.
    */
   readonly overlap?: "skip" | "wait" | "allow";
-  /** How late a slot may start with `missed: "skip"`. Default: 60,000. */
+  /**
+   * How late a slot may start with `missed: "skip"`, and how far in the past a single date may be when it is first declared.
+   * Default: 60,000.
+   */
   readonly graceMs?: number;
   /** How many attempts a slot gets with `at-least-once`. Default: 10. */
   readonly attemptsMax?: number;
@@ -49,6 +54,11 @@ export type ScheduleOptions = {
    */
   readonly stopTimeoutMs?: number;
   /**
+   * Keeps what the job returns as the run's `result`. It must be JSON of up to 1,024 bytes; any other value is reported and left out,
+   * and the run still succeeds. Default: false.
+   */
+  readonly keepResult?: boolean;
+  /**
    * Receives the job's errors, and ClientErrors such as `lost`, `no-quorum` and `timeout`. The code `busy` reports a run that has
    * taken over a minute and holds up a later slot. Default: the client's `onEvent`, or else a process warning.
    */
@@ -57,15 +67,21 @@ export type ScheduleOptions = {
 
 /** The options with their defaults. */
 export type ScheduleSettings = {
-  readonly rules: ScheduleRules;
+  /** The rules for a timing. Throws ClientError `invalid`. */
+  readonly rulesOf: (timing: Timing) => ScheduleRules;
+  readonly delivery: ScheduleRules["delivery"];
+  readonly keepResult: boolean;
   readonly ttlSeconds: number;
   readonly timeoutMs: number | undefined;
   readonly stopTimeoutMs: number;
   readonly onError: ErrorListener | undefined;
 };
 
-const optionNames: Rules<ScheduleOptions> = {
-  timezone: true,
+/** Options of `schedules.handle`: those of `schedule`, except that each stored schedule has its own time zone. */
+export type ScheduleHandlerOptions = Omit<ScheduleOptions, "timezone">;
+
+/** The options of `schedules.handle`. */
+export const handlerOptionNames: Rules<ScheduleHandlerOptions> = {
   delivery: true,
   missed: true,
   overlap: true,
@@ -74,42 +90,21 @@ const optionNames: Rules<ScheduleOptions> = {
   ttlSeconds: true,
   timeoutMs: true,
   stopTimeoutMs: true,
+  keepResult: rule.flag,
   onError: true,
 };
 
-/** Throws ClientError `invalid`. */
-export function readSettings(
-  coordinator: Coordinator,
-  cron: string,
-  options: ScheduleOptions,
-): ScheduleSettings {
-  checkOptions("schedule", options, optionNames);
-  return {
-    rules: readRules(coordinator, cron, options),
-    ttlSeconds: coordinator.ttlSeconds(options.ttlSeconds),
-    timeoutMs: options.timeoutMs === undefined ? undefined : checkInteger("timeoutMs", options.timeoutMs, 1),
-    stopTimeoutMs: checkInteger("stopTimeoutMs", options.stopTimeoutMs ?? 5_000, 0),
-    onError: checkErrorListener(options.onError),
-  };
-}
+/** The options of `schedule`. */
+export const optionNames: Rules<ScheduleOptions> = { timezone: true, ...handlerOptionNames };
 
-function readRules(coordinator: Coordinator, cron: string, options: ScheduleOptions): ScheduleRules {
-  const { timezone = "UTC" } = options;
-  checkText("a cron expression", cron, 200);
-  checkText("timezone", timezone, 100);
+/** Throws ClientError `invalid`. */
+export function readSettings(coordinator: Coordinator, options: ScheduleHandlerOptions): ScheduleSettings {
   const delivery = checkChoice("delivery", options.delivery ?? "at-most-once", [
     "at-most-once",
     "at-least-once",
   ]);
   const mayRepeat = delivery === "at-least-once";
-  return {
-    cron,
-    timezone,
-    // Schedules with the same expression calculate each slot once.
-    slots: coordinator.share(
-      JSON.stringify(["slots", cron, timezone]),
-      () => new Slots(cron, timezone, coordinator.wallMs()),
-    ),
+  const recurring = {
     delivery,
     missed: checkChoice("missed", options.missed ?? (mayRepeat ? "all" : "skip"), ["skip", "latest", "all"]),
     overlap: checkChoice("overlap", options.overlap ?? (mayRepeat ? "wait" : "skip"), [
@@ -120,4 +115,32 @@ function readRules(coordinator: Coordinator, cron: string, options: ScheduleOpti
     graceMs: checkInteger("graceMs", options.graceMs ?? 60_000, 1),
     attemptsMax: checkInteger("attemptsMax", options.attemptsMax ?? 10, 1),
   };
+  // A single date has no later slot that would make up for a skipped one.
+  const single = { ...recurring, missed: options.missed ?? "latest", overlap: options.overlap ?? "wait" };
+  return {
+    rulesOf: ({ cron, timezone }) => ({
+      ...(dateOf({ cron, timezone }) === null ? recurring : single),
+      ...{ cron, timezone, slots: slotsOf(coordinator, { cron, timezone }) },
+    }),
+    delivery,
+    keepResult: Boolean(options.keepResult),
+    ttlSeconds: coordinator.ttlSeconds(options.ttlSeconds),
+    timeoutMs: options.timeoutMs === undefined ? undefined : checkInteger("timeoutMs", options.timeoutMs, 1),
+    stopTimeoutMs: checkInteger("stopTimeoutMs", options.stopTimeoutMs ?? 5_000, 0),
+    onError: checkErrorListener(options.onError),
+  };
+}
+
+/** Checks the form of a time and a time zone; {@link slotsOf} checks their meaning. Throws ClientError `invalid`. */
+export function readTiming(when: ScheduleTime, timezone = "UTC"): Timing {
+  return { cron: timingText(when), timezone: checkText("timezone", timezone, 100) };
+}
+
+/** Schedules with the same expression calculate each slot once. Throws ClientError `invalid`. */
+export function slotsOf(coordinator: Coordinator, timing: Timing): Slots {
+  const { cron, timezone } = timing;
+  const create = (): Slots => new Slots(cron, timezone, coordinator.wallMs());
+  return dateOf(timing) === null
+    ? coordinator.share(JSON.stringify(["slots", cron, timezone]), create)
+    : create();
 }

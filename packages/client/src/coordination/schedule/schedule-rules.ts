@@ -3,13 +3,23 @@
  * store accepts one result.
  */
 
-import { type ActiveRun, isRequested, type PastRun, runId, type ScheduleState } from "./schedule-state.ts";
+import {
+  type ActiveRun,
+  dateOf,
+  isRequested,
+  isSameTiming,
+  type PastRun,
+  runId,
+  type ScheduleState,
+  type Timing,
+  withPastRun,
+} from "./schedule-state.ts";
 import type { Slots } from "./slots.ts";
 
 /** The options that decide what runs. `ScheduleOptions` documents them. */
-export type ScheduleRules = {
-  readonly cron: string;
-  readonly timezone: string;
+export type ScheduleRules = Timing & {
+  /** Whether the timing is the record's override. Otherwise this replica's first write removes any override. */
+  readonly isOverride?: boolean;
   readonly slots: Slots;
   readonly delivery: "at-most-once" | "at-least-once";
   readonly missed: "skip" | "latest" | "all";
@@ -19,13 +29,13 @@ export type ScheduleRules = {
 };
 
 /** How an attempt on this replica ended. */
-export type RunOutcome = Pick<PastRun, "status" | "detail" | "endedAt">;
+export type RunOutcome = Pick<PastRun, "status" | "detail" | "endedAt" | "result">;
 
 /** What one replica knows besides the record. */
 export type ReplicaView = {
   readonly replica: string;
   readonly nowMs: number;
-  /** When this replica's program created the schedule. */
+  /** A timing that is new to the record has no slots up to this time. */
   readonly sinceMs: number;
   /** The highest {@link doneUntil} that this replica has seen, which outlives a deletion or a restore of the record. */
   readonly doneMs: number;
@@ -55,7 +65,6 @@ const pauseReason = "the schedule was paused";
 const hungMsMin = 60_000;
 /** A run counts as stuck after this long if no success is recorded to compare it with. */
 const firstRunMsMax = 600_000;
-const historyMax = 10;
 /** A longer gap between two runs is an outage. */
 const handOverMsMax = 5_000;
 /** With `overlap: "allow"`, further slots wait. */
@@ -73,8 +82,11 @@ export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, vie
   const { cron, timezone, slots } = rules;
   let state = stored ?? newState(rules, Math.max(view.sinceMs, view.doneMs));
   // A new expression has missed nothing before it was deployed.
-  const isOwn = state.cron === cron && state.timezone === timezone;
-  const before = isOwn ? state : { ...state, cron, timezone, cursor: Math.max(state.cursor, view.sinceMs) };
+  const isOwn = hasTimingOf(state, rules);
+  const { override: _, ...declared } = state;
+  const kept = rules.isOverride === true ? state : declared;
+  const cursor = isSameTiming(state, rules) ? state.cursor : Math.max(state.cursor, view.sinceMs);
+  const before = isOwn ? state : { ...kept, cron, timezone, cursor };
   // A record from a backup lacks the later claims. At-least-once repeats them, because their effects may be gone too.
   const isRestored = rules.delivery === "at-most-once" && before.cursor < view.doneMs;
   state = isRestored ? { ...before, cursor: view.doneMs } : before;
@@ -84,7 +96,8 @@ export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, vie
     const outcome = view.outcomeOf(run) ?? (view.isAlive(run) ? null : lost(view.nowMs));
     if (outcome === null) continue;
     ended.push(run);
-    state = endRun(state, run, outcome, rules);
+    const isCanceled = run.isCanceled === true && outcome.status === "lost";
+    state = endRun(state, run, isCanceled ? { ...outcome, status: "canceled" } : outcome, rules);
   }
   const { lostUntilMs = 0 } = view;
   if (rules.delivery === "at-most-once" && state.cursor < lostUntilMs && state.isPaused !== true)
@@ -96,15 +109,41 @@ export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, vie
   return { state: { ...state, next: slots.next(state.cursor) }, ended, claimed, wakeAtMs: null };
 }
 
+/**
+ * Gives a record another timing, which has missed nothing before now. Returns null for a date that the cursor has passed: it might
+ * run a second time.
+ */
+export function withTiming(
+  state: ScheduleState,
+  timing: Timing,
+  slots: Slots,
+  nowMs: number,
+): ScheduleState | null {
+  if (isSameTiming(state, timing)) return state;
+  const dateMs = dateOf(timing);
+  if (dateMs !== null && dateMs <= state.cursor) return null;
+  const cursor = dateMs === null ? Math.max(state.cursor, nowMs) : state.cursor;
+  return { ...state, ...timing, cursor, next: slots.next(cursor) };
+}
+
+/** Whether the record says that the schedule runs at the times of these rules. */
+export function hasTimingOf(state: ScheduleState, rules: ScheduleRules): boolean {
+  return isSameTiming(state, rules) && (state.override === undefined || rules.isOverride === true);
+}
+
 /** The time up to which no slot of this record may start again without it. */
-export function doneUntil({ cursor, active }: ScheduleState, { delivery }: ScheduleRules): number {
+export function doneUntil(
+  { cursor, active }: ScheduleState,
+  { delivery }: Pick<ScheduleRules, "delivery">,
+): number {
   return delivery === "at-most-once" ? cursor : Math.min(cursor, ...active.map(({ slot }) => slot - 1));
 }
 
-/** Whether a run did not succeed, or slots were missed. A skip because of an overlap or a pause was asked for. */
+/** Whether a run did not succeed, or slots were missed. A cancellation, and a skip because of an overlap or a pause, were asked for. */
 export function isFailure({ status, detail }: { readonly status: string; readonly detail: string }): boolean {
   return (
     status !== "succeeded" &&
+    status !== "canceled" &&
     !(status === "skipped" && [overlapReason, pauseReason].some((reason) => detail.startsWith(reason)))
   );
 }
@@ -149,11 +188,12 @@ function endRun(
 ): ScheduleState {
   const { slot, attempt, replica, startedAt } = run;
   const active = state.active.filter((other) => runId(other) !== runId(run));
-  const { busy, ...recorded } = record(state, { slot, attempt, replica, startedAt, ...outcome });
+  const { busy, ...recorded } = withPastRun(state, { slot, attempt, replica, startedAt, ...outcome });
   // Slots that were due before the runs began are missed ones. So are those after a death, whose time nobody knows.
   const skips = rules.overlap === "skip" && outcome.status !== "lost";
   const from = busy && startedAt - busy.until <= handOverMsMax ? busy.from : startedAt;
-  if (outcome.status !== "succeeded" && rules.delivery === "at-least-once" && attempt < rules.attemptsMax) {
+  const isUndone = outcome.status !== "succeeded" && run.isCanceled !== true;
+  if (isUndone && rules.delivery === "at-least-once" && attempt < rules.attemptsMax) {
     const delayMs =
       outcome.status === "lost" ? 0 : Math.min(retryDelayMsMax, retryDelayMsMin * 2 ** (attempt - 1));
     // Zero, not this replica's time, which may be ahead of the others'.
@@ -236,11 +276,7 @@ function skip(
     status: "skipped",
     detail,
   } as const;
-  return { ...record(state, entry), cursor: last };
-}
-
-function record(state: ScheduleState, run: PastRun): ScheduleState {
-  return { ...state, history: [run, ...state.history].slice(0, historyMax) };
+  return { ...withPastRun(state, entry), cursor: last };
 }
 
 function isBlocked({ active }: ScheduleState, { overlap }: ScheduleRules): boolean {

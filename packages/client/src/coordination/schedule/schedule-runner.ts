@@ -8,55 +8,80 @@
 
 import { onAbort } from "../../abort.ts";
 import { backOffMs } from "../../backoff.ts";
+import { within } from "../../calls/within.ts";
 import { ClientError } from "../../client-error.ts";
 import { wallSleepMs } from "../../former-clock.ts";
+import { grantExpiringLease, ttlSecondsMax } from "../../keys/expiring-lease.ts";
 import type { KeyValue } from "../../keys/key-value.ts";
 import { op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { explain, lostError, stoppedError } from "../errors.ts";
 import { type JobOwner } from "../running-jobs.ts";
-import { Candidacy } from "./candidacy.ts";
-import { type Job, LocalRun, type RunDeps } from "./local-run.ts";
-import { ScheduleHub } from "./schedule-hub.ts";
+import { Claims } from "./claims.ts";
+import { type Candidate, type Listing, lastWriteMs } from "./listing.ts";
+import { type JobContext, LocalRun, type RunDeps } from "./local-run.ts";
+import type { ScheduleHub } from "./schedule-hub.ts";
 import type { ScheduleSettings } from "./schedule-options.ts";
 import {
   doneUntil,
   failedReplicas,
-  isFailing,
-  isHung,
-  newState,
+  hasTimingOf,
   nextStep,
+  type ScheduleRules,
   type Step,
 } from "./schedule-rules.ts";
 import {
   type ActiveRun,
+  dateOf,
   formatState,
+  isFinished,
   type PastRun,
-  parseState,
   runId,
   type ScheduleState,
   scheduleKeys,
+  toRun,
 } from "./schedule-state.ts";
+import { readRecord } from "./schedule-status.ts";
+import { Wakeups } from "./wakeups.ts";
 import { type Write, writeTimeoutMs } from "./write-batcher.ts";
+
+/** What differs between a declared schedule and a stored one. `state` is the mirror's record, or null if it has none. */
+export type ScheduleSource = {
+  /** Until this is true, the runner calls {@link prepare} instead of taking a step. */
+  readonly isPrepared: boolean;
+  /** Throws ClientError. */
+  prepare(): Promise<void>;
+  /** The rules for the next step; null if the schedule has been removed. Throws ClientError `invalid`. */
+  rulesOf(state: ScheduleState | null, isListed: boolean): ScheduleRules | null;
+  /** See `ReplicaView.sinceMs`. */
+  sinceMs(rules: ScheduleRules): number;
+  /** How long the record of a finished single date stays in the store. */
+  keptMs(state: ScheduleState, rules: ScheduleRules): number;
+  /** Whether a runner without a run can stop, because no step is due or will be. */
+  isOver(state: ScheduleState | null, rules: ScheduleRules): boolean;
+  /** Whether this runner may start runs. */
+  mayClaim(): boolean;
+};
 
 /** What the loop needs from its schedule. */
 export type RunnerDeps = {
   readonly coordinator: Coordinator;
+  readonly hub: ScheduleHub;
+  readonly source: ScheduleSource;
+  readonly listing: Listing;
+  /** Set for a stored schedule. The handler keeps the listing, and its schedules rotate the candidates by their `shift`. */
+  readonly handler?: { readonly name: string; readonly shift: number; readonly doneMs: number };
   readonly name: string;
   readonly subject: string;
   readonly prefix: string;
   readonly settings: ScheduleSettings;
-  readonly job: Job;
+  readonly job: (context: JobContext, state: ScheduleState) => unknown;
   readonly owner: JobOwner;
-  /** Called for the runs that succeed or fail here, and for the lost and skipped ones that this replica records. */
-  readonly onRun: (run: PastRun) => void;
 };
 
 /** The longest sleep, after which a change of the wall clock is noticed. */
-const sleepMsMax = 30_000;
-/** What a stop allows for aborted jobs to end, and for a last write. */
-const lastWriteMs = 1_000;
+export const sleepMsMax = 30_000;
 /** A cursor that is further in the future is reported. */
 const clockSkewMsMax = 60_000;
 /** The wait for each earlier candidate, up to `ranksMax`. Together they are less than the shortest interval, a second. */
@@ -69,30 +94,26 @@ export class ScheduleRunner {
   readonly closed: AbortSignal;
   private readonly deps: RunnerDeps & RunDeps;
   private readonly hub: ScheduleHub;
-  private readonly sinceMs: number;
   private readonly closing = new AbortController();
   /** Attempts on this replica by ID, until they have ended here and in the record. */
   private readonly runs = new Map<string, LocalRun>();
   private readonly running: Promise<void>;
   private readonly remove: () => void;
-  private candidacy: Candidacy | null = null;
+  private readonly wakeups: Wakeups;
+  private claims: Claims | null = null;
   private parsed: {
     readonly stored: KeyValue;
     readonly state: ScheduleState;
     readonly failed: readonly string[];
   } | null = null;
-  private wasFailing = false;
   /** The ID of this runner's latest attempt, if that has failed. */
   private ownFailure: string | null = null;
   private isRegistered = false;
   /** The number of other candidates at the last step. */
   private rivals = 0;
-  private doneMs = 0;
+  private doneMs: number;
   /** Since when a write has been due, on the monotonic clock. */
   private dueSinceMs: number | null = null;
-  /** Makes the waiting loop check its condition. */
-  private check: (() => void) | null = null;
-  private wakeUps = 0;
   private stopping: Promise<void> | null = null;
   /** The kind of the latest reported problem, which is not reported again until a write has succeeded. */
   private reported = "";
@@ -103,13 +124,13 @@ export class ScheduleRunner {
     const report = (error: unknown): void => coordinator.report(subject, error, settings.onError);
     this.closed = this.closing.signal;
     this.deps = { ...deps, closed: this.closed, report };
-    this.hub = ScheduleHub.of(coordinator);
-    this.sinceMs = coordinator.wallMs();
+    this.hub = deps.hub;
+    this.doneMs = deps.handler?.doneMs ?? 0;
+    this.wakeups = new Wakeups(coordinator.clock, this.closed);
     this.remove = coordinator.add("jobs", this);
     const unfollow = this.hub.follow(prefix, () => this.wake());
     const forget = onAbort(coordinator.caller.lifetime, () => this.closing.abort());
     onAbort(this.closed, () => {
-      this.noteHealth(false);
       forget();
       unfollow();
       this.wake();
@@ -117,17 +138,18 @@ export class ScheduleRunner {
     this.running = this.run();
   }
 
-  /** The record that a key holds, or a new one without a key. Throws ClientError `invalid`. */
-  stateOf(stored: KeyValue | null): ScheduleState {
-    const { subject, prefix, settings } = this.deps;
-    if (stored === null) return newState(settings.rules, Math.max(this.sinceMs, this.doneMs));
-    const state = parseState(stored.text());
-    if (state !== null) return state;
-    throw new ClientError(
-      "invalid",
-      `${subject} cannot read the key ${prefix}${scheduleKeys.state}: it is damaged or has a later format`,
-      { remedy: "upgrade this replica, or delete the key to start the schedule afresh" },
-    );
+  /** The time up to which no slot may start again, even if the record is deleted or restored. */
+  get doneUntilMs(): number {
+    return this.doneMs;
+  }
+
+  get isStopping(): boolean {
+    return this.stopping !== null;
+  }
+
+  /** Makes the loop take a step. */
+  wake(): void {
+    this.wakeups.wake();
   }
 
   /** Implements `Schedule.stop`, and always waits for the jobs. */
@@ -154,27 +176,24 @@ export class ScheduleRunner {
     this.closing.abort();
     abortRuns();
     await this.running;
-    const deadline = new AbortController();
-    const cancelTimer = clock.setTimer(() => deadline.abort(), lastWriteMs);
-    await this.candidacy?.withdraw(deadline.signal);
-    cancelTimer();
+    if (this.deps.handler === undefined) await this.deps.listing.withdraw();
     this.remove();
   }
 
   private async run(): Promise<void> {
     const { closed } = this;
-    const { coordinator, subject } = this.deps;
+    const { coordinator, subject, listing } = this.deps;
     for (let failures = 0; ; ) {
-      const { candidacy, runs } = this;
-      await this.hub.admit(candidacy?.hasUnseenClaims === true || (runs.size === 0 && this.rank === 0));
+      await this.hub.admit(this.claims?.hasUnseen === true || (this.runs.size === 0 && this.rank === 0));
       if (closed.aborted) return;
+      const { candidate } = listing;
       try {
         if (!(await this.advance())) return;
         failures = 0;
       } catch (cause) {
         if (closed.aborted) return;
         const error = explain(cause, subject);
-        if (error.code === "lease-not-found" || error.code === "lease-lost") this.abandonCandidacy();
+        if (error.code === "lease-not-found" || error.code === "lease-lost") listing.abandon(candidate);
         // An outage matters only once something is due.
         else if (
           error.code !== "no-quorum" ||
@@ -190,23 +209,35 @@ export class ScheduleRunner {
   }
 
   private get rank(): number {
-    const { candidacy, parsed, ownFailure } = this;
+    const { parsed, ownFailure } = this;
+    const { candidate } = this.deps.listing;
     // Processes that share a data directory may share a name, and then the record does not tell which of them has failed.
     const hasFailed = ownFailure !== null && parsed?.state.history.some((run) => runId(run) === ownFailure);
-    if (hasFailed === true && candidacy?.rivals.includes(this.deps.coordinator.replica) === true)
+    if (hasFailed === true && candidate?.rivals.includes(this.deps.coordinator.replica) === true)
       return ranksMax;
-    return candidacy?.rank(parsed?.failed ?? []) ?? ranksMax;
+    return candidate?.rank(parsed?.failed ?? [], this.deps.handler?.shift ?? 0) ?? ranksMax;
+  }
+
+  private get isBusy(): boolean {
+    return this.runs.size > 0 || this.claimsOf(this.deps.listing.candidate)?.hasUnseen === true;
   }
 
   private get isDrained(): boolean {
-    return this.stopping !== null && this.runs.size === 0 && !this.candidacy?.hasUnseenClaims;
+    return this.stopping !== null && !this.isBusy;
+  }
+
+  /** The claims of an earlier candidate have ended with its lease. */
+  private claimsOf(candidate: Candidate | null): Claims | null {
+    if (this.claims?.candidate !== candidate)
+      this.claims = candidate && new Claims(this.hub, this.deps.prefix, candidate);
+    return this.claims;
   }
 
   /** Does what is due, or waits for a change. Resolves to false when a stop is complete. */
   private async advance(): Promise<boolean> {
-    const { hub, wakeUps } = this;
-    const { coordinator, prefix } = this.deps;
-    const hasNews = (): boolean => this.wakeUps !== wakeUps;
+    const { hub } = this;
+    const { coordinator, prefix, source, listing, handler } = this.deps;
+    const hasNews = this.wakeups.since();
     if (!hub.isLoaded(prefix)) {
       if (this.stopping !== null) return false;
       const error = hub.loadError(prefix);
@@ -214,57 +245,82 @@ export class ScheduleRunner {
       await this.until(hasNews, sleepMsMax);
       return true;
     }
-    if (this.candidacy?.lease.isHeld() === false) this.abandonCandidacy();
+    if (!source.isPrepared) {
+      if (this.stopping !== null) return false;
+      await within(coordinator.caller, source.prepare(), "", {
+        signal: this.closed,
+        timeoutMs: Number.POSITIVE_INFINITY,
+      });
+      return true;
+    }
+    const isListed = this.claimsOf(listing.candidate)?.candidate.isListed ?? false;
     const state = this.readState();
-    this.reconcileRuns(state);
+    const rules = source.rulesOf(state, isListed);
+    if (rules === null) return this.end();
+    this.reconcileRuns(state, rules);
     if (this.isDrained) return false;
+    if (!this.isBusy && source.isOver(state, rules)) return this.end();
     const nowMs = coordinator.wallMs();
-    this.noteHealth(state !== null && (isFailing(state) || isHung(state, this.deps.settings.rules, nowMs)));
-    const step = this.plan(state, nowMs);
-    const waitMs = this.waitBefore(step, state);
-    const isListed = this.candidacy?.isListed ?? false;
-    if (waitMs <= 0 && (step.claimed === null || isListed)) await this.write(step, state);
-    else if (isListed !== (this.stopping === null)) await this.setListed(!isListed);
+    const step = this.plan(state, rules, nowMs);
+    const waitMs = this.waitBefore(step, state, rules);
+    // The record of a date expires, so a late write that creates it could run the date again. The candidate key guards it.
+    const needsListing = step.claimed !== null || (state === null && dateOf(rules) !== null);
+    if (waitMs <= 0 && (isListed || !needsListing)) await this.write(step, state, rules);
+    else if (handler === undefined && isListed !== (this.stopping === null)) await this.setListed(!isListed);
     else {
       this.checkClock(step.state, nowMs);
-      const sleepMs = Math.min(sleepMsMax, waitMs, (step.wakeAtMs ?? Number.POSITIVE_INFINITY) - nowMs);
+      const dueInMs = Math.min(waitMs, (step.wakeAtMs ?? Number.POSITIVE_INFINITY) - nowMs);
+      // A step that is due waits for the handler's listing.
+      const sleepMs = waitMs <= 0 ? sleepMsMax : Math.min(sleepMsMax, dueInMs);
       await this.until(hasNews, wallSleepMs(coordinator.clock, sleepMs));
     }
     return true;
   }
 
-  private plan(state: ScheduleState | null, nowMs: number): Step {
-    const { runs, candidacy } = this;
-    const { rules } = this.deps.settings;
-    const rivals = candidacy?.rivals.length ?? 0;
+  /** Stops without another write. Only a removed schedule still has runs. */
+  private end(): false {
+    const reason = new ClientError("canceled", `${this.deps.subject} was removed`);
+    for (const run of this.runs.values()) run.abort(reason);
+    this.claims?.forget();
+    void this.stop();
+    return false;
+  }
+
+  private plan(state: ScheduleState | null, rules: ScheduleRules, nowMs: number): Step {
+    const { runs, claims } = this;
+    const { source } = this.deps;
+    const rivals = claims?.candidate.rivals.length ?? 0;
     // A replica that has left may have put an earlier expression back with its last run.
     if (rivals < this.rivals && this.stopping === null) this.isRegistered = false;
     this.rivals = rivals;
-    this.isRegistered ||= state?.cron === rules.cron && state.timezone === rules.timezone;
+    this.isRegistered ||= state !== null && hasTimingOf(state, rules);
     // Never in the future, so that deleting the record still undoes a clock's jump ahead.
     this.doneMs = Math.min(nowMs, Math.max(this.doneMs, state === null ? 0 : doneUntil(state, rules)));
     // A job that ignores its aborted signal still overlaps with the next one.
     const isFree = rules.overlap === "allow" || [...runs.values()].every(({ outcome }) => outcome !== null);
     // The write that records a failure leaves the next slot to the others.
     const yields = [...runs.values()].some(({ outcome }) => outcome?.status === "failed") && rivals > 0;
-    return nextStep(state, rules, {
+    const step = nextStep(state, rules, {
       replica: this.deps.coordinator.replica,
       nowMs,
-      sinceMs: this.sinceMs,
+      sinceMs: source.sinceMs(rules),
       doneMs: this.doneMs,
       lostUntilMs: this.deps.coordinator.lostUntilMs,
       isRegistered: this.isRegistered,
-      mayClaim: isFree && !yields && this.stopping === null,
-      lease: candidacy?.lease.id.toString(16) ?? "",
+      mayClaim: isFree && !yields && this.stopping === null && source.mayClaim(),
+      lease: claims?.candidate.lease.id.toString(16) ?? "",
       outcomeOf: (run) => this.localOf(run)?.outcome ?? null,
       // A restored backup can bring back a claim whose job has long ended.
-      isAlive: (run) =>
-        this.claimOf(run) !== undefined && (runs.has(runId(run)) || !candidacy?.hasClaimed(run)),
+      isAlive: (run) => this.claimOf(run) !== undefined && (runs.has(runId(run)) || !claims?.has(run)),
     });
+    // A cancellation can finish a single date, whose record then still needs its lease.
+    const mustExpire =
+      state !== null && isFinished(state) && hasTimingOf(state, rules) && this.stored?.lease === 0n;
+    return mustExpire && step.state === state ? { ...step, state: { ...state } } : step;
   }
 
   /** How long this replica leaves a step to the candidates before it; infinite if there is nothing to write. */
-  private waitBefore(step: Step, state: ScheduleState | null): number {
+  private waitBefore(step: Step, state: ScheduleState | null, { missed, graceMs }: ScheduleRules): number {
     if (step.state === state) {
       this.dueSinceMs = null;
       return Number.POSITIVE_INFINITY;
@@ -273,80 +329,109 @@ export class ScheduleRunner {
     this.dueSinceMs ??= nowMs;
     // No other replica would write this.
     if (!this.isRegistered || step.ended.some((run) => this.localOf(run) !== undefined)) return 0;
-    const { missed, graceMs } = this.deps.settings.rules;
     const delayMs = missed === "skip" ? Math.min(rankDelayMs, graceMs / (ranksMax + 1)) : rankDelayMs;
     return this.dueSinceMs + Math.min(ranksMax, this.rank) * delayMs - nowMs;
   }
 
   /** Writes a step unless the record has changed, and waits until the mirror shows whichever write has won. */
-  private async write({ state, ended, claimed }: Step, before: ScheduleState | null): Promise<void> {
-    const { hub, candidacy } = this;
-    const { coordinator, prefix, onRun } = this.deps;
+  private async write(
+    { state, ended, claimed }: Step,
+    before: ScheduleState | null,
+    rules: ScheduleRules,
+  ): Promise<void> {
+    const { hub, claims } = this;
+    const { coordinator, prefix } = this.deps;
+    const candidate = claims?.candidate;
     const key = prefix + scheduleKeys.state;
-    const revision = (): number => hub.keysOf(prefix).get(scheduleKeys.state)?.modRevision ?? 0;
-    const modRevision = revision();
+    const revision = (): number => this.stored?.modRevision ?? 0;
+    const removedAt = (): number => hub.keysOf(prefix).get(scheduleKeys.removed)?.modRevision ?? 0;
+    const [modRevision, removal] = [revision(), removedAt()];
+    const lease = isFinished(state) ? await this.expiryOf(state, rules) : 0n;
     let txn: Write["txn"] = beginTxn(coordinator.caller)
       .if(compare.modRevision(key).equals(modRevision))
       .do(
-        op.put(key, formatState(state)),
+        op.put(key, formatState(state), { lease }),
         ...ended.map((run) => op.delete(prefix + scheduleKeys.claim(run))),
       );
-    if (claimed !== null && candidacy !== null) {
+    if (before === null) txn = txn.if(compare.modRevision(prefix + scheduleKeys.removed).equals(removal));
+    if (before === null && candidate?.isListed === true) txn = txn.if(candidate.listed);
+    const wasListed = candidate?.isListed;
+    if (claimed !== null && claims !== null) {
       // A run starts with its whole TTL.
-      await coordinator.leases.refresh(candidacy.lease, this.closed);
+      await coordinator.leases.refresh(claims.candidate.lease, this.closed);
       if (revision() !== modRevision || this.stopping !== null) return;
-      txn = candidacy.addClaim(txn, claimed);
+      txn = claims.add(txn, claimed);
     }
-    const hasWon = await hub.writes.write({ prefix, leaseId: candidacy?.lease.id ?? 0n, txn }, this.closed);
+    const hasWon = await hub.writes.write({ prefix, leaseId: candidate?.lease.id ?? 0n, txn }, this.closed);
     this.reported = "";
     for (const run of hasWon ? state.history : [])
-      if ((run.status === "lost" || run.status === "skipped") && !before?.history.includes(run)) onRun(run);
-    const isUnlisted = (): boolean => !hasWon && claimed !== null && !candidacy?.isListed;
-    await this.until(() => revision() !== modRevision || isUnlisted(), writeTimeoutMs);
+      if (run.status !== "succeeded" && run.status !== "failed" && !before?.history.includes(run))
+        this.announce(run);
+    const isUnlisted = (): boolean => !hasWon && wasListed === true && !candidate?.isListed;
+    await this.until(
+      () => revision() !== modRevision || removedAt() !== removal || isUnlisted(),
+      writeTimeoutMs,
+    );
+  }
+
+  /** The lease with which the record of a finished single date leaves the store, even if no replica runs by then. */
+  private expiryOf(state: ScheduleState, rules: ScheduleRules): Promise<bigint> {
+    const { coordinator, source } = this.deps;
+    const ttlSeconds = Math.min(ttlSecondsMax, Math.ceil(source.keptMs(state, rules) / 1_000));
+    return grantExpiringLease(coordinator.caller, ttlSeconds, {
+      signal: this.closed,
+      timeoutMs: writeTimeoutMs,
+    });
+  }
+
+  /** Passes on a run that has succeeded or failed here, or another one that this replica has recorded. */
+  private announce(run: PastRun): void {
+    const { coordinator, name, handler } = this.deps;
+    const { onRun } = coordinator.caller.settings.coordination;
+    if (onRun === undefined) return;
+    const call = async (): Promise<unknown> => onRun(name, toRun(structuredClone(run), handler?.name));
+    call().catch((error: unknown) => coordinator.report("coordination.onRun", error));
   }
 
   /** Puts or deletes this replica's candidate key, and waits until the mirror shows that. */
   private async setListed(isListed: boolean): Promise<void> {
-    const { closed: signal } = this;
-    const { coordinator, prefix, settings } = this.deps;
-    if (this.candidacy === null) {
-      const use = await coordinator.sharedLeases.use(settings.ttlSeconds, {
-        signal,
-        timeoutMs: writeTimeoutMs,
-      });
-      this.candidacy = new Candidacy(coordinator, prefix, use, () => this.wake());
-      return;
-    }
-    const { candidacy } = this;
-    await candidacy.setListed(isListed, signal);
-    await this.until(() => candidacy.isListed === isListed || !candidacy.lease.isHeld(), writeTimeoutMs);
+    const candidate = await this.deps.listing.setListed(isListed, this.closed);
+    if (candidate !== null)
+      await this.until(() => candidate.isListed === isListed || !candidate.lease.isHeld(), writeTimeoutMs);
   }
 
   /** Starts the attempts that the record gives to this replica, and ends those that it no longer does. */
-  private reconcileRuns(state: ScheduleState | null): void {
-    const { runs, candidacy, deps } = this;
+  private reconcileRuns(state: ScheduleState | null, rules: ScheduleRules): void {
+    const { runs, claims, deps } = this;
     const active = state?.active ?? [];
     for (const [id, local] of runs) {
-      const isActive = active.some((run) => this.localOf(run) === local);
+      const recorded = active.find((run) => this.localOf(run) === local);
+      const isActive = recorded !== undefined;
+      if (recorded?.isCanceled === true)
+        local.abort(new ClientError("canceled", `a run of ${deps.subject} was canceled`));
       if (local.outcome === null && (!isActive || this.claimOf(local.run) === undefined))
         local.abort(lostError(`a run of ${deps.subject}`, new Error("its claim was removed")));
       if (!isActive && local.outcome !== null) runs.delete(id);
     }
-    if (candidacy === null) return;
-    for (const run of candidacy.takeGranted(active)) {
-      if (runs.has(runId(run))) continue;
+    for (const run of claims?.takeGranted(active) ?? []) {
+      if (runs.has(runId(run)) || run.isCanceled === true || claims === null || state === null) continue;
       // The claim was sent before this replica knew of the loss. It is recorded as lost.
-      if (deps.settings.rules.delivery === "at-most-once" && run.slot < deps.coordinator.lostUntilMs)
-        continue;
+      if (rules.delivery === "at-most-once" && run.slot < deps.coordinator.lostUntilMs) continue;
       const key = deps.prefix + scheduleKeys.claim(run);
       const fencingToken = this.claimOf(run)?.createRevision ?? 0;
       const startedAt = deps.coordinator.wallMs();
-      const local = new LocalRun(deps, run, { key, fencingToken, lease: candidacy.lease });
+      const local = new LocalRun(deps, run, {
+        key,
+        fencingToken,
+        lease: claims.candidate.lease,
+        rules,
+        job: (context) => deps.job(context, state),
+      });
       runs.set(runId(run), local);
       void local.finished.then((outcome) => {
         this.ownFailure = outcome.status === "failed" ? runId(run) : null;
         this.wake();
-        if (outcome.status !== "lost") deps.onRun({ ...run, startedAt, ...outcome });
+        if (outcome.status !== "lost") this.announce({ ...run, startedAt, ...outcome });
       });
     }
   }
@@ -360,20 +445,18 @@ export class ScheduleRunner {
     return this.hub.keysOf(this.deps.prefix).get(scheduleKeys.claim(run));
   }
 
+  private get stored(): KeyValue | undefined {
+    return this.hub.keysOf(this.deps.prefix).get(scheduleKeys.state);
+  }
+
   private readState(): ScheduleState | null {
-    const stored = this.hub.keysOf(this.deps.prefix).get(scheduleKeys.state);
+    const { stored } = this;
     if (stored === undefined) return null;
     if (this.parsed?.stored !== stored) {
-      const state = this.stateOf(stored);
+      const state = readRecord(stored, this.deps.subject);
       this.parsed = { stored, state, failed: failedReplicas(state) };
     }
     return this.parsed.state;
-  }
-
-  private noteHealth(isFailingNow: boolean): void {
-    const { coordinator, name } = this.deps;
-    if (isFailingNow !== this.wasFailing) coordinator.observer?.onScheduleHealth(name, isFailingNow);
-    this.wasFailing = isFailingNow;
   }
 
   private checkClock({ cursor, history }: ScheduleState, nowMs: number): void {
@@ -384,27 +467,8 @@ export class ScheduleRunner {
     this.reportOnce("clock", new ClientError("failed-precondition", text, { remedy }));
   }
 
-  private abandonCandidacy(): void {
-    void this.candidacy?.abandon();
-    this.candidacy = null;
-  }
-
-  /** Resolves when the condition holds after a wake-up, at the timeout, or when the schedule is closed. */
-  private async until(condition: () => boolean, timeoutMs: number): Promise<void> {
-    if (condition() || this.closed.aborted) return;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const cancelTimer = this.deps.coordinator.clock.setTimer(resolve, timeoutMs);
-    this.check = () => {
-      if (condition() || this.closed.aborted) resolve();
-    };
-    await promise;
-    this.check = null;
-    cancelTimer();
-  }
-
-  private wake(): void {
-    this.wakeUps++;
-    this.check?.();
+  private until(condition: () => boolean, timeoutMs: number): Promise<void> {
+    return this.wakeups.until(condition, timeoutMs);
   }
 
   private reportOnce(kind: string, error: ClientError): void {

@@ -13,10 +13,12 @@ export type ActiveRun = {
   /** The runner's lease in hexadecimal; null while a retry waits. */
   readonly lease: string | null;
   readonly retryAt: number | null;
+  /** Its replica aborts the job, and no further attempt follows. */
+  readonly isCanceled?: true;
 };
 
 /** How an attempt ended. `lost`: its replica died or was stopped, so the job may have done any part of its work. */
-export type RunStatus = "succeeded" | "failed" | "lost" | "skipped";
+export type RunStatus = "succeeded" | "failed" | "lost" | "skipped" | "canceled";
 
 /** An attempt that has ended, or slots that were skipped. */
 export type PastRun = {
@@ -29,34 +31,41 @@ export type PastRun = {
   readonly status: RunStatus;
   /** The error of a failed attempt, or why slots were skipped; otherwise empty. */
   readonly detail: string;
+  /** What the job has returned, with `keepResult`. */
+  readonly result?: unknown;
 };
 
 /** One attempt of a slot, or slots that were skipped. */
 export type ScheduleRun = {
   /** The time for which the run was planned. */
   readonly slot: Date;
-  /** The number of the attempt, starting at 1. Skipped slots have 0. */
+  /** The number of the attempt, starting at 1. Skipped slots, and runs that were canceled while they waited, have 0. */
   readonly attempt: number;
   /** The replica that ran the attempt, by its `coordination.replica`. */
   readonly replica: string;
   /** `lost` means that the replica died or was stopped, so the job may have done any part of its work. */
-  readonly status: "running" | "succeeded" | "failed" | "lost" | "skipped";
+  readonly status: "running" | "succeeded" | "failed" | "lost" | "skipped" | "canceled";
   /** When the attempt started. */
   readonly startedAt: Date;
   /** When the attempt ended, or null while it is running. */
   readonly endedAt: Date | null;
   /** The error of a failed attempt, or the reason why slots were skipped. */
   readonly detail: string;
+  /** The JSON value that the job has returned. Only a run that has succeeded with `keepResult` has it. */
+  readonly result?: unknown;
+  /** The handler's name, for a stored schedule. */
+  readonly handler?: string;
 };
 
+/** When a schedule runs. `cron` is an expression, an interval such as `@every 90m`, or a date after {@link datePrefix}. */
+export type Timing = { readonly cron: string; readonly timezone: string };
+
 /**
- * Format 1. Every change is a compare-and-swap of the whole record. Replicas keep the fields that they do not know, as
+ * Format 1, of declared and of stored schedules. Every change is a compare-and-swap of the whole record. Replicas keep the fields that they do not know, as
  * those of release 557648e do with the optional ones.
  */
-export type ScheduleState = {
+export type ScheduleState = Timing & {
   readonly version: 1;
-  readonly cron: string;
-  readonly timezone: string;
   /** Every slot up to this time is claimed or skipped. It never decreases. */
   readonly cursor: number;
   /** The first slot after the cursor, for readers without a cron library. */
@@ -72,6 +81,11 @@ export type ScheduleState = {
   readonly busy?: { readonly from: number; readonly until: number };
   /** The latest request for an extra run. Its slot is never a whole second, as those of an expression are. */
   readonly request?: { readonly slot: number; readonly isClaimed: boolean };
+  /** The timing from `reschedule`, and the declaration that it replaces. */
+  readonly override?: Timing & { readonly declared: Timing };
+  /** The handler of a stored schedule, and the JSON value that it gets. */
+  readonly handler?: string;
+  readonly argument?: unknown;
 };
 
 /** A paused record has a cursor that no clock reaches, which also stops the replicas that know nothing of pauses. */
@@ -80,12 +94,24 @@ type StoredState = Omit<ScheduleState, "isPaused"> & {
 };
 
 const pausedCursor = Date.UTC(9999, 0);
+const historyMax = 10;
 
-/** The names of a schedule's keys, after `PREFIX schedule/NAME/`. */
+/** The start of a single date's text. */
+export const datePrefix = "@at ";
+/** The `version` in a candidate key. Replicas that do not know of removals, overrides and cancellations write none. */
+export const candidateVersion = 2;
+
+/** How long the key `removed` stays, for the replicas that are out of contact. */
+export const removalTtlSeconds = 86_400;
+
+/** The names of a schedule's keys, after `PREFIX schedule/NAME/` or `PREFIX stored-schedule/NAME/`. */
 export const scheduleKeys = {
   state: "state",
-  /** The start of the keys of the replicas that run the schedule. */
+  /** The start of the keys of the replicas that run the schedule. Those of a stored schedule are under its handler's name. */
   candidates: "candidate/",
+  claims: "run/",
+  /** Stops the replicas that have declared the schedule before this key's revision. */
+  removed: "removed",
   claim: (run: Pick<ActiveRun, "slot" | "attempt">): string => `run/${runId(run)}`,
 } as const;
 
@@ -98,12 +124,55 @@ export function runId({ slot, attempt }: Pick<ActiveRun, "slot" | "attempt">): s
 export function toRun(
   run: Omit<PastRun, "status" | "endedAt"> &
     Pick<ScheduleRun, "status"> & { readonly endedAt: number | null },
+  handler?: string,
 ): ScheduleRun {
-  const { slot, attempt, replica, status, startedAt, endedAt, detail } = run;
+  const { slot, attempt, replica, status, startedAt, endedAt, detail, result } = run;
   return {
     ...{ slot: new Date(slot), attempt, replica, status, startedAt: new Date(startedAt) },
     ...{ endedAt: endedAt === null ? null : new Date(endedAt), detail },
+    ...(result !== undefined && { result }),
+    ...(handler !== undefined && { handler }),
   };
+}
+
+/** The time of a single date; null for another timing. */
+export function dateOf({ cron }: Timing): number | null {
+  return cron.startsWith(datePrefix) ? Date.parse(cron.slice(datePrefix.length)) : null;
+}
+
+/** Whether two timings are the same. */
+export function isSameTiming(one: Timing, other: Timing): boolean {
+  return one.cron === other.cron && one.timezone === other.timezone;
+}
+
+/**
+ * Whether a single date has nothing left to run, so that its record may expire. A record that overrides a recurring declaration
+ * must stay, or that declaration would apply again.
+ */
+export function isFinished(state: ScheduleState): boolean {
+  const { next, active, request, override } = state;
+  const isSingle = dateOf(state) !== null && dateOf(override?.declared ?? state) !== null;
+  return isSingle && next === null && active.length === 0 && request?.isClaimed !== false;
+}
+
+/** The replicas among the values of candidate keys that know nothing of removals, overrides and cancellations. */
+export function earlierReplicas(values: readonly string[]): string[] {
+  return values.flatMap((value) => {
+    try {
+      const { replica, version } = JSON.parse(value) as {
+        readonly replica?: unknown;
+        readonly version?: unknown;
+      };
+      return typeof replica === "string" && version === undefined ? replica : [];
+    } catch {
+      return [];
+    }
+  });
+}
+
+/** Adds an entry to the history. */
+export function withPastRun(state: ScheduleState, run: PastRun): ScheduleState {
+  return { ...state, history: [run, ...state.history].slice(0, historyMax) };
 }
 
 /** Whether a run was requested, rather than named by the expression. */
@@ -124,6 +193,26 @@ export function withPause(state: ScheduleState, isPaused: boolean, nowMs?: numbe
   return { ...state, isPaused, ...(!isPaused && nowMs !== undefined && { resumedAt: Math.floor(nowMs) }) };
 }
 
+/**
+ * Cancels the running attempts, and drops the waiting retries and a waiting request. Returns the given record if it has none of
+ * these.
+ */
+export function withCancel(state: ScheduleState, replica: string, nowMs: number): ScheduleState {
+  const { active, request } = state;
+  const waitingRequests = request?.isClaimed === false ? [request] : [];
+  if (waitingRequests.length === 0 && active.every(({ isCanceled }) => isCanceled === true)) return state;
+  const times = { startedAt: Math.floor(nowMs), endedAt: Math.floor(nowMs) };
+  return [...active.filter(({ lease }) => lease === null), ...waitingRequests].reduce<ScheduleState>(
+    (before, { slot }) =>
+      withPastRun(before, { slot, attempt: 0, replica, ...times, status: "canceled", detail: "" }),
+    {
+      ...state,
+      active: active.flatMap((run) => (run.lease === null ? [] : { ...run, isCanceled: true })),
+      ...(request !== undefined && { request: { ...request, isClaimed: true } }),
+    },
+  );
+}
+
 /** The text to store. */
 export function formatState({ isPaused, ...state }: ScheduleState): string {
   const { cursor, next } = state;
@@ -142,8 +231,13 @@ export function parseState(text: string): ScheduleState | null {
       [run.slot, run.attempt, run.startedAt].every(Number.isSafeInteger);
     const isTime = (time: number): boolean =>
       Number.isSafeInteger(time) && !Number.isNaN(new Date(time).getTime());
+    const isTiming = ({ cron, timezone }: Timing): boolean =>
+      typeof cron === "string" && typeof timezone === "string";
+    const { override } = state;
     const isValid =
       state.version === 1 &&
+      (override === undefined || [override, override.declared].every(isTiming)) &&
+      (state.handler === undefined || (typeof state.handler === "string" && isTiming(state))) &&
       isTime(state.cursor) &&
       (state.request === undefined || isTime(state.request.slot));
     return isValid && state.active.every(isRun) && state.history.every(isRun) ? state : null;

@@ -1,9 +1,12 @@
 /**
- * The times at which a cron expression fires. All are milliseconds since 1970.
+ * The times at which a cron expression, an interval or a single date is due. All are milliseconds since 1970.
  */
 
 import { Cron, CronPattern } from "croner";
 import { ClientError } from "../../client-error.ts";
+import { type CronPart, translateCron } from "./cron-dialect.ts";
+import { dateOf } from "./schedule-state.ts";
+import { intervalOf } from "./timing.ts";
 
 const cachedMax = 8;
 /** As in Vixie cron, listed times such as "0 2,14 * * *" run once across a daylight-saving change. `0/5` is accepted. */
@@ -19,7 +22,7 @@ export class Slots {
   /** The latest results, each of which holds for `[afterMs, nextMs)`. A calculation in a time zone takes a quarter of a millisecond. */
   private cached: readonly { readonly afterMs: number; readonly nextMs: number | null }[] = [];
 
-  /** Throws ClientError `invalid`. */
+  /** `expression` is the text of a timing. Throws ClientError `invalid`. */
   constructor(expression: string, timezone: string, nowMs: number) {
     try {
       if (timezone !== "UTC") offsetFormat(timezone);
@@ -29,30 +32,12 @@ export class Slots {
         cause,
       });
     }
-    const remedy =
-      'write minute, hour, day, month and weekday, as in "0 2 * * *", with optional seconds in front';
-    let local: Cron;
-    try {
-      // The library would take a text with a colon for a date.
-      if (expression.includes(":")) throw new Error("it has a colon");
-      local = new Cron(expression, { utcOffset: 0, ...syntax });
-    } catch (cause) {
-      throw new ClientError(
-        "invalid",
-        `"${expression}" is not a cron expression: ${(cause as Error).message}`,
-        { remedy, cause },
-      );
-    }
-    // An expression with a year may be over; that must not keep the program from starting.
-    if (local.nextRun(new Date(nowMs)) === null && local.nextRun(new Date(0)) === null)
-      throw new ClientError("invalid", `the cron expression "${expression}" matches no date`, { remedy });
-    this.prepare = () => {
-      const zone = timezone === "UTC" ? { utcOffset: 0 } : { timezone };
-      const cron = new Cron(expression, { ...zone, ...syntax });
-      const canBeSkipped = timezone !== "UTC" && new CronPattern(expression, undefined, syntax).isFixedTime;
-      const skipped = canBeSkipped ? new SkippedTimes(local, timezone) : null;
-      return (afterMs) => skipped?.next(afterMs) ?? cron.nextRun(new Date(afterMs))?.getTime() ?? null;
-    };
+    const dateMs = dateOf({ cron: expression, timezone });
+    const everyMs = intervalOf(expression);
+    if (dateMs !== null) this.prepare = () => (afterMs) => (dateMs > afterMs ? dateMs : null);
+    else if (everyMs !== null)
+      this.prepare = () => (afterMs) => (Math.floor(afterMs / everyMs) + 1) * everyMs;
+    else this.prepare = prepareCron(expression, timezone, nowMs);
   }
 
   /** The first slot after `afterMs`; null if there is none. */
@@ -82,7 +67,67 @@ export class Slots {
   }
 }
 
-const dayMs = 86_400_000;
+/** Throws ClientError `invalid`. */
+function prepareCron(text: string, zone: string, nowMs: number): () => Calculation {
+  const remedy =
+    'write minute, hour, day, month and weekday, as in "0 2 * * *", with optional seconds in front';
+  let parts: readonly (CronPart & { readonly local: Cron })[];
+  try {
+    // The library would take a text with a colon for a date.
+    if (text.includes(":")) throw new Error("it has a colon; for a single run, pass a Date");
+    parts = translateCron(text).map((part) => ({
+      ...part,
+      local: new Cron(part.expression, { utcOffset: 0, ...syntax }),
+    }));
+  } catch (cause) {
+    throw new ClientError("invalid", `"${text}" is not a cron expression: ${(cause as Error).message}`, {
+      remedy,
+      cause,
+    });
+  }
+  const inZone = (timezone: string): Calculation => {
+    const calculations = parts.map((part) => {
+      const { expression, local } = part;
+      const cron = timezone === "UTC" ? local : new Cron(expression, { timezone, ...syntax });
+      const canBeSkipped = timezone !== "UTC" && new CronPattern(expression, undefined, syntax).isFixedTime;
+      const skipped = canBeSkipped ? new SkippedTimes(local, timezone) : null;
+      const calculate: Calculation = (afterMs) =>
+        skipped?.next(afterMs) ?? cron.nextRun(new Date(afterMs))?.getTime() ?? null;
+      return part.daysBeforeLast === undefined
+        ? calculate
+        : onDaysBeforeLast(calculate, part.daysBeforeLast, timezone);
+    });
+    return (afterMs) => {
+      const times = calculations.flatMap((calculate) => calculate(afterMs) ?? []);
+      return times.length === 0 ? null : Math.min(...times);
+    };
+  };
+  // An expression with a year may be over; that must not keep the program from starting.
+  const inUtc = inZone("UTC");
+  if (inUtc(nowMs) === null && inUtc(0) === null)
+    throw new ClientError("invalid", `the cron expression "${text}" matches no date`, { remedy });
+  return () => inZone(zone);
+}
+
+/** Keeps the slots on the days that are one of `counts` days before the last of their month. */
+function onDaysBeforeLast(calculate: Calculation, counts: readonly number[], timezone: string): Calculation {
+  return (afterMs) => {
+    for (let slot = calculate(afterMs); slot !== null && slot - afterMs < searchMsMax; ) {
+      const localMs = slot + (timezone === "UTC" ? 0 : offsetMs(offsetFormat(timezone), slot));
+      const day = new Date(localMs);
+      const lastDay = new Date(Date.UTC(day.getUTCFullYear(), day.getUTCMonth() + 1, 0));
+      if (counts.includes(lastDay.getUTCDate() - day.getUTCDate())) return slot;
+      // The rest of this hour is on the same day, whatever daylight saving time does.
+      slot = calculate(slot - (localMs % hourMs) + hourMs - 1);
+    }
+    return null;
+  };
+}
+
+const hourMs = 3_600_000;
+const dayMs = 24 * hourMs;
+/** A leap day falls on each weekday within this time. */
+const searchMsMax = 41 * 365 * dayMs;
 const offsetFormats = new Map<string, Intl.DateTimeFormat>();
 
 /** Throws RangeError if there is no such zone. */
@@ -120,7 +165,11 @@ class SkippedTimes {
   }
 
   private offsetMs(atMs: number): number {
-    const [, sign, hours = 0, minutes = 0] = /GMT([+-])(\d+):(\d+)/.exec(this.format.format(atMs)) ?? [];
-    return (sign === "-" ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes));
+    return offsetMs(this.format, atMs);
   }
+}
+
+function offsetMs(format: Intl.DateTimeFormat, atMs: number): number {
+  const [, sign, hours = 0, minutes = 0] = /GMT([+-])(\d+):(\d+)/.exec(format.format(atMs)) ?? [];
+  return (sign === "-" ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes));
 }

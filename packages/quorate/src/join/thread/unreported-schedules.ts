@@ -35,7 +35,7 @@ export async function findUnreported(
   })) {
     const text = decodeText(key) ?? "";
     const [name = "", rest] = text.slice(folder.length).split("/");
-    if (rest !== scheduleKeys.state) attended = name;
+    if (rest !== scheduleKeys.state && rest !== scheduleKeys.removed) attended = name;
     if (rest !== scheduleKeys.state || (name === attended && schedules.has(unescapeName(name)))) continue;
     const [stored] = await read(text);
     const state = stored && parseState(decodeText(stored.value) ?? "");

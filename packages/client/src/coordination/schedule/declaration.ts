@@ -1,0 +1,182 @@
+/**
+ * One call of `client.schedule`: which timing it follows, and when it ends.
+ *
+ * A removal stops the declarations that were made before it, and a later one creates the schedule again. The order is that of the
+ * store's revisions, which is why a declaration starts with a linearizable read.
+ */
+
+import { onAbort } from "../../abort.ts";
+import { ClientError } from "../../client-error.ts";
+import { emitWarning } from "../../warning.ts";
+import type { Coordinator } from "../coordinator.ts";
+import type { JobOwner } from "../running-jobs.ts";
+import { Listing } from "./listing.ts";
+import type { Job } from "./local-run.ts";
+import { ScheduleHub } from "./schedule-hub.ts";
+import type { ScheduleSettings } from "./schedule-options.ts";
+import { isFailing, isHung, newState, type ScheduleRules } from "./schedule-rules.ts";
+import { ScheduleRunner, type ScheduleSource } from "./schedule-runner.ts";
+import { dateOf, isSameTiming, type ScheduleState, scheduleKeys } from "./schedule-state.ts";
+
+/** What a declaration consists of. */
+export type DeclarationDeps = {
+  readonly coordinator: Coordinator;
+  readonly name: string;
+  readonly prefix: string;
+  readonly settings: ScheduleSettings;
+  /** The rules of the declared timing. */
+  readonly rules: ScheduleRules;
+  readonly job: Job;
+  readonly owner: JobOwner;
+};
+
+/** The guarantees assume that wall clocks agree within this time. */
+const clockSkewMsMax = 30_000;
+
+/** See the top of this file. */
+export class Declaration implements ScheduleSource {
+  readonly runner: ScheduleRunner;
+  /** The rules of the declared timing. */
+  readonly rules: ScheduleRules;
+  isRemoved = false;
+  private readonly deps: DeclarationDeps;
+  private readonly hub: ScheduleHub;
+  private readonly subject: string;
+  private readonly declaredAtMs: number;
+  /** A removal after this revision applies to this declaration; 0 until it is known. */
+  private declaredAt = 0;
+  private overriding: ScheduleRules | null = null;
+  private wasListed = false;
+  private hadRecord = false;
+  private wasFailing = false;
+
+  /** Starts the runner. Throws ClientError `closed`, `busy`. */
+  constructor(deps: DeclarationDeps) {
+    const { coordinator, name, prefix, settings, job, owner } = deps;
+    const hub = ScheduleHub.of(coordinator, "schedule");
+    const subject = `schedule "${name}"`;
+    this.deps = deps;
+    this.rules = deps.rules;
+    this.hub = hub;
+    this.subject = subject;
+    this.declaredAtMs = coordinator.wallMs();
+    const { ttlSeconds } = settings;
+    const listing = new Listing({ coordinator, hub, prefix, ttlSeconds, onLost: () => this.runner.wake() });
+    this.runner = new ScheduleRunner({
+      ...{ coordinator, hub, source: this, listing, owner, name, subject, prefix, settings },
+      job: (context) => coordinator.jobs.call(owner, () => job(context)),
+    });
+    if (Declaration.running(coordinator, name).length > 0)
+      emitWarning(
+        `${subject} is already declared on this client, and each slot runs only one of the jobs: the latest, if they have the same times; stop the earlier schedule first, or use another name`,
+        { code: "QUORATE_DUPLICATE_SCHEDULE" },
+      );
+    const declarations = declarationsOf(coordinator);
+    declarations.set(name, [...(declarations.get(name) ?? []), this]);
+    onAbort(this.runner.closed, () => {
+      const others = declarations.get(name)?.filter((other) => other !== this) ?? [];
+      if (others.length > 0) declarations.set(name, others);
+      else declarations.delete(name);
+      this.noteHealth(false);
+    });
+  }
+
+  /** A client's declarations of a name that are neither stopping nor removed, oldest first. */
+  static running(coordinator: Coordinator, name: string): readonly Declaration[] {
+    return (
+      declarationsOf(coordinator)
+        .get(name)
+        ?.filter(({ runner, isRemoved }) => !runner.isStopping && !isRemoved) ?? []
+    );
+  }
+
+  /** The names that a client has declared. */
+  static names(coordinator: Coordinator): Iterable<string> {
+    return declarationsOf(coordinator).keys();
+  }
+
+  /** The record that this declaration would create. */
+  get initialState(): ScheduleState {
+    const { rules } = this;
+    return newState(rules, Math.max(this.sinceMs(rules), this.runner.doneUntilMs));
+  }
+
+  /** Notes a removal by this client, which need not wait for the watch. */
+  noteRemoval(): void {
+    this.isRemoved = true;
+    this.runner.wake();
+  }
+
+  /** An override applies to the replicas that were running, and to those that start with the declaration that it replaced. */
+  rulesFor({ override }: Pick<ScheduleState, "override">): ScheduleRules {
+    if (override === undefined || !(this.wasListed || isSameTiming(override.declared, this.rules)))
+      return this.rules;
+    if (this.overriding === null || !isSameTiming(this.overriding, override))
+      this.overriding = { ...this.deps.settings.rulesOf(override), isOverride: true };
+    return this.overriding;
+  }
+
+  get isPrepared(): boolean {
+    return this.declaredAt > 0;
+  }
+
+  async prepare(): Promise<void> {
+    await this.hub.sync(this.deps.prefix);
+    this.declaredAt = this.hub.revisionOf(this.deps.prefix);
+  }
+
+  rulesOf(state: ScheduleState | null, isListed: boolean): ScheduleRules | null {
+    const { hub } = this;
+    const { coordinator, prefix } = this.deps;
+    // A restore lowers the revision.
+    this.declaredAt = Math.min(this.declaredAt, hub.revisionOf(prefix));
+    this.isRemoved ||= (hub.keysOf(prefix).get(scheduleKeys.removed)?.modRevision ?? 0) > this.declaredAt;
+    if (this.isRemoved) return null;
+    this.wasListed ||= isListed;
+    this.hadRecord ||= state !== null;
+    const rules = this.rulesFor(state ?? {});
+    this.noteHealth(state !== null && (isFailing(state) || isHung(state, rules, coordinator.wallMs())));
+    return rules;
+  }
+
+  /** A date that is older than this may have run, and its record may have expired. */
+  sinceMs(rules: ScheduleRules): number {
+    return dateOf(rules) === null ? this.declaredAtMs : this.deps.coordinator.wallMs() - rules.graceMs;
+  }
+
+  /** The record outlasts the time in which any replica would create it again. */
+  keptMs(state: ScheduleState, { graceMs }: ScheduleRules): number {
+    const declaredMs = dateOf(state.override?.declared ?? state) ?? 0;
+    return Math.max(0, declaredMs - this.deps.coordinator.wallMs()) + graceMs + clockSkewMsMax;
+  }
+
+  isOver(state: ScheduleState | null, rules: ScheduleRules): boolean {
+    if (state !== null || dateOf(rules) === null || this.initialState.next !== null) return false;
+    if (this.hadRecord) return true;
+    const { coordinator, settings } = this.deps;
+    const text = `${this.subject} does not run: its date is more than graceMs in the past, so it may have run already`;
+    const remedy = "remove the declaration, or store the date once with schedules.set";
+    coordinator.report(
+      this.subject,
+      new ClientError("failed-precondition", text, { remedy }),
+      settings.onError,
+    );
+    return true;
+  }
+
+  /** Of several declarations with the same times, only the latest runs, as a module that is loaded again expects. */
+  mayClaim(): boolean {
+    const running = Declaration.running(this.deps.coordinator, this.deps.name);
+    return running.findLast(({ rules }) => isSameTiming(rules, this.rules)) === this;
+  }
+
+  private noteHealth(isFailingNow: boolean): void {
+    const { coordinator, name } = this.deps;
+    if (isFailingNow !== this.wasFailing) coordinator.observer?.onScheduleHealth(name, isFailingNow);
+    this.wasFailing = isFailingNow;
+  }
+}
+
+function declarationsOf(coordinator: Coordinator): Map<string, readonly Declaration[]> {
+  return coordinator.share("declarations", () => new Map<string, readonly Declaration[]>());
+}

@@ -1,0 +1,153 @@
+/**
+ * A schedule as any process can read and steer it, without running its job.
+ */
+
+import { checkOptions } from "../../arguments.ts";
+import { ClientError } from "../../client-error.ts";
+import { grantExpiringLease } from "../../keys/expiring-lease.ts";
+import { op } from "../../keys/operation.ts";
+import type { Coordinator } from "../coordinator.ts";
+import { Declaration } from "./declaration.ts";
+import { readTiming, slotsOf } from "./schedule-options.ts";
+import { type Found, ScheduleRecord } from "./schedule-record.ts";
+import { withTiming } from "./schedule-rules.ts";
+import { earlierReplicas, removalTtlSeconds, scheduleKeys, withCancel } from "./schedule-state.ts";
+import { candidatesOf, infoOf, type ScheduleInfo } from "./schedule-status.ts";
+import type { ScheduleTime } from "./timing.ts";
+
+/** Options of `reschedule`. */
+export type RescheduleOptions = {
+  /** The IANA time zone of the expression. Default: the schedule's present time zone. */
+  readonly timezone?: string;
+};
+
+/**
+ * A declared or a stored schedule, by its name. The methods throw ClientError `no-quorum` or `closed`, and `not-found` if there is no
+ * such schedule. A change fails with `busy` if replicas keep changing the record for the whole request timeout.
+ */
+export class ScheduleControl {
+  /** The schedule's name. */
+  readonly name: string;
+  private readonly coordinator: Coordinator;
+  private readonly record: ScheduleRecord;
+
+  /** Use `client.schedules.get`. */
+  constructor(coordinator: Coordinator, name: string) {
+    coordinator.keyOf("schedule", name);
+    this.name = name;
+    this.coordinator = coordinator;
+    this.record = recordOf(coordinator, name);
+  }
+
+  /** Reads the schedule's times and the last runs of all replicas. */
+  async status(): Promise<ScheduleInfo> {
+    const { record } = this;
+    const found = await record.find();
+    const state = record.stateOf(found);
+    const listed = state.handler === undefined ? found : await record.read(found.kind, state.handler);
+    return infoOf(this.name, state, found.keys, candidatesOf(listed.keys).length);
+  }
+
+  /** Requests one extra run, as `Schedule.runNow` does, and resolves to its `slot`. */
+  runNow(): Promise<Date> {
+    return this.record.request();
+  }
+
+  /** Pauses the schedule on all replicas, as `Schedule.pause` does. */
+  pause(): Promise<void> {
+    return this.record.setPaused(true);
+  }
+
+  /** Ends a pause, as `Schedule.resume` does. */
+  resume(): Promise<void> {
+    return this.record.setPaused(false);
+  }
+
+  /**
+   * Cancels the runs in progress: their signals are aborted with the code `canceled`, and they get no further attempt. Waiting retries
+   * and a waiting `runNow` are dropped. Later slots run as usual. Resolves to whether there was a run to cancel, without waiting for
+   * the job to end. Throws `failed-precondition` while a replica of 0.5.0 or earlier has the job.
+   */
+  async cancel(): Promise<boolean> {
+    const { coordinator } = this;
+    let hadRuns = false;
+    await this.record.update(false, (state, found) => {
+      this.checkReplicas(found, "canceled");
+      const canceled = withCancel(state, coordinator.replica, coordinator.wallMs());
+      hadRuns = canceled !== state || state.active.length > 0;
+      return canceled;
+    });
+    return hadRuns;
+  }
+
+  /**
+   * Changes the times on all replicas, from now on. A declared schedule keeps the change across restarts, until a replica starts
+   * with another declaration than the one that was changed. Throws `invalid`, and `failed-precondition` for a date that is not after
+   * the slots that have run, or while a replica of 0.5.0 or earlier has the job.
+   */
+  async reschedule(when: ScheduleTime, options: RescheduleOptions = {}): Promise<void> {
+    const { coordinator, record } = this;
+    checkOptions("reschedule", options, { timezone: true });
+    slotsOf(coordinator, readTiming(when, options.timezone));
+    await record.update(false, (state, found) => {
+      this.checkReplicas(found, "changed");
+      const timing = readTiming(when, options.timezone ?? state.timezone);
+      const changed = withTiming(state, timing, slotsOf(coordinator, timing), coordinator.wallMs());
+      if (changed === null) throw passedDateError(record.subject, state.cursor);
+      if (found.kind === "stored-schedule") return changed;
+      const { cron, timezone } = state.override?.declared ?? state;
+      return { ...changed, override: { ...timing, declared: { cron, timezone } } };
+    });
+  }
+
+  /**
+   * Stops the schedule on all replicas, and deletes its record. The signals of its runs are aborted with the code `canceled`. A later
+   * call of `client.schedule`, as after a restart, creates a declared schedule again. Resolves to whether the schedule existed. Throws
+   * `failed-precondition` while a replica of 0.5.0 or earlier has the job.
+   */
+  remove(): Promise<boolean> {
+    const { coordinator, record } = this;
+    const local = Declaration.running(coordinator, this.name);
+    return record.change(async (found) => {
+      const { kind, prefix, keys } = found;
+      if (!keys.has(scheduleKeys.state) && candidatesOf(keys).length + local.length === 0)
+        return { result: false };
+      this.checkReplicas(found, "removed");
+      const operations = [
+        op.delete(prefix + scheduleKeys.state),
+        op.delete({ prefix: prefix + scheduleKeys.claims }),
+      ];
+      if (kind === "stored-schedule")
+        return (await record.swap(found, operations)) === null ? null : { result: true };
+      const lease = await record.explained(
+        grantExpiringLease(coordinator.caller, removalTtlSeconds, {}),
+        false,
+      );
+      const removal = op.put(prefix + scheduleKeys.removed, "", { lease });
+      if ((await record.swap(found, [...operations, removal])) === null) return null;
+      for (const declaration of local) declaration.noteRemoval();
+      return { result: true };
+    });
+  }
+
+  private checkReplicas({ keys }: Found, action: string): void {
+    const [replica] = earlierReplicas(candidatesOf(keys).map((key) => key.text()));
+    if (replica === undefined) return;
+    const text = `${this.record.subject} cannot be ${action}, because the replica ${JSON.stringify(replica)} runs a release before 0.6.0`;
+    throw new ClientError("failed-precondition", text, {
+      remedy: "upgrade that replica first, or pause the schedule",
+    });
+  }
+}
+
+/** The record of any schedule with this name. */
+export function recordOf(coordinator: Coordinator, name: string): ScheduleRecord {
+  const initialState = () => Declaration.running(coordinator, name).at(-1)?.initialState ?? null;
+  return new ScheduleRecord({ coordinator, name, initialState });
+}
+
+/** The error for a date that {@link withTiming} rejects. */
+export function passedDateError(subject: string, cursor: number): ClientError {
+  const text = `${subject} is past that date: it has run or skipped its slots up to ${new Date(cursor).toISOString()}`;
+  return new ClientError("failed-precondition", text, { remedy: "give a later date, or use runNow()" });
+}

@@ -1,0 +1,184 @@
+/**
+ * Reads a schedule's keys from the store, and changes its record by compare-and-swap.
+ */
+
+import type { Compare } from "@quorate/etcd-api";
+import { type Deadline, pause, withDeadline } from "@quorate/foundation";
+import { backOffMs } from "../../backoff.ts";
+import { ClientError } from "../../client-error.ts";
+import { range } from "../../keys/kv.ts";
+import { type Operation, op } from "../../keys/operation.ts";
+import { beginTxn, compare } from "../../keys/txn.ts";
+import type { Coordinator } from "../coordinator.ts";
+import { busyError, explain, stoppedError } from "../errors.ts";
+import type { ScheduleKind } from "./schedule-hub.ts";
+import {
+  formatState,
+  isFinished,
+  type ScheduleState,
+  scheduleKeys,
+  withPause,
+  withRequest,
+} from "./schedule-state.ts";
+import { readRecord, type ScheduleKeys } from "./schedule-status.ts";
+
+/** The keys of a declared or a stored schedule at one revision. */
+export type Found = {
+  readonly kind: ScheduleKind;
+  readonly prefix: string;
+  readonly keys: ScheduleKeys;
+  readonly revision: number;
+};
+
+/** Where a schedule's record is. */
+export type RecordDeps = {
+  readonly coordinator: Coordinator;
+  readonly name: string;
+  /** The record of a declaration of this client, which counts until it is stored. */
+  readonly initialState: () => ScheduleState | null;
+  /** Ends the calls with `closed`. */
+  readonly signal?: AbortSignal;
+};
+
+/** Writes what a call has decided after a read. Resolves to null if the record has changed meanwhile. */
+type Attempt<Result> = (found: Found) => Promise<{ readonly result: Result } | null>;
+
+const decoder = new TextDecoder();
+
+/** See the top of this file. All methods throw ClientError. */
+export class ScheduleRecord {
+  readonly subject: string;
+  private readonly deps: RecordDeps;
+
+  constructor(deps: RecordDeps) {
+    this.deps = deps;
+    this.subject = `schedule "${deps.name}"`;
+  }
+
+  /** Reads the keys of the declared schedule, or else those of the stored one. */
+  async find(): Promise<Found> {
+    const declared = await this.read("schedule", this.deps.name);
+    const exists = declared.keys.has(scheduleKeys.state) || this.deps.initialState() !== null;
+    if (exists) return declared;
+    const stored = await this.read("stored-schedule", this.deps.name);
+    return stored.keys.has(scheduleKeys.state) ? stored : { ...declared, revision: stored.revision };
+  }
+
+  /** Reads the keys under a schedule's or a handler's name. */
+  async read(kind: ScheduleKind, name: string): Promise<Found> {
+    const { coordinator, signal } = this.deps;
+    const prefix = `${coordinator.keyOf(kind, name)}/`;
+    const { keyValues, revision } = await this.explained(
+      range(coordinator.caller, { prefix }, { signal }),
+      false,
+    );
+    const keys = new Map(keyValues.map((each) => [decoder.decode(each.key).slice(prefix.length), each]));
+    return { kind, prefix, keys, revision };
+  }
+
+  /** Throws `not-found` if there is no such schedule. */
+  stateOf({ keys }: Found): ScheduleState {
+    const stored = keys.get(scheduleKeys.state);
+    const state = stored === undefined ? this.deps.initialState() : readRecord(stored, this.subject);
+    if (state !== null) return state;
+    throw new ClientError("not-found", `there is no ${this.subject}`, {
+      remedy: "check the name against schedules.list(); a single date is deleted soon after its run",
+    });
+  }
+
+  /** Implements `runNow`. */
+  async request(): Promise<Date> {
+    let first: ScheduleState | undefined;
+    const { request } = await this.update(true, (state) => {
+      first ??= state;
+      // A request since the first read is this call's own, whose response was lost, or serves as well.
+      const isNewer = (state.request?.slot ?? 0) > (first.request?.slot ?? 0);
+      return isNewer ? state : withRequest(state, this.deps.coordinator.wallMs());
+    });
+    return new Date(request?.slot ?? 0);
+  }
+
+  /** Implements `pause` and `resume`. */
+  async setPaused(isPaused: boolean): Promise<void> {
+    await this.update(true, (state) => withPause(state, isPaused, this.deps.coordinator.wallMs()));
+  }
+
+  /** Changes the record, and resolves to the result. A `repeatable` write is sent again if its outcome is unknown. */
+  update(
+    repeatable: boolean,
+    change: (state: ScheduleState, found: Found) => ScheduleState,
+  ): Promise<ScheduleState> {
+    return this.change(async (found) => {
+      const before = this.stateOf(found);
+      const state = change(before, found);
+      if (state === before) return { result: state };
+      return (await this.swap(found, [putOf(found, state)], { repeatable })) === null
+        ? null
+        : { result: state };
+    });
+  }
+
+  /** Makes attempts until one succeeds, after this client's earlier changes of the schedule. */
+  change<Result>(attempt: Attempt<Result>): Promise<Result> {
+    const { coordinator, name } = this.deps;
+    const { clock, requestTimeoutMs } = coordinator.caller.settings;
+    const order = coordinator.share(`changes of ${name}`, () => ({ last: Promise.resolve<unknown>(null) }));
+    const result = order.last.then(() =>
+      withDeadline(clock, requestTimeoutMs, (deadline) => this.changeWithin(deadline, attempt)),
+    );
+    // The handlers keep `order` from being collected while it has changes.
+    order.last = result.then(
+      () => order,
+      () => order,
+    );
+    return result;
+  }
+
+  /** Applies the operations unless the record or the removal has changed. Resolves to their revision, or to null. */
+  async swap(
+    { prefix, keys }: Found,
+    operations: readonly Operation<unknown>[],
+    {
+      repeatable = false,
+      conditions = [],
+    }: { readonly repeatable?: boolean; readonly conditions?: readonly Compare[] } = {},
+  ): Promise<number | null> {
+    const { coordinator, signal } = this.deps;
+    const unchanged = [scheduleKeys.state, scheduleKeys.removed].map((name) =>
+      compare.modRevision(prefix + name).equals(keys.get(name)?.modRevision ?? 0),
+    );
+    const write = beginTxn(coordinator.caller)
+      .if(...unchanged, ...conditions)
+      .do(...operations)
+      .commit({ signal, repeatable });
+    const { succeeded, revision } = await this.explained(write, true);
+    return succeeded ? revision : null;
+  }
+
+  /** Gives a call's error the schedule's name. */
+  async explained<Result>(call: Promise<Result>, isWrite: boolean): Promise<Result> {
+    try {
+      return await call;
+    } catch (error) {
+      throw this.deps.signal?.aborted === true
+        ? stoppedError(this.subject)
+        : explain(error, this.subject, { isWrite });
+    }
+  }
+
+  private async changeWithin<Result>(deadline: Deadline, attempt: Attempt<Result>): Promise<Result> {
+    const { coordinator, signal = coordinator.caller.lifetime } = this.deps;
+    for (let conflicts = 0; deadline.leftMs() > 0; conflicts++) {
+      if (conflicts > 1) await pause(coordinator.clock, backOffMs(1, coordinator.random), signal);
+      const outcome = await attempt(await this.find());
+      if (outcome !== null) return outcome.result;
+    }
+    throw busyError(`${this.subject} could not be changed, because other replicas kept changing it`);
+  }
+}
+
+/** The write of a record. A single date keeps the lease that deletes it only while it stays finished. */
+export function putOf({ prefix, keys }: Found, state: ScheduleState): Operation<unknown> {
+  const lease = isFinished(state) ? (keys.get(scheduleKeys.state)?.lease ?? 0n) : 0n;
+  return op.put(prefix + scheduleKeys.state, formatState(state), { lease });
+}

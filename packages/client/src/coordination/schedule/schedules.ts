@@ -1,0 +1,182 @@
+/**
+ * `client.schedules`: all schedules of a cluster, for processes that need not run them.
+ */
+
+import { checkOptions, checkText } from "../../arguments.ts";
+import { ClientError } from "../../client-error.ts";
+import type { KeyValue } from "../../keys/key-value.ts";
+import { iterate } from "../../keys/kv.ts";
+import { compare } from "../../keys/txn.ts";
+import { emitWarning } from "../../warning.ts";
+import type { Coordinator } from "../coordinator.ts";
+import { explain } from "../errors.ts";
+import { encodeSmallJson } from "../json-value.ts";
+import { escapeName, unescapeName } from "../key-layout.ts";
+import { Declaration } from "./declaration.ts";
+import { passedDateError, recordOf, ScheduleControl } from "./schedule-control.ts";
+import { ScheduleHandler, type StoredJob } from "./schedule-handler.ts";
+import type { ScheduleKind } from "./schedule-hub.ts";
+import { readTiming, type ScheduleHandlerOptions, slotsOf } from "./schedule-options.ts";
+import { putOf } from "./schedule-record.ts";
+import { withTiming } from "./schedule-rules.ts";
+import { dateOf, type ScheduleState, scheduleKeys } from "./schedule-state.ts";
+import { candidatesOf, infoOf, readRecord, type ScheduleInfo } from "./schedule-status.ts";
+import { StoredLimit } from "./stored-limit.ts";
+import type { ScheduleTime } from "./timing.ts";
+
+/** Options of `schedules.set`. */
+export type StoredScheduleOptions = {
+  /** The name that the replicas pass to `schedules.handle`. */
+  readonly handler: string;
+  /** What each run gets as its `argument`: JSON of up to 1,024 bytes. Default: null. */
+  readonly argument?: unknown;
+  /** The IANA time zone of the expression. Default: `"UTC"`. */
+  readonly timezone?: string;
+};
+
+const decoder = new TextDecoder();
+
+/**
+ * The schedules of all replicas. A *declared* schedule comes from `client.schedule`, which every replica calls at its start. A *stored*
+ * schedule comes from {@link set}, and a handler runs it.
+ */
+export class Schedules {
+  private readonly coordinator: Coordinator;
+  private readonly limit: StoredLimit;
+  private readonly handlers = new Map<string, ScheduleHandler>();
+
+  /** Use `client.schedules`. */
+  constructor(coordinator: Coordinator) {
+    this.coordinator = coordinator;
+    this.limit = new StoredLimit(coordinator.caller);
+  }
+
+  /**
+   * Reads all declared and stored schedules, sorted by name. A record that cannot be read is left out, and reported through `onEvent`
+   * or as a process warning. Throws ClientError `no-quorum` or `closed`.
+   */
+  async list(): Promise<ScheduleInfo[]> {
+    const { coordinator } = this;
+    const [declared, stored] = await Promise.all([this.readAll("schedule"), this.readAll("stored-schedule")]);
+    const infos = new Map<string, ScheduleInfo>();
+    for (const name of Declaration.names(coordinator)) {
+      const state = Declaration.running(coordinator, name).at(-1)?.initialState;
+      if (state !== undefined) infos.set(name, infoOf(name, state, new Map(), 0));
+    }
+    for (const all of [stored, declared])
+      for (const [escaped, keys] of all) {
+        const [name, record] = [unescapeName(escaped), keys.get(scheduleKeys.state)];
+        if (record === undefined || (all === stored && infos.has(name))) continue;
+        try {
+          const state = readRecord(record, `schedule "${name}"`);
+          const listed = state.handler === undefined ? keys : all.get(escapeName(state.handler));
+          infos.set(name, infoOf(name, state, keys, candidatesOf(listed).length));
+        } catch (error) {
+          coordinator.report("schedules.list", error);
+        }
+      }
+    return [...infos.values()].sort((one, other) => (one.name < other.name ? -1 : 1));
+  }
+
+  /** Returns the methods that read and steer one schedule. It makes no request, and never runs the job. Throws ClientError `invalid`. */
+  get(name: string): ScheduleControl {
+    return new ScheduleControl(this.coordinator, name);
+  }
+
+  /**
+   * Stores a schedule that a handler runs until it is removed, or changes the times and the argument of the one with this name. It
+   * needs no declaration after a restart. A date in the past runs at once. A cluster can have 20,000 stored schedules.
+   * @throws {ClientError} `busy` at the limit; `already-exists` if the name is declared or has another handler; `too-large`, `invalid`,
+   * `no-quorum` or `closed`; `failed-precondition` for a date that is not after the slots that have run.
+   */
+  async set(name: string, when: ScheduleTime, options: StoredScheduleOptions): Promise<void> {
+    const { coordinator } = this;
+    const prefix = `${coordinator.keyOf("stored-schedule", checkText("the name of a schedule", name, 200))}/`;
+    const handler = checkText("the option handler of schedules.set", options?.handler, 200);
+    checkOptions("schedules.set", options, { handler: true, argument: true, timezone: true });
+    const record = recordOf(coordinator, name);
+    const { subject } = record;
+    const argument: unknown = JSON.parse(
+      encodeSmallJson(options.argument ?? null, `the argument of ${subject}`),
+    );
+    const timing = readTiming(when, options.timezone);
+    const slots = slotsOf(coordinator, timing);
+    await record.change(async (found) => {
+      const nowMs = coordinator.wallMs();
+      if (found.keys.has(scheduleKeys.state) || Declaration.running(coordinator, name).length > 0) {
+        const before = record.stateOf(found);
+        if (before.handler !== handler) throw takenError(subject, before);
+        const state = withTiming(before, timing, slots, nowMs);
+        if (state === null) throw passedDateError(subject, before.cursor);
+        return (await record.swap(found, [putOf(found, { ...state, argument })])) === null
+          ? null
+          : { result: null };
+      }
+      const cursor = dateOf(timing) === null ? nowMs : 0;
+      const state: ScheduleState = {
+        version: 1,
+        ...timing,
+        cursor,
+        next: slots.next(cursor),
+        active: [],
+        history: [],
+        handler,
+        argument,
+      };
+      const own = { ...found, prefix, keys: new Map() };
+      const conditions = [compare.missing(found.prefix + scheduleKeys.state)];
+      const create = () => record.swap(own, [putOf(own, state)], { conditions });
+      return (await this.limit.admit(subject, found.revision, create)) === null ? null : { result: null };
+    });
+  }
+
+  /**
+   * Runs the stored schedules of a handler on this replica. Every replica makes the same call, and each slot runs on one of them. The
+   * job receives a `StoredJobContext`. The call returns at once, and the replica keeps trying while there is no quorum. A second call
+   * with the same name stops the first handler, with a process warning. Throws ClientError `invalid` or `closed`.
+   */
+  handle<Argument = unknown>(
+    name: string,
+    job: StoredJob<Argument>,
+    options: ScheduleHandlerOptions = {},
+  ): ScheduleHandler {
+    const { coordinator, handlers } = this;
+    const handler = new ScheduleHandler(coordinator, name, job as StoredJob, options, () => {
+      if (handlers.get(name) === handler) handlers.delete(name);
+    });
+    const earlier = handlers.get(name);
+    handlers.set(name, handler);
+    if (earlier === undefined) return handler;
+    emitWarning(
+      `the handler "${name}" is already declared on this client; the later job replaces the earlier one`,
+      {
+        code: "QUORATE_DUPLICATE_SCHEDULE",
+      },
+    );
+    void earlier.stop();
+    return handler;
+  }
+
+  /** The keys of one kind, by escaped name and then by the rest. */
+  private async readAll(kind: ScheduleKind): Promise<Map<string, Map<string, KeyValue>>> {
+    const { caller } = this.coordinator;
+    const prefix = `${caller.settings.coordination.prefix}${kind}/`;
+    const all = new Map<string, Map<string, KeyValue>>();
+    try {
+      for await (const keyValue of iterate(caller, { prefix }, {})) {
+        const [name = "", ...rest] = decoder.decode(keyValue.key).slice(prefix.length).split("/");
+        all.set(name, (all.get(name) ?? new Map<string, KeyValue>()).set(rest.join("/"), keyValue));
+      }
+    } catch (error) {
+      throw explain(error, "the list of schedules");
+    }
+    return all;
+  }
+}
+
+function takenError(subject: string, { handler }: ScheduleState): ClientError {
+  const owner = handler === undefined ? "is declared with client.schedule" : `has the handler "${handler}"`;
+  return new ClientError("already-exists", `${subject} ${owner}`, {
+    remedy: "use another name, or remove that schedule first",
+  });
+}
