@@ -76,6 +76,19 @@ export const sections: readonly Section[] = [
     ],
   },
   {
+    heading: "schedules",
+    calls: ["Schedules.list", "Schedules.get", "Schedules.set", "Schedules.handle"],
+    guide: "guide-cron.md",
+    tables: [
+      result("ScheduleControl"),
+      members("ScheduleInfo", "The result of `status()`, and each entry of `list()`"),
+      options("RescheduleOptions", "reschedule"),
+      options("StoredScheduleOptions", "set"),
+      members("StoredJobContext", "What a handler's job receives"),
+      result("ScheduleHandler"),
+    ],
+  },
+  {
     heading: "singleton",
     calls: ["Client.singleton"],
     guide: "guide-leader-election.md",

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { suite, type TestContext, test } from "node:test";
-import type { Client, ClientError, JobContext, StoredJobContext } from "@quorate/client";
+import type { Client, ClientError, JobContext, ScheduleHandler, StoredJobContext } from "@quorate/client";
 import { until } from "@quorate/testkit";
 import { abortCode, type CoordinationBackend } from "./coordination-suite.ts";
 
@@ -300,7 +300,9 @@ export function schedulesSuite({ replicas, connect }: CoordinationBackend): void
     test("a handler that stops leaves no key, and a job may await that stop", async (context) => {
       const [worker] = await workers(context);
       const stopped = Promise.withResolvers<void>();
-      const handler = worker.schedules.handle("stops", async () => stopped.resolve(await handler.stop()));
+      const handler: ScheduleHandler = worker.schedules.handle("stops", async () =>
+        stopped.resolve(await handler.stop()),
+      );
       await worker.schedules.set("stops/1", new Date(), { handler: "stops" });
       await stopped.promise;
       await handler.stop();

@@ -24,9 +24,11 @@ export type {
   Permit,
   RateLimiter,
   Schedule,
+  ScheduleInfo,
   Semaphore,
   SharedMap,
   Singleton,
+  StoredJobContext,
 } from "@quorate/client";
 export { ClientError, type ClientErrorCode } from "@quorate/client/error";
 export type {
