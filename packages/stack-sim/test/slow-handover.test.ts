@@ -226,3 +226,30 @@ test("departing voters wait for their successors although the leader's clock is 
     await deployment.stop(pods.slice(0, 6).filter((pod) => pod !== staying));
     assert.equal(staying?.member?.status().config.voters.length, 3);
   }));
+
+// With these delays, one voter is demoted along with the other while its own request to leave for good waits at the leader.
+for (const [doesLeaderStay, diskMs, gapMs] of [
+  [false, 80, 30],
+  [true, 120, 0],
+  [true, 120, 50],
+] as const)
+  test(`two temporary voters that exit ${gapMs} ms apart stay listed, although a sync takes ${diskMs} ms`, () =>
+    simulate(async (deployment) => {
+      const { pods, round } = deployment;
+      deployment.isTemporary = true;
+      await deployment.start(3);
+      await deployment.settle();
+      deployment.beginOutage();
+      for (const { application } of pods)
+        (Reflect.get(application, "disk") as MachineDisk).setLatency(diskMs * 1000, diskMs * 1000 + 2000);
+      const staying = pods.find(({ member }) => member?.isLeader === doesLeaderStay) ?? assert.fail();
+      const exiting = pods.filter((pod) => pod !== staying);
+      await Promise.all(
+        exiting.map(async (pod, at) => {
+          await round.sleep(at * gapMs);
+          await deployment.exit(pod);
+        }),
+      );
+      await round.sleep(10_000);
+      assert.equal(staying.member?.status().config.learners.length, 2);
+    }));

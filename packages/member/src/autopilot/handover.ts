@@ -42,6 +42,8 @@ export class Handover {
   /** Whether this is a temporary member that a restart in the same place may resume. */
   private mayResume = false;
   private isAsking = false;
+  /** Whether the leader may record a permanent departure, or has done so, and has not confirmed a restart since. */
+  private hasAskedToLeave = false;
   /** The leader, if it has responded without recording the departure, as the first release does. */
   private oldLeader: NodeId = none;
   /** The leader's latest verdict, `none` from a released one, and the configuration that this member had when it arrived. */
@@ -146,8 +148,10 @@ export class Handover {
     const isSettled = (this.isRecorded && !this.isVoter) || conditions.expectsRemoval;
     if (departure === null || this.isAsking || isSettled || lead === none) return;
     this.isAsking = true;
+    this.hasAskedToLeave ||= departure === "permanent";
     admin({ kind: "hand-over", id, departure, stop: this.exitAtMs === null ? "close" : "exit" }, stepMs)
       .then((value) => {
+        this.hasAskedToLeave = departure === "permanent";
         const verdict = typeof value === "string" ? (value as HandoverVerdict) : "none";
         this.response = { verdict, version: replica.roster.history().at(-1) };
         this.oldLeader = (value ?? null) === null ? lead : none;
@@ -168,6 +172,8 @@ export class Handover {
   }
 
   private get isRecorded(): boolean {
+    // The entry may still show the first announcement of an exit. A request that follows it would have this member removed.
+    if (this.departure === "restart" && this.hasAskedToLeave) return false;
     return this.deps.engine.replica.roster.get(this.self.id)?.placement?.departure === this.departure;
   }
 
