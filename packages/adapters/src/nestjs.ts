@@ -11,6 +11,7 @@ import {
   connect,
   type Job,
   type ScheduleOptions,
+  type ScheduleTime,
   type SingletonOptions,
   type SingletonTask,
 } from "@quorate/client";
@@ -56,9 +57,9 @@ const declarations = new WeakMap<object, Declaration[]>();
  * Runs a method of a provider or controller as `client.schedule` does, from the application's bootstrap to its shutdown.
  * The method gets a `JobContext`. Errors go to Nest's logger unless `onError` is given. Throws ClientError `invalid`.
  */
-export function Scheduled(name: string, cron: string, options: ScheduleOptions = {}): MethodDecorator {
+export function Scheduled(name: string, when: ScheduleTime, options: ScheduleOptions = {}): MethodDecorator {
   return decorator("schedule", name, (client, job: Job, onError) =>
-    client.schedule(name, cron, job, { onError, ...options }),
+    client.schedule(name, when, job, { onError, ...options }),
   );
 }
 

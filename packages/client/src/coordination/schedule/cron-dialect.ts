@@ -2,7 +2,8 @@
  * Translates the forms that node-cron has and Croner lacks: full names, ranges that wrap around, steps beyond the field, and `L-3`.
  */
 
-import { warnOnce } from "../../arguments.ts";
+/** Receives a warning about an expression that is valid, but probably a mistake. */
+export type Warn = (text: string) => void;
 
 /** A part of an expression in Croner's syntax. A schedule has the slots of all its parts. */
 export type CronPart = {
@@ -31,11 +32,11 @@ const beforeLastPattern = /^L-([1-9]|[12]\d|30|0[1-9])$/i;
 const monthLengths = [28, 29, 30, 31];
 
 /** Leaves whatever it does not recognize for Croner to judge. */
-export function translateCron(expression: string): readonly CronPart[] {
+export function translateCron(expression: string, warn: Warn): readonly CronPart[] {
   const given = expression.trim().split(/\s+/);
   if (given.length < 5) return [{ expression }];
   const lists = (given.length === 5 ? ["0", ...given] : given).map((text, index) =>
-    text.split(",").map((item) => translateItem(item, fields[index])),
+    text.split(",").map((item) => translateItem(item, fields[index], warn)),
   );
   const join = (days: readonly (string | number)[], weekdays = lists[weekdayField] ?? []): string =>
     lists
@@ -53,16 +54,16 @@ export function translateCron(expression: string): readonly CronPart[] {
   return [{ expression: own, daysBeforeLast }, ...rest.map((each) => ({ expression: each }))];
 }
 
-function translateItem(item: string, field: Field | undefined): string {
+function translateItem(item: string, field: Field | undefined, warn: Warn): string {
   if (field === undefined) return item;
   const { first, count, names = [] } = field;
   const short = names.reduce((text, name) => text.replaceAll(new RegExp(name, "gi"), name.slice(0, 3)), item);
   const [, range, longStep] = /^([^/]+)\/(\d{1,9})$/.exec(short) ?? [];
   if (Number(longStep) > count) {
-    warnOnce(
+    warn(
       `the step of "${item}" in a cron expression exceeds its field, so only the first value matches; for an interval, use { everyMs }`,
     );
-    return translateItem(`${range}/${count}`, field);
+    return translateItem(`${range}/${count}`, field, warn);
   }
   const [, plus = "", from = "", to = "", step = "1"] =
     /^(\+?)(\w{1,3})-(\w{1,3})(?:\/(\d{1,2}))?$/.exec(short) ?? [];

@@ -3,15 +3,14 @@
  */
 
 import { checkOptions } from "../../arguments.ts";
-import { ClientError } from "../../client-error.ts";
 import { grantExpiringLease } from "../../keys/expiring-lease.ts";
 import { op } from "../../keys/operation.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { Declaration } from "./declaration.ts";
+import { checkReplicas, removalOf, withReschedule } from "./schedule-changes.ts";
 import { readTiming, slotsOf } from "./schedule-options.ts";
 import { type Found, ScheduleRecord } from "./schedule-record.ts";
-import { withTiming } from "./schedule-rules.ts";
-import { earlierReplicas, removalTtlSeconds, scheduleKeys, withCancel } from "./schedule-state.ts";
+import { scheduleKeys, withCancel } from "./schedule-state.ts";
 import { candidatesOf, infoOf, type ScheduleInfo } from "./schedule-status.ts";
 import type { ScheduleTime } from "./timing.ts";
 
@@ -92,11 +91,12 @@ export class ScheduleControl {
     await record.update(false, (state, found) => {
       this.checkReplicas(found, "changed");
       const timing = readTiming(when, options.timezone ?? state.timezone);
-      const changed = withTiming(state, timing, slotsOf(coordinator, timing), coordinator.wallMs());
-      if (changed === null) throw passedDateError(record.subject, state.cursor);
-      if (found.kind === "stored-schedule") return changed;
-      const { cron, timezone } = state.override?.declared ?? state;
-      return { ...changed, override: { ...timing, declared: { cron, timezone } } };
+      return withReschedule(
+        record.subject,
+        state,
+        { timing, slots: slotsOf(coordinator, timing) },
+        coordinator.wallMs(),
+      );
     });
   }
 
@@ -113,30 +113,23 @@ export class ScheduleControl {
       if (!keys.has(scheduleKeys.state) && candidatesOf(keys).length + local.length === 0)
         return { result: false };
       this.checkReplicas(found, "removed");
-      const operations = [
-        op.delete(prefix + scheduleKeys.state),
-        op.delete({ prefix: prefix + scheduleKeys.claims }),
-      ];
-      if (kind === "stored-schedule")
-        return (await record.swap(found, operations)) === null ? null : { result: true };
+      const { key, prefix: claims, marker } = removalOf(kind === "stored-schedule");
+      const operations = [op.delete(prefix + key), op.delete({ prefix: prefix + claims })];
+      if (marker === null) return (await record.swap(found, operations)) === null ? null : { result: true };
       const lease = await record.explained(
-        grantExpiringLease(coordinator.caller, removalTtlSeconds, {}),
+        grantExpiringLease(coordinator.caller, marker.ttlSeconds, {}),
         false,
       );
-      const removal = op.put(prefix + scheduleKeys.removed, "", { lease });
+      const removal = op.put(prefix + marker.key, "", { lease });
       if ((await record.swap(found, [...operations, removal])) === null) return null;
       for (const declaration of local) declaration.noteRemoval();
       return { result: true };
     });
   }
 
-  private checkReplicas({ keys }: Found, action: string): void {
-    const [replica] = earlierReplicas(candidatesOf(keys).map((key) => key.text()));
-    if (replica === undefined) return;
-    const text = `${this.record.subject} cannot be ${action}, because the replica ${JSON.stringify(replica)} runs a release before 0.6.0`;
-    throw new ClientError("failed-precondition", text, {
-      remedy: "upgrade that replica first, or pause the schedule",
-    });
+  private checkReplicas({ keys }: Found, action: "canceled" | "changed" | "removed"): void {
+    const candidates = candidatesOf(keys).map((key) => key.text());
+    checkReplicas(this.record.subject, candidates, action);
   }
 }
 
@@ -144,10 +137,4 @@ export class ScheduleControl {
 export function recordOf(coordinator: Coordinator, name: string): ScheduleRecord {
   const initialState = () => Declaration.running(coordinator, name).at(-1)?.initialState ?? null;
   return new ScheduleRecord({ coordinator, name, initialState });
-}
-
-/** The error for a date that {@link withTiming} rejects. */
-export function passedDateError(subject: string, cursor: number): ClientError {
-  const text = `${subject} is past that date: it has run or skipped its slots up to ${new Date(cursor).toISOString()}`;
-  return new ClientError("failed-precondition", text, { remedy: "give a later date, or use runNow()" });
 }

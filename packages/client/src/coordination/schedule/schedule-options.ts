@@ -2,7 +2,7 @@
  * The options of a schedule, with their checks and defaults.
  */
 
-import { checkChoice, checkInteger, checkText, type Rules, rule } from "../../arguments.ts";
+import { checkChoice, checkInteger, checkText, type Rules, rule, warnOnce } from "../../arguments.ts";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "../coordinator.ts";
 import type { ScheduleRules } from "./schedule-rules.ts";
 import { dateOf, type Timing } from "./schedule-state.ts";
@@ -139,7 +139,7 @@ export function readTiming(when: ScheduleTime, timezone = "UTC"): Timing {
 /** Schedules with the same expression calculate each slot once. Throws ClientError `invalid`. */
 export function slotsOf(coordinator: Coordinator, timing: Timing): Slots {
   const { cron, timezone } = timing;
-  const create = (): Slots => new Slots(cron, timezone, coordinator.wallMs());
+  const create = (): Slots => new Slots(cron, timezone, coordinator.wallMs(), warnOnce);
   return dateOf(timing) === null
     ? coordinator.share(JSON.stringify(["slots", cron, timezone]), create)
     : create();

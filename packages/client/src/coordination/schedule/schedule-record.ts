@@ -11,15 +11,9 @@ import { type Operation, op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { busyError, explain, stoppedError } from "../errors.ts";
+import { comparedKeys, leaseAfter } from "./schedule-changes.ts";
 import type { ScheduleKind } from "./schedule-hub.ts";
-import {
-  formatState,
-  isFinished,
-  type ScheduleState,
-  scheduleKeys,
-  withPause,
-  withRequest,
-} from "./schedule-state.ts";
+import { formatState, type ScheduleState, scheduleKeys, withPause, withRequest } from "./schedule-state.ts";
 import { readRecord, type ScheduleKeys } from "./schedule-status.ts";
 
 /** The keys of a declared or a stored schedule at one revision. */
@@ -144,7 +138,7 @@ export class ScheduleRecord {
     }: { readonly repeatable?: boolean; readonly conditions?: readonly Compare[] } = {},
   ): Promise<number | null> {
     const { coordinator, signal } = this.deps;
-    const unchanged = [scheduleKeys.state, scheduleKeys.removed].map((name) =>
+    const unchanged = comparedKeys.map((name) =>
       compare.modRevision(prefix + name).equals(keys.get(name)?.modRevision ?? 0),
     );
     const write = beginTxn(coordinator.caller)
@@ -177,8 +171,8 @@ export class ScheduleRecord {
   }
 }
 
-/** The write of a record. A single date keeps the lease that deletes it only while it stays finished. */
+/** The write of a record. */
 export function putOf({ prefix, keys }: Found, state: ScheduleState): Operation<unknown> {
-  const lease = isFinished(state) ? (keys.get(scheduleKeys.state)?.lease ?? 0n) : 0n;
+  const lease = leaseAfter(state, keys.get(scheduleKeys.state)?.lease ?? 0n);
   return op.put(prefix + scheduleKeys.state, formatState(state), { lease });
 }

@@ -13,12 +13,12 @@ import { explain } from "../errors.ts";
 import { encodeSmallJson } from "../json-value.ts";
 import { escapeName, unescapeName } from "../key-layout.ts";
 import { Declaration } from "./declaration.ts";
-import { passedDateError, recordOf, ScheduleControl } from "./schedule-control.ts";
+import { withReschedule } from "./schedule-changes.ts";
+import { recordOf, ScheduleControl } from "./schedule-control.ts";
 import { ScheduleHandler, type StoredJob } from "./schedule-handler.ts";
 import type { ScheduleKind } from "./schedule-hub.ts";
 import { readTiming, type ScheduleHandlerOptions, slotsOf } from "./schedule-options.ts";
 import { putOf } from "./schedule-record.ts";
-import { withTiming } from "./schedule-rules.ts";
 import { dateOf, type ScheduleState, scheduleKeys } from "./schedule-state.ts";
 import { candidatesOf, infoOf, readRecord, type ScheduleInfo } from "./schedule-status.ts";
 import { StoredLimit } from "./stored-limit.ts";
@@ -106,8 +106,7 @@ export class Schedules {
       if (found.keys.has(scheduleKeys.state) || Declaration.running(coordinator, name).length > 0) {
         const before = record.stateOf(found);
         if (before.handler !== handler) throw takenError(subject, before);
-        const state = withTiming(before, timing, slots, nowMs);
-        if (state === null) throw passedDateError(subject, before.cursor);
+        const state = withReschedule(subject, before, { timing, slots }, nowMs);
         return (await record.swap(found, [putOf(found, { ...state, argument })])) === null
           ? null
           : { result: null };

@@ -4,7 +4,7 @@
 
 import { Cron, CronPattern } from "croner";
 import { ClientError } from "../../client-error.ts";
-import { type CronPart, translateCron } from "./cron-dialect.ts";
+import { type CronPart, translateCron, type Warn } from "./cron-dialect.ts";
 import { dateOf } from "./schedule-state.ts";
 import { intervalOf } from "./timing.ts";
 
@@ -23,7 +23,7 @@ export class Slots {
   private cached: readonly { readonly afterMs: number; readonly nextMs: number | null }[] = [];
 
   /** `expression` is the text of a timing. Throws ClientError `invalid`. */
-  constructor(expression: string, timezone: string, nowMs: number) {
+  constructor(expression: string, timezone: string, nowMs: number, warn: Warn = () => undefined) {
     try {
       if (timezone !== "UTC") offsetFormat(timezone);
     } catch (cause) {
@@ -37,7 +37,7 @@ export class Slots {
     if (dateMs !== null) this.prepare = () => (afterMs) => (dateMs > afterMs ? dateMs : null);
     else if (everyMs !== null)
       this.prepare = () => (afterMs) => (Math.floor(afterMs / everyMs) + 1) * everyMs;
-    else this.prepare = prepareCron(expression, timezone, nowMs);
+    else this.prepare = prepareCron(expression, timezone, nowMs, warn);
   }
 
   /** The first slot after `afterMs`; null if there is none. */
@@ -68,14 +68,14 @@ export class Slots {
 }
 
 /** Throws ClientError `invalid`. */
-function prepareCron(text: string, zone: string, nowMs: number): () => Calculation {
+function prepareCron(text: string, zone: string, nowMs: number, warn: Warn): () => Calculation {
   const remedy =
     'write minute, hour, day, month and weekday, as in "0 2 * * *", with optional seconds in front';
   let parts: readonly (CronPart & { readonly local: Cron })[];
   try {
     // The library would take a text with a colon for a date.
     if (text.includes(":")) throw new Error("it has a colon; for a single run, pass a Date");
-    parts = translateCron(text).map((part) => ({
+    parts = translateCron(text, warn).map((part) => ({
       ...part,
       local: new Cron(part.expression, { utcOffset: 0, ...syntax }),
     }));

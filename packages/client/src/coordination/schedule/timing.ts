@@ -37,6 +37,11 @@ export function timingText(when: ScheduleTime): string {
     throw new ClientError("invalid", "a cron expression must be a string", {
       remedy: 'give an expression such as "0 2 * * *", an interval such as { everyMs: 60_000 }, or a Date',
     });
+  return canonicalText(when);
+}
+
+/** Like {@link timingText}, for a timing that is given as text. It does not need Node. */
+export function canonicalText(when: string): string {
   checkText("a cron expression", when, 200);
   if (when.startsWith(intervalPrefix)) return intervalText(parseInterval(when));
   if (!when.startsWith(datePrefix)) return when;
