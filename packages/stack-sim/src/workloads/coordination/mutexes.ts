@@ -55,14 +55,19 @@ export class MutexUsers implements PrimitiveUsers {
     ]);
   }
 
-  /** Every name must become free, although owners leave their locks behind, and waiting requests die with their replicas. */
+  /**
+   * Every name must become free, although owners leave their locks behind, and waiting requests die with their replicas. Lists in
+   * opposite orders must not deadlock.
+   */
   checkHealed(replicas: readonly Replica[]): Promise<void> {
     const replica = this.round.random.pick(replicas);
-    return untilHealed(this.round, "XP3", async () => {
-      const outcome = await this.call(replica, "run", ["busy", "lost"], (client) =>
-        client.mutex(allNames).run(() => undefined, { waitMs: 10_000 }),
+    const run = (names: readonly string[]): Promise<Outcome<void>> =>
+      this.call(replica, "run", ["busy", "lost"], (client) =>
+        client.mutex(names).run(() => undefined, { waitMs: 10_000 }),
       );
-      return outcome.kind === "ok" ? null : outcome.error.message;
+    return untilHealed(this.round, "XP3", async () => {
+      const outcomes = await Promise.all([run(allNames), run(allNames.toReversed())]);
+      return outcomes.find((outcome) => outcome.kind !== "ok")?.error.message ?? null;
     });
   }
 
