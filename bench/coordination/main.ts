@@ -1,6 +1,7 @@
 /**
  * Measures what `join()` costs, its start, singleton failover, and locks and rate limits beside Redis:
- * `npm run bench -- coordination`. `--against` names another built checkout for the part `join`, and `--size` multiplies its locks.
+ * `npm run bench -- coordination`. `--against` names another built checkout for the part `join`, and `--size` multiplies its locks
+ * and the stored schedules.
  * It needs `npm run build` first, and `/proc`. The Redis columns need `redis-server` and an npm registry.
  */
 
@@ -20,6 +21,7 @@ import { measureLocks } from "./locks.ts";
 import { installRedisPackages, startRedis } from "./redis.ts";
 import { ReplicaGroup, type ReplicaProcess, startReplica } from "./replica-group.ts";
 import { measureSchedules } from "./schedules.ts";
+import { measureStoredSchedules } from "./stored-schedules.ts";
 
 const { values } = parseArgs({
   options: {
@@ -223,11 +225,12 @@ const parts = Object.entries({
   failover: measureFailover,
   locks: () => measureLocks(entry, rounds),
   schedules: (folder: string) => measureSchedules(folder, rounds),
+  stored: (folder: string) => measureStoredSchedules(folder, size),
   cost: measureCost,
 }).filter(([name]) => only?.has(name) ?? true);
 if (parts.length < (only?.size ?? 0))
   throw new UsageError(
-    `--only must list join, start, failover, locks, schedules or cost, not "${values.only}"`,
+    `--only must list join, start, failover, locks, schedules, stored or cost, not "${values.only}"`,
   );
 if (![rounds, ttlSeconds].every((value) => Number.isInteger(value) && value >= 1 && value <= 1_000))
   throw new UsageError("--rounds and --ttl-seconds must be integers from 1 to 1000");

@@ -2,6 +2,8 @@
  * The schedules of one replica in the benchmark.
  */
 
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import type { Client, Schedule } from "@quorate/client";
 
 /** What a replica has seen since its last report. */
@@ -35,6 +37,35 @@ export function scheduleCommands(clientOf: () => Client) {
         ),
       );
       return performance.now() - startMs;
+    },
+
+    handleSchedules(): void {
+      clientOf().schedules.handle("reminder", ({ slot }) => latenessMs.push(Date.now() - slot.getTime()));
+    },
+
+    /** Stores or changes the schedules, with 50 callers. Resolves to the time that this takes. */
+    async storeSchedules(count: number, when: string): Promise<number> {
+      const startMs = performance.now();
+      let next = 0;
+      const store = async (): Promise<void> => {
+        while (next < count) {
+          const user = next++;
+          await clientOf().schedules.set(`reminder/${user}`, when, {
+            handler: "reminder",
+            argument: { user },
+          });
+        }
+      };
+      await Promise.all(Array.from({ length: 50 }, store));
+      return performance.now() - startMs;
+    },
+
+    /** The heap and the buffers of the application's thread, after a full collection. */
+    liveBytes(): number {
+      setFlagsFromString("--expose-gc");
+      (runInNewContext("gc") as () => void)();
+      const { heapUsed, arrayBuffers } = process.memoryUsage();
+      return heapUsed + arrayBuffers;
     },
 
     /** Measuring stalls costs CPU time, so it is enabled only on request, until the next report. */

@@ -32,7 +32,7 @@ async function stop({ replicas }: ReplicaGroup): Promise<void> {
 }
 
 /** Waits until the time, and combines the replicas' reports. */
-async function reportAt(
+export async function reportAt(
   { replicas }: ReplicaGroup,
   atMs: number,
   measuresStalls = false,

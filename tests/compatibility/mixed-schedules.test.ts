@@ -62,3 +62,60 @@ for (const release of lastReleases)
     // A replica of 0.3.0 takes the pause for a clock that is ahead.
     assert.deepEqual([...codes], release === "557648e" ? ["failed-precondition"] : []);
   });
+
+test("a replica of 0.5.0 keeps new results, ignores stored schedules, and blocks what it would misread", {
+  timeout: 120_000,
+}, async (context) => {
+  const previous = (await import(
+    join(previousRelease(context), "packages/client/src/index.ts")
+  )) as typeof current;
+  await using cluster = await startTestbed("quorate", { members: 1 });
+  const open = ({ connect }: typeof current, replica: string) =>
+    connect({ endpoints: cluster.endpoints, coordination: { replica } });
+  await using old = await open(previous, "old");
+  await using client = await open(current, "new");
+  const errors: Error[] = [];
+  const options = {
+    onError: (error: Error) => (error as current.ClientError).isTransient || errors.push(error),
+  };
+  const yearly = "0 2 1 1 *";
+  const control = client.schedules.get("shared");
+  const untilRuns = (count: number) =>
+    until(
+      async () => (await control.status()).runs.filter(({ endedAt }) => endedAt !== null).length >= count,
+    );
+
+  const own = client.schedule("shared", yearly, () => "kept", { ...options, keepResult: true });
+  await control.runNow();
+  await untilRuns(1);
+  await control.reschedule("0 3 1 1 *");
+  await own.stop();
+  await client.schedules.set("stored", { everyMs: 1_000 }, { handler: "shared" });
+  const earlier = old.schedule("shared", yearly, () => undefined, options);
+  await control.runNow();
+  await untilRuns(2);
+  const { runs } = await control.status();
+  assert.deepEqual(
+    runs.map(({ replica, status, result }) => [replica, status, result]),
+    [
+      ["old", "succeeded", undefined],
+      ["new", "succeeded", "kept"],
+    ],
+  );
+  assert.deepEqual((await client.schedules.get("stored").status()).runs, []);
+  for (const call of [() => control.cancel(), () => control.remove(), () => control.reschedule(yearly)])
+    await assert.rejects(call(), {
+      code: "failed-precondition",
+      message: /"old" runs a release before 0.6.0.*upgrade/,
+    });
+
+  // The change applies again when the replica is upgraded.
+  await earlier.stop();
+  client.schedule("shared", yearly, () => undefined, options);
+  await until(async () => (await control.status()).cron === "0 3 1 1 *");
+  assert.equal(await control.remove(), true);
+  const ran = Promise.withResolvers<unknown>();
+  await old.schedule("shared", yearly, ran.resolve, options).runNow();
+  await ran.promise;
+  assert.deepEqual(errors, []);
+});

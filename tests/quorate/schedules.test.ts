@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { connect, join } from "@quorate/quorate";
-import { freePort, scratch, until } from "@quorate/testkit";
+import { freePort, Subprocess, scratch, until } from "@quorate/testkit";
 
 const yearly = "0 2 1 1 *";
 const options = { log: { write: () => undefined }, name: "one" };
@@ -122,4 +122,55 @@ test("a member reports the jobs that have work due and no replica, and those tha
     await failing(),
     ["a/b", "remote", "retry"].map((name) => `quorate_schedule_failing{schedule="${name}"} 1`),
   );
+});
+
+test("stored schedules and a change outlast a killed process, with authentication", {
+  timeout: 120_000,
+}, async (context) => {
+  const dataDir = scratch(context);
+  {
+    await using first = await join({ ...options, dataDir });
+    for (const name of ["root", "app"]) {
+      await first.auth.addUser(name, "secret");
+      await first.auth.addRole(name);
+      await first.auth.grantRole(name, name);
+    }
+    await first.auth.grantPermission("app", "readwrite", { prefix: "/quorate/" });
+    await first.auth.enable();
+  }
+  const settings = { dataDir, clientPort: 0, credentials: { username: "app", password: "secret" } };
+  const program = `const { join } = await import(${JSON.stringify(import.meta.resolve("@quorate/quorate"))});
+    const cluster = await join(${JSON.stringify(settings)});
+    const { schedules } = cluster;
+    for (const name of ["changed", "removed"]) cluster.schedule(name, "${yearly}", () => {});
+    await schedules.get("changed").reschedule({ everyMs: 1000 });
+    await schedules.get("removed").remove();
+    await schedules.set("recurring", "${yearly}", { handler: "mail", argument: "later" });
+    await schedules.set("once", new Date(), { handler: "mail", argument: "now" });
+    schedules.handle("mail", () => new Promise(() => console.log("running")), { delivery: "at-least-once" });`;
+  const app = new Subprocess([process.execPath, "--input-type=module", "--eval", program], { test: context });
+  await app.line("running");
+  await app.stop("SIGKILL");
+
+  await using cluster = await join({ ...options, ...settings });
+  const { schedules } = cluster;
+  assert.deepEqual(
+    (await schedules.list()).map(({ name }) => name),
+    ["changed", "once", "recurring"],
+  );
+  const ran = new Map<string, unknown>();
+  cluster.schedule("changed", yearly, () => ran.set("changed", null));
+  schedules.handle("mail", ({ name, argument }) => ran.set(name, argument), { delivery: "at-least-once" });
+  await schedules.get("recurring").runNow();
+  await until(() => ran.size === 3);
+  assert.deepEqual(Object.fromEntries(ran), { changed: null, once: "now", recurring: "later" });
+  assert.equal(await schedules.get("recurring").remove(), true);
+});
+
+test("/metrics counts the runs of stored schedules under their handler", { timeout: 60_000 }, async () => {
+  await using cluster = await join({ ...options, clientPort: 0 });
+  cluster.schedules.handle("mail", () => undefined);
+  for (const name of ["a", "b"]) await cluster.schedules.set(name, new Date(), { handler: "mail" });
+  const line = 'quorate_schedule_runs_total{schedule="mail",status="succeeded"} 2';
+  await until(async () => (await (await fetch(`${cluster.urls[0]}/metrics`)).text()).includes(line));
 });

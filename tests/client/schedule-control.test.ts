@@ -1,0 +1,239 @@
+/** `client.schedules` on a store of its own: permissions, lost contact, expiry, the limit, and names that are declared twice. */
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type TestContext, test } from "node:test";
+import { type Client, type ClientOptions, connect, op } from "@quorate/client";
+import { until } from "@quorate/testkit";
+import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
+import { onBothServers } from "./both-servers.ts";
+
+const yearly = "0 2 1 1 *";
+const ignore = (): void => undefined;
+
+/** Collects the process warnings about duplicates that name `text`. */
+function duplicateWarnings(context: TestContext, text: string): string[] {
+  const messages: string[] = [];
+  const listener = ({ code, message }: Error & { code?: string }): void => {
+    if (code === "QUORATE_DUPLICATE_SCHEDULE" && message.includes(text)) messages.push(message);
+  };
+  process.on("warning", listener);
+  context.after(() => process.off("warning", listener));
+  return messages;
+}
+
+const succeeded = (client: Client, name: string, count = 1): Promise<unknown> =>
+  until(
+    async () =>
+      (await client.schedules.get(name).status()).runs.filter(({ status }) => status === "succeeded")
+        .length >= count,
+  );
+
+onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
+  async function setUp(context: TestContext) {
+    const cluster = await start();
+    const clients: Client[] = [];
+    context.after(() => {
+      for (const client of clients) client.destroy();
+      return cluster.stop();
+    });
+    async function open(options: Partial<ClientOptions> = {}): Promise<Client> {
+      const client = await connect({ endpoints: cluster.endpoints, ...options });
+      clients.push(client);
+      return client;
+    }
+    return { open, admin: await open(), url: cluster.endpoints[0] ?? "" };
+  }
+
+  test("every call works for a user with the prefix, and a reader gets the remedy", async (context) => {
+    const { open, admin } = await setUp(context);
+    const { auth } = admin;
+    for (const name of ["root", "app", "reader", "stranger"]) {
+      await auth.addUser(name, "secret");
+      await auth.addRole(name);
+      await auth.grantRole(name, name);
+    }
+    await auth.grantPermission("app", "readwrite", { prefix: "/quorate/" });
+    await auth.grantPermission("reader", "read", { prefix: "/quorate/" });
+    await auth.enable();
+    const as = (username: string) => open({ credentials: { username, password: "secret" } });
+    const [worker, app, reader, stranger] = await Promise.all([
+      as("app"),
+      as("app"),
+      as("reader"),
+      as("stranger"),
+    ]);
+    worker.schedules.handle("mail", ({ argument }) => argument, { keepResult: true });
+    await app.schedules.set("stored", new Date(), { handler: "mail", argument: 5 });
+    await succeeded(app, "stored");
+    const started = Promise.withResolvers<AbortSignal>();
+    await worker
+      .schedule("declared", yearly, ({ signal }) => (started.resolve(signal), once(signal, "abort")))
+      .pause();
+    const declared = app.schedules.get("declared");
+    await declared.resume();
+    await declared.runNow();
+    const signal = await started.promise;
+    assert.equal(await declared.cancel(), true);
+    await until(() => signal.aborted);
+    await declared.reschedule("0 3 1 1 *");
+    const shown = (await reader.schedules.list()).map(({ name, cron, runs }) => [
+      name,
+      name === "stored" ? runs[0]?.result : cron,
+    ]);
+    assert.deepEqual(shown, [
+      ["declared", "0 3 1 1 *"],
+      ["stored", 5],
+    ]);
+    const denied = {
+      code: "permission-denied",
+      message: /read and write the keys under coordination.prefix/,
+    };
+    await assert.rejects(reader.schedules.get("declared").remove(), denied);
+    await assert.rejects(reader.schedules.set("new", yearly, { handler: "mail" }), denied);
+    await assert.rejects(stranger.schedules.list(), denied);
+    const reported = Promise.withResolvers<never>();
+    stranger.schedules.handle("mail", () => assert.fail(), { onError: reported.reject });
+    await assert.rejects(reported.promise, denied);
+    assert.deepEqual([await declared.remove(), await app.schedules.get("stored").remove()], [true, true]);
+    assert.deepEqual(await reader.schedules.list(), []);
+  });
+
+  test("a removal reaches a replica that was out of contact, also after the name is declared again", async (context) => {
+    const { open, admin, url } = await setUp(context);
+    const proxy = new Proxy(url);
+    await proxy.start();
+    context.after(() => proxy.stop());
+    const away = await open({ endpoints: [proxy.url], coordination: { ttlSeconds: 2 } });
+    const schedule = away.schedule("report", yearly, () => assert.fail(), { onError: ignore });
+    const candidates = () => admin.count({ prefix: "/quorate/schedule/report/candidate/" });
+    await until(async () => (await candidates()) === 1);
+    await proxy.stop();
+    await until(async () => (await candidates()) === 0);
+    await admin.schedules.get("report").remove();
+    await admin.schedule("report", yearly, ignore).pause();
+    await proxy.start();
+    // The replica's watch has passed the removal when a later schedule of its own has run.
+    const later = away.schedule("later", yearly, ignore, { delivery: "at-least-once", onError: ignore });
+    await until(() => later.runNow().catch(ignore));
+    await succeeded(admin, "later");
+    await until(async () => (await candidates()) === 1);
+    await admin.schedules.get("report").runNow();
+    await succeeded(admin, "report");
+    assert.deepEqual([(await schedule.status()).runs.length, await candidates()], [1, 1]);
+  });
+
+  test("a date whose record has expired does not run again, and its replicas leave no key", async (context) => {
+    const { open, admin } = await setUp(context);
+    let runs = 0;
+    const date = new Date();
+    const workers = await Promise.all([open(), open()]);
+    const [schedule] = workers.map((worker) =>
+      worker.schedule("date", date, () => runs++, { delivery: "at-least-once" }),
+    );
+    await until(async () => (await admin.count({ prefix: "/quorate/schedule/date/" })) >= 3);
+    await succeeded(workers[0], "date");
+    // A later write of each replica shows that its watch has passed the run.
+    for (const [index, worker] of workers.entries()) {
+      await worker.schedule(`later-${index}`, yearly, ignore).runNow();
+      await succeeded(worker, `later-${index}`);
+    }
+    await admin.revokeLease((await admin.get("/quorate/schedule/date/state"))?.lease ?? assert.fail());
+    await until(async () => (await admin.count({ prefix: "/quorate/schedule/date/" })) === 0);
+    assert.deepEqual([runs, (await schedule?.status())?.next], [1, null]);
+  });
+
+  test("a stored date whose retry is canceled gets the lease that deletes it", async (context) => {
+    const { admin } = await setUp(context);
+    admin.schedules.handle("fails", () => assert.fail(), { delivery: "at-least-once", onError: ignore });
+    await admin.schedules.set("date", new Date(), { handler: "fails" });
+    const control = admin.schedules.get("date");
+    await until(async () => (await control.status()).retries.length > 0);
+    await control.pause();
+    assert.equal(await control.cancel(), true);
+    await until(async () => (await admin.get("/quorate/stored-schedule/date/state"))?.lease !== 0n);
+    assert.deepEqual((await control.status()).retries, []);
+  });
+
+  test("the 20,001st stored schedule is rejected, but changes and removals work", async (context) => {
+    const { admin } = await setUp(context);
+    const set = (name: string) => admin.schedules.set(name, yearly, { handler: "many" });
+    await set("first");
+    const { value } = (await admin.get("/quorate/stored-schedule/first/state")) ?? assert.fail();
+    const filling = await connect({ endpoints: admin.endpoints });
+    context.after(() => filling.close());
+    // Keys that are no schedules do not count.
+    await filling.put("/quorate/stored-schedule/many/candidate/0", "{}");
+    const names = Array.from({ length: 19_994 }, (_, index) => `/quorate/stored-schedule/${index}/state`);
+    for (let at = 0; at < names.length; at += 100)
+      await filling
+        .txn()
+        .do(...names.slice(at, at + 100).map((key) => op.put(key, value)))
+        .commit();
+    const setLater = (name: string) => filling.schedules.set(name, yearly, { handler: "many" });
+    const results = await Promise.allSettled(
+      Array.from({ length: 12 }, (_, index) => setLater(`last-${index}`)),
+    );
+    assert.equal(results.filter(({ status }) => status === "fulfilled").length, 5);
+    await assert.rejects(setLater("beyond"), { code: "busy", message: /20000 stored schedules.*job queue/ });
+    await setLater("first");
+    await filling.schedules.get("first").remove();
+    await setLater("beyond");
+  });
+
+  test("a name that is declared twice is reported, and the later job gets the runs", async (context) => {
+    const { admin } = await setUp(context);
+    const warnings = duplicateWarnings(context, '"reloaded');
+    const ran: string[] = [];
+    const names = Array.from({ length: 8 }, (_, index) => `reloaded-${index}`);
+    const declare = (version: string) =>
+      names.map((name) => admin.schedule(name, yearly, () => ran.push(version)));
+    declare("old");
+    const later = declare("new");
+    for (const schedule of later) await schedule.runNow();
+    for (const name of names) await succeeded(admin, name);
+    assert.deepEqual([ran, warnings.length], [names.map(() => "new"), names.length]);
+    assert.match(warnings[0] ?? "", /already declared on this client.*stop the earlier schedule first/);
+    await later[0]?.stop();
+    await admin.schedules.get("reloaded-0").runNow();
+    await until(() => ran.at(-1) === "old");
+  });
+
+  test("a name that is declared again after its stop is not reported", async (context) => {
+    const { admin } = await setUp(context);
+    const warnings = duplicateWarnings(context, '"restarted"');
+    void admin.schedule("restarted", yearly, ignore).stop();
+    await admin.schedule("restarted", yearly, ignore).runNow();
+    await succeeded(admin, "restarted");
+    assert.deepEqual(warnings, []);
+  });
+
+  test("a handler that is declared twice is reported, and replaces the earlier one", async (context) => {
+    const { admin } = await setUp(context);
+    const warnings = duplicateWarnings(context, '"twice"');
+    for (const version of ["old", "new"])
+      admin.schedules.handle("twice", () => version, { keepResult: true });
+    await admin.schedules.set("date", new Date(), { handler: "twice" });
+    await succeeded(admin, "date");
+    assert.deepEqual(
+      [(await admin.schedules.get("date").status()).runs[0]?.result, warnings.length],
+      ["new", 1],
+    );
+  });
+
+  test("list leaves out a damaged record and reports it, and remove deletes it", async (context) => {
+    const { open, admin } = await setUp(context);
+    const reports: string[] = [];
+    const client = await open({
+      onEvent: (event) => event.type === "callback-failed" && reports.push(String(event.error)),
+    });
+    await admin.put("/quorate/stored-schedule/damaged/state", "{");
+    await admin.schedules.set("intact", yearly, { handler: "any" });
+    assert.deepEqual(
+      (await client.schedules.list()).map(({ name }) => name),
+      ["intact"],
+    );
+    assert.match(reports.join(), /schedule "damaged" cannot read the key/);
+    assert.equal(await client.schedules.get("damaged").remove(), true);
+  });
+});
