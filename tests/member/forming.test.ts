@@ -66,7 +66,7 @@ test("a waiting start fails with the reason on timeout or abort, and keeps its m
   const controller = new AbortController();
   const onEvent = (): void => controller.abort();
   await assert.rejects(start(0, { ...settings, signal: controller.signal, onEvent }), { code: "aborted" });
-  await assert.rejects(start(0, { peers: { n0: a, n1: b }, startTimeoutMs: 200 }), {
+  await assert.rejects(start(0, { peers: { n0: a, n1: b }, startTimeoutMs: 1500 }), {
     code: "timeout",
     message: /waiting for n1$/,
   });
