@@ -63,6 +63,132 @@ suite("schedule", { timeout: 60_000 }, () => {
     );
   });
 
+  test("cancels a running job, and a retry that waits", async (context) => {
+    const { cluster, run } = await alone(context);
+    const started = Promise.withResolvers<AbortSignal>();
+    await cluster
+      .schedule("slow", "0 0 1 1 *", ({ signal }) => (started.resolve(signal), once(signal, "abort")))
+      .pause();
+    assert.equal((await run("schedule", "cancel", "slow")).stdout, "slow has no run to cancel\n");
+    await run("schedule", "run", "slow");
+    const signal = await started.promise;
+    assert.equal(
+      (await run("schedule", "cancel", "slow", "-w=json")).stdout,
+      '{"name":"slow","isCanceled":true}\n',
+    );
+    await until(async () => /1 +app +canceled/.test((await run("schedule", "list", "slow")).stdout));
+    assert.equal((signal.reason as { code: string }).code, "canceled");
+
+    const active = [
+      { slot: 1_000, attempt: 2, replica: "web", startedAt: 1_000, lease: null, retryAt: 2_000 },
+    ];
+    const record = {
+      version: 1,
+      cron: "0 0 1 1 *",
+      timezone: "UTC",
+      cursor: 1_000,
+      next: null,
+      active,
+      history: [],
+    };
+    await cluster.put("/quorate/schedule/retried/state", JSON.stringify(record));
+    assert.match((await run("schedule", "list", "retried")).stdout, /01Z +2 +web +waiting to retry/);
+    assert.equal((await run("schedule", "cancel", "retried")).stdout, "Canceled the runs of retried\n");
+    assert.deepEqual((await cluster.schedules.get("retried").status()).retries, []);
+  });
+
+  test("changes a schedule's times, and rejects bad ones", async (context) => {
+    const { cluster, run } = await alone(context);
+    const ran = Promise.withResolvers<void>();
+    const schedule = cluster.schedule("report", "0 0 1 1 *", () => ran.resolve());
+    await until(async () => (await run("schedule", "list")).stdout.includes("report"));
+    const reschedule = (...args: string[]) => run("schedule", "reschedule", "report", ...args);
+    assert.match(
+      (await reschedule("0 9 1 7 *", "--timezone=Asia/Tokyo")).stdout,
+      /^Rescheduled report to 0 9 1 7 \* Asia\/Tokyo; the next slot is \d+-07-01T00:00:00Z\n$/,
+    );
+    assert.deepEqual(JSON.parse((await reschedule("@at 2999-01-01T01:00:00+01:00", "-w=json")).stdout), {
+      ...{ name: "report", cron: "@at 2999-01-01T00:00:00.000Z", timezone: "Asia/Tokyo" },
+      ...{ isPaused: false, next: "2999-01-01T00:00:00.000Z" },
+    });
+    for (const [args, code, message] of [
+      [[], 128, /its times in quotes/],
+      [["@every", "90m"], 128, /its times in quotes/],
+      [["often"], 128, /"often" is not a cron expression/],
+      [["@every 1.5h"], 128, /is not an interval; use whole numbers/],
+      [["@daily", "--timezone=Mars"], 128, /"Mars" is not a time zone/],
+      [["@at 2001-01-01T00:00:00Z"], 1, /give a later date, or use quorate schedule run\n/],
+    ] as const) {
+      const result = await reschedule(...args);
+      assert.match(result.stderr, message);
+      assert.equal(result.code, code);
+    }
+    assert.equal((await schedule.status()).next?.getUTCFullYear(), 2999);
+    await reschedule("@every 1s");
+    await ran.promise;
+  });
+
+  test("removes a declared schedule and a damaged record", async (context) => {
+    const { cluster, run } = await alone(context);
+    await cluster.schedule("report", "0 0 1 1 *", () => undefined).pause();
+    await cluster.put("/quorate/schedule/bad/state", "?");
+    const warning = "Warning: the record of the schedule bad cannot be read\n";
+    const listed = await run("schedule", "list");
+    assert.deepEqual([listed.code, listed.stderr], [0, warning]);
+    assert.ok((await run("schedule", "pause", "bad")).stderr.startsWith(warning));
+    assert.equal(
+      (await run("schedule", "remove", "report")).stdout,
+      "Removed report\nA replica that still declares it creates it again at its next start.\n",
+    );
+    assert.equal(
+      (await run("schedule", "remove", "bad", "-w=json")).stdout,
+      '{"name":"bad","isRemoved":true}\n',
+    );
+    await until(async () => (await cluster.schedules.list()).length === 0);
+    assert.equal((await run("schedule", "list")).stderr, "There are no schedules under /quorate/schedule/\n");
+    for (const args of [
+      ["remove", "report"],
+      ["cancel", "report"],
+      ["reschedule", "report", "@daily"],
+    ]) {
+      const { code, stderr } = await run("schedule", ...args);
+      assert.deepEqual(
+        [code, stderr],
+        [1, 'Error: there is no schedule "report"; see quorate schedule list\n'],
+      );
+    }
+  });
+
+  test("lists, runs and removes a stored schedule, and prints its result as text", async (context) => {
+    const { cluster, run } = await alone(context);
+    const handler = "mail\u001b[2J";
+    await cluster.schedules.set(
+      "digest/7",
+      { everyMs: 36_000 * 86_400_000 },
+      { handler, argument: { to: "a\u009b" } },
+    );
+    assert.match((await run("schedule", "run", "digest/7")).stderr, /no running replica has the job/);
+    cluster.schedules.handle(handler, ({ argument }) => argument, { keepResult: true });
+    await until(async () =>
+      (await run("schedule", "list", "digest/7")).stdout.includes('succeeded  result: {"to":"a\\u009b"}'),
+    );
+    assert.match(
+      (await run("schedule", "list")).stdout,
+      /^digest\/7 +mail\\u001b\[2J +@every 36000d +2068-/m,
+    );
+    const [row] = JSON.parse((await run("schedule", "list", "-w=json")).stdout) as {
+      handler: string;
+      argument: unknown;
+      runs: { result: unknown }[];
+    }[];
+    assert.deepEqual(
+      [row?.handler, row?.argument, row?.runs[0]?.result],
+      [handler, { to: "a\u009b" }, { to: "a\u009b" }],
+    );
+    assert.equal((await run("schedule", "remove", "digest/7")).stdout, "Removed digest/7\n");
+    assert.deepEqual(await cluster.schedules.list(), []);
+  });
+
   test("rejects an unknown name, and creates nothing", async (context) => {
     const { cluster, run } = await alone(context);
     for (const verb of ["list", "run", "pause", "resume"]) {

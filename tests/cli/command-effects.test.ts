@@ -55,7 +55,7 @@ const testedElsewhere: Readonly<Record<string, readonly string[]>> = {
     "map get",
     "map set",
     "map delete",
-    ...["list", "run", "pause", "resume"].map((name) => `schedule ${name}`),
+    ...["list", "run", "pause", "resume", "cancel", "reschedule", "remove"].map((name) => `schedule ${name}`),
   ],
   "command-check.test.ts": ["check perf", "check datascale"],
   "command-registry.test.ts": [

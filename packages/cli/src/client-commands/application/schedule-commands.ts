@@ -1,62 +1,101 @@
 /**
- * `schedule list|run|pause|resume`.
+ * `schedule list|run|pause|resume|cancel|reschedule|remove`, which are the calls of `client.schedules`.
  */
 
-import { escapeName } from "@quorate/client/key-layout";
-import {
-  type ActiveRun,
-  formatState,
-  type PastRun,
-  parseState,
-  type ScheduleState,
-  scheduleKeys,
-  withPause,
-  withRequest,
-} from "@quorate/client/schedule-state";
+import type { ClientEvent, ScheduleControl, ScheduleInfo, ScheduleRun, Schedules } from "@quorate/client";
 import type { Command } from "commander";
 import type { Column, RowColour } from "../../terminal/table.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, defineGroup, rejectExtraArguments } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";
 import type { CommandIo } from "../command-io.ts";
+import { text } from "../flags.ts";
+import type { GoJson } from "../output/go-json.ts";
 import { rejectOtherFormats } from "../output/simple-or-json.ts";
-import { type PrimitiveKey, prefixFlags, prefixOf, readPrimitives, showRows } from "./primitive-keys.ts";
+import { prefixFlags, prefixOf, showRows } from "./primitive-keys.ts";
 
-type RunRow = Pick<PastRun, "attempt" | "replica" | "detail"> & {
+type RunRow = Pick<ScheduleRun, "attempt" | "replica" | "detail"> & {
   readonly slot: string | null;
   readonly status: string;
   readonly startedAt: string | null;
   readonly endedAt: string | null;
+  readonly result?: GoJson;
 };
 
-type ScheduleRow = Pick<ScheduleState, "cron" | "timezone"> & {
-  readonly name: string;
-  readonly isPaused: boolean;
-  /** The number of running replicas that have the job. */
-  readonly replicas: number;
+type ScheduleRow = Pick<ScheduleInfo, "name" | "cron" | "timezone" | "isPaused" | "replicas"> & {
   readonly next: string | null;
+  /** Only a stored schedule has these two. */
+  readonly handler?: string;
+  readonly argument?: GoJson;
   /** Newest first. */
   readonly runs: readonly RunRow[];
 };
 
-const conflictsMax = 20;
-const changes = {
+/** What a change prints, as text and as the JSON fields after `name`. */
+type Report = { readonly lines: readonly string[]; readonly json: Readonly<Record<string, GoJson>> };
+
+/** A command that takes only a schedule's name. */
+type Change = {
+  readonly summary: string;
+  readonly details?: string;
+  readonly apply: (schedule: ScheduleControl, io: CommandIo) => Promise<Report>;
+};
+
+const redeclaration = "A replica that still declares it creates it again at its next start.";
+const changes: Readonly<Record<string, Change>> = {
   run: {
     summary: "request one extra run of a job, even during a pause",
-    done: "One replica will run",
-    apply: (state: ScheduleState) => withRequest(state, Date.now()),
+    async apply(schedule, io) {
+      const slot = timeOf(await schedule.runNow());
+      const { isPaused } = await checkReplicas(schedule, io);
+      return { lines: [`One replica will run ${schedule.name}`], json: { isPaused, slot } };
+    },
   },
   pause: {
     summary: "pause a schedule on all replicas; running jobs continue",
-    done: "Paused",
-    apply: (state: ScheduleState) => withPause(state, true),
+    async apply(schedule) {
+      await schedule.pause();
+      return { lines: [`Paused ${schedule.name}`], json: { isPaused: true } };
+    },
   },
   resume: {
     summary: "end a pause; the slots that were due during it count as missed",
-    done: "Resumed",
-    apply: (state: ScheduleState) => withPause(state, false, Date.now()),
+    async apply(schedule, io) {
+      await schedule.resume();
+      await checkReplicas(schedule, io);
+      return { lines: [`Resumed ${schedule.name}`], json: { isPaused: false } };
+    },
   },
-} as const;
+  cancel: {
+    summary: "abort a schedule's running jobs, and drop its waiting retries",
+    details:
+      "The command aborts each job's signal, and does not wait for the job to end. It also drops a requested run that has not started. Later slots run as usual.",
+    async apply(schedule) {
+      const isCanceled = await schedule.cancel();
+      const line = isCanceled
+        ? `Canceled the runs of ${schedule.name}`
+        : `${schedule.name} has no run to cancel`;
+      return { lines: [line], json: { isCanceled } };
+    },
+  },
+  remove: {
+    summary: "stop a schedule on all replicas, and delete its record",
+    details: `Running jobs are aborted. Delete a declared schedule from the application's code too. ${redeclaration}`,
+    async apply(schedule) {
+      // A record that cannot be read can still be removed.
+      const before = await schedule.status().catch((error: unknown) => {
+        if (unreadableName(error) === null) throw error;
+        return null;
+      });
+      if (!(await schedule.remove())) throw unknownSchedule(schedule.name);
+      const isStored = typeof before?.handler === "string";
+      return {
+        lines: [`Removed ${schedule.name}`, ...(isStored ? [] : [redeclaration])],
+        json: { isRemoved: true },
+      };
+    },
+  },
+};
 
 const ended = ({ runs }: ScheduleRow): readonly RunRow[] => runs.filter(({ endedAt }) => endedAt !== null);
 const hasFailed = ({ status }: RunRow): boolean => status === "failed" || status === "lost";
@@ -64,7 +103,7 @@ const seconds = (time: string | null): string => time?.replace(/\.\d+Z$/, "Z") ?
 
 const scheduleColumns: readonly Column<ScheduleRow>[] = [
   { title: "NAME", cell: ({ name }) => name },
-  { title: "CRON", isExtra: true, cell: ({ cron, timezone }) => `${cron} ${timezone}` },
+  { title: "CRON", isExtra: true, cell: timingOf },
   {
     title: "NEXT",
     cell: (row) => (row.isPaused ? "paused" : row.replicas === 0 ? "no replica" : seconds(row.next)),
@@ -72,6 +111,8 @@ const scheduleColumns: readonly Column<ScheduleRow>[] = [
   { title: "LAST", cell: ({ runs }) => runs[0]?.status ?? "-" },
   { title: "FAILED", cell: (row) => `${ended(row).filter(hasFailed).length} of ${ended(row).length}` },
 ];
+
+const handlerColumn: Column<ScheduleRow> = { title: "HANDLER", cell: ({ handler }) => handler ?? "-" };
 
 const lastErrorColumn: Column<ScheduleRow> = {
   title: "LAST ERROR",
@@ -85,93 +126,183 @@ const runColumns: readonly Column<RunRow>[] = [
   { title: "STATUS", cell: ({ status }) => status },
 ];
 
+const detailColumn: Column<RunRow> = {
+  title: "DETAIL",
+  cell: ({ detail, result }) => (result === undefined ? detail : `result: ${JSON.stringify(result)}`),
+};
+
 /** Adds the commands. */
 export function addScheduleCommands(program: Command, io: CommandIo): void {
-  const group = defineGroup(program, io, "schedule", "list, run and pause an application's schedules");
+  const group = defineGroup(
+    program,
+    io,
+    "schedule",
+    "list, run, pause, change and remove an application's schedules",
+  );
   defineCommand(group, io, {
     name: "list",
     usage: "[name]",
-    summary: "list the schedules, or the last runs of one with their errors",
+    summary: "list the schedules, or the last runs of one with their errors and results",
     examples: ["quorate schedule list", "quorate schedule list report -w json"],
     flags: prefixFlags,
     isForApplications: true,
     async run({ args, flags }, context) {
       rejectExtraArguments(args, 1, "give one schedule's name, or none");
-      const prefix = `${await prefixOf(flags, context)}schedule/`;
-      const rows = [...(await readPrimitives(context, prefix))].flatMap(([name, keys]) => {
-        const row = rowOf(name, keys);
-        if (row === null) io.stderr.write(`Warning: the record of the schedule ${name} cannot be read\n`);
-        return row ?? [];
-      });
+      const prefix = await prefixOf(flags, context);
       const [name] = args;
       if (name === undefined) {
-        const whenEmpty = `There are no schedules under ${prefix}`;
-        return showRows(context, {
-          columns: scheduleColumns,
-          rows,
-          whenEmpty,
-          colourOf,
-          errorColumn: lastErrorColumn,
-        });
+        const rows = (await withSchedules(context, prefix, (schedules) => schedules.list())).map(rowOf);
+        const hasStored = rows.some(({ handler }) => handler !== undefined);
+        const columns = hasStored ? scheduleColumns.toSpliced(1, 0, handlerColumn) : scheduleColumns;
+        const whenEmpty = `There are no schedules under ${prefix}schedule/`;
+        return showRows(context, { columns, rows, whenEmpty, colourOf, errorColumn: lastErrorColumn });
       }
-      const row = rows.find((one) => one.name === name);
-      if (row === undefined) throw unknownSchedule(name);
+      const { runs } = rowOf(await withSchedule(context, prefix, name, (schedule) => schedule.status()));
       showRows(context, {
-        ...{ columns: runColumns, rows: row.runs, whenEmpty: `The schedule ${name} has not run yet` },
-        errorColumn: { title: "DETAIL", cell: ({ detail }) => detail },
+        ...{ columns: runColumns, rows: runs, whenEmpty: `The schedule ${name} has not run yet` },
+        errorColumn: detailColumn,
         colourOf: (run) => (hasFailed(run) ? "bad" : null),
       });
     },
   });
-  for (const [verb, { summary, done, apply }] of Object.entries(changes))
+  for (const [verb, { apply, ...help }] of Object.entries(changes))
     defineCommand(group, io, {
       name: verb,
       usage: "<name>",
-      summary,
+      ...help,
       examples: [`quorate schedule ${verb} report`],
       flags: prefixFlags,
       isForApplications: true,
       async run({ args, flags }, context) {
         const [name = ""] = args;
-        const { output } = context;
         if (name === "") throw badArguments("give a schedule's name; see quorate schedule list");
         rejectExtraArguments(args, 1, "give one schedule's name");
-        rejectOtherFormats(output);
-        const prefix = `${await prefixOf(flags, context)}schedule/${escapeName(name)}/`;
-        const { isPaused = false, request } = await change(context, name, prefix + scheduleKeys.state, apply);
-        const { client } = await context.connect();
-        if (verb !== "pause" && (await client.count({ prefix: prefix + scheduleKeys.candidates })) === 0)
-          io.stderr.write(`Warning: no running replica has the job ${name}; it runs when one does\n`);
-        output.show({
-          simple: () => output.line(`${done} ${name}`),
-          json: () => ({ name, isPaused, ...(verb === "run" && { slot: timeOf(request?.slot) }) }),
-        });
+        await change(context, flags, name, apply);
       },
     });
+  defineCommand(group, io, {
+    name: "reschedule",
+    usage: "<name> <when>",
+    summary: "change a schedule's times on all replicas",
+    details:
+      "The times are a cron expression, an interval or a single date. A declared schedule keeps the change until a replica starts with other times in its code.",
+    examples: [
+      'quorate schedule reschedule report "0 3 * * *" --timezone Europe/Paris',
+      'quorate schedule reschedule report "@every 90m"',
+      'quorate schedule reschedule report "@at 2030-01-31T12:00:00Z"',
+    ],
+    flags: {
+      timezone: text("zone", "the IANA time zone of the expression (default: the schedule's present one)", {
+        isNeverEmpty: true,
+      }),
+      ...prefixFlags,
+    },
+    isForApplications: true,
+    async run({ args, flags }, context) {
+      const [name = "", when = ""] = args;
+      const usage = 'give a schedule\'s name, and its times in quotes, such as "0 3 * * *" or "@every 90m"';
+      if (name === "" || when === "") throw badArguments(usage);
+      rejectExtraArguments(args, 2, usage);
+      await change(context, flags, name, async (schedule) => {
+        await schedule.reschedule(when, flags.timezone === "" ? {} : { timezone: flags.timezone });
+        const row = rowOf(await checkReplicas(schedule, io));
+        const { cron, timezone, isPaused, next } = row;
+        const outlook = isPaused
+          ? "it is paused"
+          : next === null
+            ? "it has no further slot"
+            : `the next slot is ${seconds(next)}`;
+        return {
+          lines: [`Rescheduled ${name} to ${timingOf(row)}; ${outlook}`],
+          json: { cron, timezone, isPaused, next },
+        };
+      });
+    },
+  });
 }
 
-/** Replicas change the record with each run, so a conflict is retried. */
 async function change(
-  { connect }: CommandContext,
+  context: CommandContext,
+  flags: { readonly prefix: string },
   name: string,
-  key: string,
-  apply: (state: ScheduleState) => ScheduleState,
-): Promise<ScheduleState> {
-  const { compare, op } = await import("@quorate/client");
-  const { client } = await connect();
-  for (let conflicts = 0; conflicts < conflictsMax; conflicts++) {
-    const stored = await client.get(key);
-    const before = stored && parseState(stored.text());
-    if (stored === null || before === null) throw unknownSchedule(name);
-    const state = apply(before);
-    if (state === before) return state;
-    const write = client.txn().if(compare.modRevision(key).equals(stored.modRevision));
-    if ((await write.do(op.put(key, formatState(state))).commit()).succeeded) return state;
+  apply: Change["apply"],
+): Promise<void> {
+  const { io, output } = context;
+  rejectOtherFormats(output);
+  const prefix = await prefixOf(flags, context);
+  const { lines, json } = await withSchedule(context, prefix, name, (schedule) => apply(schedule, io));
+  output.show({
+    simple() {
+      for (const line of lines) output.line(line);
+    },
+    json: () => ({ name, ...json }),
+  });
+}
+
+/** Calls `use` on a client of its own, because a client's coordination prefix is fixed. */
+async function withSchedules<Result>(
+  { connect, io }: CommandContext,
+  prefix: string,
+  use: (schedules: Schedules) => Promise<Result>,
+): Promise<Result> {
+  const { ClientError, createClient } = await import("@quorate/client");
+  const options = (await connect()).clientOptions();
+  const onEvent = (event: ClientEvent): void => {
+    options.onEvent?.(event);
+    if (event.type === "callback-failed") warnIfUnreadable(io, event.error);
+  };
+  await using client = createClient({ ...options, onEvent, coordination: { prefix } });
+  try {
+    return await use(client.schedules);
+  } catch (error) {
+    // All commands report a failed request in the same words.
+    throw error instanceof ClientError && error.cause instanceof ClientError ? error.cause : error;
   }
-  throw new CommandFailure(
-    clientExitCode.failure,
-    `nothing was changed, because the replicas kept changing ${name}; try again`,
-  );
+}
+
+/** Like {@link withSchedules}, for one schedule. Remedies name commands instead of calls. */
+async function withSchedule<Result>(
+  context: CommandContext,
+  prefix: string,
+  name: string,
+  use: (schedule: ScheduleControl) => Promise<Result>,
+): Promise<Result> {
+  const { ClientError } = await import("@quorate/client");
+  let isName = false;
+  try {
+    return await withSchedules(context, prefix, (schedules) => {
+      const schedule = schedules.get(name);
+      isName = true;
+      return use(schedule);
+    });
+  } catch (error) {
+    if (!(error instanceof ClientError) || error.endpoint !== null) throw error;
+    const { code, message } = error;
+    if (code === "not-found" || (code === "invalid" && !isName) || warnIfUnreadable(context.io, error))
+      throw unknownSchedule(name);
+    if (code === "invalid") throw badArguments(message);
+    throw new CommandFailure(clientExitCode.failure, message.replace(/runNow\(\)$/, "quorate schedule run"));
+  }
+}
+
+/** Reads a schedule, and warns if nobody can run it. */
+async function checkReplicas(schedule: ScheduleControl, io: CommandIo): Promise<ScheduleInfo> {
+  const info = await schedule.status();
+  if (info.replicas === 0)
+    io.stderr.write(`Warning: no running replica has the job ${info.name}; it runs when one does\n`);
+  return info;
+}
+
+/** The schedule whose record the error calls damaged; null for another error. */
+function unreadableName(error: unknown): string | null {
+  const message = error instanceof Error ? error.message : "";
+  return /^schedule "(.*)" cannot read the key /s.exec(message)?.[1] ?? null;
+}
+
+function warnIfUnreadable(io: CommandIo, error: unknown): boolean {
+  const name = unreadableName(error);
+  if (name !== null) io.stderr.write(`Warning: the record of the schedule ${name} cannot be read\n`);
+  return name !== null;
 }
 
 function unknownSchedule(name: string): CommandFailure {
@@ -181,36 +312,32 @@ function unknownSchedule(name: string): CommandFailure {
   );
 }
 
-function rowOf(name: string, keys: readonly PrimitiveKey[]): ScheduleRow | null {
-  const stored = keys.find(({ rest }) => rest === scheduleKeys.state)?.keyValue;
-  const state = stored === undefined ? null : parseState(stored.text());
-  if (state === null) return null;
-  const activeRow = (run: ActiveRun): RunRow => {
-    const isAlive = keys.some(({ rest }) => rest === scheduleKeys.claim(run));
-    return runRowOf(run, run.lease === null ? "waiting to retry" : isAlive ? "running" : "lost");
-  };
+function rowOf(info: ScheduleInfo): ScheduleRow {
+  const { name, isPaused, replicas, handler, runs, retries } = info;
+  const active = [
+    ...runs.filter(({ endedAt }) => endedAt === null),
+    ...retries.map((run) => ({ ...run, status: "waiting to retry", endedAt: null, detail: "" })),
+  ].sort((one, other) => other.slot.getTime() - one.slot.getTime());
   return {
-    ...{
-      name,
-      cron: textOf(state.cron),
-      timezone: textOf(state.timezone),
-      isPaused: state.isPaused === true,
-    },
-    replicas: keys.filter(({ rest }) => rest.startsWith(scheduleKeys.candidates)).length,
-    next: state.isPaused === true ? null : timeOf(state.next),
-    runs: [
-      ...state.active.toReversed().map(activeRow),
-      ...state.history.map((run) => runRowOf(run, run.status)),
-    ],
+    ...{ name, cron: textOf(info.cron), timezone: textOf(info.timezone), isPaused, replicas },
+    next: isPaused ? null : timeOf(info.next),
+    ...(handler !== null && { handler, argument: info.argument as GoJson }),
+    runs: [...active, ...runs.filter(({ endedAt }) => endedAt !== null)].map(runRowOf),
   };
 }
 
-function runRowOf(run: ActiveRun | PastRun, status: string): RunRow {
-  const { endedAt, detail } = run as Partial<PastRun>;
+function runRowOf(run: Omit<ScheduleRun, "status"> & { readonly status: string }): RunRow {
+  const { slot, attempt, replica, status, startedAt, endedAt, detail, result } = run;
   return {
-    ...{ slot: timeOf(run.slot), attempt: run.attempt, replica: textOf(run.replica), status: textOf(status) },
-    ...{ startedAt: timeOf(run.startedAt), endedAt: timeOf(endedAt), detail: textOf(detail) },
+    ...{ slot: timeOf(slot), attempt, replica: textOf(replica), status: textOf(status) },
+    ...{ startedAt: timeOf(startedAt), endedAt: timeOf(endedAt), detail: textOf(detail) },
+    ...(result !== undefined && { result: result as GoJson }),
   };
+}
+
+/** The time zone has no effect on an interval or a date. */
+function timingOf({ cron, timezone }: ScheduleRow): string {
+  return /^@(?:every|at) /.test(cron) ? cron : `${cron} ${timezone}`;
 }
 
 /** Any client can write the record, so its fields may have other types. */
@@ -218,8 +345,8 @@ function textOf(value: unknown): string {
   return typeof value === "string" ? value : "";
 }
 
-function timeOf(ms: number | null | undefined): string | null {
-  return typeof ms === "number" ? new Date(ms).toJSON() : null;
+function timeOf(time: Date | null): string | null {
+  return time?.toJSON() ?? null;
 }
 
 function colourOf(row: ScheduleRow): RowColour {
