@@ -73,6 +73,19 @@ test("three applications run each slot once, and the singleton moves on shutdown
   assert.deepEqual(slots, [...new Set(slots)]);
 });
 
+test("Scheduled accepts an interval", async (context) => {
+  const server = await startTestServer(context);
+  const ran = Promise.withResolvers<void>();
+  class Jobs {
+    report(): void {
+      ran.resolve();
+    }
+  }
+  decorate(Jobs, "report", Scheduled("report", { everyMs: 1_000 }));
+  await startApp(context, { imports: [QuorateModule.forRoot(await server.connect())], providers: [Jobs] });
+  await ran.promise;
+});
+
 test("jobs end before their providers are destroyed, and the client closes last", async (context) => {
   const server = await startTestServer(context);
   const client = await server.connect();
