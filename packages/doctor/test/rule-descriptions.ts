@@ -245,7 +245,7 @@ export const ruleDescriptions: Readonly<
   "Load and jobs": {
     "failing-schedule": [
       "Recent runs of a schedule have failed or were missed, or no running replica has the job.",
-      "Read the errors with `quorate schedule list NAME`.",
+      "Read the errors with `quorate schedule list NAME`. If the job was removed on purpose, run `quorate schedule remove NAME`.",
     ],
     "slow-disk": [
       "A member's disk is slow to sync.",

@@ -32,7 +32,8 @@ export function failingSchedules({ responding }: Cluster): readonly Draft[] {
       "its latest run, or at least half of its last ten, has failed, was lost or was missed; a run hangs and holds up the next; or no running replica has the job",
     remedy: [
       `quorate schedule list ${argumentOf(name)}   # the runs and their errors`,
-      `quorate schedule pause ${argumentOf(name)}   # only if the job was removed on purpose`,
+      `quorate schedule pause ${argumentOf(name)}   # stops its slots while you fix the cause`,
+      `only if the job was removed on purpose: quorate schedule remove ${argumentOf(name)}`,
     ],
     evidence: reports.map(({ member }) => [member, metric, `${name} is failing`] as const),
   }));
