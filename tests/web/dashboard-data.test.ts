@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { describe, type TestContext, test } from "node:test";
 import { type Client, connect, op } from "@quorate/client";
 import { join } from "@quorate/quorate";
-import { freePorts, scratch } from "@quorate/testkit";
+import { freePorts, scratch, until } from "@quorate/testkit";
 import { cheapPasswords } from "@quorate/testkit/fixtures/processes";
 import { Browser, noChromium } from "../support/browser.ts";
 import { serveHere } from "../support/serve-here.ts";
@@ -240,6 +240,94 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     await browser.sees(/owner-11/, "main");
     await browser.type("input.search", "OWNER-7");
     assert.doesNotMatch(await browser.sees(/owner-7[^]*1 of 12 rows match/, "main"), /owner-11/);
+  });
+
+  test("the changes of schedules", async (context) => {
+    await startBrowser(context);
+    const { url } = await serve(context, 1);
+    const client = await clientOf(context, url);
+    await browser.open(`${url}/dashboard#coordination`);
+    const open = (verb: string, name: string) => browser.press(new RegExp(`^${verb}: ${name}$`));
+    const act = (verb: string, name: string) => open(verb, name).then(() => submitAndClose(verb));
+    const typeTimes = async (name: string, when: string): Promise<void> => {
+      await open("Change", name);
+      await browser.sees(/new times/, "dialog");
+      await browser.type("dialog [name=when]", when);
+    };
+    const job = ({ signal }: { readonly signal: AbortSignal }) => once(signal, "abort");
+    const schedule = client.schedule("report", "0 2 1 7 *", job);
+
+    await context.test("cancels a running job", async () => {
+      await act("Run now", "report");
+      await sees("Schedules", / running\s+test/);
+      await act("Cancel runs", "report");
+      await sees("Schedules", /Last 1: 1 canceled/);
+    });
+
+    await context.test("changes the times, which outlast a restart, and rejects bad ones", async () => {
+      await typeTimes("report", "often");
+      await submit("Change");
+      await browser.sees(/Nothing was changed: "often" is not a cron expression/, "dialog");
+      await browser.type("dialog [name=when]", "0 9 1 january *");
+      await browser.type("dialog [name=timezone]", "Asia/Tokyo");
+      await browser.sees(/Next run/, "dialog");
+      await submitAndClose("Change");
+      assert.match((await schedule.status()).next?.toJSON() ?? "", /-01-01T00:00:00/);
+      await typeTimes("report", "@at 2999-01-01T01:00:00+01:00");
+      await submitAndClose("Change");
+      await sees("Schedules", /@at 2999-01-01T00:00:00.000Z\n/);
+      await schedule.stop();
+      await sees("Schedules", /No running replica has the job/);
+      assert.equal((await client.schedule("report", "0 2 1 7 *", job).status()).next?.getUTCFullYear(), 2999);
+    });
+
+    await context.test("removes a schedule, unless a replica of an earlier release has it", async () => {
+      const earlier = "/quorate/schedule/report/candidate/earlier";
+      await client.put(earlier, '{"replica":"web-0"}');
+      await act("Run now", "report");
+      await sees("Schedules", / running\s+test/);
+      await open("Remove", "report");
+      await submit("Remove");
+      await browser.sees(
+        /creates it again[^]*Nothing was changed: .*"web-0" runs a release before/,
+        "dialog",
+      );
+      await client.delete(earlier);
+      await submitAndClose("Remove");
+      await until(async () => (await client.count({ prefix: "/quorate/schedule/" })) === 1);
+      assert.notEqual((await client.get("/quorate/schedule/report/removed"))?.lease ?? 0n, 0n);
+      await sees("Schedules", /None under this prefix/);
+    });
+
+    await context.test(
+      "shows a stored date's result, and keeps its lease only while it is finished",
+      async () => {
+        client.schedules.handle("mail", ({ argument }) => argument, { keepResult: true });
+        await client.schedules.set("once", new Date(), { handler: "mail", argument: "<b>7</b>" });
+        const leaseOf = async () => (await client.get("/quorate/stored-schedule/once/state"))?.lease ?? 0n;
+        const lease = await until(async () => (await leaseOf()) || undefined);
+        const text = await sees("Stored schedules", /handler mail "<b>7<\/b>"[^]*result: "<b>7<\/b>"/);
+        assert.doesNotMatch(text, /damaged/);
+        await act("Pause", "once");
+        assert.equal(await leaseOf(), lease);
+        await typeTimes("once", "@every 1h30m");
+        await submitAndClose("Change");
+        assert.deepEqual(
+          [await leaseOf(), (await client.schedules.get("once").status()).cron],
+          [0n, "@every 90m"],
+        );
+      },
+    );
+
+    await context.test("shows 200 stored schedules, and finds and removes a later one", async () => {
+      const set = (at: number) => client.schedules.set(`user/${at}`, "0 2 1 7 *", { handler: "mail" });
+      await Promise.all(Array.from({ length: 300 }, (_, at) => set(100 + at)));
+      assert.doesNotMatch(await sees("Stored schedules", /Only the first 200/), /user\/399/);
+      await browser.type("[name=stored]", "user/399");
+      await act("Remove", "user.399");
+      await sees("Stored schedules", /None/);
+      assert.equal(await client.count({ prefix: "/quorate/stored-schedule/user" }), 299);
+    });
   });
 
   test("the coordination section", async (context) => {

@@ -52,6 +52,8 @@ export type Run = {
   /** `running`, `waiting to retry`, `lost`, or how a past run ended. */
   readonly status: string;
   readonly detail: string;
+  /** What the job has returned, as JSON; empty if that was not kept. */
+  readonly result: string;
 };
 
 /** The record of a schedule. */
@@ -60,6 +62,9 @@ export type Schedule = {
   readonly timezone: string;
   readonly nextMs: number | null;
   readonly isPaused: boolean;
+  /** The handler of a stored schedule, and its argument as JSON. Each is empty if there is none. */
+  readonly handler: string;
+  readonly argument: string;
   /** Whether a requested run has not started yet. */
   readonly hasRequest: boolean;
   readonly active: readonly Run[];
@@ -116,10 +121,17 @@ export function scheduleOf({ keys }: Group): Schedule | null {
     timezone: textOf(state.timezone),
     nextMs: timeOf(state.next),
     isPaused: state.isPaused === true,
+    handler: textOf(state.handler),
+    argument: jsonOf(state.argument ?? undefined),
     hasRequest: state.request?.isClaimed === false,
     active: state.active.slice(0, runsMax).map(activeRun),
     history: state.history.slice(0, runsMax).map(runOf),
   };
+}
+
+/** The values of a schedule's candidate keys. */
+export function candidatesOf({ keys }: Group): readonly string[] {
+  return keys.filter(({ rest }) => rest.startsWith(scheduleKeys.candidates)).map(valueText);
 }
 
 /** A value as one line of text. */
@@ -155,7 +167,7 @@ function claimOf(replica: string, fencingToken: number, weight: number): Claim {
 }
 
 function runOf(run: ActiveRun | PastRun): Run {
-  const { endedAt, status, detail } = run as Partial<PastRun>;
+  const { endedAt, status, detail, result } = run as Partial<PastRun>;
   return {
     slotMs: timeOf(run.slot),
     attempt: run.attempt,
@@ -165,6 +177,7 @@ function runOf(run: ActiveRun | PastRun): Run {
     endedAtMs: timeOf(endedAt),
     status: textOf(status),
     detail: linesOf(detail),
+    result: jsonOf(result),
   };
 }
 
@@ -175,6 +188,10 @@ function valueText(key: KeyJson | null | undefined): string {
 /** One line with invisible characters escaped. An object must never reach `h`, which would take it for an element. */
 function textOf(value: unknown): string {
   return typeof value === "string" ? keyText(bytesOf(value.slice(0, textLengthMax))) : "";
+}
+
+function jsonOf(value: unknown): string {
+  return textOf(JSON.stringify(value));
 }
 
 /** Like {@link textOf}, for an error: its lines stay lines. */

@@ -3,7 +3,8 @@
  * and rate limits.
  */
 
-import { defaultPrefix } from "@quorate/client/key-layout";
+import { defaultPrefix, escapeName } from "@quorate/client/key-layout";
+import { scheduleKeys } from "@quorate/client/schedule-state";
 import { spanText } from "../assessment.ts";
 import { type Api, ApiError, readPrefix } from "./api.ts";
 import { bytesOf, keyText, toBase64 } from "./bytes.ts";
@@ -23,7 +24,7 @@ import { LazyResult } from "./lazy-result.ts";
 import { type Lock, type Locks, readLocks } from "./locks.ts";
 import { ScheduleDialog } from "./schedule-dialog.ts";
 import { scheduleCells, scheduleHead } from "./schedule-rows.ts";
-import { section, table } from "./tables.ts";
+import { grid, section, table } from "./tables.ts";
 
 const prefixName = "quorate-coordination-prefix";
 const quorumTimeoutMs = 1500;
@@ -36,6 +37,9 @@ type Activity = {
   readonly locks: Locks;
   readonly semaphores: Groups;
   readonly schedules: Groups;
+  /** The stored schedules whose names start with `storedStart`. */
+  readonly stored: Groups;
+  readonly storedStart: string;
 };
 
 type Data = { readonly maps: Groups; readonly counters: Groups; readonly rateLimits: Groups };
@@ -60,6 +64,8 @@ export class Coordination {
   private prefix = localStorage.getItem(prefixName) ?? defaultPrefix;
   private polls = 0;
   private typed = this.prefix;
+  /** The start of the names of the stored schedules to show. There can be too many to read them all. */
+  private storedStart = "";
 
   constructor(deps: CoordinationDeps) {
     this.deps = deps;
@@ -72,7 +78,7 @@ export class Coordination {
   open(): void {
     const { prefix } = this;
     const { api } = this.deps;
-    void this.activity.load(() => readActivity(api, prefix));
+    void this.activity.load(() => readActivity(api, prefix, this.storedStart));
     void this.data.load(() => readData(api, prefix));
     void readPrefix(api).then((own) => {
       if (own === defaultPrefix || this.typed !== defaultPrefix || localStorage.getItem(prefixName) !== null)
@@ -86,7 +92,7 @@ export class Coordination {
   /** Reads the holders and runs again, and every fifth time the shared data. */
   poll(): void {
     if (++this.polls % 5 === 0) void this.data.reload(() => readData(this.deps.api, this.prefix));
-    void this.activity.reload(() => readActivity(this.deps.api, this.prefix));
+    void this.activity.reload(() => readActivity(this.deps.api, this.prefix, this.storedStart));
   }
 
   view(): Child {
@@ -96,7 +102,7 @@ export class Coordination {
         "Coordination",
         () => this.open(),
         this.prefixForm(),
-        this.activity.view(({ isCurrent, singletons, locks, semaphores, schedules }) => [
+        this.activity.view(({ isCurrent, singletons, locks, semaphores, schedules, stored, storedStart }) => [
           !isCurrent &&
             h(
               "p",
@@ -107,9 +113,9 @@ export class Coordination {
           list("Singletons", singletons, ["Holder", "Fencing token", "Waiting"], singletonCells),
           lockList(locks),
           list("Semaphores", semaphores, ["Permits in use", "Holders", "Waiting"], semaphoreCells),
-          list("Schedules", schedules, scheduleHead, (group) =>
-            scheduleCells(group, this.deps.nowMs(), (kind) => this.dialog.open(kind, group)),
-          ),
+          list("Schedules", schedules, scheduleHead, this.scheduleCells(false)),
+          (stored.groups.length > 0 || storedStart !== "") &&
+            list("Stored schedules", stored, scheduleHead, this.scheduleCells(true), this.storedSearch()),
         ]),
       ),
       section(
@@ -129,6 +135,23 @@ export class Coordination {
         ]),
       ),
     ];
+  }
+
+  private scheduleCells(isStored: boolean): (group: Group) => readonly Child[] {
+    return (group) =>
+      scheduleCells(group, this.deps.nowMs(), (action) => this.dialog.open(action, group, isStored));
+  }
+
+  private storedSearch(): Child {
+    const label = "Search by the start of the name";
+    return h("input", {
+      ...{ key: "start", name: "stored", type: "search", class: "search", maxlength: 200 },
+      ...{ placeholder: label, "aria-label": label, value: this.storedStart },
+      oninput: (event) => {
+        this.storedStart = valueOf(event);
+        void this.activity.load(() => readActivity(this.deps.api, this.prefix, this.storedStart));
+      },
+    });
   }
 
   private prefixForm(): Child {
@@ -165,7 +188,7 @@ export class Coordination {
   }
 }
 
-async function readActivity(api: Api, prefix: string): Promise<Activity> {
+async function readActivity(api: Api, prefix: string, storedStart: string): Promise<Activity> {
   // After a linearizable read, the member's own data are at least as new.
   const barrier = { key: toBase64(bytesOf(`${prefix}singleton/`)), count_only: true };
   const isCurrent = await api.post("/v3/kv/range", barrier, quorumTimeoutMs).then(
@@ -175,21 +198,25 @@ async function readActivity(api: Api, prefix: string): Promise<Activity> {
       return false;
     },
   );
-  const [singletons, locks, semaphores, schedules] = await Promise.all([
+  // The marker of a removal and the candidates of a handler come without a record.
+  const needs = scheduleKeys.state;
+  const [singletons, locks, semaphores, schedules, stored] = await Promise.all([
     readGroups(api, `${prefix}singleton/`, "queue"),
     readLocks(api, [`${prefix}singleton/`, `${prefix}semaphore/`]),
     readGroups(api, `${prefix}semaphore/`, "queue"),
-    readGroups(api, `${prefix}schedule/`, "queue"),
+    readGroups(api, `${prefix}schedule/`, "queue", { needs }),
+    readGroups(api, `${prefix}stored-schedule/`, "queue", { needs, start: escapeName(storedStart) }),
   ]);
-  return { isCurrent, singletons, locks, semaphores, schedules };
+  return { isCurrent, singletons, locks, semaphores, schedules, stored, storedStart };
 }
 
-/** A heading and a table with one row for each primitive of a kind. */
+/** A heading and a table with one row for each primitive of a kind. `search` replaces the table's own search of its rows. */
 function list(
   title: string,
   { groups, hasMore }: Groups,
   head: readonly string[],
   cellsOf: (group: Group) => readonly Child[],
+  search: Child = null,
 ): Child {
   const rows = groups.map(
     (group) => [toBase64(group.path), [nameOfGroup(group), ...cellsOf(group)]] as const,
@@ -198,8 +225,14 @@ function list(
     "div",
     { key: title, class: "primitives", "data-kind": title },
     h("h3", {}, title),
-    rows.length === 0 ? quiet("None under this prefix.") : table(["Name", ...head], rows),
-    hasMore && quiet(`Only the first ${rows.length} are shown. The key browser has the rest.`),
+    search,
+    rows.length === 0
+      ? quiet("None under this prefix.")
+      : (search === null ? table : grid)(["Name", ...head], rows),
+    hasMore &&
+      quiet(
+        `Only the first ${rows.length} are shown. ${search === null ? "The key browser has" : "Search for"} the rest.`,
+      ),
   );
 }
 

@@ -32,12 +32,14 @@ export type Groups = { readonly groups: readonly Group[]; readonly hasMore: bool
  * Reads up to 200 groups.
  * @param purpose `queue`: a large group needs its oldest keys, which the member must sort. `values`: any keys will do. `count`: no
  * values are read.
+ * @param filter leaves out the groups whose names do not start with `start`, and those without the key `needs`
  * @throws ApiError
  */
 export async function readGroups(
   api: Api,
   prefixText: string,
   purpose: "queue" | "values" | "count",
+  { start = "", needs }: { readonly start?: string; readonly needs?: string } = {},
 ): Promise<Groups> {
   const prefix = bytesOf(prefixText);
   const read = (from: Uint8Array, within: Uint8Array, options: object = {}) =>
@@ -49,9 +51,12 @@ export async function readGroups(
       ...options,
     });
   const groups: Group[] = [];
-  let from: Uint8Array | null = prefix;
-  for (let batch = 0; from !== null && batch < batchesMax && groups.length < groupsMax; batch++) {
-    const { kvs = [], more = false } = await read(from, prefix);
+  const listed = (): Group[] =>
+    groups.filter(({ keys }) => needs === undefined || keys.some(({ rest }) => rest === needs));
+  const first = bytesOf(prefixText + start);
+  let from: Uint8Array | null = first;
+  for (let batch = 0; from !== null && batch < batchesMax && listed().length < groupsMax; batch++) {
+    const { kvs = [], more = false } = await read(from, first);
     groups.push(...groupsOf(prefix, kvs));
     const last = groups.at(-1);
     if (!more || last === undefined) from = null;
@@ -68,7 +73,16 @@ export async function readGroups(
       from = endOfPrefix(last.path);
     }
   }
-  return { groups: groups.slice(0, groupsMax), hasMore: from !== null || groups.length > groupsMax };
+  const found = listed();
+  return { groups: found.slice(0, groupsMax), hasMore: from !== null || found.length > groupsMax };
+}
+
+/** Reads all keys of a group again, with a quorum. @throws ApiError */
+export async function readGroup(api: Api, group: Group): Promise<Group> {
+  const { path, name } = group;
+  const request = { key: toBase64(path), range_end: toBase64(endOfPrefix(path)), serializable: false };
+  const { kvs = [] } = await readRange(api, request);
+  return groupsOf(path.subarray(0, -name.length - 1), kvs)[0] ?? { ...group, keys: [], count: 0 };
 }
 
 function groupsOf(prefix: Uint8Array, kvs: readonly KeyJson[]): Group[] {

@@ -1,19 +1,24 @@
 /**
- * The dialog that runs, pauses or resumes a schedule. It changes the record by compare-and-swap, as the client does.
+ * The dialog that shows the effect of a change to a schedule, and sends it after the user's confirmation.
  */
 
-import { formatState, scheduleKeys, withPause, withRequest } from "@quorate/client/schedule-state";
+import { ClientError } from "@quorate/client/error";
+import { parseTiming } from "@quorate/client/schedule-changes";
 import { errorMessage } from "@quorate/foundation";
 import { type Api, ApiError } from "./api.ts";
-import { bytesOf, toBase64 } from "./bytes.ts";
-import { nameOfGroup, stateOf } from "./coordination-records.ts";
-import { type Child, h } from "./dom.ts";
+import { nameOfGroup, scheduleOf } from "./coordination-records.ts";
+import { type Child, h, valueOf } from "./dom.ts";
 import { levelSign } from "./formatting.ts";
 import type { Group } from "./key-groups.ts";
-import { changeKey, readRange } from "./key-store.ts";
+import { changeSchedule, type ScheduleChange } from "./schedule-requests.ts";
+
+export type ScheduleAction = ScheduleChange["action"];
+
+/** `declared` applies only to a schedule that the application's code declares. */
+type Description = { readonly verb: string; readonly effect: string; readonly declared?: string };
 
 /** The name and the effect of each action. */
-export const scheduleActions = {
+export const scheduleActions: Readonly<Record<ScheduleAction, Description>> = {
   run: {
     verb: "Run now",
     effect:
@@ -29,9 +34,23 @@ export const scheduleActions = {
     effect:
       "Slots start again. Those that were due during the pause count as missed: the option missed decides whether they run.",
   },
-} as const;
-
-export type ScheduleAction = keyof typeof scheduleActions;
+  cancel: {
+    verb: "Cancel runs",
+    effect:
+      "The signals of running jobs are aborted. Waiting retries and a requested run are dropped. Later slots run as usual.",
+  },
+  reschedule: {
+    verb: "Change",
+    effect: "All replicas follow the new times from now on.",
+    declared: "The change lasts until a replica starts with other times in its code.",
+  },
+  remove: {
+    verb: "Remove",
+    effect:
+      "The schedule stops on all replicas. Running jobs are aborted, and the record of its runs is deleted.",
+    declared: "A replica that still declares it creates it again at its next start.",
+  },
+};
 
 /** What the dialog needs from the page. */
 export type ScheduleDialogDeps = {
@@ -43,9 +62,7 @@ export type ScheduleDialogDeps = {
   readonly onAttempt: () => void;
 };
 
-type Draft = { readonly action: ScheduleAction; readonly group: Group; failure: string; isRunning: boolean };
-
-const conflictsMax = 10;
+type Draft = ScheduleChange & { when: string; timezone: string; failure: string; isRunning: boolean };
 
 /** The dialog, which is closed at first. */
 export class ScheduleDialog {
@@ -57,8 +74,9 @@ export class ScheduleDialog {
     this.deps = deps;
   }
 
-  open(action: ScheduleAction, group: Group): void {
-    this.draft = { action, group, failure: "", isRunning: false };
+  open(action: ScheduleAction, group: Group, isStored: boolean): void {
+    const { cron = "", timezone = "UTC" } = scheduleOf(group) ?? {};
+    this.draft = { action, group, isStored, when: cron, timezone, failure: "", isRunning: false };
     this.opener = document.activeElement;
     this.deps.redraw();
   }
@@ -66,7 +84,7 @@ export class ScheduleDialog {
   view(): Child {
     const { draft } = this;
     if (draft === null) return null;
-    const { verb, effect } = scheduleActions[draft.action];
+    const { verb, effect, declared = "" } = scheduleActions[draft.action];
     return h(
       "dialog",
       {
@@ -76,7 +94,8 @@ export class ScheduleDialog {
         onclose: () => this.close(),
       },
       h("h2", { id: "schedule-dialog-title" }, `${verb}: ${nameOfGroup(draft.group)}`),
-      h("p", { class: "effect" }, effect),
+      h("p", { class: "effect" }, effect, !draft.isStored && ` ${declared}`),
+      draft.action === "reschedule" && this.timingForm(draft),
       draft.failure !== "" &&
         h(
           "p",
@@ -87,7 +106,11 @@ export class ScheduleDialog {
       h(
         "div",
         { key: "buttons", class: "buttons" },
-        h("button", { type: "button", onclick: () => this.close() }, "Cancel"),
+        h(
+          "button",
+          { type: "button", onclick: () => this.close() },
+          draft.action === "cancel" ? "Close" : "Cancel",
+        ),
         h(
           "button",
           {
@@ -102,15 +125,42 @@ export class ScheduleDialog {
     );
   }
 
+  private timingForm(draft: Draft): Child {
+    const field = (name: "when" | "timezone", label: string): Child =>
+      h(
+        "label",
+        {},
+        label,
+        h("input", {
+          ...{ name, value: draft[name], maxlength: 200, autocomplete: "off", spellcheck: "false" },
+          oninput: (event) => {
+            draft[name] = valueOf(event);
+            draft.failure = "";
+            this.deps.redraw();
+          },
+        }),
+      );
+    return h(
+      "form",
+      { key: "timing" },
+      field("when", "A cron expression, an interval (@every 90m) or a date (@at 2030-01-31T12:00:00Z)"),
+      field("timezone", "The time zone of the expression"),
+      h("p", { role: "status" }, draft.failure === "" && outlookOf(draft, this.deps.nowMs())),
+    );
+  }
+
   private async submit(draft: Draft): Promise<void> {
     draft.isRunning = true;
     this.deps.redraw();
     try {
-      draft.failure = await this.change(draft);
+      await changeSchedule(this.deps.api, draft, this.deps.nowMs);
+      draft.failure = "";
     } catch (error) {
-      const isRejected = error instanceof ApiError && error.status >= 400 && error.status < 500;
+      const isRejected =
+        error instanceof ClientError ||
+        (error instanceof ApiError && error.status >= 400 && error.status < 500);
       draft.failure = isRejected
-        ? `Nothing was changed: ${errorMessage(error)}`
+        ? `Nothing was changed: ${errorMessage(error).replace(/runNow\(\)$/, scheduleActions.run.verb)}`
         : `${errorMessage(error)}. The change may still take effect, so check the schedule before you try again.`;
     }
     draft.isRunning = false;
@@ -118,28 +168,22 @@ export class ScheduleDialog {
     this.deps.onAttempt();
   }
 
-  /** Resolves to why nothing was changed, or to an empty text. Runs change the record too, so a conflict is retried. */
-  private async change({ action, group }: Draft): Promise<string> {
-    const { api, nowMs } = this.deps;
-    const key = Uint8Array.of(...group.path, ...bytesOf(scheduleKeys.state));
-    let seen = (await readRange(api, { key: toBase64(key), serializable: false })).kvs?.[0] ?? null;
-    for (let conflicts = 0; conflicts < conflictsMax; conflicts++) {
-      const before = stateOf(seen);
-      if (before === null) return "Nothing was changed: the schedule's record is gone or cannot be read.";
-      const state =
-        action === "run" ? withRequest(before, nowMs()) : withPause(before, action === "pause", nowMs());
-      if (state === before) return "";
-      const outcome = await changeKey(api, key, seen, bytesOf(formatState(state)));
-      if (outcome.isApplied) return "";
-      seen = outcome.current;
-    }
-    return "Nothing was changed, because the replicas kept changing the schedule. Try again.";
-  }
-
   private close(): void {
     this.draft = null;
     this.deps.redraw();
     // Wait until the dialog has closed.
     queueMicrotask(() => (this.opener as HTMLElement | null)?.focus());
+  }
+}
+
+/** The first slot of the times that the user has typed, or what is wrong with them. */
+function outlookOf({ when, timezone }: Draft, nowMs: number): string {
+  try {
+    const nextMs = parseTiming(when, timezone, nowMs).slots.next(nowMs);
+    return nextMs === null
+      ? "These times have no slot in the future."
+      : `Next run (local time): ${new Date(nextMs).toLocaleString()}`;
+  } catch (error) {
+    return errorMessage(error);
   }
 }

@@ -3,7 +3,7 @@
  */
 
 import { spanText } from "../assessment.ts";
-import { nameOfGroup, type Run, scheduleOf } from "./coordination-records.ts";
+import { candidatesOf, nameOfGroup, type Run, scheduleOf } from "./coordination-records.ts";
 import { type Child, h } from "./dom.ts";
 import { dayAndTimeText, levelSign, quiet } from "./formatting.ts";
 import type { Group } from "./key-groups.ts";
@@ -23,7 +23,7 @@ export function scheduleCells(
 ): readonly Child[] {
   const schedule = scheduleOf(group);
   if (schedule === null) return [quiet("The record is damaged, or from a later release."), "", ""];
-  const { cron, timezone, nextMs, isPaused, hasRequest, active, history } = schedule;
+  const { cron, timezone, nextMs, isPaused, hasRequest, active, history, handler, argument } = schedule;
   const next = nextMs === null ? "never" : [dayAndTimeText(nextMs), " ", dueText(nextMs - nowMs, active)];
   const button = (action: ScheduleAction): Child => {
     const { verb } = scheduleActions[action];
@@ -33,22 +33,40 @@ export function scheduleCells(
   return [
     [
       h("p", {}, isPaused ? h("span", { class: "badge" }, "paused") : next),
-      h("p", { class: "quiet" }, h("code", {}, cron), ` ${timezone}`),
-      h("div", { class: "steer" }, button("run"), button(isPaused ? "resume" : "pause")),
+      h("p", { class: "quiet" }, h("code", {}, cron), !/^@(?:every|at) /.test(cron) && ` ${timezone}`),
+      handler !== "" &&
+        h("p", { class: "quiet" }, `handler ${handler} `, argument !== "" && h("code", {}, argument)),
+      handler === "" &&
+        candidatesOf(group).length === 0 &&
+        h(
+          "p",
+          { class: "quiet" },
+          "No running replica has the job. If that is on purpose, remove the schedule.",
+        ),
+      h(
+        "div",
+        { class: "steer" },
+        button("run"),
+        button(isPaused ? "resume" : "pause"),
+        button("reschedule"),
+        button("remove"),
+      ),
     ],
     [
       active.map((run) => runView(run, nowMs, run.status !== "running")),
       hasRequest ? h("p", {}, "a requested run is waiting") : active.length === 0 && quiet("none"),
+      (hasRequest || active.length > 0) && h("div", { key: "cancel", class: "steer" }, button("cancel")),
     ],
     history.length === 0 ? quiet("none") : historyView(history, nowMs),
   ];
 }
 
-/** The sign judges all recorded runs, so that one success does not hide the failures before it. */
+/** The sign judges all recorded runs, so that one success does not hide the failures before it. A cancellation is no failure. */
 function historyView(history: readonly Run[], nowMs: number): Child {
   const attempts = history.filter(({ status }) => status !== "skipped");
-  const problems = history.filter(({ status }) => status !== "succeeded");
-  const counts = [...Map.groupBy(problems, ({ status }) => status)].map(
+  const others = history.filter(({ status }) => status !== "succeeded");
+  const problems = others.filter(({ status }) => status !== "canceled");
+  const counts = [...Map.groupBy(others, ({ status }) => status)].map(
     ([status, { length }]) => `${length} ${status}`,
   );
   const level = attempts[0]?.status === "failed" ? "critical" : problems.length > 0 ? "warning" : "good";
@@ -78,7 +96,7 @@ function dueText(inMs: number, active: readonly Run[]): Child {
 }
 
 function runView(run: Run, nowMs: number, hasSign: boolean): Child {
-  const { slotMs, attempt, replica, startedAtMs, endedAtMs, status, detail } = run;
+  const { slotMs, attempt, replica, startedAtMs, endedAtMs, status, detail, result } = run;
   const endMs =
     status === "running" ? nowMs : status === "succeeded" || status === "failed" ? endedAtMs : null;
   const facts = [
@@ -87,8 +105,10 @@ function runView(run: Run, nowMs: number, hasSign: boolean): Child {
     attempt > 1 && `attempt ${attempt}`,
     startedAtMs !== null && endMs !== null && spanText(Math.max(0, endMs - startedAtMs)),
     detail,
+    result !== "" && `result: ${result}`,
   ].filter((fact) => fact !== false && fact !== "");
-  const level = status === "succeeded" ? "good" : status === "failed" ? "critical" : "warning";
+  const level =
+    status === "succeeded" || status === "canceled" ? "good" : status === "failed" ? "critical" : "warning";
   return h(
     "div",
     { class: "run" },

@@ -76,7 +76,8 @@ function textOf(child: Child): string {
   return "tag" in child ? textOf(child.children) : child.map(textOf).join(" ");
 }
 
-function grid(head: readonly string[], rows: readonly Row[]): View {
+/** A table without a search. */
+export function grid(head: readonly string[], rows: readonly Row[]): View {
   return h(
     "table",
     { class: "cards" },

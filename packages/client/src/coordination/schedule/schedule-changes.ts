@@ -1,0 +1,80 @@
+/**
+ * The rules of an operator's changes to a schedule, without the requests. The dashboard's page runs this file too, so the code that
+ * it reaches must not need Node.
+ */
+
+import { checkText } from "../../arguments.ts";
+import { ClientError } from "../../client-error.ts";
+import { withTiming } from "./schedule-rules.ts";
+import {
+  earlierReplicas,
+  isFinished,
+  removalTtlSeconds,
+  type ScheduleState,
+  scheduleKeys,
+  type Timing,
+} from "./schedule-state.ts";
+import { Slots } from "./slots.ts";
+import { canonicalText } from "./timing.ts";
+
+/** A checked timing and its slots. */
+export type NewTiming = { readonly timing: Timing; readonly slots: Slots };
+
+/** The writes that remove a schedule, by the names of {@link scheduleKeys}. */
+export type Removal = {
+  readonly key: string;
+  readonly prefix: string;
+  /** An empty key to put under a new lease. */
+  readonly marker: { readonly key: string; readonly ttlSeconds: number } | null;
+};
+
+/** A change applies only if these keys still have the revisions that were read. */
+export const comparedKeys = [scheduleKeys.state, scheduleKeys.removed] as const;
+
+/** Throws ClientError `failed-precondition` if one of the candidates, given by their values, would not follow the change. */
+export function checkReplicas(
+  subject: string,
+  candidates: readonly string[],
+  action: "canceled" | "changed" | "removed",
+): void {
+  const [replica] = earlierReplicas(candidates);
+  if (replica === undefined) return;
+  const text = `${subject} cannot be ${action}, because the replica ${JSON.stringify(replica)} runs a release before 0.6.0`;
+  throw new ClientError("failed-precondition", text, {
+    remedy: "upgrade that replica first, or pause the schedule",
+  });
+}
+
+/** Reads a timing that a user has typed. Throws ClientError `invalid`. */
+export function parseTiming(when: string, timezone: string, nowMs: number): NewTiming {
+  const timing = { cron: canonicalText(when), timezone: checkText("timezone", timezone, 100) };
+  return { timing, slots: new Slots(timing.cron, timezone, nowMs) };
+}
+
+/** The record after `reschedule`. That of a declared schedule names the declaration. Throws ClientError `failed-precondition`. */
+export function withReschedule(
+  subject: string,
+  state: ScheduleState,
+  { timing, slots }: NewTiming,
+  nowMs: number,
+): ScheduleState {
+  const changed = withTiming(state, timing, slots, Math.floor(nowMs));
+  if (changed === null) {
+    const text = `${subject} is past that date: it has run or skipped its slots up to ${new Date(state.cursor).toISOString()}`;
+    throw new ClientError("failed-precondition", text, { remedy: "give a later date, or use runNow()" });
+  }
+  if (state.handler !== undefined) return changed;
+  const { cron, timezone } = state.override?.declared ?? state;
+  return { ...changed, override: { ...timing, declared: { cron, timezone } } };
+}
+
+/** A stored schedule needs no marker, because no replica creates it again. */
+export function removalOf(isStored: boolean): Removal {
+  const marker = isStored ? null : { key: scheduleKeys.removed, ttlSeconds: removalTtlSeconds };
+  return { key: scheduleKeys.state, prefix: scheduleKeys.claims, marker };
+}
+
+/** The lease of a changed record, or 0. A single date keeps the lease that deletes it only while it stays finished. */
+export function leaseAfter(state: ScheduleState, lease: bigint): bigint {
+  return isFinished(state) ? lease : 0n;
+}

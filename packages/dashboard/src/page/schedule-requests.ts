@@ -1,0 +1,110 @@
+/**
+ * Sends the changes of a schedule through the JSON gateway. The client's functions decide what each change writes.
+ */
+
+import { ClientError } from "@quorate/client/error";
+import {
+  checkReplicas,
+  comparedKeys,
+  leaseAfter,
+  parseTiming,
+  removalOf,
+  withReschedule,
+} from "@quorate/client/schedule-changes";
+import {
+  formatState,
+  type ScheduleState,
+  scheduleKeys,
+  withCancel,
+  withPause,
+  withRequest,
+} from "@quorate/client/schedule-state";
+import type { Api } from "./api.ts";
+import { bytesOf, endOfPrefix, toBase64 } from "./bytes.ts";
+import { candidatesOf, nameOfGroup, stateOf } from "./coordination-records.ts";
+import { type Group, readGroup } from "./key-groups.ts";
+
+/** A change that the user has confirmed. */
+export type ScheduleChange = {
+  readonly action: "run" | "pause" | "resume" | "cancel" | "reschedule" | "remove";
+  readonly group: Group;
+  readonly isStored: boolean;
+  /** The new times, for `reschedule`. */
+  readonly when: string;
+  readonly timezone: string;
+};
+
+const conflictsMax = 10;
+
+/**
+ * Runs change the record too, so a conflict is retried.
+ * @throws ClientError if nothing was changed
+ * @throws ApiError
+ */
+export async function changeSchedule(api: Api, change: ScheduleChange, nowMs: () => number): Promise<void> {
+  for (let conflicts = 0; conflicts < conflictsMax; conflicts++) {
+    const group = await readGroup(api, change.group);
+    const success = await writesOf(api, { ...change, group }, nowMs());
+    if (success.length === 0) return;
+    const compare = comparedKeys.map((name) => ({
+      ...{ key: toBase64(keyOf(group, name)), target: "MOD", result: "EQUAL" },
+      mod_revision: group.keys.find(({ rest }) => rest === name)?.mod_revision ?? "0",
+    }));
+    const { succeeded } = await api.post<{ readonly succeeded?: boolean }>("/v3/kv/txn", {
+      compare,
+      success,
+    });
+    if (succeeded === true) return;
+  }
+  throw new ClientError("busy", "the replicas kept changing the schedule", { remedy: "try again" });
+}
+
+async function writesOf(api: Api, change: ScheduleChange, nowMs: number): Promise<readonly object[]> {
+  const { action, group, when, timezone } = change;
+  const subject = `schedule "${nameOfGroup(group)}"`;
+  const stored = group.keys.find(({ rest }) => rest === scheduleKeys.state);
+  const before = stateOf(stored);
+  if (before === null) throw new ClientError("not-found", "the schedule's record is gone or cannot be read");
+  const put = (state: ScheduleState): readonly object[] => {
+    const lease = leaseAfter(state, BigInt(stored?.lease ?? 0));
+    return state === before
+      ? []
+      : [putOf(keyOf(group, scheduleKeys.state), formatState(state), String(lease))];
+  };
+  switch (action) {
+    case "run":
+      return put(withRequest(before, nowMs));
+    case "pause":
+    case "resume":
+      return put(withPause(before, action === "pause", nowMs));
+    case "cancel":
+      checkReplicas(subject, candidatesOf(group), "canceled");
+      return put(withCancel(before, "dashboard", nowMs));
+    case "reschedule":
+      checkReplicas(subject, candidatesOf(group), "changed");
+      return put(withReschedule(subject, before, parseTiming(when, timezone, nowMs), nowMs));
+    case "remove":
+      checkReplicas(subject, candidatesOf(group), "removed");
+      return removal(api, change);
+  }
+}
+
+async function removal(api: Api, { group, isStored }: ScheduleChange): Promise<readonly object[]> {
+  const { key, prefix, marker } = removalOf(isStored);
+  const claims = keyOf(group, prefix);
+  const deletions = [
+    { request_delete_range: { key: toBase64(keyOf(group, key)) } },
+    { request_delete_range: { key: toBase64(claims), range_end: toBase64(endOfPrefix(claims)) } },
+  ];
+  if (marker === null) return deletions;
+  const { ID } = await api.post<{ readonly ID: string }>("/v3/lease/grant", { TTL: marker.ttlSeconds });
+  return [...deletions, putOf(keyOf(group, marker.key), "", ID)];
+}
+
+function putOf(key: Uint8Array, value: string, lease: string): object {
+  return { request_put: { key: toBase64(key), value: toBase64(bytesOf(value)), lease } };
+}
+
+function keyOf({ path }: Group, name: string): Uint8Array {
+  return Uint8Array.of(...path, ...bytesOf(name));
+}
