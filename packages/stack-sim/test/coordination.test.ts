@@ -11,7 +11,7 @@ test(
   async () => {
     const marks = new Set<string>();
     let lastHash: unknown;
-    for (const seed of [1, 2, 4, 5, 6, 7, 3]) {
+    for (const seed of [1, 2, 4, 5, 6, 7, 11, 3]) {
       const { verdict, coverage, hash } = await new StackSimulation(coordinationPlan(seed)).run();
       assert.deepEqual(verdict, { kind: "pass" }, `seed ${seed}`);
       for (const mark of coverage.keys()) marks.add(mark);

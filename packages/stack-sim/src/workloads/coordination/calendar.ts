@@ -7,7 +7,7 @@
 
 import type { RandomStream } from "@quorate/sim";
 
-/** A cron expression and its slots, in milliseconds since 1970. The oracle is valid for some hours around the focus. */
+/** A cron expression or an interval, and its slots, in milliseconds since 1970. The oracle is valid for some hours around the focus. */
 export type Timetable = { readonly cron: string; readonly timezone: string; isSlot(atMs: number): boolean };
 
 /** Two schedules for a run that passes `focusMs`. */
@@ -75,7 +75,9 @@ export function drawCalendar(random: RandomStream): Calendar {
   const daily = timetable(`${fixed % 60} ${minuteOf(fixed)} ${hours.join(",")} * * *`, (at) =>
     isInGap ? at === change : timeOfDay(at) === fixed && !isRepeated(at),
   );
-  return { focusMs: focus * 1000, frequent, daily };
+  // An interval ignores the zone and its changes.
+  const interval = timetable(`@every ${step}s`, (at) => at % step === 0);
+  return { focusMs: focus * 1000, frequent: random.chance(200_000) ? interval : frequent, daily };
 }
 
 /** The slots in `(afterMs, untilMs]`. */

@@ -13,7 +13,9 @@ import { RateLimitUsers } from "./rate-limits.ts";
 import { type PrimitiveUsers, Replica, type WallTime } from "./replica.ts";
 import { ScheduleUsers } from "./schedules.ts";
 import { SemaphoreUsers } from "./semaphores.ts";
+import { SingleDateUsers } from "./single-dates.ts";
 import { SingletonUsers } from "./singletons.ts";
+import { SteeredScheduleUsers } from "./steered-schedules.ts";
 
 export const coordinationWorkload: Workload = {
   name: "coordination",
@@ -44,6 +46,12 @@ export const coordinationWorkload: Workload = {
     XP30: "each name of a mutex has one holder, and an owner keeps it for holdMs",
     XP31: "the tokens of a mutex's name rise from holder to holder",
     XP32: "extensions, releases and reads of a mutex agree with its holder",
+    XP50: "a schedule's claims follow its acknowledged changes",
+    XP51: "a canceled run is aborted, and not repeated",
+    XP52: "a removed schedule stays removed until it is declared or stored again",
+    XP53: "status() and list() show acknowledged changes and true results",
+    XP54: "a single date runs, and then leaves the store",
+    XP55: "stopped schedules and handlers leave no candidate or claim",
   },
   async run(round) {
     const { random } = round;
@@ -64,7 +72,15 @@ export const coordinationWorkload: Workload = {
       new CounterUsers(round),
       new RateLimitUsers(round, wall),
     ];
-    const primitives = round.nextOf("primitives", [holds, data, holds, data, [...holds, ...data]]);
+    const drawSchedules = random.pick([
+      () => new SteeredScheduleUsers(round, "declared"),
+      () => new SteeredScheduleUsers(round, "stored"),
+      () => new SingleDateUsers(round, wall),
+    ]);
+    const primitives = [
+      ...round.nextOf("primitives", [holds, data, holds, data, [...holds, ...data]]),
+      drawSchedules(),
+    ];
     const live = new Set<Replica>();
     const checked = Promise.withResolvers<void>();
     let started = 0;
