@@ -6,21 +6,10 @@
 import { isTypedArray, isUint8Array } from "node:util/types";
 import { describeUnknownOptions } from "@quorate/foundation/options";
 import { ClientError } from "./client-error.ts";
+import { checkInteger, checkText, describe } from "./value-checks.ts";
 import { emitWarning } from "./warning.ts";
 
-/** Throws ClientError `invalid` unless the value is an integer in `[least, most]`. */
-export function checkInteger(
-  name: string,
-  value: number,
-  least: number,
-  most = Number.MAX_SAFE_INTEGER,
-): number {
-  if (Number.isSafeInteger(value) && value >= least && value <= most) return value;
-  const isOpen =
-    most === Number.MAX_SAFE_INTEGER && least >= 0 && !(typeof value === "number" && value > most);
-  const range = isOpen ? `of at least ${least}` : `from ${least} to ${most}`;
-  throw new ClientError("invalid", `${name} must be an integer ${range}, not ${describe(value)}`);
-}
+export { checkInteger, checkText };
 
 /** Throws ClientError `invalid` unless the value is one of the choices. */
 export function checkChoice<const Choice extends string>(
@@ -32,16 +21,6 @@ export function checkChoice<const Choice extends string>(
   throw new ClientError(
     "invalid",
     `${name} must be one of ${choices.map(describe).join(", ")}, not ${describe(value)}`,
-  );
-}
-
-/** Throws ClientError `invalid` unless the value is well-formed text of 1 to `lengthMax` characters. */
-export function checkText(name: string, value: string, lengthMax: number): string {
-  if (typeof value === "string" && value !== "" && value.length <= lengthMax && value.isWellFormed())
-    return value;
-  throw new ClientError(
-    "invalid",
-    `${name} must be a string of 1 to ${lengthMax} Unicode characters, not ${describe(value)}`,
   );
 }
 
@@ -216,11 +195,4 @@ function warnOfOption(method: string, name: string, known: readonly string[]): v
   const names = Object.fromEntries(known.map((each) => [each, true] as const));
   const [text] = describeUnknownOptions({ [name]: true }, names);
   emitWarning(`${method} ignores the unknown option ${text}`, { code: "QUORATE_UNKNOWN_OPTION" });
-}
-
-function describe(value: unknown): string {
-  if (typeof value === "string") return JSON.stringify(value.length > 40 ? `${value.slice(0, 40)}…` : value);
-  if (typeof value === "bigint") return `${value}n`;
-  if (Array.isArray(value)) return "an array";
-  return typeof value === "object" && value !== null ? "an object" : String(value);
 }

@@ -4,9 +4,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { timingText } from "../src/coordination/schedule/schedule-options.ts";
 import { formatState, isFinished, parseState } from "../src/coordination/schedule/schedule-state.ts";
 import { Slots } from "../src/coordination/schedule/slots.ts";
-import { timingText } from "../src/coordination/schedule/timing.ts";
 
 /** The first slots from Wednesday, 1 January 2031, as `MM-DD hh:mm` in UTC. */
 function slotsOf(expression: string, count: number, timezone = "UTC"): string {

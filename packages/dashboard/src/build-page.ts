@@ -38,14 +38,10 @@ export async function buildPage(
     format: "iife",
     charset: "utf8",
     write: false,
+    // Imported only by code that no page runs.
+    external: ["node:*"],
     define: { ...files.constants },
     plugins: [
-      {
-        // Only code that no page runs imports these, and its imports are dropped with it.
-        name: "node",
-        setup: (bundler) =>
-          bundler.onResolve({ filter: /^node:/ }, () => ({ external: true, sideEffects: false })),
-      },
       {
         name: "sources",
         setup: (bundler) =>

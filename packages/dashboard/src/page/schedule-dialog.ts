@@ -8,7 +8,7 @@ import { errorMessage } from "@quorate/foundation";
 import { type Api, ApiError } from "./api.ts";
 import { nameOfGroup, scheduleOf } from "./coordination-records.ts";
 import { type Child, h, valueOf } from "./dom.ts";
-import { levelSign } from "./formatting.ts";
+import { dayAndTimeText, levelSign } from "./formatting.ts";
 import type { Group } from "./key-groups.ts";
 import { changeSchedule, type ScheduleChange } from "./schedule-requests.ts";
 
@@ -182,7 +182,7 @@ function outlookOf({ when, timezone }: Draft, nowMs: number): string {
     const nextMs = parseTiming(when, timezone, nowMs).slots.next(nowMs);
     return nextMs === null
       ? "These times have no slot in the future."
-      : `Next run (local time): ${new Date(nextMs).toLocaleString()}`;
+      : `Next run (local time): ${dayAndTimeText(nextMs)}`;
   } catch (error) {
     return errorMessage(error);
   }

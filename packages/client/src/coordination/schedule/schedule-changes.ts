@@ -1,10 +1,10 @@
 /**
- * The rules of an operator's changes to a schedule, without the requests. The dashboard's page runs this file too, so the code that
- * it reaches must not need Node.
+ * The rules of an operator's changes to a schedule, without the requests. The dashboard's page runs this file too, so its imports
+ * must not need Node.
  */
 
-import { checkText } from "../../arguments.ts";
 import { ClientError } from "../../client-error.ts";
+import { checkText } from "../../value-checks.ts";
 import { withTiming } from "./schedule-rules.ts";
 import {
   earlierReplicas,

@@ -2,12 +2,22 @@
  * The options of a schedule, with their checks and defaults.
  */
 
-import { checkChoice, checkInteger, checkText, type Rules, rule, warnOnce } from "../../arguments.ts";
+import { isDate } from "node:util/types";
+import {
+  checkChoice,
+  checkInteger,
+  checkOptions,
+  checkText,
+  type Rules,
+  rule,
+  warnOnce,
+} from "../../arguments.ts";
+import { ClientError } from "../../client-error.ts";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "../coordinator.ts";
 import type { ScheduleRules } from "./schedule-rules.ts";
 import { dateOf, type Timing } from "./schedule-state.ts";
 import { Slots } from "./slots.ts";
-import { type ScheduleTime, timingText } from "./timing.ts";
+import { canonicalText, dateText, intervalText, type ScheduleTime } from "./timing.ts";
 
 /** Options of `schedule`. */
 export type ScheduleOptions = {
@@ -143,4 +153,18 @@ export function slotsOf(coordinator: Coordinator, timing: Timing): Slots {
   return dateOf(timing) === null
     ? coordinator.share(JSON.stringify(["slots", cron, timezone]), create)
     : create();
+}
+
+/** The text of a timing. A cron expression is not parsed here. Throws ClientError `invalid`. */
+export function timingText(when: ScheduleTime): string {
+  if (isDate(when)) return dateText(when.getTime());
+  if (typeof when === "object" && when !== null && "everyMs" in when) {
+    checkOptions("an interval", when, { everyMs: true });
+    return intervalText(when.everyMs);
+  }
+  if (typeof when !== "string")
+    throw new ClientError("invalid", "a cron expression must be a string", {
+      remedy: 'give an expression such as "0 2 * * *", an interval such as { everyMs: 60_000 }, or a Date',
+    });
+  return canonicalText(when);
 }

@@ -5,9 +5,8 @@
  * replicas have the same timing if their texts are equal.
  */
 
-import { isDate } from "node:util/types";
-import { checkInteger, checkOptions, checkText } from "../../arguments.ts";
 import { ClientError } from "../../client-error.ts";
+import { checkInteger, checkText } from "../../value-checks.ts";
 import { datePrefix } from "./schedule-state.ts";
 
 /**
@@ -26,21 +25,7 @@ const intervalMsMax = 36_500 * unitsMs.d;
 /** The cursor of a paused record comes after this. */
 const dateMsMax = Date.UTC(9998, 0);
 
-/** The text of a timing. A cron expression is not parsed here. Throws ClientError `invalid`. */
-export function timingText(when: ScheduleTime): string {
-  if (isDate(when)) return dateText(when.getTime());
-  if (typeof when === "object" && when !== null && "everyMs" in when) {
-    checkOptions("an interval", when, { everyMs: true });
-    return intervalText(when.everyMs);
-  }
-  if (typeof when !== "string")
-    throw new ClientError("invalid", "a cron expression must be a string", {
-      remedy: 'give an expression such as "0 2 * * *", an interval such as { everyMs: 60_000 }, or a Date',
-    });
-  return canonicalText(when);
-}
-
-/** Like {@link timingText}, for a timing that is given as text. It does not need Node. */
+/** The record's text for a timing that is given as text. A cron expression is not parsed here. Throws ClientError `invalid`. */
 export function canonicalText(when: string): string {
   checkText("a cron expression", when, 200);
   if (when.startsWith(intervalPrefix)) return intervalText(parseInterval(when));
@@ -70,7 +55,8 @@ function parseInterval(text: string): number {
   );
 }
 
-function intervalText(everyMs: number): string {
+/** The text of an interval. Throws ClientError `invalid`. */
+export function intervalText(everyMs: number): string {
   checkInteger("everyMs", everyMs, unitsMs.s, intervalMsMax);
   const unit = Object.entries(unitsMs).find(([, unitMs]) => everyMs % unitMs === 0);
   if (unit !== undefined) return `${intervalPrefix}${everyMs / unit[1]}${unit[0]}`;
@@ -79,7 +65,8 @@ function intervalText(everyMs: number): string {
   });
 }
 
-function dateText(atMs: number): string {
+/** The text of a single date. Throws ClientError `invalid`. */
+export function dateText(atMs: number): string {
   if (atMs > 0 && atMs <= dateMsMax)
     return datePrefix + new Date(Math.ceil(atMs / unitsMs.s) * unitsMs.s).toISOString();
   const given = Number.isNaN(atMs) ? "an invalid date" : new Date(atMs).toISOString();
