@@ -99,6 +99,29 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
     assert.deepEqual(await reader.schedules.list(), []);
   });
 
+  test("a user who may read only the declared schedules lists those, with a report", async (context) => {
+    const { open, admin } = await setUp(context);
+    await admin.schedule("declared", yearly, ignore, { onError: ignore }).pause();
+    await admin.schedules.set("stored", yearly, { handler: "any" });
+    for (const name of ["root", "app"]) {
+      await admin.auth.addUser(name, "secret");
+      await admin.auth.addRole(name);
+      await admin.auth.grantRole(name, name);
+    }
+    await admin.auth.grantPermission("app", "read", { prefix: "/quorate/schedule/" });
+    await admin.auth.enable();
+    const reports: string[] = [];
+    const client = await open({
+      credentials: { username: "app", password: "secret" },
+      onEvent: (event) => event.type === "callback-failed" && reports.push(String(event.error)),
+    });
+    assert.deepEqual(
+      (await client.schedules.list()).map(({ name }) => name),
+      ["declared"],
+    );
+    assert.match(reports.join(), /the list of stored schedules cannot use its keys/);
+  });
+
   test("a removal reaches a replica that was out of contact, also after the name is declared again", async (context) => {
     const { open, admin, url } = await setUp(context);
     const proxy = new Proxy(url);

@@ -52,7 +52,7 @@ export class Schedules {
   }
 
   /**
-   * Reads all declared and stored schedules, sorted by name. A record that cannot be read is left out, and reported through `onEvent`
+   * Reads all declared and stored schedules, sorted by name. What is damaged, or is stored and not permitted, is left out, and reported through `onEvent`
    * or as a process warning. Throws ClientError `no-quorum` or `closed`.
    */
   async list(): Promise<ScheduleInfo[]> {
@@ -167,7 +167,10 @@ export class Schedules {
         all.set(name, (all.get(name) ?? new Map<string, KeyValue>()).set(rest.join("/"), keyValue));
       }
     } catch (error) {
-      throw explain(error, "the list of schedules");
+      const explained = explain(error, `the list of ${kind.replace("-", " ")}s`);
+      // Users of earlier releases may have a permission for the declared schedules alone.
+      if (kind === "schedule" || explained.code !== "permission-denied") throw explained;
+      this.coordinator.report("schedules.list", explained);
     }
     return all;
   }
