@@ -86,11 +86,11 @@ export class SteeredScheduleUsers implements PrimitiveUsers {
       (replica: Replica) => this.pauseForAWhile(replica),
       (replica: Replica) => this.reschedule(replica),
       (replica: Replica) => this.remove(replica),
-      (replica: Replica) => this.cancel(replica),
     ].filter(() => random.chance(650_000));
     this.actions = [
       ...changes,
       (replica) => this.requestRun(replica),
+      (replica) => this.cancel(replica),
       (replica) => (this.isStored && random.chance(700_000) ? this.set(replica) : this.restart(replica)),
     ];
     round.note(`${name} is ${this.subject}, ${JSON.stringify(this.options)}`);
@@ -207,6 +207,10 @@ export class SteeredScheduleUsers implements PrimitiveUsers {
   }
 
   private async cancel(replica: Replica): Promise<void> {
+    // Most cancellations would otherwise find no run.
+    await this.requestRun(replica);
+    await replica.think(this.round.random.pick([0, 100, 300]));
+    if (replica.hasEnded) return;
     const started = [...this.attempts];
     const { revision } = await this.ledger.change(replica, "cancel", {}, () => controlOf(replica).cancel());
     for (const attempt of started) attempt.canceledAt = Math.min(attempt.canceledAt, revision);
