@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type TestContext, test } from "node:test";
-import { type Client, type ClientOptions, connect, op } from "@quorate/client";
+import { type Client, type ClientError, type ClientOptions, connect, op } from "@quorate/client";
 import { until } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { onBothServers } from "./both-servers.ts";
@@ -144,6 +144,23 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
     await admin.schedules.get("report").runNow();
     await succeeded(admin, "report");
     assert.deepEqual([(await schedule.status()).runs.length, await candidates()], [1, 1]);
+  });
+
+  test("a replica that has not yet seen a removal cannot bring the record back with a pause", async (context) => {
+    const { open, admin, url } = await setUp(context);
+    const proxy = new Proxy(url);
+    await proxy.start();
+    context.after(() => proxy.stop());
+    const away = await open({ endpoints: [proxy.url] });
+    const schedule = away.schedule("report", yearly, ignore, { onError: ignore });
+    await until(async () => (await admin.count({ prefix: "/quorate/schedule/report/" })) === 2);
+    await proxy.stop();
+    await admin.schedules.get("report").remove();
+    await proxy.start();
+    const codeOf = (error: unknown) => (error as ClientError).code;
+    await until(async () => (await schedule.pause().catch(codeOf)) !== "no-quorum");
+    assert.deepEqual(await admin.schedules.list(), []);
+    await assert.rejects(schedule.pause(), { code: "not-found" });
   });
 
   test("a date whose record has expired does not run again, and its replicas leave no key", async (context) => {

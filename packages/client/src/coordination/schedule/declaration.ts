@@ -17,6 +17,7 @@ import type { ScheduleSettings } from "./schedule-options.ts";
 import { isFailing, isHung, newState, type ScheduleRules } from "./schedule-rules.ts";
 import { ScheduleRunner, type ScheduleSource } from "./schedule-runner.ts";
 import { dateOf, isSameTiming, type ScheduleState, scheduleKeys } from "./schedule-state.ts";
+import type { ScheduleKeys } from "./schedule-status.ts";
 
 /** What a declaration consists of. */
 export type DeclarationDeps = {
@@ -38,7 +39,7 @@ export class Declaration implements ScheduleSource {
   readonly runner: ScheduleRunner;
   /** The rules of the declared timing. */
   readonly rules: ScheduleRules;
-  isRemoved = false;
+  private isRemoved = false;
   private readonly deps: DeclarationDeps;
   private readonly hub: ScheduleHub;
   private readonly subject: string;
@@ -101,6 +102,13 @@ export class Declaration implements ScheduleSource {
     return newState(rules, Math.max(this.sinceMs(rules), this.runner.doneUntilMs));
   }
 
+  /** Whether the schedule has been removed since this declaration, by these keys or by any seen before. */
+  isRemovedIn(keys: ScheduleKeys): boolean {
+    this.isRemoved ||=
+      this.isPrepared && (keys.get(scheduleKeys.removed)?.modRevision ?? 0) > this.declaredAt;
+    return this.isRemoved;
+  }
+
   /** Notes a removal by this client, which need not wait for the watch. */
   noteRemoval(): void {
     this.isRemoved = true;
@@ -130,8 +138,7 @@ export class Declaration implements ScheduleSource {
     const { coordinator, prefix } = this.deps;
     // A restore lowers the revision.
     this.declaredAt = Math.min(this.declaredAt, hub.revisionOf(prefix));
-    this.isRemoved ||= (hub.keysOf(prefix).get(scheduleKeys.removed)?.modRevision ?? 0) > this.declaredAt;
-    if (this.isRemoved) return null;
+    if (this.isRemovedIn(hub.keysOf(prefix))) return null;
     this.wasListed ||= isListed;
     this.hadRecord ||= state !== null;
     const rules = this.rulesFor(state ?? {});

@@ -11,7 +11,7 @@ import { checkReplicas, removalOf, withReschedule } from "./schedule-changes.ts"
 import { readTiming, slotsOf } from "./schedule-options.ts";
 import { type Found, ScheduleRecord } from "./schedule-record.ts";
 import { scheduleKeys, withCancel } from "./schedule-state.ts";
-import { candidatesOf, infoOf, type ScheduleInfo } from "./schedule-status.ts";
+import { candidatesOf, infoOf, type ScheduleInfo, type ScheduleKeys } from "./schedule-status.ts";
 import type { ScheduleTime } from "./timing.ts";
 
 /** Options of `reschedule`. */
@@ -135,6 +135,7 @@ export class ScheduleControl {
 
 /** The record of any schedule with this name. */
 export function recordOf(coordinator: Coordinator, name: string): ScheduleRecord {
-  const initialState = () => Declaration.running(coordinator, name).at(-1)?.initialState ?? null;
+  const initialState = (keys: ScheduleKeys) =>
+    Declaration.running(coordinator, name).findLast((each) => !each.isRemovedIn(keys))?.initialState ?? null;
   return new ScheduleRecord({ coordinator, name, initialState });
 }

@@ -29,7 +29,7 @@ export type RecordDeps = {
   readonly coordinator: Coordinator;
   readonly name: string;
   /** The record of a declaration of this client, which counts until it is stored. */
-  readonly initialState: () => ScheduleState | null;
+  readonly initialState: (keys: ScheduleKeys) => ScheduleState | null;
   /** Ends the calls with `closed`. */
   readonly signal?: AbortSignal;
 };
@@ -52,7 +52,7 @@ export class ScheduleRecord {
   /** Reads the keys of the declared schedule, or else those of the stored one. */
   async find(): Promise<Found> {
     const declared = await this.read("schedule", this.deps.name);
-    const exists = declared.keys.has(scheduleKeys.state) || this.deps.initialState() !== null;
+    const exists = declared.keys.has(scheduleKeys.state) || this.deps.initialState(declared.keys) !== null;
     if (exists) return declared;
     const stored = await this.read("stored-schedule", this.deps.name);
     return stored.keys.has(scheduleKeys.state) ? stored : { ...declared, revision: stored.revision };
@@ -73,7 +73,7 @@ export class ScheduleRecord {
   /** Throws `not-found` if there is no such schedule. */
   stateOf({ keys }: Found): ScheduleState {
     const stored = keys.get(scheduleKeys.state);
-    const state = stored === undefined ? this.deps.initialState() : readRecord(stored, this.subject);
+    const state = stored === undefined ? this.deps.initialState(keys) : readRecord(stored, this.subject);
     if (state !== null) return state;
     throw new ClientError("not-found", `there is no ${this.subject}`, {
       remedy: "check the name against schedules.list(); a single date is deleted soon after its run",

@@ -10,7 +10,7 @@ import type { Job } from "./local-run.ts";
 import { optionNames, readSettings, readTiming, type ScheduleOptions } from "./schedule-options.ts";
 import { ScheduleRecord } from "./schedule-record.ts";
 import { toRun } from "./schedule-state.ts";
-import type { ScheduleStatus } from "./schedule-status.ts";
+import type { ScheduleKeys, ScheduleStatus } from "./schedule-status.ts";
 import type { ScheduleTime } from "./timing.ts";
 
 /** This replica's part in a schedule. */
@@ -40,7 +40,8 @@ export class Schedule implements AsyncDisposable {
     this.coordinator = coordinator;
     const declaration = new Declaration({ coordinator, name, prefix, settings, rules, job, owner: this });
     this.declaration = declaration;
-    const initialState = () => (declaration.isRemoved ? null : declaration.initialState);
+    const initialState = (keys: ScheduleKeys) =>
+      declaration.isRemovedIn(keys) ? null : declaration.initialState;
     this.record = new ScheduleRecord({ coordinator, name, initialState, signal: this.stopped.signal });
   }
 

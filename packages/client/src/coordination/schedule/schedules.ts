@@ -78,7 +78,7 @@ export class Schedules {
     return [...infos.values()].sort((one, other) => (one.name < other.name ? -1 : 1));
   }
 
-  /** Returns the methods that read and steer one schedule. It makes no request, and never runs the job. Throws ClientError `invalid`. */
+  /** Returns the methods that read and steer one schedule. It makes no request, and never runs the job. Throws ClientError `invalid` or `closed`. */
   get(name: string): ScheduleControl {
     return new ScheduleControl(this.coordinator, name);
   }
