@@ -10,6 +10,9 @@ type Owner = { readonly ownerId?: string | null };
 /** The owner of the locks that name none. */
 const anonymous = "*";
 
+/** Medusa derives keys from lists that can be empty, such as the items of a cart. */
+const isEmpty = (keys: Keys): boolean => Array.isArray(keys) && keys.length === 0;
+
 export class QuorateLockingProvider {
   static readonly identifier = "locking-quorate";
   private readonly cluster: Client;
@@ -24,8 +27,7 @@ export class QuorateLockingProvider {
     job: (signal?: AbortSignal) => Promise<Result>,
     { timeout = 5 }: { readonly timeout?: number } = {},
   ): Promise<Result> {
-    // Medusa derives keys from lists that can be empty, such as the items of a cart.
-    if (Array.isArray(keys) && keys.length === 0) return job();
+    if (isEmpty(keys)) return job();
     return this.cluster.mutex(keys).run(({ signal }) => job(signal), { waitMs: Math.ceil(timeout * 1_000) });
   }
 
@@ -34,6 +36,7 @@ export class QuorateLockingProvider {
     keys: Keys,
     { ownerId, expire, awaitQueue }: Owner & { readonly expire?: number; readonly awaitQueue?: boolean } = {},
   ): Promise<void> {
+    if (isEmpty(keys)) return;
     await this.cluster.mutex(keys).acquire({
       owner: ownerId ?? anonymous,
       reentrant: typeof ownerId === "string",
@@ -44,7 +47,7 @@ export class QuorateLockingProvider {
 
   /** Resolves to whether the owner held all keys. */
   async release(keys: Keys, { ownerId }: Owner = {}): Promise<boolean> {
-    return this.cluster.mutex(keys).release({ owner: ownerId ?? anonymous });
+    return isEmpty(keys) || this.cluster.mutex(keys).release({ owner: ownerId ?? anonymous });
   }
 
   /** Releases what `acquire` has taken for one owner, or for all. */

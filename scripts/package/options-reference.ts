@@ -69,7 +69,8 @@ class Renderer {
         : this.membersOf([this.typeOf(name)]).find((each) => each.name === method);
     if (symbol === undefined) throw new Error(`${path} does not exist; correct option-sections.ts`);
     const { signature, doc } = this.documented(path, symbol);
-    return [`\`\`\`text\n${method === undefined ? "" : "cluster."}${signature}\n\`\`\``, toMarkdown(doc)];
+    const receiver = method === undefined ? "" : name === "Schedules" ? "cluster.schedules." : "cluster.";
+    return [`\`\`\`text\n${receiver}${signature}\n\`\`\``, toMarkdown(doc)];
   }
 
   private table({ kind, type, heading, without }: Table): string[] {

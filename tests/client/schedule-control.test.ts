@@ -3,7 +3,14 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type TestContext, test } from "node:test";
-import { type Client, type ClientError, type ClientOptions, connect, op } from "@quorate/client";
+import {
+  Client,
+  type ClientError,
+  type ClientOptions,
+  connect,
+  op,
+  type StoredJobContext,
+} from "@quorate/client";
 import { until } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { onBothServers } from "./both-servers.ts";
@@ -193,6 +200,53 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
     assert.equal(await control.cancel(), true);
     await until(async () => (await admin.get("/quorate/stored-schedule/date/state"))?.lease !== 0n);
     assert.deepEqual((await control.status()).retries, []);
+  });
+
+  test("a retry keeps its argument when the stored schedule gets another", async (context) => {
+    const { admin } = await setUp(context);
+    const seen: unknown[] = [];
+    const job = async ({ attempt, argument }: StoredJobContext): Promise<void> => {
+      seen.push(argument);
+      if (attempt > 1) return;
+      await admin.schedules.set("date", new Date(Date.now() + 86_400_000), {
+        handler: "mail",
+        argument: "tomorrow",
+      });
+      throw new Error("the first attempt fails");
+    };
+    admin.schedules.handle("mail", job, { delivery: "at-least-once", onError: ignore });
+    await admin.schedules.set("date", new Date(), { handler: "mail", argument: "today" });
+    await succeeded(admin, "date");
+    assert.deepEqual(
+      [seen, (await admin.schedules.get("date").status()).argument],
+      [["today", "today"], "tomorrow"],
+    );
+  });
+
+  test("after lost writes, a date that was stored before is skipped, and one that is stored later runs", async (context) => {
+    const { admin } = await setUp(context);
+    const past = new Date(Date.now() - 30_000);
+    await admin.schedules.set("before", past, { handler: "mail" });
+    const setMs = Date.now();
+    await until(() => Date.now() > setMs);
+    Client.noteGap(admin, Date.now());
+    await admin.schedules.set("after", past, { handler: "mail" });
+    admin.schedules.handle("mail", ignore);
+    await succeeded(admin, "after");
+    await until(async () => (await admin.schedules.get("before").status()).runs[0]?.status === "skipped");
+  });
+
+  test("a declaration with the name of a stored schedule is reported, and both are listed", async (context) => {
+    const { admin } = await setUp(context);
+    await admin.schedules.set("same", yearly, { handler: "mail" });
+    const errors: ClientError[] = [];
+    admin.schedule("same", yearly, ignore, { onError: (error) => errors.push(error as ClientError) });
+    const { message } = await until(() => errors.find(({ code }) => code === "already-exists"));
+    assert.match(message, /stored schedule has the same name.*rename/);
+    assert.deepEqual(
+      (await admin.schedules.list()).map(({ handler }) => handler),
+      [null, "mail"],
+    );
   });
 
   test("the 20,001st stored schedule is rejected, but changes and removals work", async (context) => {

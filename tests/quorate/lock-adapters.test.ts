@@ -90,6 +90,8 @@ suite("a locking provider of Medusa's shape", () => {
     );
     assert.equal((await Promise.all(sales)).filter(Boolean).length, 5);
     assert.equal(await providers()[0].execute([], async () => "done"), "done");
+    await providers()[0].acquire([]);
+    assert.equal(await providers()[0].release([]), true);
   });
 
   test("one replica acquires for an owner, and another takes the lock again and releases it", async () => {

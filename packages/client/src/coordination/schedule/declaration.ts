@@ -7,6 +7,7 @@
 
 import { onAbort } from "../../abort.ts";
 import { ClientError } from "../../client-error.ts";
+import { get } from "../../keys/kv.ts";
 import { emitWarning } from "../../warning.ts";
 import type { Coordinator } from "../coordinator.ts";
 import type { JobOwner } from "../running-jobs.ts";
@@ -131,6 +132,8 @@ export class Declaration implements ScheduleSource {
   async prepare(): Promise<void> {
     await this.hub.sync(this.deps.prefix);
     this.declaredAt = this.hub.revisionOf(this.deps.prefix);
+    // Once the record exists, `schedules.set` rejects the name. A user may lack the permission for this read.
+    if (!this.hub.keysOf(this.deps.prefix).has(scheduleKeys.state)) this.checkName().catch(() => undefined);
   }
 
   rulesOf(state: ScheduleState | null, isListed: boolean): ScheduleRules | null {
@@ -175,6 +178,15 @@ export class Declaration implements ScheduleSource {
   mayClaim(): boolean {
     const running = Declaration.running(this.deps.coordinator, this.deps.name);
     return running.findLast(({ rules }) => isSameTiming(rules, this.rules)) === this;
+  }
+
+  private async checkName(): Promise<void> {
+    const { coordinator, name, settings } = this.deps;
+    const key = `${coordinator.keyOf("stored-schedule", name)}/${scheduleKeys.state}`;
+    if ((await get(coordinator.caller, key, { signal: this.runner.closed })) === null) return;
+    const text = `${this.subject} is declared, but a stored schedule has the same name; both run, and schedules.get steers only the declared one`;
+    const remedy = "rename the declaration, and then remove the schedule once";
+    coordinator.report(this.subject, new ClientError("already-exists", text, { remedy }), settings.onError);
   }
 
   private noteHealth(isFailingNow: boolean): void {

@@ -60,7 +60,7 @@ export function withReschedule(
 ): ScheduleState {
   const changed = withTiming(state, timing, slots, Math.floor(nowMs));
   if (changed === null) {
-    const text = `${subject} is past that date: it has run or skipped its slots up to ${new Date(state.cursor).toISOString()}`;
+    const text = `${subject} cannot get that date, because it starts no slot up to ${new Date(state.cursor).toISOString()}`;
     throw new ClientError("failed-precondition", text, { remedy: "give a later date, or use runNow()" });
   }
   if (state.handler !== undefined) return changed;

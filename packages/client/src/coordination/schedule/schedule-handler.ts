@@ -32,7 +32,7 @@ import { writeTimeoutMs } from "./write-batcher.ts";
 export type StoredJobContext<Argument = unknown> = JobContext & {
   /** The name of the stored schedule. */
   readonly name: string;
-  /** The schedule's argument when this attempt started. Its type is not checked. */
+  /** The schedule's argument when this slot's first attempt started. Its type is not checked. */
   readonly argument: Argument;
 };
 

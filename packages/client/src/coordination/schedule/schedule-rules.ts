@@ -99,7 +99,7 @@ export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, vie
     const isCanceled = run.isCanceled === true && outcome.status === "lost";
     state = endRun(state, run, isCanceled ? { ...outcome, status: "canceled" } : outcome, rules);
   }
-  const { lostUntilMs = 0 } = view;
+  const lostUntilMs = gapOf(state, view.lostUntilMs ?? 0);
   if (rules.delivery === "at-most-once" && state.cursor < lostUntilMs && state.isPaused !== true)
     state = skip(state, rules, lostUntilMs, view, "a replica that is gone may have run it");
   let claimed: ActiveRun | null = null;
@@ -123,7 +123,12 @@ export function withTiming(
   const dateMs = dateOf(timing);
   if (dateMs !== null && dateMs <= state.cursor) return null;
   const cursor = dateMs === null ? Math.max(state.cursor, nowMs) : state.cursor;
-  return { ...state, ...timing, cursor, next: slots.next(cursor) };
+  return { ...state, ...timing, cursor, next: slots.next(cursor), timedAt: nowMs };
+}
+
+/** The time up to which this record may lack claims, if the store may lack what was written up to `lostUntilMs`. */
+export function gapOf({ timedAt = 0 }: ScheduleState, lostUntilMs: number): number {
+  return timedAt < lostUntilMs ? lostUntilMs : 0;
 }
 
 /** Whether the record says that the schedule runs at the times of these rules. */
@@ -216,17 +221,18 @@ function claim(
   view: ReplicaView,
 ): Pick<Step, "state" | "claimed"> {
   const { replica, nowMs, lease } = view;
-  const start = (slot: number, attempt: number): ActiveRun => ({
+  const start = (slot: number, attempt: number, argument = state.argument): ActiveRun => ({
     slot,
     attempt,
     replica,
     startedAt: nowMs,
     lease,
     retryAt: null,
+    ...(argument !== undefined && { argument }),
   });
   const retry = retriesOf(state).find(({ retryAt }) => retryAt !== null && retryAt <= nowMs);
   if (retry !== undefined) {
-    const claimed = start(retry.slot, retry.attempt + 1);
+    const claimed = start(retry.slot, retry.attempt + 1, retry.argument);
     return {
       state: { ...state, active: state.active.map((run) => (run === retry ? claimed : run)) },
       claimed,

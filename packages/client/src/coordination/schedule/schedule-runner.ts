@@ -26,6 +26,7 @@ import type { ScheduleSettings } from "./schedule-options.ts";
 import {
   doneUntil,
   failedReplicas,
+  gapOf,
   hasTimingOf,
   nextStep,
   type ScheduleRules,
@@ -76,7 +77,7 @@ export type RunnerDeps = {
   readonly subject: string;
   readonly prefix: string;
   readonly settings: ScheduleSettings;
-  readonly job: (context: JobContext, state: ScheduleState) => unknown;
+  readonly job: (context: JobContext, run: ActiveRun) => unknown;
   readonly owner: JobOwner;
 };
 
@@ -416,7 +417,8 @@ export class ScheduleRunner {
     for (const run of claims?.takeGranted(active) ?? []) {
       if (runs.has(runId(run)) || run.isCanceled === true || claims === null || state === null) continue;
       // The claim was sent before this replica knew of the loss. It is recorded as lost.
-      if (rules.delivery === "at-most-once" && run.slot < deps.coordinator.lostUntilMs) continue;
+      if (rules.delivery === "at-most-once" && run.slot < gapOf(state, deps.coordinator.lostUntilMs))
+        continue;
       const key = deps.prefix + scheduleKeys.claim(run);
       const fencingToken = this.claimOf(run)?.createRevision ?? 0;
       const startedAt = deps.coordinator.wallMs();
@@ -425,7 +427,7 @@ export class ScheduleRunner {
         fencingToken,
         lease: claims.candidate.lease,
         rules,
-        job: (context) => deps.job(context, state),
+        job: (context) => deps.job(context, run),
       });
       runs.set(runId(run), local);
       void local.finished.then((outcome) => {

@@ -15,6 +15,8 @@ export type ActiveRun = {
   readonly retryAt: number | null;
   /** Its replica aborts the job, and no further attempt follows. */
   readonly isCanceled?: true;
+  /** The argument of a stored schedule at the first attempt. */
+  readonly argument?: unknown;
 };
 
 /** How an attempt ended. `lost`: its replica died or was stopped, so the job may have done any part of its work. */
@@ -83,6 +85,8 @@ export type ScheduleState = Timing & {
   readonly request?: { readonly slot: number; readonly isClaimed: boolean };
   /** The timing from `reschedule`, and the declaration that it replaces. */
   readonly override?: Timing & { readonly declared: Timing };
+  /** When `set` or `reschedule` gave the record its timing. Writes that were lost before then include no claim of its slots. */
+  readonly timedAt?: number;
   /** The handler of a stored schedule, and the JSON value that it gets. */
   readonly handler?: string;
   readonly argument?: unknown;

@@ -58,24 +58,25 @@ export class Schedules {
   async list(): Promise<ScheduleInfo[]> {
     const { coordinator } = this;
     const [declared, stored] = await Promise.all([this.readAll("schedule"), this.readAll("stored-schedule")]);
-    const infos = new Map<string, ScheduleInfo>();
+    const infos: ScheduleInfo[] = [];
     for (const name of Declaration.names(coordinator)) {
       const state = Declaration.running(coordinator, name).at(-1)?.initialState;
-      if (state !== undefined) infos.set(name, infoOf(name, state, new Map(), 0));
+      const isStored = declared.get(escapeName(name))?.has(scheduleKeys.state) === true;
+      if (state !== undefined && !isStored) infos.push(infoOf(name, state, new Map(), 0));
     }
-    for (const all of [stored, declared])
+    for (const all of [declared, stored])
       for (const [escaped, keys] of all) {
         const [name, record] = [unescapeName(escaped), keys.get(scheduleKeys.state)];
-        if (record === undefined || (all === stored && infos.has(name))) continue;
+        if (record === undefined) continue;
         try {
           const state = readRecord(record, `schedule "${name}"`);
           const listed = state.handler === undefined ? keys : all.get(escapeName(state.handler));
-          infos.set(name, infoOf(name, state, keys, candidatesOf(listed).length));
+          infos.push(infoOf(name, state, keys, candidatesOf(listed).length));
         } catch (error) {
           coordinator.report("schedules.list", error);
         }
       }
-    return [...infos.values()].sort((one, other) => (one.name < other.name ? -1 : 1));
+    return infos.sort((one, other) => Number(one.name > other.name) - Number(one.name < other.name));
   }
 
   /** Returns the methods that read and steer one schedule. It makes no request, and never runs the job. Throws ClientError `invalid` or `closed`. */
@@ -85,9 +86,10 @@ export class Schedules {
 
   /**
    * Stores a schedule that a handler runs until it is removed, or changes the times and the argument of the one with this name. It
-   * needs no declaration after a restart. A date in the past runs at once. A cluster can have 20,000 stored schedules.
+   * needs no declaration after a restart. A new schedule whose date is past runs at once. Setting a finished date again does not
+   * repeat it while its record is in the store. A cluster can have 20,000 stored schedules.
    * @throws {ClientError} `busy` at the limit; `already-exists` if the name is declared or has another handler; `too-large`, `invalid`,
-   * `no-quorum` or `closed`; `failed-precondition` for a date that is not after the slots that have run.
+   * `no-quorum` or `closed`; `failed-precondition` for a date before the schedule's last slot, or before it became recurring.
    */
   async set(name: string, when: ScheduleTime, options: StoredScheduleOptions): Promise<void> {
     const { coordinator } = this;
@@ -119,6 +121,7 @@ export class Schedules {
         next: slots.next(cursor),
         active: [],
         history: [],
+        timedAt: nowMs,
         handler,
         argument,
       };

@@ -33,6 +33,7 @@ type Attempt = {
   readonly slotMs: number;
   readonly attempt: number;
   readonly token: number;
+  readonly argument: unknown;
   canceledAt: number;
 };
 
@@ -285,7 +286,7 @@ export class SteeredScheduleUsers implements PrimitiveUsers {
     const possible = this.ledger.at(token);
     if (token > declaration.removedAt || (this.isStored && !possible("exists").includes(true)))
       fail("XP52", "after its removal");
-    if (this.isStored && !possible("argument").includes(argument))
+    if (this.isStored && attempt === 1 && !possible("argument").includes(argument))
       fail("XP50", `with the argument ${JSON.stringify(argument)}`);
     if (attempt > 1 && this.options.delivery === "at-most-once") fail("XP4", "despite at-most-once");
     for (const other of attempts) {
@@ -293,9 +294,10 @@ export class SteeredScheduleUsers implements PrimitiveUsers {
       const mayBeFormer = this.removals.some(({ revision }) => revision > Math.min(token, other.token));
       if (other.slotMs !== slotMs || (mayBeFormer && other.token !== token)) continue;
       if (other.attempt === attempt) fail("XP4", "which has run");
+      if (other.argument !== argument) fail("XP50", "with another argument than its earlier attempt");
       if (token > other.canceledAt) fail("XP51", "after its cancellation");
     }
-    const own = { slotMs, attempt, token, canceledAt: never };
+    const own = { slotMs, attempt, token, argument, canceledAt: never };
     attempts.push(own);
     declaration.isKnown = true;
     if (slotMs % 1000 !== 0) {
