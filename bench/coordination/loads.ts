@@ -3,6 +3,7 @@
  */
 
 import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Client } from "@quorate/client";
 import { percentilesOf } from "../percentiles.ts";
 
@@ -14,7 +15,7 @@ type Store = {
 
 /** The operations of Quorate or Redis. A lock is acquired and released. */
 export type Contender = {
-  readonly lock: (name: string) => Promise<unknown>;
+  readonly lock: (name: string, work?: () => Promise<unknown>) => Promise<unknown>;
   readonly semaphore: (name: string) => Promise<unknown>;
   readonly createStore: (name: string) => Store;
 };
@@ -61,13 +62,31 @@ export const loads: Readonly<Record<string, Load>> = {
   "rate limit, one key over its limit": rateLimit(1, () => "key"),
 };
 
+/** The work waits for 2 ms, as for a query. */
+function lockWithWork(callers: number): Load {
+  return {
+    callers,
+    prepare:
+      async ({ lock }, name) =>
+      (count) =>
+        lock(`${name}-${count}`, () => sleep(2)),
+  };
+}
+
+/** The rows of the comparison with etcd and Redlock. */
+export const peerLoads: Readonly<Record<string, Load>> = {
+  "lock without work": loads["`lock`"] as Load,
+  "lock with work": lockWithWork(1),
+  "lock with work, 50 callers": lockWithWork(50),
+};
+
 /** Runs a load. Each caller starts its next call when the last has ended. */
 export async function measureLoad(
   contender: Contender,
   title: string,
   durationMs: number,
 ): Promise<LoadResult> {
-  const { callers, prepare } = loads[title] as Load;
+  const { callers, prepare } = (loads[title] ?? peerLoads[title]) as Load;
   const call = await prepare(contender, randomUUID());
   const latencies: number[] = [];
   const endMs = performance.now() + durationMs;
@@ -89,7 +108,7 @@ export async function quorateContender(client: Client, adapterUrl: string): Prom
     readonly QuorateStore: new (client: Client, options: { name: string }) => Store;
   };
   return {
-    lock: (name) => client.withLock(name, () => undefined),
+    lock: (name, work) => client.withLock(name, () => work?.()),
     semaphore: (name) => client.semaphore(name, { limit: 1 }).run(() => undefined),
     createStore: (name) => new QuorateStore(client, { name }),
   };
@@ -98,15 +117,23 @@ export async function quorateContender(client: Client, adapterUrl: string): Prom
 type Redis = { call(...words: string[]): Promise<unknown> };
 type Redlock = { lock(name: string, ttlMs: number): Promise<{ unlock(): Promise<unknown> }> };
 
-/** `load` loads the packages from their temporary folder. Both lock rows use redlock. */
-export async function redisContender(load: (name: string) => unknown, port: number): Promise<Contender> {
+/** `load` loads the packages from their temporary folder. Locks use redlock on all servers, and rate limits the first. */
+export async function redisContender(
+  load: (name: string) => unknown,
+  ports: readonly number[],
+): Promise<Contender> {
   const { Redis } = load("ioredis") as { Redis: new (port: number, host: string) => Redis };
   const Redlock = load("redlock") as new (servers: Redis[]) => Redlock;
   const { RedisStore } = load("rate-limit-redis") as { RedisStore: new (options: object) => Store };
-  const redis = new Redis(port, "127.0.0.1");
-  const redlock = new Redlock([redis]);
-  await redis.call("PING");
-  const lock = async (name: string): Promise<unknown> => (await redlock.lock(name, 10_000)).unlock();
+  const servers = ports.map((port) => new Redis(port, "127.0.0.1"));
+  const [redis] = servers as [Redis];
+  const redlock = new Redlock(servers);
+  await Promise.all(servers.map((server) => server.call("PING")));
+  const lock: Contender["lock"] = async (name, work) => {
+    const held = await redlock.lock(name, 10_000);
+    await work?.();
+    return held.unlock();
+  };
   return {
     lock,
     semaphore: lock,

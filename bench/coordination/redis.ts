@@ -9,6 +9,9 @@ import { freePort, Subprocess } from "@quorate/testkit";
 
 const packages = ["ioredis@6", "redlock@4", "rate-limit-redis@6", "express-rate-limit@8"];
 
+/** The flags of a server that syncs every write before it responds. */
+export const durableRedis = ["--appendonly", "yes", "--appendfsync", "always"];
+
 /** Installs the libraries into `folder`, and returns the versions of everything that is compared. */
 export function installRedisPackages(folder: string): string {
   const flags = ["--prefix", folder, "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier"];

@@ -13,7 +13,7 @@ import { scheduleCommands } from "./schedule-load.ts";
 export type Backend =
   | { readonly join: Quorate.JoinOptions }
   | { readonly endpoints: readonly string[] }
-  | { readonly redisPort: number; readonly packagesDir: string };
+  | { readonly redisPorts: readonly number[]; readonly packagesDir: string };
 
 export type Commands = typeof commands;
 
@@ -28,8 +28,8 @@ let activated = Promise.withResolvers<number>();
 
 const commands = {
   async open(backend: Backend): Promise<void> {
-    if ("redisPort" in backend) {
-      contender = await redisContender(createRequire(`${backend.packagesDir}/`), backend.redisPort);
+    if ("redisPorts" in backend) {
+      contender = await redisContender(createRequire(`${backend.packagesDir}/`), backend.redisPorts);
       return;
     }
     const { join, connect } = (await import(built("index"))) as typeof Quorate;
