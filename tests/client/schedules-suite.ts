@@ -118,7 +118,7 @@ export function schedulesSuite({ replicas, connect }: CoordinationBackend): void
       }
       assert.deepEqual(slots, [Math.ceil(date.getTime() / 1_000) * 1_000]);
       const { lease } = (await replicas()[0].get("/quorate/schedule/date/state")) ?? assert.fail();
-      assert.equal(Number((await replicas()[0].leaseInfo(lease)).grantedTTL), 90);
+      assert.equal((await replicas()[0].leaseInfo(lease)).grantedTTL, 90);
     });
 
     test("a date that is declared later than graceMs after its time is reported, and does not run", async (context) => {
@@ -253,7 +253,7 @@ export function schedulesSuite({ replicas, connect }: CoordinationBackend): void
       // A finished date is not run again by the same call, and its record expires.
       await schedules.set("mail/0", past, { handler: "mail" });
       const { lease } = (await replicas()[0].get("/quorate/stored-schedule/mail%2F0/state")) ?? assert.fail();
-      assert.equal(Number((await replicas()[0].leaseInfo(lease)).grantedTTL), 60);
+      assert.equal((await replicas()[0].leaseInfo(lease)).grantedTTL, 60);
       await schedules.set("mail/0", new Date(), { handler: "mail", argument: { to: "again" } });
       await until(async () => (await control("mail/0").status()).runs[0]?.result === "again");
       assert.equal(ran.length, names.length + 1);
