@@ -62,6 +62,7 @@ test("the default settings are etcd's, with Quorate's timing", () => {
     forceNewCluster: false,
     backups: null,
     leaseReads: false,
+    restWhenIdle: false,
     auth: {
       token: { kind: "simple", ttlMs: 300_000 },
       bcryptCost: 10,

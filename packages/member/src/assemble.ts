@@ -46,8 +46,11 @@ import { checkNewMember, latestSnapshot, loadReplica } from "./replica/state-loa
 import type { StateMachine } from "./replica/state-machine.ts";
 import { type StartLimits, throwIfAborted, withStartSignal } from "./start-signal.ts";
 import { encodeTail, noTail } from "./tail-survey.ts";
-import { resolveTiming, type Timing, type TimingProfile } from "./timing.ts";
+import { resolveTiming, restMs, type Timing, type TimingProfile, tickMs } from "./timing.ts";
 import type { MemberTracer } from "./tracer.ts";
+
+/** A rest delays the news of a lost peer. The serving lease of a shorter grace period has no margin for that. */
+const restGraceMsMin = 14_000;
 
 /** A peer as it is named in a member's settings. */
 export type PeerSpec = {
@@ -99,6 +102,11 @@ export type MemberSettings<Result> = FormingSettings &
     readonly limits?: Partial<MemberLimits>;
     /** Whether reads may rely on the leader's lease; the same on all members. Default false. */
     readonly leaseReads?: boolean;
+    /**
+     * Whether an idle cluster sends only two heartbeats a second, once all its members have this setting. A silent failure of an idle
+     * cluster's member is then noticed about half a second later. Default false.
+     */
+    readonly restWhenIdle?: boolean;
     /** Records traces; see `MemberTracer`. Default: none. */
     readonly tracer?: MemberTracer;
     /** Receives every event from the start. */
@@ -278,6 +286,8 @@ async function assemble<Result>(
       }
       await makeFirstState(replica, log, opened.founders, incarnation, origin);
     }
+    const graceMs = forming?.placement.recoverAfterMs ?? Number.POSITIVE_INFINITY;
+    const mayRest = settings.restWhenIdle === true && timing.heartbeatTicks * tickMs < restMs;
     // Before the member takes part: a record that outlived the log would give its ID to an empty disk.
     await forming?.record.remove();
     const engine: Engine = new Engine({
@@ -293,6 +303,7 @@ async function assemble<Result>(
       replica,
       limits,
       timing,
+      restTicks: mayRest && graceMs >= restGraceMsMin ? restMs / tickMs : 0,
       leaseReads: settings.leaseReads ?? false,
       tracer,
       incarnation: opened.incarnation,

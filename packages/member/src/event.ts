@@ -18,6 +18,8 @@ export type MemberEvent =
   | { readonly kind: "paused"; readonly pausedMs: number }
   /** A leader's heartbeats were sent more than one interval late. Its followers may have timed out. */
   | { readonly kind: "heartbeat-late"; readonly peers: number; readonly lateMs: number }
+  /** This member has begun or ended a rest; see `restWhenIdle`. A member that stops or fails ends its rest too. */
+  | { readonly kind: "rest-started" | "rest-ended" }
   /** A ReadIndex request is retried for lack of a response; or reads have failed without one. */
   | { readonly kind: "read-index-slow"; readonly reads: number; readonly afterMs: number }
   | { readonly kind: "read-index-failed"; readonly reads: number; readonly cause: string }

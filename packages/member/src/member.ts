@@ -2,6 +2,7 @@
  * Member: the public API of one running member.
  */
 
+import type { Clock } from "@quorate/foundation";
 import { type ConfState, type CoreView, EntryType, type NodeId, none, Role, roleName } from "@quorate/raft";
 import type { Handover } from "./autopilot/handover.ts";
 import type { ApplicationHandler } from "./cluster/application-requests.ts";
@@ -338,6 +339,15 @@ export class Member<Result> {
   /** The effective timing, in ticks of `tickMs` milliseconds. */
   get timing(): TickTiming {
     return this.engine.timing;
+  }
+
+  /**
+   * Timers for periodic work that may be up to 250 ms early or 850 ms late. While the member rests, they fire with its heartbeats, and
+   * cost no wake-up. Otherwise they are the clock's, also after the member has stopped.
+   * @internal
+   */
+  get periodicTimers(): Pick<Clock, "setTimer"> {
+    return this.engine.rest;
   }
 
   get role(): MemberStatus["role"] {

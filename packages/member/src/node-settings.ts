@@ -83,6 +83,7 @@ export const nodeSettingNames = {
   timing: { heartbeatMs: true, electionMinMs: true, electionMaxMs: true, adaptionMax: true },
   limits: true,
   leaseReads: true,
+  restWhenIdle: true,
   tracer: true,
   onEvent: true,
   messageEvents: true,

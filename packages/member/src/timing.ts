@@ -27,6 +27,9 @@ const profiles: Readonly<Record<TimingProfile, Timing>> = {
 /** Length of a tick: the resolution of every timeout. */
 export const tickMs = 10;
 
+/** The interval between the heartbeats of a resting cluster, and the idle time after which it begins to rest. */
+export const restMs = 500;
+
 /** Timing in ticks. */
 export type TickTiming = {
   readonly heartbeatTicks: number;

@@ -33,6 +33,11 @@ export type RaftConfig = {
   readonly electionSpreadTicks?: number;
   /** Ticks between a leader's heartbeats; less than `electionTicks`, a tenth of it is usual. */
   readonly heartbeatTicks: number;
+  /**
+   * Ticks between the heartbeats of a group that has had no entries for as long; see "Rest" in the README. A group rests only if all its
+   * members have the same value. It must be greater than `heartbeatTicks`. Default 0: never.
+   */
+  readonly restTicks?: number;
   /** The durable log. */
   readonly storage: Storage;
   /** Where randomness comes from: election timeouts, and the nonce of read requests. */
@@ -97,6 +102,7 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
     electionTicks: config.electionTicks,
     electionSpreadTicks: config.electionSpreadTicks ?? config.electionTicks,
     heartbeatTicks: config.heartbeatTicks,
+    restTicks: config.restTicks ?? 0,
     storage: config.storage,
     random: config.random,
     applied: config.applied ?? 0,
@@ -120,6 +126,11 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
   if (resolved.electionTicks <= resolved.heartbeatTicks) {
     throw bad(
       `electionTicks (${resolved.electionTicks}) must be greater than heartbeatTicks (${resolved.heartbeatTicks}): followers would start elections between two heartbeats; use about ten times as many`,
+    );
+  }
+  if (resolved.restTicks !== 0 && resolved.restTicks <= resolved.heartbeatTicks) {
+    throw bad(
+      `restTicks (${resolved.restTicks}) must be 0 or greater than heartbeatTicks (${resolved.heartbeatTicks}): a rest would save no heartbeats`,
     );
   }
   if (resolved.inflightBytesMax !== 0 && resolved.inflightBytesMax < resolved.messageBytesMax) {
@@ -148,6 +159,7 @@ function checkNumbers(config: ResolvedConfig): void {
   atLeast("electionTicks", 1);
   atLeast("electionSpreadTicks", 1);
   atLeast("heartbeatTicks", 1);
+  atLeast("restTicks", 0);
   atLeast("applied", 0);
   atLeast("messageBytesMax", 0);
   atLeast("applyBytesMax", 0);

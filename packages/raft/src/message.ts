@@ -11,7 +11,7 @@
  * | MsgVote / MsgVoteResp | candidate to voter and back: RequestVote | |
  * | MsgPreVote / MsgPreVoteResp | the same, without raising terms | thesis §9.6 |
  * | MsgSnap | leader to a follower whose next entry is compacted: InstallSnapshot | one message; the transport streams it |
- * | MsgHeartbeat / MsgHeartbeatResp | leader to all and back | apart from MsgApp, so that it stays small; carries ReadIndex rounds |
+ * | MsgHeartbeat / MsgHeartbeatResp | leader to all and back | apart from MsgApp, so that it stays small; carries ReadIndex rounds. A follower that ends a rest sends a response unasked |
  * | MsgUnreachable, MsgSnapStatus | the transport to its own leader: a send failed; a snapshot arrived or failed | |
  * | MsgCheckQuorum | a leader to itself: still heard by a quorum? | thesis §6.2 |
  * | MsgTransferLeader / MsgTimeoutNow | request a leadership transfer; the leader instructs its successor to campaign | thesis §3.10 |
@@ -114,7 +114,10 @@ export type Message = {
   readonly snapshot: Snapshot | null;
   /** A rejection; in MsgReadIndex: require a round of heartbeats even if the leader holds a lease. */
   readonly reject: boolean;
-  /** MsgAppResp: the highest index at which the follower might agree. (Pre-)vote requests: the term of the entry at `commit`. */
+  /**
+   * MsgAppResp: the highest index at which the follower might agree. (Pre-)vote requests: the term of the entry at `commit`. Heartbeats
+   * of a resting leader, and responses that consent to a rest: `restTicks`.
+   */
   readonly rejectHint: number;
   /** (Pre-)vote replies: why not. */
   readonly refusal: VoteRefusal;

@@ -10,6 +10,7 @@
  * | state | figure 2 |
  * | terms and roles | §5.1, figure 4; leases: thesis §4.2.3 |
  * | time | §5.2; the leader's check of its quorum: thesis §6.2 |
+ * | rest | "Rest" in the README |
  * | elections | §5.2, §5.4.1; pre-vote: thesis §9.6 |
  * | replication: proposals, the leader, the follower, the responses | §5.3; pipelining: thesis §10.2.1 |
  * | commitment | §5.4.2 |
@@ -77,6 +78,9 @@ type NewEntry = { readonly type: EntryType; readonly data: Uint8Array };
 /** Why a campaign begins. A transfer needs no pre-vote: the old leader wants it. */
 type CampaignKind = "pre-election" | "election" | "transfer";
 
+/** The first of these ticks may be nearly over. */
+const restPatienceTicksMin = 3;
+
 const noLeaderText = "no leader is known; try again after the election";
 
 /** One member. Single-threaded and not re-entrant; after any method threw, its state cannot be trusted. */
@@ -124,6 +128,13 @@ export class Raft implements AckedIndexes, CoreView {
   /** Distinguishes read responses to this incarnation from those to an earlier one. */
   private readonly readNonce: number;
 
+  /** Whether heartbeats are `restTicks` apart. `electionElapsed` then stops at one ordinary interval. */
+  private resting = false;
+  /** Whether the application lets this member rest. */
+  private isRestAllowed = true;
+  /** The tick at which a rest ends, unless a follower gets a heartbeat first, or the leader all responses. */
+  private restEndsAt = 0;
+
   // Volatile state of a candidate:
 
   /** The votes of the current (pre-)campaign, including this member's own. Empty in every other role. */
@@ -144,6 +155,10 @@ export class Raft implements AckedIndexes, CoreView {
   private reads: ReadRounds;
   /** Reads that came before the first commit of the term. */
   private earlyReads: WaitingRead[] = [];
+  /** The members that have consented to a rest since the latest heartbeats. */
+  private readonly restConsents = new Set<NodeId>();
+  /** The tick of the latest entry, or of the end of a rest. */
+  private activeAt = 0;
 
   // Effects that have not been taken yet:
 
@@ -194,6 +209,7 @@ export class Raft implements AckedIndexes, CoreView {
   /** Takes one message: first what its term demands, then what every role does alike, then what this one does. */
   step(message: Message): Outcome {
     if (this.tellsMessages) this.emitMessage("message-received", message);
+    if (this.resting) this.checkRest(message);
     if (message.type === MessageType.MsgStorageAppendResp)
       this.durableTerm = Math.max(this.durableTerm, message.term);
     if (message.type === MessageType.MsgPreVote && message.commit > message.index) {
@@ -458,6 +474,7 @@ export class Raft implements AckedIndexes, CoreView {
     this.electionElapsed = 0;
     this.heartbeatElapsed = 0;
     this.drawElectionTimeout();
+    this.resting = false;
     this.transferee = none;
     this.leaseUnsafe = false;
     this.votes.clear();
@@ -495,7 +512,11 @@ export class Raft implements AckedIndexes, CoreView {
 
   /** In how many ticks, at least one, the next comes that may do more than count. */
   ticksToEvent(): number {
-    const { heartbeatTicks } = this.settings;
+    const { heartbeatTicks, restTicks } = this.settings;
+    if (this.resting) {
+      const toHeartbeat = this.currentRole === Role.leader ? restTicks - this.heartbeatElapsed : unlimited;
+      return Math.max(1, Math.min(toHeartbeat, this.restEndsAt - this.ticks));
+    }
     if (this.currentRole === Role.leader)
       return Math.max(
         1,
@@ -514,10 +535,12 @@ export class Raft implements AckedIndexes, CoreView {
     this.ticks += ticks;
     this.electionElapsed += ticks;
     if (this.currentRole === Role.leader) this.heartbeatElapsed += ticks;
+    if (this.resting) this.electionElapsed = Math.min(this.electionElapsed, this.settings.heartbeatTicks);
   }
 
   /** Handles the timeouts that have expired. */
   actOnTime(): void {
+    if (this.resting && this.ticks >= this.restEndsAt) this.endRest();
     if (this.currentRole === Role.leader) this.actAsLeader();
     else this.actAsFollower();
   }
@@ -531,6 +554,7 @@ export class Raft implements AckedIndexes, CoreView {
   }
 
   private actAsLeader(): void {
+    if (this.resting && this.heartbeatElapsed < this.settings.restTicks) return;
     if (this.electionElapsed >= this.trustTicks) {
       this.electionElapsed = 0;
       if (this.settings.checkQuorum) this.step(makeMessage(MessageType.MsgCheckQuorum, { from: this.id }));
@@ -543,6 +567,7 @@ export class Raft implements AckedIndexes, CoreView {
     if (this.currentRole !== Role.leader || this.heartbeatElapsed < this.settings.heartbeatTicks) return;
     // Carry surplus ticks over to the next interval, or a busy member would send heartbeats less often.
     this.heartbeatElapsed %= this.settings.heartbeatTicks;
+    if (this.settings.restTicks > 0 && !this.resting) this.beginRestIfIdle();
     this.step(makeMessage(MessageType.MsgBeat, { from: this.id }));
   }
 
@@ -587,6 +612,104 @@ export class Raft implements AckedIndexes, CoreView {
       this.leader = none;
     }
     return accepted;
+  }
+
+  // --- rest: rare heartbeats while nothing happens. No member campaigns or steps down before it has ended its rest.
+
+  get isResting(): boolean {
+    return this.resting;
+  }
+
+  /** How long a resting member waits for a message that is due: what the election window allows for links and disks. */
+  get restPatienceTicks(): number {
+    const { heartbeatTicks, restTicks } = this.settings;
+    const allowedTicks = Math.min(this.electionWindow.lowTicks - 2 * heartbeatTicks, restTicks >> 1);
+    return Math.max(restPatienceTicksMin, allowedTicks);
+  }
+
+  /** Lets this member rest, or ends its rest and withholds its consent. */
+  allowRest(isAllowed: boolean): void {
+    this.isRestAllowed = isAllowed;
+    if (this.resting && !isAllowed) this.endRest();
+  }
+
+  private get mayRest(): boolean {
+    return this.isRestAllowed && this.log.applied === this.log.lastIndex();
+  }
+
+  /** A leader begins a rest when it has been idle for `restTicks`, and every member has its whole log and consents. */
+  private beginRestIfIdle(): void {
+    const isIdle = this.ticks - this.activeAt >= this.settings.restTicks && this.transferee === none;
+    if (!isIdle || !this.mayRest || !this.haveAllConsented()) return;
+    for (const { state, match } of this.membership.progress.values())
+      if (state !== ProgressState.replicate || match !== this.log.lastIndex()) return;
+    this.resting = true;
+    this.restEndsAt = unlimited;
+  }
+
+  private haveAllConsented(): boolean {
+    for (const id of this.membership.progress.keys())
+      if (id !== this.id && !this.restConsents.has(id)) return false;
+    return true;
+  }
+
+  /** Each round of heartbeats needs new consent. At rest it also begins a new interval, so reads take the place of heartbeats. */
+  private awaitConsent(): void {
+    this.restConsents.clear();
+    if (!this.resting) return;
+    this.heartbeatElapsed = 0;
+    if (!this.haveAllConsented())
+      this.restEndsAt = Math.min(this.restEndsAt, this.ticks + this.restPatienceTicks);
+  }
+
+  private countConsent({ from, rejectHint }: Message): void {
+    if (rejectHint === this.settings.restTicks) this.restConsents.add(from);
+    else this.restConsents.delete(from);
+    if (this.resting && this.haveAllConsented()) this.restEndsAt = unlimited;
+  }
+
+  /** A follower rests from a heartbeat that says so until the next one is overdue. Returns the consent for its response. */
+  private followRest({ rejectHint }: Message): number {
+    const { restTicks } = this.settings;
+    const { mayRest } = this;
+    this.resting = mayRest && rejectHint === restTicks;
+    this.restEndsAt = this.ticks + restTicks + this.restPatienceTicks;
+    return mayRest ? restTicks : 0;
+  }
+
+  /** Any input ends a rest, except heartbeats, consent, reads and the storage's reports. */
+  private checkRest({ type, term, rejectHint }: Message): void {
+    switch (type) {
+      case MessageType.MsgBeat:
+      case MessageType.MsgHeartbeat:
+      case MessageType.MsgReadIndex:
+      case MessageType.MsgReadIndexResp:
+      case MessageType.MsgStorageAppendResp:
+      case MessageType.MsgStorageApplyResp:
+        return;
+      case MessageType.MsgHeartbeatResp:
+        if (rejectHint !== this.settings.restTicks) this.endRest();
+        return;
+      default:
+        // A leader that sends entries is awake, and wakes the others itself.
+        if (type === MessageType.MsgApp && term === this.currentTerm) this.resting = false;
+        else this.endRest();
+    }
+  }
+
+  /**
+   * Returns to the ordinary timing. A leader's heartbeat is due at once. A follower withdraws its consent from all voters: the leader must
+   * send heartbeats again, and if it is gone, the others must become free to vote.
+   */
+  private endRest(): void {
+    this.resting = false;
+    if (this.currentRole === Role.leader) {
+      this.activeAt = this.ticks;
+      this.heartbeatElapsed = this.settings.heartbeatTicks;
+      return;
+    }
+    for (const [id, { isLearner }] of this.membership.progress)
+      if (id !== this.id && !isLearner) this.send(MessageType.MsgHeartbeatResp, id, {});
   }
 
   // --- elections (§5.2, §5.4.1; pre-vote: thesis §9.6)
@@ -876,6 +999,7 @@ export class Raft implements AckedIndexes, CoreView {
       );
     }
     this.uncommittedBytes += bytes;
+    this.activeAt = this.ticks;
     this.log.append(entries);
     this.acknowledgeAfterAppend(this.id, firstIndex + entries.length - 1);
     return accepted;
@@ -946,13 +1070,15 @@ export class Raft implements AckedIndexes, CoreView {
    * never commit what it has not got, or has from another leader.
    */
   private broadcastHeartbeat(round: number): void {
-    const { readMode, electionTicks } = this.settings;
+    const { readMode, electionTicks, restTicks } = this.settings;
+    if (restTicks > 0) this.awaitConsent();
     for (const [id, progress] of this.membership.progress) {
       if (id === this.id) continue;
       const commit = Math.min(progress.match, this.log.committed);
       const message = draftMessage(MessageType.MsgHeartbeat, id, this.id, this.currentTerm);
       message.commit = commit;
       message.context = round;
+      if (this.resting) message.rejectHint = restTicks;
       // What the lease relies on; see `hasLease`.
       if (readMode === "lease") message.index = electionTicks;
       this.queue(message);
@@ -1012,6 +1138,7 @@ export class Raft implements AckedIndexes, CoreView {
       this.leasePromisedUntil = Math.max(this.leasePromisedUntil, this.ticks + promisedTicks);
     const reply = draftMessage(MessageType.MsgHeartbeatResp, message.from, this.id, this.currentTerm);
     reply.context = message.context;
+    if (this.settings.restTicks > 0) reply.rejectHint = this.followRest(message);
     // With a lease the response is a promise, which a member that never ran before would not honour after a crash.
     if (promisedTicks === 0 || this.durableTerm === this.currentTerm) this.queue(reply);
     else this.queueAfterAppend(reply);
@@ -1073,6 +1200,7 @@ export class Raft implements AckedIndexes, CoreView {
     if (progress.match < this.log.lastIndex() || progress.state === ProgressState.probe) {
       this.sendAppend(message.from, progress, true);
     }
+    if (this.settings.restTicks > 0) this.countConsent(message);
     if (message.context > 0) this.confirmReads(message.from, message.context);
   }
 

@@ -222,6 +222,14 @@ export class RawNode {
     this.raft.setElectionWindow(lowTicks, spreadTicks);
   }
 
+  /**
+   * With `restTicks`: whether this member may rest, as it may at first. `false` ends a rest of the whole group, and prevents the next.
+   * Count the elapsed ticks first.
+   */
+  allowRest(isAllowed: boolean): void {
+    this.raft.allowRest(isAllowed);
+  }
+
   /** Moves on to the term after `term`, so that the leader of `term` steps down at its next contact. @internal */
   leaveTerm(term: number): void {
     this.raft.leaveTerm(term);
@@ -314,6 +322,16 @@ export class RawNode {
 
   get lastIndex(): number {
     return this.raft.lastIndex;
+  }
+
+  /** Whether this member rests; see `restTicks`. */
+  get isResting(): boolean {
+    return this.raft.isResting;
+  }
+
+  /** How many ticks a resting member waits for a message that is due. @internal */
+  get restPatienceTicks(): number {
+    return this.raft.restPatienceTicks;
   }
 
   /** The term of an entry; 0 if the log does not have it. @internal */

@@ -120,7 +120,8 @@ export function assembleRegistry({
   const settings = { ...given, limits, onEvent: note, ...(restored === undefined ? {} : { restored }) };
   const prober = metrics?.measured(seams.prober) ?? seams.prober;
   const catchUp = (): Promise<void> => consistent.catchUp();
-  const node = new RegistryNode({ ...seams, prober, links, catchUp }, settings);
+  const { periodicTimers } = member;
+  const node = new RegistryNode({ ...seams, prober, links, catchUp, periodicTimers }, settings);
   const memory = budget && new RegistryMemory(node, budget.registry, bytesMin, onFull);
   metrics?.attach(node);
   storeMember.serveNeighbours((peer, bytes) => node.answer(peer, bytes));

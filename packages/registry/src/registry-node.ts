@@ -628,7 +628,9 @@ export class RegistryNode {
   private armTick(isResting: boolean): void {
     this.cancelTick();
     this.isResting = isResting;
-    this.cancelTick = this.seams.clock.setTimer(() => this.tick(), isResting ? unusedTickMs : tickMs);
+    const { clock, periodicTimers = clock } = this.seams;
+    const tick = (): void => this.tick();
+    this.cancelTick = isResting ? periodicTimers.setTimer(tick, unusedTickMs) : clock.setTimer(tick, tickMs);
   }
 
   /** Timed from now on the local clock, because other members' clocks are not comparable. */

@@ -56,6 +56,11 @@ export type ServerSettings = HandedSettings &
     /** Election timeouts are drawn from [min, max]. */
     readonly electionMinMs: number;
     readonly electionMaxMs: number;
+    /**
+     * Whether an idle cluster sends only two heartbeats a second, once all its members have this setting. A silent failure of an idle
+     * cluster's member is then noticed about half a second later. Default false.
+     */
+    readonly restWhenIdle?: boolean;
     /** Entries between two log compactions, and entries kept after one. */
     readonly snapshotEntries: number;
     readonly catchUpEntries: number;

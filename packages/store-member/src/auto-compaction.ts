@@ -214,7 +214,7 @@ export class AutoCompactor {
   }
 
   private every(everyMs: number, look: () => void): void {
-    this.clock.setTimer(() => {
+    this.member.periodicTimers.setTimer(() => {
       if (this.isStopped) return;
       look();
       this.every(everyMs, look);

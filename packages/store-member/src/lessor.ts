@@ -16,7 +16,7 @@
  *   committed and not applied yet.
  */
 
-import { pause } from "@quorate/foundation";
+import { type Clock, pause } from "@quorate/foundation";
 import { type Member, type MemberClock, MemberError, tickMs } from "@quorate/member";
 import {
   AlarmType,
@@ -30,6 +30,8 @@ import { DeadlineQueue } from "./deadline-queue.ts";
 import { confirmLeadership, leaderTerm, leadsIn } from "./leader-term.ts";
 
 const pollIntervalMs = 500;
+/** A periodic timer for a poll can fire this long after it was set. */
+const periodicPollMsMax = 1500;
 /** Revocations per poll: 1000 a second, as in etcd, so that mass expiry does not crowd out other work. */
 const revokesPerPoll = 500;
 /** With prompt expiry, polls follow the deadlines this closely, and revoke fewer leases each. */
@@ -94,7 +96,7 @@ export class Lessor {
   constructor(deps: LessorDeps) {
     this.deps = deps;
     if (deps.isPrompt) this.armAtDeadline();
-    else this.arm(pollIntervalMs, () => void this.expire());
+    else this.armPoll();
     if (deps.checkpointMs > 0) this.arm(deps.checkpointMs, () => void this.checkpoint());
   }
 
@@ -373,11 +375,26 @@ export class Lessor {
       promptIntervalMsMin,
       Math.min(pollIntervalMs, this.deadlines.nextMs - clock.now()),
     );
-    clock.setTimer(() => {
+    this.pollTimers.setTimer(() => {
       if (this.isStopped) return;
       void this.expire();
       this.armAtDeadline();
     }, waitMs);
+  }
+
+  private armPoll(): void {
+    this.pollTimers.setTimer(() => {
+      if (this.isStopped) return;
+      void this.expire();
+      this.armPoll();
+    }, pollIntervalMs);
+  }
+
+  /** A rest delays only the polls that can find nothing to expire. A grant ends the rest. */
+  private get pollTimers(): Pick<Clock, "setTimer"> {
+    const { clock, member } = this.deps;
+    const isNear = this.isExpiring || this.deadlines.nextMs - clock.now() < periodicPollMsMax;
+    return isNear ? clock : member.periodicTimers;
   }
 
   private arm(everyMs: number, look: () => void): void {

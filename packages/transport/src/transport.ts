@@ -4,6 +4,7 @@
  * `TcpTransport` and `MemoryNetwork` implement it; `test/transport-contract.ts` specifies the behaviour of both.
  */
 
+import type { Clock } from "@quorate/foundation";
 import type { Message, MessageType, NodeId, Snapshot } from "@quorate/raft";
 
 /** The addresses of members: `host:port`, IPv6 in brackets; several addresses are tried in rotation. */
@@ -135,6 +136,11 @@ export type Transport = {
   peers(): readonly NodeId[];
   /** A peer's statistics, or null if the peer is unknown. */
   stats(peer: NodeId): PeerStats | null;
+  /**
+   * Begins a rest of the member, whose `timers` then drive the pings; null ends it. Meanwhile each peer is heard at least every 1.5 s,
+   * and no link is closed for silence, because the member ends its rest first. Optional. @internal
+   */
+  rest?(timers: Pick<Clock, "setTimer"> | null): void;
   /** Partitions this member from its peers in both directions, or reconnects it. */
   isolate(on: boolean): void;
   /**

@@ -41,3 +41,16 @@ for (const [condition, changes] of Object.entries({
   "on a busy link": { hasHeartbeats: true, isBusy: true },
 }))
   test(`PingPacer: skips none ${condition}`, () => assert.equal(countPings(changes), 16));
+
+test("PingPacer: at rest, pings with every fourth heartbeat, or every second if it must keep the peer heard", () => {
+  const count = (yields: boolean, hasHeartbeats: boolean): number => {
+    const pacer = new PingPacer(tcpLimitsDefault, yields);
+    let heardAtMs = 0;
+    return Array.from({ length: 16 }, (_, at) => at * 500).filter((nowMs) => {
+      const isSent = pacer.takesPingAtRest(nowMs, heardAtMs);
+      if (isSent || hasHeartbeats) heardAtMs = nowMs;
+      return isSent;
+    }).length;
+  };
+  assert.deepEqual([count(false, true), count(true, false), count(false, false)], [4, 4, 8]);
+});

@@ -62,6 +62,7 @@ export function memberSettings(settings: ServerSettings): StartStoreSettings {
       electionMinMs: settings.electionMinMs,
       electionMaxMs: settings.electionMaxMs,
     },
+    restWhenIdle: settings.restWhenIdle ?? false,
     limits: {
       commandBytesMax,
       ...(settings.scrubIntervalMs === undefined ? {} : { scrubIntervalMs: settings.scrubIntervalMs }),

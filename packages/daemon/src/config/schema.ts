@@ -225,6 +225,14 @@ export const schema = [
       help: "heartbeat interval and election timeout. lan: 30 ms, 100-200 ms; default: 50 ms, 150-300 ms; wan: 80 ms, 250-500 ms",
     },
     {
+      name: "rest-when-idle",
+      kind: "switch",
+      default: "false",
+      support: "quorate",
+      option: "restWhenIdle",
+      help: "send only two heartbeats a second while the cluster is idle, if all members have this flag; a silent failure is then noticed about half a second later",
+    },
+    {
       name: "lease-reads",
       kind: "switch",
       default: "false",

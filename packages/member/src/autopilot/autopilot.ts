@@ -93,8 +93,9 @@ export class Autopilot {
 
   /** Called ten times per second. */
   poll(): void {
-    const { clock, progress, node } = this.deps.engine;
-    if (clock.now() >= this.observeAtMs) {
+    const { clock, progress, node, rest } = this.deps.engine;
+    // At rest there is one poll in each interval, which must not be skipped for being a little early.
+    if (clock.now() >= this.observeAtMs - (rest.isResting ? observeEveryMs / 2 : 0)) {
       this.observeAtMs = clock.now() + observeEveryMs;
       if (progress.hasLeader) this.recordFailures();
       this.act();

@@ -86,6 +86,10 @@ export class SelfManagement implements Management {
     return this.handover?.hasBegun ?? false;
   }
 
+  get isBusy(): boolean {
+    return this.isStopping || this.guard?.isWatching === true;
+  }
+
   poll(nowMs: number): void {
     const { engine } = this.deps;
     if (!engine.conditions.isIsolated && !engine.conditions.expectsRemoval)
@@ -107,11 +111,11 @@ export class SelfManagement implements Management {
 
   /** A learner never campaigns, so it would believe in a lost leader for ever, and let its clients wait. Only leaders send it messages. */
   private watchLeader(nowMs: number): void {
-    const { id, node, conditions, receivedMessages } = this.deps.engine;
+    const { id, node, conditions, receivedMessages, rest } = this.deps.engine;
     if (receivedMessages !== this.heard.messages || node.lead === none)
       this.heard = { messages: receivedMessages, atMs: nowMs };
     this.isLeaderSilent =
-      nowMs - this.heard.atMs > 2 * conditions.electionMs.high &&
+      nowMs - rest.silentSinceMs(this.heard.atMs, nowMs) > 2 * conditions.electionMs.high &&
       ![...node.config.voters, ...node.config.votersOutgoing].includes(id);
     if (this.isLeaderSilent) node.forgetLeader();
   }

@@ -50,7 +50,7 @@ export class ApplicationRequests {
   /** Sends a request to a peer, or to this member's own handler. @throws MemberError */
   async ask(peer: NodeId, bytes: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     this.engine.checkRunning();
-    const { id, transport, replica } = this.engine;
+    const { id, transport, replica, node, rest } = this.engine;
     if (peer === id) return this.inTime(this.handle(peer, bytes), timeoutMs);
     if (replica.roster.get(peer) === undefined)
       throw definiteError("member-not-found", `there is no member ${peer}`);
@@ -58,7 +58,8 @@ export class ApplicationRequests {
     try {
       // The caller may reuse its buffer immediately, but the links read it until it is sent.
       const own = bytes.slice();
-      answer = decodeReply(await transport.request(peer, requestKind.application, own, { timeoutMs }));
+      const response = transport.request(peer, requestKind.application, own, { timeoutMs });
+      answer = decodeReply(await (peer === node.lead ? rest.follow(response) : response));
     } catch (error) {
       if (error instanceof TransportError) throw toMemberError(peer, error);
       if (error instanceof FormatError)

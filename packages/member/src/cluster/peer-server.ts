@@ -66,6 +66,8 @@ export type AutopilotRequest =
 export type Management = {
   /** Whether this member must not be given a vote or the leadership any more. */
   readonly isStopping: boolean;
+  /** Whether it needs all of its polls, so that the member must not rest. */
+  readonly isBusy: boolean;
   /** Called ten times per second. */
   poll(nowMs: number): void;
   /** Serves a request on the leader. @throws MemberError */
@@ -409,11 +411,11 @@ export class PeerServer {
   }
 
   private async askPeer(peer: NodeId, request: AdminRequest, timeoutMs: number): Promise<unknown> {
-    const { node, transport } = this.engine;
+    const { node, transport, rest } = this.engine;
     let answer: AdminResponse;
     try {
       const bytes = encodeText(JSON.stringify(request));
-      const reply = await transport.request(peer, requestKind.admin, bytes, { timeoutMs });
+      const reply = await rest.follow(transport.request(peer, requestKind.admin, bytes, { timeoutMs }));
       answer = JSON.parse(decodeText(reply)) as AdminResponse;
     } catch (error) {
       const who = peer === node.lead ? "the leader" : `member ${peer}`;

@@ -63,6 +63,8 @@ export class IdentityGuard {
   /** The members whose last link was closed from their side, as at the end of a process. A partition leaves links silent, or resets them. */
   readonly ended = new Set<NodeId>();
   readonly isNew: boolean;
+  /** Whether the recovery of a lost majority needs continuous polls. */
+  isWatching = false;
   /** @deprecated Always null: the plug-in has this state. */
   readonly majority: ReleasedMajority | null = null;
   /** @deprecated Always null: the plug-in has this state. */
@@ -278,6 +280,7 @@ export class IdentityGuard {
       isWatching = false,
     } = this.recovery?.check(hasLeader) ?? {};
     this.hurry(haste);
+    this.isWatching = isWatching;
     const isLeaderless = !hasLeader && (leaderlessMs >= searchAfterMs || !this.hasHadLeader);
     let pauseMs = Math.min(routineSearchMs, everyMs);
     if (this.haste === "soon") pauseMs = 0;

@@ -37,6 +37,8 @@ export type RequestSource = {
 };
 
 const throttledAfterMs = 15_000;
+/** The election window of a slow link or disk varies by this much all the time. */
+const jitterTicks = 2;
 
 /** One member's view of its own state and its environment. */
 export class Conditions {
@@ -44,8 +46,8 @@ export class Conditions {
   mayCampaign: (isSoleVoter: boolean) => boolean = (): boolean => true;
   /** Why this member stays away from its peers, if it does. It then knows nothing about their quorum. */
   describeExclusion: () => string | null = (): null => null;
-  /** Parts of the member that are polled too. */
-  readonly polled: { poll(nowMs: number): void }[] = [];
+  /** Parts of the member that are polled too. A busy one prevents a rest, in which polls are rare. */
+  readonly polled: { poll(nowMs: number): void; readonly isBusy?: boolean }[] = [];
   readonly addressBook: AddressBook;
   /** Set when this member has asked for its own removal, which is then no warning. */
   expectsRemoval = false;
@@ -76,6 +78,8 @@ export class Conditions {
   private windowLowTicks: number;
   private windowSpreadTicks: number;
   private spreadFactor = 1;
+  /** Whether the window has just jumped, or is on its way back. At rest, that would take many times as long. */
+  private isAdapting = false;
   /** The last term in which a leader was known, or that of the start. */
   private ledTerm: number | null = null;
   /** Peers whose wall clocks are off. */
@@ -132,6 +136,17 @@ export class Conditions {
   /** Whether this member should not campaign now. */
   get isHeldBack(): boolean {
     return this.removed || this.isolated || this.stalledSinceMs !== null;
+  }
+
+  /** Whether a peer is not alive, the election window is moving, or a polled part has work. */
+  get isBusy(): boolean {
+    const { id, transport } = this.loop;
+    const isMissing = (peer: NodeId): boolean => peer !== id && this.health(peer) !== "alive";
+    return (
+      this.isAdapting ||
+      transport.peers().some(isMissing) ||
+      this.polled.some(({ isBusy }) => isBusy === true)
+    );
   }
 
   /** The window from which election timeouts are drawn now, in milliseconds. */
@@ -330,7 +345,7 @@ export class Conditions {
 
   /** Returns the timing of the links that were measured. */
   private checkPeers(nowMs: number): readonly LinkTiming[] {
-    const { transport, id, timing } = this.loop;
+    const { transport, id, timing, rest } = this.loop;
     // Silence counts only after an election timeout. A peer that is not alive is checked at every poll.
     this.peersDueAtMs = nowMs + (timing.electionTicks * tickMs) / 4;
     const links: LinkTiming[] = [];
@@ -338,7 +353,9 @@ export class Conditions {
       if (peer === id) continue;
       const stats = transport.stats(peer);
       if (stats === null) continue;
-      const { lastHeardAtMs, srttMs, rttvarMs } = stats;
+      const { srttMs, rttvarMs } = stats;
+      const lastHeardAtMs =
+        stats.lastHeardAtMs === null ? null : rest.silentSinceMs(stats.lastHeardAtMs, nowMs);
       this.checkClock(peer, stats);
       if (srttMs !== null && rttvarMs !== null) links.push({ srttMs, rttvarMs });
       const { change, probe } = this.detector.observe(peer, { lastHeardAtMs, srttMs, rttvarMs }, nowMs);
@@ -374,16 +391,14 @@ export class Conditions {
 
   private adaptWindow(links: readonly LinkTiming[]): void {
     const { timing } = this.loop;
-    const { lowTicks, spreadTicks } = adaptedWindow(
-      timing,
-      links,
-      this.diskMs + 4 * this.diskVarMs,
-      this.windowLowTicks,
-    );
+    const diskMs = this.diskMs + 4 * this.diskVarMs;
+    const { lowTicks, spreadTicks } = adaptedWindow(timing, links, diskMs, this.windowLowTicks);
     const { node } = this.loop;
     if (node.lead !== none || this.ledTerm === null) this.ledTerm = node.term;
     const factor = splitVoteFactor(timing, node.term - this.ledTerm);
     const isSame = lowTicks === this.windowLowTicks;
+    const isShrinking = !isSame && lowTicks > adaptedWindow(timing, links, diskMs).lowTicks;
+    this.isAdapting = isShrinking || lowTicks > this.windowLowTicks + jitterTicks;
     if (isSame && factor === this.spreadFactor) return;
     this.spreadFactor = factor;
     node.setElectionWindow(lowTicks, spreadTicks * factor);

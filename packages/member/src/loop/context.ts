@@ -37,6 +37,8 @@ type Environment = {
 /** The dependencies of an engine. */
 export type EngineDeps = Environment & {
   readonly random: Random;
+  /** The interval between heartbeats at rest; 0 if this member never rests. */
+  readonly restTicks: number;
   /**
    * The cluster incarnation, if this member has no state that records it; null if no member could report it. See
    * `bootstrap.ts`.
@@ -59,6 +61,12 @@ export type LoopContext = Environment & {
   readonly isRunning: boolean;
   /** The entries after this index are kept for a backup. */
   readonly keptAfterIndex: number;
+  /** See `rest.ts`. */
+  readonly rest: {
+    silentSinceMs(heardAtMs: number, nowMs: number): number;
+    noteRead(): void;
+    end(): void;
+  };
   /** @throws MemberError while the member cannot take requests */
   checkRunning(): void;
   emit(event: MemberEvent): void;

@@ -14,6 +14,7 @@ export function coreConfig(deps: EngineDeps, storage: Storage): RaftConfig {
     electionTicks: timing.electionTicks,
     electionSpreadTicks: timing.electionSpreadTicks,
     heartbeatTicks: timing.heartbeatTicks,
+    restTicks: deps.restTicks,
     storage,
     // The log keeps entries from before what the replica was filled from.
     applied: deps.replica.applied,

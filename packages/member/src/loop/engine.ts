@@ -50,6 +50,7 @@ import { ProposalGate } from "./proposal-gate.ts";
 import { Proposals } from "./proposals.ts";
 import { Reads } from "./reads.ts";
 import { Recovery } from "./recovery.ts";
+import { Rest } from "./rest.ts";
 import { Room } from "./room.ts";
 import { Snapshotter } from "./snapshotter.ts";
 import { StateFlusher } from "./state-flusher.ts";
@@ -100,6 +101,7 @@ export class Engine implements LoopContext {
   readonly tailGuard: TailGuard;
   readonly links: PeerLinks;
   readonly room: Room;
+  readonly rest: Rest;
   readonly proposalGate: ProposalGate;
   readonly volumeMonitor: VolumeMonitor;
   readonly snapshotter: Snapshotter;
@@ -192,6 +194,12 @@ export class Engine implements LoopContext {
     this.applier = new Applier(this, { flusher, gate, links, proposals, conditions });
     this.reads = new Reads(this);
     this.recovery = new Recovery(this);
+    const activity = {
+      hasWrites: () => proposals.hasPending,
+      hasReads: () => this.reads.hasPending,
+      isBusy: () => this.isBusy,
+    };
+    this.rest = new Rest(this, activity, deps.restTicks > 0);
     this.writer = new LogWriter(log, gate, () => clock.now(), {
       onDurable: (responses, report) => this.writeFinished(responses, report),
       onSnapshot: (snapshot, hardState) => this.snapshotter.restore(snapshot, hardState),
@@ -234,6 +242,7 @@ export class Engine implements LoopContext {
   private end(makeError: () => MemberError): void {
     this.endError = makeError();
     this.ticker.stop();
+    this.rest.stop();
     this.room.stop();
     this.snapshotter.releaseViews();
     this.batcher.reset();
@@ -445,6 +454,7 @@ export class Engine implements LoopContext {
     if (this.state !== "running") return;
     const nowMs = this.clock.now();
     const beat = this.ticker.begin(nowMs);
+    let hasDuty: boolean;
     try {
       if (beat.isShort) this.node.breakLease();
       if (beat.pausedMs > 0) {
@@ -453,18 +463,21 @@ export class Engine implements LoopContext {
       }
       // Time comes first: leases and promises are dated and checked against it, however late this iteration is.
       this.ticker.count(beat.quietTicks + beat.ticks);
+      this.rest.beginTurn(beat.pausedMs > 0);
       this.takeFinished();
       this.takeInbox(nowMs);
       this.reads.ask(nowMs);
       this.proposals.send();
       this.ticker.act();
-      if (this.ticker.takesDuty()) this.doDuty(nowMs);
+      hasDuty = this.ticker.takesDuty();
+      if (hasDuty) this.doDuty(nowMs);
       this.drain(nowMs);
     } catch (error) {
       this.fail("this member cannot continue", error);
       return;
     }
     if (this.isRunning) this.ticker.arm(nowMs);
+    this.rest.endTurn(nowMs, hasDuty);
     if (this.onIteration !== null) this.onIteration(nowMs);
   };
 
@@ -504,7 +517,7 @@ export class Engine implements LoopContext {
     if (!outcome.ok && outcome.code === "storage") throw new Error(outcome.message);
   }
 
-  /** The periodic work, ten times per second. */
+  /** The periodic work: ten times per second, or with each heartbeat at rest. */
   private doDuty(nowMs: number): void {
     // The error may have come from a snapshot transfer rather than a log write, and then only its caller saw it.
     if (this.log.error !== null) throw this.log.error;
@@ -519,6 +532,13 @@ export class Engine implements LoopContext {
     this.flusher.poll(nowMs);
     this.snapshotter.poll(nowMs);
     this.writer.rest(nowMs);
+    this.rest.poll(nowMs);
+  }
+
+  /** Whether anything needs the periodic work at its ordinary rate. */
+  private get isBusy(): boolean {
+    const { conditions, ticker, recovery, room } = this;
+    return conditions.isBusy || ticker.isHeld || !recovery.isDone || room.level !== "enough";
   }
 
   private drain(nowMs: number): void {
@@ -600,6 +620,7 @@ export class Engine implements LoopContext {
   /** Passes the transport's reports to the core. */
   reportUnreachable(peer: NodeId): void {
     if (this.state !== "running") return;
+    this.rest.end();
     this.check(this.node.reportUnreachable(peer));
     this.wake();
   }

@@ -4,14 +4,15 @@
  */
 
 import { type Message, MessageType } from "@quorate/raft";
+import { tickMs } from "../timing.ts";
 
 /** Monitors one member's outgoing heartbeats. */
 export class HeartbeatWatch {
   private readonly intervalMs: number;
   private readonly onLate: (peers: number, lateMs: number) => void;
-  /** The term of the latest heartbeats, and when they were sent. */
+  /** The term of the latest heartbeats, and when the next ones are due. */
   private term = 0;
-  private sentAtMs = 0;
+  private dueAtMs = 0;
 
   constructor(intervalMs: number, onLate: (peers: number, lateMs: number) => void) {
     this.intervalMs = intervalMs;
@@ -22,17 +23,19 @@ export class HeartbeatWatch {
   note(messages: readonly Message[], now: () => number): void {
     let peers = 0;
     let term = 0;
+    let restTicks = 0;
     for (const message of messages) {
       if (message.type !== MessageType.MsgHeartbeat) continue;
       peers++;
       term = message.term;
+      restTicks = message.rejectHint;
     }
     if (peers === 0) return;
     const nowMs = now();
-    const lateMs = nowMs - this.sentAtMs - this.intervalMs;
+    const lateMs = nowMs - this.dueAtMs;
     // As in etcd: a whole interval was missed.
     if (term === this.term && lateMs > this.intervalMs) this.onLate(peers, lateMs);
     this.term = term;
-    this.sentAtMs = nowMs;
+    this.dueAtMs = nowMs + Math.max(this.intervalMs, restTicks * tickMs);
   }
 }

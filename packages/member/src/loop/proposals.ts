@@ -77,6 +77,11 @@ export class Proposals {
       this.isOwn(origin) ? this.table.recipientOf(origin.serial) : null;
   }
 
+  /** Whether any proposal of this member waits for its outcome. */
+  get hasPending(): boolean {
+    return this.table.size > 0;
+  }
+
   // --- callers
 
   /** Proposes, and resolves with the result; see docs/member.md for the outcomes, and `Engine.read` for the time that it may take. */
@@ -111,6 +116,7 @@ export class Proposals {
       if (node.role !== Role.leader || node.term !== term) {
         throw definiteError("no-leader", `this member is not the leader in term ${term}`);
       }
+      this.loop.rest.end();
       const outcome = node.proposeBatch([data]);
       if (!outcome.ok) throw toMemberError(outcome);
       this.wait(serial, data.length, timeoutMs, { resolve, reject });
@@ -127,6 +133,7 @@ export class Proposals {
     return new Promise((resolve, reject) => {
       const { node, clock } = this.loop;
       this.table.add(serial, 0, clock.now() + timeoutMs, this.traced(serial, { resolve, reject }));
+      this.loop.rest.end();
       const outcome = node.proposeConfChange(change);
       this.batcher.noteChange(node.lastIndex);
       if (outcome.ok) this.place(serial, node.lastIndex, node.term, true);

@@ -50,6 +50,12 @@ export class Reads {
     this.loop = loop;
   }
 
+  /** Whether any read waits. */
+  get hasPending(): boolean {
+    const { safe, lease, round } = this.waiting;
+    return this.batches.length + safe.length + lease.length + round.length > 0;
+  }
+
   private get size(): number {
     return this.count(false) + this.count(true);
   }
@@ -94,6 +100,7 @@ export class Reads {
         index: 0,
       };
       this.batches.push(batch);
+      this.loop.rest.noteRead();
       const outcome = node.readIndex(batch.requestId, mode === "round" ? "safe" : mode);
       this.loop.check(outcome);
       if (!outcome.ok) this.refuse(batch, toMemberError(outcome));

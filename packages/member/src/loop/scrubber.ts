@@ -32,6 +32,11 @@ export class Scrubber {
     this.dueAtMs = loop.clock.now() + firstMs;
   }
 
+  /** Whether a round is in progress. */
+  get isBusy(): boolean {
+    return this.round !== null;
+  }
+
   /** Called ten times per second. */
   poll(nowMs: number): void {
     if (nowMs < this.dueAtMs || this.step !== null) return;

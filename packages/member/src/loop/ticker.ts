@@ -73,13 +73,14 @@ export class Ticker {
 
   /**
    * Sets the timer for the next tick that has an effect. An earlier timer stays set, and its iteration finds nothing to
-   * do.
+   * do. A resting member avoids that wake-up, and has no timer for the periodic work.
    */
   arm(nowMs: number): void {
     const quiet = this.isHeld ? dutyTicks : this.loop.node.ticksToEvent();
-    const atMs = this.pacer.plan(Math.min(this.ticksToDuty, quiet));
+    const { isResting } = this.loop.node;
+    const atMs = this.pacer.plan(isResting ? quiet : Math.min(this.ticksToDuty, quiet));
     if (this.cancel !== null) {
-      if (this.armedForMs <= atMs) return;
+      if (this.armedForMs <= atMs && !isResting) return;
       this.cancel();
     }
     this.armedForMs = atMs;
@@ -98,7 +99,7 @@ export class Ticker {
   };
 
   /** A member whose disk stalls must not campaign: it could not even vote for itself. */
-  private get isHeld(): boolean {
+  get isHeld(): boolean {
     if (this.loop.node.role === Role.leader) return false;
     return this.conditions.isHeldBack || !this.conditions.mayCampaign(this.conditions.isSoleVoter);
   }

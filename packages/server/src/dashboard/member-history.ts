@@ -72,6 +72,8 @@ export class MemberHistory {
       return;
     }
     if (source !== "member") return;
+    if (this.delay !== null && (event.kind === "rest-started" || event.kind === "rest-ended"))
+      this.delay.isResting = event.kind === "rest-started";
     if (lost !== null) {
       const details = { lead: idText(lost.lead), reason: lost.reason, by: idText(lost.by) };
       this.lost = { ...details, atMs: this.instruments.wallNow() };
@@ -85,7 +87,7 @@ export class MemberHistory {
     this.delay?.start();
     const takeSample = (): void => this.sample(member.term, member.commitIndex);
     takeSample();
-    this.stopSampling = repeat(this.instruments.clock, stepMs, takeSample);
+    this.stopSampling = repeat(member.periodicTimers, stepMs, takeSample);
   }
 
   /** Stops sampling. */

@@ -1,7 +1,8 @@
 /**
  * Measures how late the event loop runs a timer. Node's `monitorEventLoopDelay` wakes the process at its resolution for every
  * histogram, which was most of an idle member's CPU time. Here one timer serves all histograms, and slows down while the
- * process is idle. A stall that interrupts an idle period can therefore be understated by up to {@link idleIntervalMs}.
+ * process is idle. A stall that interrupts an idle period can therefore be understated by up to {@link idleIntervalMs}, or
+ * {@link restIntervalMs} while a member rests.
  */
 
 import { createHistogram, performance } from "node:perf_hooks";
@@ -9,6 +10,8 @@ import { alignedDelayMs } from "@quorate/foundation/system-clock";
 
 const busyIntervalMs = 10;
 const idleIntervalMs = 100;
+/** The directory lock is renewed at multiples of this anyway. */
+const restIntervalMs = 200;
 /** The process is busy if the event loop has worked for this share of the last interval. */
 const busyShare = 0.1;
 
@@ -22,12 +25,18 @@ function sampleAfter(intervalMs: number): void {
     const elapsedMs = performance.now() - startMs;
     for (const delay of measuring) delay.record(elapsedMs - intervalMs);
     const workedMs = elapsedMs - (performance.nodeTiming.idleTime - idleBeforeMs);
-    sampleAfter(workedMs > busyShare * elapsedMs ? busyIntervalMs : alignedDelayMs(idleIntervalMs));
+    sampleAfter(workedMs > busyShare * elapsedMs ? busyIntervalMs : idleDelayMs());
   }, intervalMs).unref();
+}
+
+function idleDelayMs(): number {
+  return alignedDelayMs([...measuring].some(({ isResting }) => isResting) ? restIntervalMs : idleIntervalMs);
 }
 
 /** The delays since the last {@link reset}, in milliseconds. Every figure is 0 while there are no samples. */
 export class EventLoopDelay {
+  /** Whether the member that this measures for rests. */
+  isResting = false;
   /** In microseconds. */
   private readonly histogram = createHistogram({ figures: 2 });
 

@@ -60,7 +60,10 @@ class PeerCounts {
 }
 
 /** The part of a member that these metrics read. */
-type LinkedMember = Pick<Member<unknown>, "id" | "links" | "status" | "members" | "hasDeparted">;
+type LinkedMember = Pick<
+  Member<unknown>,
+  "id" | "links" | "status" | "members" | "hasDeparted" | "periodicTimers"
+>;
 
 /** Counts for the links of one member. */
 export class PeerMetrics {
@@ -118,7 +121,7 @@ export class PeerMetrics {
   attach(member: LinkedMember): void {
     this.member = member;
     this.attachedAtMs = this.clock.now();
-    this.stopSampling = repeat(this.clock, sampleMs, () => this.sample());
+    this.stopSampling = repeat(member.periodicTimers, sampleMs, () => this.sample());
   }
 
   /** Stops sampling. */

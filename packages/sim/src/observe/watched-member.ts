@@ -104,6 +104,7 @@ export function watchTransport(inner: Transport, see: See): Transport {
     request: (peer, kind, bytes, options) => inner.request(peer, kind, bytes, options),
     peers: () => inner.peers(),
     stats: (peer) => inner.stats(peer),
+    rest: (timers) => inner.rest?.(timers),
     isolate: (on) => inner.isolate(on),
     close: () => inner.close(),
   };

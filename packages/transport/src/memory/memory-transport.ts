@@ -81,6 +81,8 @@ export class MemoryTransport implements Transport, LinkReceiver {
   private readonly outgoing: Set<SnapshotWriter> = new Set();
   private handlers: TransportHandlers | null = null;
   private cancelTick: CancelTimer = () => {};
+  /** Null unless the member rests. */
+  private restTimers: Pick<Clock, "setTimer"> | null = null;
   private isolated = false;
   private closed = false;
 
@@ -174,6 +176,12 @@ export class MemoryTransport implements Transport, LinkReceiver {
     const peer = this.peersById.get(id);
     if (peer === undefined) return null;
     return memoryPeerStats(peer, this.isOpen(peer.link), this.requests.count(id), this.options.clock.now());
+  }
+
+  /** @internal */
+  rest(timers: Pick<Clock, "setTimer"> | null): void {
+    this.restTimers = timers;
+    if (!this.closed) this.tick();
   }
 
   isolate(on: boolean): void {
@@ -400,15 +408,19 @@ export class MemoryTransport implements Transport, LinkReceiver {
   }
 
   private scheduleTick(): void {
+    const timers = this.restTimers ?? this.options.clock;
+    this.cancelTick();
+    this.cancelTick = timers.setTimer(() => this.tick(), this.limits.heartbeatMs);
+  }
+
+  private tick(): void {
     const { clock, wallNow } = this.options;
-    this.cancelTick = clock.setTimer(() => {
-      this.scheduleTick();
-      for (const peer of this.peersById.values()) {
-        if (!this.isOpen(peer.link)) continue;
-        const ping = encodePing({ sentAtMs: clock.now(), sentWallMs: wallNow() });
-        this.dispatch("ping", peer, Lane.urgent, ping);
-      }
-    }, this.limits.heartbeatMs);
+    this.scheduleTick();
+    for (const peer of this.peersById.values()) {
+      if (!this.isOpen(peer.link)) continue;
+      const ping = encodePing({ sentAtMs: clock.now(), sentWallMs: wallNow() });
+      this.dispatch("ping", peer, Lane.urgent, ping);
+    }
   }
 }
 

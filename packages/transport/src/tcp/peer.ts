@@ -236,7 +236,7 @@ export class Peer {
 
   /** Called once per `heartbeatMs`. `late` means that this process was paused, so silence proves nothing. */
   tick(nowMs: number, late: boolean): void {
-    const { limits, wallNow } = this.environment;
+    const { limits } = this.environment;
     for (const link of this.links) {
       const connection = link.connection;
       if (connection === null) continue;
@@ -251,10 +251,22 @@ export class Peer {
     }
     const urgent = this.links[0].connection;
     if (urgent?.isWritable !== true) return;
-    if (this.pings.takesPing(nowMs, this.spokeAtMs))
-      urgent.write(FrameType.ping, 0, encodePing({ sentAtMs: nowMs, sentWallMs: wallNow() }));
+    if (this.pings.takesPing(nowMs, this.spokeAtMs)) this.ping(urgent, nowMs);
     // No echo is outstanding, so the peer is not silent.
     else urgent.heardAtMs = nowMs;
+  }
+
+  /** Takes the place of {@link tick} while the member rests. Silence counts from the end of the rest. */
+  tickAtRest(nowMs: number): void {
+    const urgent = this.links[0].connection;
+    if (urgent === null) return;
+    urgent.heardAtMs = nowMs;
+    const heardAtMs = later(this.spokeAtMs, this.answeredAtMs);
+    if (urgent.isWritable && this.pings.takesPingAtRest(nowMs, heardAtMs)) this.ping(urgent, nowMs);
+  }
+
+  private ping(urgent: Connection, nowMs: number): void {
+    urgent.write(FrameType.ping, 0, encodePing({ sentAtMs: nowMs, sentWallMs: this.environment.wallNow() }));
   }
 
   /** Closes all connections in both directions, and aborts a snapshot transfer in progress. */

@@ -8,6 +8,10 @@
 
 import type { TcpLimits } from "../limits.ts";
 
+/** At rest, this end pings with every fourth heartbeat, and with every second one if nothing else is heard. */
+const restPingMs = 1750;
+const restSilenceMs = 750;
+
 /** All times are of the monotonic clock, in milliseconds. */
 export class PingPacer {
   private readonly limits: TcpLimits;
@@ -56,9 +60,21 @@ export class PingPacer {
       this.yields && Math.max(this.peerIntervalMs, nowMs - this.peerPingedAtMs) < heartbeatMs + slackMs;
     const isMeasured = this.isPrompt && !this.isBusy && nowMs - this.pingedAtMs < silenceMs / 2;
     if (isMeasured && (hasHeartbeats || hasPings)) return false;
+    this.notePing(nowMs);
+    return true;
+  }
+
+  /** The same while the member rests. `heardAtMs` is when anything last came from the peer. */
+  takesPingAtRest(nowMs: number, heardAtMs: number | null): boolean {
+    const isSilent = !this.yields && (heardAtMs === null || nowMs - heardAtMs >= restSilenceMs);
+    if (!isSilent && nowMs - this.pingedAtMs < restPingMs) return false;
+    this.notePing(nowMs);
+    return true;
+  }
+
+  private notePing(nowMs: number): void {
     this.pingedAtMs = nowMs;
     this.isBusy = false;
     this.isPrompt = false;
-    return true;
   }
 }

@@ -95,6 +95,8 @@ export class TcpTransport implements Transport {
   private readonly sending: Set<Promise<void>> = new Set();
   private cancelTick: CancelTimer = () => {};
   private tickDueAtMs = Number.POSITIVE_INFINITY;
+  /** Null unless the member rests. */
+  private restTimers: Pick<Clock, "setTimer"> | null = null;
   private isolated = false;
   private suspended = false;
   private closed = false;
@@ -218,7 +220,8 @@ export class TcpTransport implements Transport {
     for (const peer of touched) peer.pump();
     // Pings that are nearly due go with a heartbeat, so that idle members wake up once for both.
     const { clock, limits } = this.environment;
-    if (hasHeartbeat && clock.now() >= this.tickDueAtMs - limits.heartbeatMs / 4) this.tick();
+    if (!hasHeartbeat || this.restTimers !== null) return;
+    if (clock.now() >= this.tickDueAtMs - limits.heartbeatMs / 4) this.tick();
   }
 
   note(peer: NodeId, type: MessageType, bytes: Uint8Array): void {
@@ -286,6 +289,12 @@ export class TcpTransport implements Transport {
 
   stats(peer: NodeId): PeerStats | null {
     return this.peersById.get(peer)?.stats() ?? null;
+  }
+
+  /** @internal */
+  rest(timers: Pick<Clock, "setTimer"> | null): void {
+    this.restTimers = timers;
+    if (!this.closed) this.tick();
   }
 
   isolate(on: boolean): void {
@@ -443,7 +452,7 @@ export class TcpTransport implements Transport {
     const { clock, limits } = this.environment;
     this.cancelTick();
     this.tickDueAtMs = clock.now() + limits.heartbeatMs;
-    this.cancelTick = clock.setTimer(() => this.tick(), limits.heartbeatMs);
+    this.cancelTick = (this.restTimers ?? clock).setTimer(() => this.tick(), limits.heartbeatMs);
   }
 
   private tick(): void {
@@ -451,7 +460,10 @@ export class TcpTransport implements Transport {
     const nowMs = clock.now();
     const late = nowMs - this.tickDueAtMs > latenessHeartbeats * limits.heartbeatMs;
     this.scheduleTick();
-    for (const peer of this.peersById.values()) peer.tick(nowMs, late);
+    for (const peer of this.peersById.values()) {
+      if (this.restTimers === null) peer.tick(nowMs, late);
+      else peer.tickAtRest(nowMs);
+    }
   }
 }
 

@@ -355,7 +355,7 @@ export class Replica {
     this.cancelRefresh();
     this.isRefreshDue = false;
     if (member === null) return;
-    this.cancelRefresh = this.deps.clock.setTimer(() => this.refresh(), refreshEveryMs);
+    this.cancelRefresh = member.periodicTimers.setTimer(() => this.refresh(), refreshEveryMs);
     this.tokenFloor = this.readTokenFloor();
     const prospects = member.life?.prospects();
     const origin = prospects?.origin;

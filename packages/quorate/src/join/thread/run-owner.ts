@@ -13,6 +13,7 @@ import {
   saveCodeCache,
   startEmbeddedServer,
 } from "@quorate/daemon/embedded";
+import type { Clock } from "@quorate/foundation";
 import type { FailureReason } from "@quorate/foundation/log-events";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { autopilotTimingDefault, clusterIdOf, memberLimitsDefault } from "@quorate/member";
@@ -62,6 +63,17 @@ let lastWaitingLine = "";
 const run = newRunRecord();
 /** Why this replica may have the only copy of writes that belong in the archive. */
 let uploadFailure: string | null = null;
+
+/** Those of the latest member. */
+let periodicTimers: Pick<Clock, "setTimer"> = systemClock;
+
+/** Calls back about every `intervalMs`, for as long as the thread runs. */
+function repeat(intervalMs: number, callback: () => void): void {
+  periodicTimers.setTimer(() => {
+    repeat(intervalMs, callback);
+    callback();
+  }, intervalMs);
+}
 
 /** Creates the directories. @throws Error that names the directory and the remedy */
 export function prepare({ settings }: OwnerContext): Promise<void> {
@@ -177,11 +189,11 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
       void removeAbandoned(dataDir);
       if (isAvailable) void removeSetAside(dataDir, "old");
     }, cleanUpEveryMs);
-    setInterval(() => {
+    repeat(checkRoomEveryMs, () => {
       if (isAvailable) void removeSetAside(dataDir, "all-if-short");
-    }, checkRoomEveryMs);
+    });
   }
-  setInterval(() => void replica.checkSchedules(Date.now()), checkSchedulesEveryMs);
+  repeat(checkSchedulesEveryMs, () => void replica.checkSchedules(Date.now()));
   const port = URL.parse(settings.listenPeerUrls?.[0] ?? "")?.port ?? "";
   const peers = [settings.join ?? []].flat().map((peer) => (/:\d+$/.test(peer) ? peer : `${peer}:${port}`));
   const explainStart = (): string => (run.wasReady ? "" : lastWaitingLine);
@@ -247,6 +259,7 @@ async function startServer(
       },
       onMember(member) {
         events.name(() => member.members(), "another member");
+        ({ periodicTimers } = member);
         resumable?.noteOpened();
         options.onMember(member);
       },
@@ -291,7 +304,7 @@ function openLog({ settings, outbox }: OwnerContext): ServerLog {
     drain: () => Promise.resolve(),
     flushNow: () => outbox.flush(),
   });
-  setInterval(() => events.remind(), remindEveryMs);
+  repeat(remindEveryMs, () => events.remind());
   return log;
 }
 
