@@ -12,6 +12,7 @@ import { declaredNames } from "./assembly/setting-names.ts";
 import { defaultServerSettings } from "./settings/settings.ts";
 
 export { peerAccess, peerAddress } from "./assembly/member-settings.ts";
+export { returnMemoryAtRest } from "./assembly/memory-return.ts";
 export { saveCodeCache } from "./code-cache.ts";
 export { failureReasonOf } from "./failure-reason.ts";
 export { EventLog } from "./log/event-log.ts";

@@ -5,8 +5,8 @@
 
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { isMainThread } from "node:worker_threads";
+import { garbageCollector } from "./garbage-collector.ts";
 
 /** Node itself, the young generation, other threads and the C library's free memory. */
 const unmeasuredBytes = 64 * 1024 * 1024;
@@ -84,15 +84,9 @@ function readUsage(): Usage {
   return { bytes: heap.used_heap_size + heap.external_memory, heapBytes: heap.used_heap_size };
 }
 
-let gc = globalThis.gc;
-
 /** Collects a small heap at once, and a large one incrementally. */
 function collectGarbage(onCollected: () => void): void {
-  if (gc === undefined) {
-    setFlagsFromString("--expose-gc");
-    gc = runInNewContext("globalThis.gc") as typeof gc;
-    setFlagsFromString("--no-expose-gc");
-  }
+  const gc = garbageCollector();
   const finish = (): void => {
     // V8 frees buffers in the background, and waits for that at its next collection.
     gc?.({ type: "minor" });

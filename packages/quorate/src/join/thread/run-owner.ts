@@ -10,6 +10,7 @@ import {
   failureReasonOf,
   prepareDirectories,
   RecentLines,
+  returnMemoryAtRest,
   saveCodeCache,
   startEmbeddedServer,
 } from "@quorate/daemon/embedded";
@@ -239,6 +240,7 @@ async function startServer(
     settings.memoryBudgetBytes ||
     defaultMemoryBudgetBytes(1 / 4, settings.requestBytesMax ?? memberLimitsDefault.commandBytesMax);
   events.forgetServer();
+  let noteRest: ((isResting: boolean) => void) | null = null;
   const server = await startEmbeddedServer(
     { ...settings, memoryBudgetBytes, ...(settings.join === undefined && { clusterToken: standaloneToken }) },
     {
@@ -256,6 +258,8 @@ async function startServer(
       onEvent: (event) => {
         events.take(event);
         options.onEvent(event);
+        const kind = event.source === "member" ? event.event.kind : null;
+        if (kind === "rest-started" || kind === "rest-ended") noteRest?.(kind === "rest-started");
       },
       onMember(member) {
         events.name(() => member.members(), "another member");
@@ -266,6 +270,7 @@ async function startServer(
       onStoreEvent: (event) => events.take({ source: "store", event }),
     },
   );
+  noteRest = returnMemoryAtRest(systemClock, periodicTimers);
   server.schedules.prefixes.add(prefix);
   events.watchAlarms(() => server.storeMember.store.alarms);
   return server;

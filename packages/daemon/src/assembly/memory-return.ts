@@ -1,0 +1,59 @@
+/**
+ * Gives a member's memory back to the system after a burst.
+ *
+ * A resting member allocates almost nothing, so V8 would keep its garbage and its empty pages indefinitely. The collection that frees
+ * them pauses the thread for a tenth of a second or more, so it waits for a long rest, and runs between two of its heartbeats.
+ */
+
+import { getHeapStatistics } from "node:v8";
+import type { CancelTimer, Clock } from "@quorate/foundation";
+import { trimCHeap } from "../c-heap.ts";
+import { garbageCollector } from "./garbage-collector.ts";
+
+/** A shorter rest is a gap between requests. */
+const restMsMin = 5_000;
+/** The heartbeat and its responses pass first. */
+const afterHeartbeatMs = 20;
+/** A smaller growth is not worth a pause, and the compiled code that the collection discards. */
+const growthBytesMin = 24 * 1024 * 1024;
+/** The pause for a larger heap could cost an election. */
+const heapBytesMax = 96 * 1024 * 1024;
+
+/**
+ * Returns the function to call when this thread's member begins or ends a rest. Growth counts from this call. `periodicTimers` are the member's. `onReturned` is called
+ * after each collection.
+ */
+export function returnMemoryAtRest(
+  clock: Clock,
+  periodicTimers: Pick<Clock, "setTimer">,
+  onReturned?: () => void,
+): (isResting: boolean) => void {
+  let settledBytes = heldBytes();
+  let isDue = false;
+  let cancel: CancelTimer | null = null;
+  const collect = (): void => {
+    if (getHeapStatistics().used_heap_size > heapBytesMax) return;
+    isDue = false;
+    const gc = garbageCollector();
+    gc?.({ type: "major", flavor: "last-resort" });
+    // V8 frees buffers in the background, and waits for that at its next collection.
+    gc?.({ type: "minor" });
+    settledBytes = heldBytes();
+    void trimCHeap()
+      .catch(() => undefined)
+      .then(onReturned);
+  };
+  return (isResting) => {
+    cancel?.();
+    if (!isResting) return;
+    // V8 may shrink its heap during the wait, but that returns nothing of the C library's.
+    isDue ||= heldBytes() - settledBytes >= growthBytesMin;
+    if (isDue)
+      cancel = periodicTimers.setTimer(() => (cancel = clock.setTimer(collect, afterHeartbeatMs)), restMsMin);
+  };
+}
+
+function heldBytes(): number {
+  const { total_heap_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics();
+  return heapBytes + bufferBytes;
+}
