@@ -27,7 +27,18 @@ export function createEmbeddedClient(
         },
       }),
   );
-  return new Client(Object.assign(settings, inner));
+  return new Client(Object.assign(settings, inner, { isEmbedded: true }));
+}
+
+/** Creates a client that makes the calls of an embedded one on the connections of `dial`, for simulation. Throws ClientError `invalid`. */
+export function createClientAsEmbedded(
+  options: ClientOptions,
+  nextLeaseId: NonNullable<Settings["nextLeaseId"]>,
+): Client {
+  const settings = resolveSettings(options, () => {
+    throw new RangeError("this client needs the option dial");
+  });
+  return new Client(Object.assign(settings, { nextLeaseId, isEmbedded: true }));
 }
 
 /** Reports the client's background work. */

@@ -119,13 +119,13 @@ export function wallSleepMs(clock: Clock, sleepMs: number): number {
 }
 
 /** Calls the listener regularly while a test controls `Date`, to end sleeps that began before. Returns the function that cancels this. */
-export function onFakeDate(clock: Clock, listener: () => void): () => void {
+export function onFakeDate(clock: Clock, listener: () => void, timers = clock): () => void {
   let cancel = (): void => undefined;
   const poll = (): void => {
-    cancel = clock.setTimer(poll, fakeDatePollMs);
+    cancel = timers.setTimer(poll, fakeDatePollMs);
     if (isDateFake()) listener();
   };
-  if (clock === system) cancel = clock.setTimer(poll, fakeDatePollMs);
+  if (clock === system) cancel = timers.setTimer(poll, fakeDatePollMs);
   return () => cancel();
 }
 

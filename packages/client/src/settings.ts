@@ -167,7 +167,9 @@ export type Settings = {
   readonly isRequestTimeoutChosen?: boolean;
   /** Whether compactions spare open iterators. Only for a store that also compacts by size, because an iterator may be abandoned. */
   readonly sparesIterators?: boolean;
-  /** Chooses the IDs of the leases that the client manages. Default: the server chooses. @internal */
+  /** Whether the member usually keeps the order of the calls, and may have the service `quorate.holds.Holds`. @internal */
+  readonly isEmbedded?: boolean;
+  /** Chooses the IDs of the leases that the client manages. None returns within two million others. Default: the server chooses. @internal */
   readonly nextLeaseId?: (kind: LeaseKind) => bigint;
   readonly keepaliveTimeMs: number;
   readonly keepaliveTimeoutMs: number;

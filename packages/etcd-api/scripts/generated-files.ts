@@ -24,7 +24,8 @@ export function readDefinitions(): FileSchema[] {
 export function generateFiles(): Map<string, string> {
   const schemas = readDefinitions();
   const files = new Map(schemas.map((schema) => [schema.file.replace(/\.proto$/, ".ts"), emitFile(schema)]));
-  files.set("registry.ts", emitRegistry(schemas));
+  // The lists of all services and messages are published, and this service is not.
+  files.set("registry.ts", emitRegistry(schemas.filter(({ file }) => file !== "holds.proto")));
   return files;
 }
 

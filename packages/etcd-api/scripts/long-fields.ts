@@ -14,6 +14,8 @@ import type { LongForm } from "../src/message-type.ts";
 export const longFields: Readonly<Record<string, Readonly<Record<string, LongForm>>>> = {
   "mvccpb.KeyValue": { create_revision: "exact", mod_revision: "exact", version: "exact", lease: "id" },
 
+  "quorate.holds.ReleaseHoldRequest": { ID: "id", create_revision: "clamped" },
+
   "quorate.archive.WaitForArchiveRequest": { revision: "clamped" },
   "quorate.archive.WaitForArchiveResponse": { revision: "exact" },
 

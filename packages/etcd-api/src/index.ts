@@ -121,6 +121,7 @@ export {
 } from "./gen/encryption.ts";
 export { ResponseHeader } from "./gen/header.ts";
 export { HealthCheckRequest, HealthCheckResponse, healthService, ServingStatus } from "./gen/health.ts";
+export { holdsService } from "./gen/holds.ts";
 export {
   CompactionRequest,
   CompactionResponse,

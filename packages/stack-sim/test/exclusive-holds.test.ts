@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Client, Hold } from "@quorate/client";
 import { applyHoldNotice } from "@quorate/client/embedded";
-import { holdKinds, withClients } from "./scripted-clients.ts";
+import { holdKinds, withBothClients } from "./scripted-clients.ts";
 
 const kinds = Object.entries(holdKinds);
 const releasableKinds = [holdKinds.lock, holdKinds.semaphore];
@@ -23,7 +23,7 @@ async function deleteQueueKey(client: Client, position: number): Promise<void> {
 
 test("a partitioned holder's signal is aborted before the next grant, although its clock is 4.9 % slower", async () => {
   for (const [kind, take] of kinds)
-    await withClients(async ({ start, sleep }) => {
+    await withBothClients(async ({ start, sleep }) => {
       const holder = start("holder");
       holder.process.machineClock.setDrift(-49_000);
       const held = await take(holder.client, "job");
@@ -34,7 +34,7 @@ test("a partitioned holder's signal is aborted before the next grant, although i
 });
 
 test("a holder that cannot reconnect after a renewal without a response is aborted before the next grant", () =>
-  withClients(async ({ start, sleep }) => {
+  withBothClients(async ({ start, sleep }) => {
     const holder = start("holder");
     const held = await holdKinds.lock(holder.client, "job");
     holder.partition();
@@ -44,7 +44,7 @@ test("a holder that cannot reconnect after a renewal without a response is abort
   }));
 
 test("a late response to the renewal at a grant does not extend the hold", () =>
-  withClients(async ({ start, sleep }) => {
+  withBothClients(async ({ start, sleep }) => {
     const waiter = start("waiter");
     const first = await holdKinds.lock(start("first").client, "job");
     const waiting = holdKinds.lock(waiter.client, "job");
@@ -58,7 +58,7 @@ test("a late response to the renewal at a grant does not extend the hold", () =>
   }));
 
 test("a partitioned holder whose lease had been idle is aborted before the next grant", () =>
-  withClients(async ({ start, sleep }) => {
+  withBothClients(async ({ start, sleep }) => {
     const holder = start("holder");
     const earlier = await holdKinds.lock(holder.client, "job");
     await earlier.release();
@@ -70,7 +70,7 @@ test("a partitioned holder whose lease had been idle is aborted before the next 
   }));
 
 test("a late copy of a release does not free the next hold of the same lease", () =>
-  withClients(async ({ start }) => {
+  withBothClients(async ({ start }) => {
     const holder = start("holder");
     const earlier = await holdKinds.lock(holder.client, "job");
     let repeat = (): Promise<unknown> => assert.fail("no release was sent");
@@ -84,7 +84,7 @@ test("a late copy of a release does not free the next hold of the same lease", (
 
 test("a release aborts the signal before the next grant, although its response is late", async () => {
   for (const take of releasableKinds)
-    await withClients(async ({ start }) => {
+    await withBothClients(async ({ start }) => {
       const holder = start("holder");
       const held = await take(holder.client, "job");
       holder.delayResponse(1000);
@@ -96,7 +96,7 @@ test("a release aborts the signal before the next grant, although its response i
 
 test("a request whose response is lost still waits for the holder", async () => {
   for (const take of releasableKinds)
-    await withClients(async ({ start, sleep }) => {
+    await withBothClients(async ({ start, sleep }) => {
       const held = await take(start("holder").client, "job");
       const next = start("next");
       next.loseResponse();
@@ -108,7 +108,7 @@ test("a request whose response is lost still waits for the holder", async () => 
 });
 
 test("a waiter whose predecessor gives up still waits for the holder", () =>
-  withClients(async ({ start, sleep }) => {
+  withBothClients(async ({ start, sleep }) => {
     const held = await start("holder").client.lock("job");
     const impatient = start("impatient").client.lock("job", { waitMs: 1000 });
     await sleep(500);
@@ -121,7 +121,7 @@ test("a waiter whose predecessor gives up still waits for the holder", () =>
 
 test("a waiter whose key is gone is not granted together with another", async () => {
   for (const take of releasableKinds)
-    await withClients(async ({ start, sleep }) => {
+    await withBothClients(async ({ start, sleep }) => {
       const { client } = start("holder");
       const held = await take(client, "job");
       const granted: string[] = [];
@@ -142,7 +142,7 @@ test("a waiter whose key is gone is not granted together with another", async ()
 
 test("a holder is aborted when it reconnects, if the deletion of its key has been compacted", async () => {
   for (const [kind, take] of kinds)
-    await withClients(async ({ start, sleep, until }) => {
+    await withBothClients(async ({ start, sleep, until }) => {
       const [holder, { client }] = [start("holder"), start("operator")];
       const held = await take(holder.client, "job", 600);
       await sleep(1000);
@@ -161,7 +161,7 @@ test("a holder is aborted when it reconnects, if the deletion of its key has bee
 
 test("every hold ends at once when another cluster may take the place of its own", async () => {
   for (const notice of [{ hasLapsed: true }, { hasYielded: true }])
-    await withClients(async ({ start }) => {
+    await withBothClients(async ({ start }) => {
       const { client } = start("holder");
       const holds = await Promise.all(kinds.map(([kind, take]) => take(client, kind)));
       holds.push(await client.lock("own lease", { lease: await client.lease({ ttlSeconds: 10 }) }));
@@ -175,7 +175,7 @@ test("every hold ends at once when another cluster may take the place of its own
 
 test("a waiter gets no token below those that another cluster may have issued", async () => {
   for (const take of releasableKinds)
-    await withClients(async ({ start, sleep }) => {
+    await withBothClients(async ({ start, sleep }) => {
       const { client } = start("waiter");
       const held = await take(start("holder").client, "job");
       const waiting = take(client, "job");
@@ -188,7 +188,7 @@ test("a waiter gets no token below those that another cluster may have issued", 
 });
 
 test("a permit's token exceeds all that were granted before its request, although an earlier response is late", () =>
-  withClients(async ({ start, sleep }) => {
+  withBothClients(async ({ start, sleep }) => {
     const slow = start("slow");
     const semaphore = slow.client.semaphore("pool", { limit: 3 });
     slow.delayResponse(1000);

@@ -4,12 +4,15 @@ import assert from "node:assert/strict";
 import {
   type Client,
   type ClientError,
+  type ClientOptions,
   type Connection,
   createClient,
   type Hold,
   statusError,
 } from "@quorate/client";
+import { createClientAsEmbedded } from "@quorate/client/embedded";
 import { RpcCode } from "@quorate/etcd-api";
+import { ProcessLeases } from "@quorate/quorate/simulation";
 import { VirtualScenario } from "@quorate/testkit/fixtures/virtual-scenario";
 import type { SimulatedApplication } from "../src/simulated/simulated-testbed.ts";
 import { wrapDial } from "../src/workloads/wrap-dial.ts";
@@ -31,15 +34,23 @@ export const holdKinds = {
     new Promise<Hold>((resolve) => void client.singleton(name, resolve, { ttlSeconds })),
 } satisfies Record<string, (client: Client, name: string, ttlSeconds?: number) => Promise<Hold>>;
 
+/** Runs a script with the clients of `connect()`, and again with clients that make the calls of `join()`. */
+export async function withBothClients(script: (scene: Scene) => Promise<void>): Promise<void> {
+  await withClients(script);
+  await withClients(script, true);
+}
+
 /** Runs a script once the server is up. `SEED=N` changes the seed. */
-export function withClients(script: (scene: Scene) => Promise<void>): Promise<void> {
+export function withClients(script: (scene: Scene) => Promise<void>, isEmbedded = false): Promise<void> {
   // Leases expire as with `join()`.
   const plan = () => ({ settings: { "prompt-lease-expiry": true } });
   const virtual = new VirtualScenario(Number(process.env["SEED"] ?? 1), { plan });
   const { testbed, sleep, until } = virtual;
   const now = (): number => testbed.clock.now();
   const sleepUntil = (atMs: number): Promise<void> => sleep(atMs - now());
-  const start = (name: string): ScriptedClient => new ScriptedClient(virtual, name);
+  let tags = 0;
+  const start = (name: string): ScriptedClient =>
+    new ScriptedClient(virtual, name, isEmbedded ? new ProcessLeases(++tags) : null);
   const [server = assert.fail()] = testbed.machines;
   // As in production, a watch that catches up gets many revisions in one response.
   Object.assign(server.thresholds.member, { watchLimits: {} });
@@ -63,30 +74,50 @@ export class ScriptedClient {
   skewMs = 0;
   /** Delays the responses to renewals that have a stream of their own, as at a grant. */
   renewalDelayMs = 0;
+  /** The methods of its unary calls and keep-alive messages. Each list has those that were sent while another of them was open. */
+  readonly rounds: string[][] = [];
+  /** Replaces the next lease ID of a client of `join()`. */
+  nextLeaseId: bigint | null = null;
+  /** Drops the events of watches, but not their confirmations. */
+  hidesEvents = false;
+  private openCalls = 0;
   private readonly virtual: VirtualScenario;
-  private interceptor: Interceptor | null = null;
+  private readonly interceptors = new Map<string, Interceptor>();
   private readonly streams = new Set<() => void>();
   /** The messages of watches that are held back. */
   private held: (() => void)[] | null = null;
   private isRefused = false;
 
-  constructor(virtual: VirtualScenario, name: string) {
+  constructor(virtual: VirtualScenario, name: string, leases: ProcessLeases | null) {
     this.virtual = virtual;
     this.process = virtual.testbed.startApplication(name);
     const seams = this.process.clientSeams({});
-    this.client = createClient({
+    const options: ClientOptions = {
       ...seams,
       endpoints: virtual.testbed.machines.slice(0, 1).map(({ clientUrl }) => clientUrl),
       clock: { ...this.process.clock, wallNow: () => originMs + virtual.testbed.clock.now() + this.skewMs },
       dial: wrapDial(seams.dial, (connection) => this.wrap(connection)),
       coordination: { replica: name },
       onEvent: ignore,
-    });
+    };
+    this.client =
+      leases === null
+        ? createClient(options)
+        : createClientAsEmbedded(options, (kind) => {
+            const id = this.nextLeaseId ?? leases.next(kind);
+            this.nextLeaseId = null;
+            return id;
+          });
   }
 
   /** Intercepts the next transaction. */
   onNextTxn(interceptor: Interceptor): void {
-    this.interceptor = interceptor;
+    this.onNext("Txn", interceptor);
+  }
+
+  /** Intercepts the next unary call of a method. */
+  onNext(method: string, interceptor: Interceptor): void {
+    this.interceptors.set(method, interceptor);
   }
 
   /** The next transaction takes effect, and fails with an unknown outcome. */
@@ -121,19 +152,29 @@ export class ScriptedClient {
     return () => void (this.isRefused = false);
   }
 
+  private noteCall(method: string): void {
+    if (this.openCalls === 0) this.rounds.push([]);
+    this.rounds.at(-1)?.push(method);
+  }
+
   private wrap(connection: Connection): Partial<Connection> {
     return {
       ready: (limits) => (this.isRefused ? Promise.reject(dropped()) : connection.ready(limits)),
       unary: (method, ...rest) => {
-        const { interceptor } = this;
+        const interceptor = this.interceptors.get(method.name);
         const send = () => connection.unary(method, ...rest);
         if (this.isRefused) return Promise.reject(dropped());
-        if (interceptor === null || method.name !== "Txn") return send();
-        this.interceptor = null;
-        return interceptor(send);
+        this.interceptors.delete(method.name);
+        this.noteCall(method.name);
+        this.openCalls++;
+        const response = interceptor === undefined ? send() : interceptor(send);
+        const end = (): void => void this.openCalls--;
+        response.then(end, end);
+        return response;
       },
       duplex: (...call) => {
         const stream = connection.duplex(...call);
+        this.noteCall(call[0].name);
         const delay = (): Promise<void> => this.virtual.sleep(this.renewalDelayMs);
         return {
           send: (request) => stream.send(request),
@@ -158,6 +199,7 @@ export class ScriptedClient {
         };
         const stream = connection.open(method, metadata, {
           onMessage: (response) => {
+            if (this.hidesEvents && "created" in response && response.created === false) return;
             const deliver = (): unknown => this.streams.has(end) && listener.onMessage(response);
             if (this.held !== null && method.name === "Watch") this.held.push(deliver);
             else deliver();
@@ -165,7 +207,11 @@ export class ScriptedClient {
           onEnd: (error) => this.streams.delete(end) && listener.onEnd(error),
         });
         this.streams.add(end);
-        return { send: (request) => stream.send(request), cancel };
+        const send: typeof stream.send = (request) => {
+          if (method.name === "LeaseKeepAlive") this.noteCall(method.name);
+          stream.send(request);
+        };
+        return { send, cancel };
       },
     };
   }

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { holdKinds, withClients } from "./scripted-clients.ts";
+import { holdKinds, withBothClients } from "./scripted-clients.ts";
 
 const kinds = Object.entries(holdKinds);
 
 test("a stall of less than half the TTL loses no hold, whenever it begins", () =>
-  withClients(async ({ start, sleep }) => {
+  withBothClients(async ({ start, sleep }) => {
     const { client, process } = start("holder");
     const holds = await Promise.all(kinds.map(([kind, take]) => take(client, kind)));
     for (let runMs = 500; runMs <= 7000; runMs += 500) {
@@ -21,7 +21,7 @@ test("a stall of less than half the TTL loses no hold, whenever it begins", () =
   }));
 
 test("after a stall beyond the TTL the holds have passed on, and their signals are aborted", () =>
-  withClients(async ({ start, sleep, until }) => {
+  withBothClients(async ({ start, sleep, until }) => {
     const [holder, next] = [start("holder"), start("next")];
     const holds = await Promise.all(kinds.map(([kind, take]) => take(holder.client, kind)));
     const resume = holder.process.pause();
@@ -38,7 +38,7 @@ test("after a stall beyond the TTL the holds have passed on, and their signals a
 
 test("throwIfLost throws after a stall beyond the TTL, before any timer has run", async () => {
   for (const [kind, take] of kinds)
-    await withClients(async ({ start }) => {
+    await withBothClients(async ({ start }) => {
       const { client, process } = start("holder");
       const hold = await take(client, "job");
       process.machineClock.spend(10_000);
@@ -47,7 +47,7 @@ test("throwIfLost throws after a stall beyond the TTL, before any timer has run"
 });
 
 test("a write whose response arrives during a stall succeeds, and has taken effect once", () =>
-  withClients(async ({ start, sleep }) => {
+  withBothClients(async ({ start, sleep }) => {
     const writer = start("writer");
     writer.onNextTxn((send) => {
       const response = send();
@@ -63,7 +63,7 @@ test("a write whose response arrives during a stall succeeds, and has taken effe
   }));
 
 test("a write that times out during a stall has taken effect once, and its outcome is unknown", () =>
-  withClients(async ({ start, sleep }) => {
+  withBothClients(async ({ start, sleep }) => {
     const writer = start("writer");
     writer.onNextTxn((send) => {
       const response = send();

@@ -6,7 +6,7 @@
 import { pause, toError } from "@quorate/foundation";
 import { type CallOptions, definiteError, type Member, type MemberClock, MemberError } from "@quorate/member";
 import { none } from "@quorate/raft";
-import type { Outcome, Store } from "@quorate/store";
+import { type Outcome, type Result, rangeRequest, type Store, type StoreEvent } from "@quorate/store";
 import { beginCall, type PendingCall } from "./call-deadline.ts";
 import type { Lessor } from "./lessor.ts";
 import {
@@ -37,6 +37,9 @@ export type LeaseTime = {
   readonly keys: readonly Uint8Array[];
 };
 
+/** A key of a lock or a semaphore, and the ID of its lease. */
+export type HeldKey = { readonly id: bigint; readonly key: Uint8Array; readonly createRevision: number };
+
 /** The dependencies of {@link LeaseCalls}. */
 export type LeaseCallsDeps = {
   readonly member: Member<Outcome>;
@@ -53,12 +56,16 @@ export type KeepAliveOptions = CallOptions & { readonly onEnding?: (() => void) 
 type KeepAlive = PendingCall<KeptAlive> &
   Pick<KeepAliveOptions, "onEnding"> & { readonly id: bigint; readonly revision: number };
 
+type Attempt<Value> = (timeoutMs: number) => Promise<Value | null>;
+
 /** The calls about leases at one member. */
 export class LeaseCalls {
   private readonly deps: LeaseCallsDeps;
   private waiting: KeepAlive[] = [];
   private count = 0;
   private isScheduled = false;
+  /** By lease, while it is being released: the number of calls, and whether its revocation has deleted any key. */
+  private readonly releases = new Map<bigint, { calls: number; hadKeys: boolean }>();
 
   constructor(deps: LeaseCallsDeps) {
     this.deps = deps;
@@ -82,12 +89,49 @@ export class LeaseCalls {
     });
   }
 
+  /** Renews up to `idsPerRequestMax` leases. Resolves to their TTLs: 0 for an unknown lease, and −1 to try again. @throws MemberError */
+  renewAll(ids: readonly bigint[], options: CallOptions): Promise<readonly number[]> {
+    return this.untilAnswered((timeoutMs) => this.renewAtLeader(ids, timeoutMs), options);
+  }
+
+  /** Runs the revocation of a key's lease, and finds out whether the key was gone before it. @throws MemberError */
+  async release(
+    { id, key, createRevision }: HeldKey,
+    revoke: () => Promise<Outcome>,
+  ): Promise<Result<{ readonly wasGone: boolean }>> {
+    const release = this.releases.get(id) ?? { calls: 0, hadKeys: false };
+    release.calls++;
+    this.releases.set(id, release);
+    try {
+      const outcome = await revoke();
+      if (!outcome.ok) return outcome;
+      // A revocation has a revision of its own only if it deletes keys.
+      const revision = outcome.response.revision - Number(release.hadKeys);
+      const found = this.deps.store.range(rangeRequest({ key, revision, keysOnly: true }));
+      // That revision may have just been compacted.
+      const wasGone = found.ok ? found.response.kvs[0]?.createRevision !== createRevision : !release.hadKeys;
+      return { ok: true, response: { wasGone } };
+    } finally {
+      if (--release.calls === 0) this.releases.delete(id);
+    }
+  }
+
+  /** Processes an event from apply. */
+  noteEvent(event: StoreEvent): void {
+    if (event.kind !== "lease-removed") return;
+    const release = this.releases.get(event.id);
+    if (release !== undefined) release.hadKeys = event.keys > 0;
+  }
+
   /** How long a lease lasts. @throws MemberError */
   async remaining(id: bigint, options: CallOptions): Promise<LeaseSeconds> {
-    const { clock, requestTimeoutMs } = this.deps;
-    const call = beginCall<LeaseSeconds>(clock, options.timeoutMs ?? requestTimeoutMs, options, noLeader);
-    void this.findRemaining(id, call);
-    return call.promise;
+    const attempt = (timeoutMs: number): Promise<LeaseSeconds | null> =>
+      this.atLeader(
+        () => this.remainingHere(id, timeoutMs),
+        async (ask) =>
+          decodeLeaseSeconds(await ask(encodeStoreRequest({ kind: "lease-time", id }), timeoutMs)),
+      );
+    return this.untilAnswered(attempt, options);
   }
 
   /** A lease's remaining time according to this member; null if it is not the leader. */
@@ -123,11 +167,7 @@ export class LeaseCalls {
     const calls = [...batch.values()].flat();
     let renewals: readonly number[] | null = null;
     try {
-      const timeoutMs = this.timeoutOf(calls);
-      renewals = await this.atLeader(
-        () => this.deps.lessor.renew(ids, timeoutMs),
-        async (ask) => decodeRenewals(await ask(encodeStoreRequest({ kind: "renew", ids }), timeoutMs)),
-      );
+      renewals = await this.renewAtLeader(ids, this.timeoutOf(calls));
     } catch (error) {
       const reason = toError(error);
       for (const call of calls) call.reject(reason);
@@ -147,15 +187,25 @@ export class LeaseCalls {
     }
   }
 
-  private async findRemaining(id: bigint, call: PendingCall<LeaseSeconds>): Promise<void> {
+  private renewAtLeader(ids: readonly bigint[], timeoutMs: number): Promise<readonly number[] | null> {
+    return this.atLeader(
+      () => this.deps.lessor.renew(ids, timeoutMs),
+      async (ask) => decodeRenewals(await ask(encodeStoreRequest({ kind: "renew", ids }), timeoutMs)),
+    );
+  }
+
+  /** Repeats an attempt while it resolves to null. @throws MemberError */
+  private untilAnswered<Value>(attempt: Attempt<Value>, options: CallOptions): Promise<Value> {
+    const { clock, requestTimeoutMs } = this.deps;
+    const call = beginCall<Value>(clock, options.timeoutMs ?? requestTimeoutMs, options, noLeader);
+    void this.repeat(attempt, call);
+    return call.promise;
+  }
+
+  private async repeat<Value>(attempt: Attempt<Value>, call: PendingCall<Value>): Promise<void> {
     try {
       while (!call.isSettled()) {
-        const timeoutMs = this.timeoutOf([call]);
-        const found = await this.atLeader(
-          () => this.remainingHere(id, timeoutMs),
-          async (ask) =>
-            decodeLeaseSeconds(await ask(encodeStoreRequest({ kind: "lease-time", id }), timeoutMs)),
-        );
+        const found = await attempt(this.timeoutOf([call]));
         if (found !== null) return call.resolve(found);
         await pause(this.deps.clock, retryAfterMs);
       }

@@ -47,7 +47,13 @@ import { doInTurns } from "./call-deadline.ts";
 import { CorruptionCheck } from "./corruption-check.ts";
 import { deletionBytes, followFullDeletion } from "./deletion-size.ts";
 import { type EncryptionSettings, noKeys, ValueEncryption } from "./encryption/value-encryption.ts";
-import { type KeepAliveOptions, type KeptAlive, LeaseCalls, type LeaseTime } from "./lease-calls.ts";
+import {
+  type HeldKey,
+  type KeepAliveOptions,
+  type KeptAlive,
+  LeaseCalls,
+  type LeaseTime,
+} from "./lease-calls.ts";
 import { Lessor } from "./lessor.ts";
 import { type LongReadKind, LongReads, resultJob } from "./long-reads.ts";
 import { StoreMaintenance } from "./maintenance.ts";
@@ -469,6 +475,16 @@ export class StoreMember {
     return this.calls.keepAlive(id, options);
   }
 
+  /** Renews up to 1,000 leases at once; see {@link LeaseCalls.renewAll}. @throws MemberError @internal */
+  renewLeases(ids: readonly bigint[], options: CallOptions = {}): Promise<readonly number[]> {
+    return this.calls.renewAll(ids, options);
+  }
+
+  /** Revokes a key's lease, and reports whether the key was gone before that. @throws MemberError @internal */
+  releaseHold(held: HeldKey, options: StoreCallOptions = {}): Promise<Result<{ readonly wasGone: boolean }>> {
+    return this.calls.release(held, () => this.execute({ kind: "lease-revoke", id: held.id }, options));
+  }
+
   /** All leases known to this member: in order of expiry on the leader, and by ID elsewhere. */
   leaseIds(): readonly bigint[] {
     return this.lessor.byEnd();
@@ -674,6 +690,7 @@ export class StoreMember {
   /** Called inside apply, so it only records the event. */
   noteStore(event: StoreEvent): void {
     this.lessor.noteEvent(event);
+    this.calls.noteEvent(event);
     this.auth.note(event);
     this.encryption.note(event);
     this.compactor.note(event);

@@ -6,6 +6,7 @@
 import {
   AuthenticateRequest,
   authService,
+  holdsService,
   kvService,
   type LeaseRevokeRequest,
   leaseService,
@@ -26,9 +27,11 @@ import type { CallMetadata, DuplexStream } from "./connection.ts";
 import { canceledError, type Endpoint, encodeToBuffer } from "./endpoint.ts";
 import { EntryWindow } from "./entry-window.ts";
 import { firstResponse } from "./first-response.ts";
+import { HoldCalls } from "./hold-calls.ts";
 import { LeasedWrites } from "./leased-writes.ts";
 import { OwnDeletions } from "./own-deletions.ts";
 import { PeriodicChecks } from "./periodic-checks.ts";
+import { PeriodicTimers } from "./periodic-timers.ts";
 import { followsWatches, isRepeatable, needsLeader } from "./repeatable.ts";
 import { TokenSource } from "./token.ts";
 import { within } from "./within.ts";
@@ -92,6 +95,10 @@ const writtenTermsMax = 32;
 const writePaths = new Set<string>(
   (["put", "deleteRange", "txn"] as const).map((name) => kvService.methods[name].path),
 );
+const revocationPaths = new Set<string>([
+  leaseService.methods.leaseRevoke.path,
+  holdsService.methods.release.path,
+]);
 /** The longest wait for a connection before the next endpoint is dialed too. */
 const nextDialMs = 1000;
 /** Fake time often passes the default timeout by accident, so the call gets enough real time for an election. */
@@ -123,6 +130,10 @@ export class Caller {
   readonly entryWindow: EntryWindow;
   /** @internal */
   readonly checks = new PeriodicChecks();
+  /** @internal */
+  readonly timers: PeriodicTimers;
+  /** @internal */
+  readonly holds: HoldCalls;
   /** The keys that wait or hold in a queue. @internal */
   readonly queueKeys = new ShortLivedSet<{ noteTokenFloor(floor: number): void }>();
   private readonly closing = new AbortController();
@@ -136,6 +147,8 @@ export class Caller {
     this.settings = settings;
     this.balancer = new Balancer(settings);
     this.entryWindow = new EntryWindow(settings.clock);
+    this.timers = new PeriodicTimers(settings.clock, settings.isEmbedded === true);
+    this.holds = new HoldCalls(settings, (method, request, options) => this.unary(method, request, options));
     this.lifetime = this.closing.signal;
     this.tokens = settings.credentials === null ? null : new TokenSource(() => this.authenticate());
   }
@@ -166,7 +179,7 @@ export class Caller {
     options: InnerOptions,
   ): Promise<Response> {
     if (this.starting.size > 0 && followsWatches(method, request)) await this.watchesStarted(method, plan);
-    if (method.path === leaseService.methods.leaseRevoke.path) {
+    if (revocationPaths.has(method.path)) {
       const [{ id }, { clock }] = [request as LeaseRevokeRequest, this.settings];
       // The other half of the time is for the revocation itself.
       const waitMs = this.leftMs(plan) / 2;

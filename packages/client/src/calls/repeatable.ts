@@ -6,6 +6,7 @@
 import {
   AlarmAction,
   type AlarmRequest,
+  holdsService,
   kvService,
   leaseService,
   type Method,
@@ -33,6 +34,7 @@ const leaderPaths: ReadonlySet<string> = new Set(
     kvService.methods.txn,
     kvService.methods.compact,
     leaseService.methods.leaseGrant,
+    holdsService.methods.release,
     leaseService.methods.leaseRevoke,
     leaseService.methods.leaseTimeToLive,
   ].map(({ path }) => path),
@@ -53,6 +55,7 @@ const keyPaths: ReadonlySet<string> = new Set(
     kvService.methods.put,
     kvService.methods.deleteRange,
     kvService.methods.txn,
+    holdsService.methods.release,
     leaseService.methods.leaseRevoke,
     leaseService.methods.leaseTimeToLive,
   ].map(({ path }) => path),

@@ -30,6 +30,8 @@ export type MirrorOptions = {
   readonly probeEveryMs: number;
   /** Where the regular reads wait, if they may be late. */
   readonly checks?: PeriodicChecks;
+  /** While this returns true, one successful read for each session of the watch is enough. */
+  readonly trustsWatch?: () => boolean;
   /** Awaited before the changes become visible in the mirror. Must not throw. */
   readonly beforeChanges?: (changes: readonly KeyChange[]) => Promise<void>;
   /** Called at the moment at which the changes have become visible. */
@@ -64,6 +66,7 @@ export class Mirror {
   /** Reads that found the store ahead. Each confirms the copy once it has reached their revision. */
   private unconfirmed: { readonly revision: number; readonly startMs: number }[] = [];
   private reloading = new AbortController();
+  private watch: Watch | null = null;
   /** Whether a load or a change is in progress, and how many have ended. */
   private isUpdating = false;
   private updates = 0;
@@ -85,6 +88,11 @@ export class Mirror {
 
   get size(): number {
     return this.entries.size;
+  }
+
+  /** See `Watch.session`. */
+  get session(): object | null {
+    return this.watch?.session ?? null;
   }
 
   get(key: Bytes): KeyValue | undefined {
@@ -168,7 +176,8 @@ export class Mirror {
       try {
         await this.update(() => this.load());
         const startRevision = this.revision + 1;
-        for await (const batch of new Watch(watches, { prefix: this.prefix, startRevision, signal })) {
+        this.watch = new Watch(watches, { prefix: this.prefix, startRevision, signal });
+        for await (const batch of this.watch) {
           failures = 0;
           // A read may have overtaken the watch. The changes in between cancel out, and would bring back deleted keys.
           if (batch.revision <= this.revision) continue;
@@ -233,19 +242,22 @@ export class Mirror {
   }
 
   private async probeRegularly(): Promise<void> {
-    const { probeEveryMs, checks } = this.options;
+    const { probeEveryMs, checks, trustsWatch } = this.options;
+    const { periodClock } = this.coordinator.caller.timers;
     const probe = (): Promise<number | null> => this.probe(2 * probeEveryMs, this.signal);
     /** The copy's revision when the previous read found the store ahead. */
     let behindAt = 0;
+    let confirmedSession: object | null = null;
     for (;;) {
-      await pause(this.coordinator.clock, probeEveryMs, this.signal);
+      await pause(periodClock, probeEveryMs, this.signal);
       if (this.signal.aborted) return;
-      const { revision } = this;
-      if (revision === 0) continue;
+      const { revision, session } = this;
+      if (revision === 0 || (session !== null && session === confirmedSession && trustsWatch?.())) continue;
       try {
         const isBehind = (await (checks?.run(probe) ?? probe())) !== null;
         if (isBehind && behindAt === this.revision && !this.isUpdating) this.reloading.abort();
         behindAt = isBehind ? revision : 0;
+        confirmedSession = isBehind ? null : session;
       } catch (error) {
         this.fail(toClientError(error));
       }

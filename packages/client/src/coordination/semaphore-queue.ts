@@ -79,6 +79,7 @@ export class SemaphoreQueue {
   /** Reports the loss of a granted key when it is deleted, until the signal is aborted. */
   async watch(key: QueueKey, signal: AbortSignal): Promise<void> {
     const { mirror } = this;
+    key.watchSession = () => mirror.session;
     await mirror.until(() => mirror.revision >= key.createRevision, Number.POSITIVE_INFINITY, signal);
     if (signal.aborted) return;
     if (await mirror.until(() => this.isGone(key), Number.POSITIVE_INFINITY, signal)) key.lose();
@@ -97,6 +98,7 @@ export class SemaphoreQueue {
     this.openMirror ??= new Mirror(this.coordinator, this.prefix, {
       probeEveryMs,
       checks: this.coordinator.caller.checks,
+      trustsWatch: () => this.coordinator.caller.settings.isEmbedded === true && !this.local.hasWaiters,
     });
     return this.openMirror;
   }
@@ -136,7 +138,7 @@ export class SemaphoreQueue {
       .else(read);
     const hadRoom = compare.createRevision({ prefix }).lessThan(this.roomAt + 1);
     for (let next = !isLong && isTry ? txn.if(hadRoom) : txn; ; next = txn) {
-      const result = await next.commit(queueKey.putOptions(limits));
+      const result = await queueKey.commit(next, limits);
       const { keyValues } = result.results[0];
       const own = keyValues.find((keyValue) => Buffer.compare(keyValue.key, key) === 0);
       const revision = result.succeeded ? result.revision : own?.createRevision;

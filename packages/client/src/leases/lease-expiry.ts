@@ -7,6 +7,7 @@
  */
 
 import { type Clock, Deadline } from "@quorate/foundation";
+import type { PeriodicTimers } from "../calls/periodic-timers.ts";
 import { ClientError } from "../client-error.ts";
 import { StallRecord, stallRemedy } from "../stall.ts";
 
@@ -14,6 +15,8 @@ import { StallRecord, stallRemedy } from "../stall.ts";
 export type LeaseExpiryListener = {
   /** Renewals are then due at shared moments. */
   readonly hasManyLeases?: boolean;
+  /** The timers that the client's periodic work shares. Renewals are then due at their moments. */
+  readonly timers?: PeriodicTimers | undefined;
   /** Time to renew. `isBusy`: the event loop has delayed this call. */
   onDue(expiry: LeaseExpiry, isBusy: boolean): void;
   /** When the stream last had a response. While it has some, a renewal is only waiting for its turn. */
@@ -63,7 +66,7 @@ export class LeaseExpiry {
   private patience: Deadline | null = null;
   private cancelTimer: () => void = () => {};
 
-  /** `sentMs`: when the grant was sent. The lease counts as held for `trustedShare` of its TTL. */
+  /** `sentMs`: when the grant was sent. The lease counts as held for `trustedShare` of its TTL, which is Infinity until its grant. */
   constructor(
     id: bigint,
     ttlSeconds: number,
@@ -98,6 +101,24 @@ export class LeaseExpiry {
     return this.isDue;
   }
 
+  /** Whether the lease is not granted yet. */
+  get isReserved(): boolean {
+    return this.ttlMs === Number.POSITIVE_INFINITY;
+  }
+
+  /** A renewal with a timeout of its own is about to be sent. Returns that timeout. {@link renewed} or {@link unanswered} follows. */
+  sentTogether(): number {
+    const [nowMs, patienceMs] = [this.clock.now(), this.patienceMs()];
+    this.stalls.noteTimer(nowMs, nowMs + patienceMs, this.heldSinceMs);
+    return patienceMs;
+  }
+
+  /** Handles the response to a regular renewal, which was sent at `sentMs`. */
+  renewed(ttlSeconds: number, sentMs: number): void {
+    this.isDue = false;
+    this.extend(ttlSeconds, sentMs);
+  }
+
   /** A renewal is about to be sent. */
   sent(): void {
     this.sentMs = this.clock.now();
@@ -110,8 +131,7 @@ export class LeaseExpiry {
     const sentMs = this.sentMs;
     if (sentMs === null) return;
     this.endRenewal();
-    this.isDue = false;
-    this.extend(ttlSeconds, sentMs);
+    this.renewed(ttlSeconds, sentMs);
   }
 
   /** {@link answered} for any renewal, which was sent at `sentMs`. */
@@ -150,12 +170,14 @@ export class LeaseExpiry {
 
   private arm(): void {
     this.cancelTimer();
-    if (this.signal.aborted) return;
+    if (this.signal.aborted || this.isReserved) return;
     const nowMs = this.clock.now();
     const atMs = this.isDue ? this.heldSinceMs + this.ttlMs : this.dueAtMs();
     const silentAtMs = nowMs + (this.patience?.leftMs() ?? Number.POSITIVE_INFINITY);
     this.stalls.noteTimer(nowMs, Math.min(atMs, silentAtMs), this.heldSinceMs);
-    this.cancelTimer = this.clock.setTimer(() => this.tick(), Math.max(0, atMs - nowMs));
+    const tick = (): void => this.tick();
+    this.cancelTimer =
+      this.owner.timers?.setAt(tick, atMs) ?? this.clock.setTimer(tick, Math.max(0, atMs - nowMs));
   }
 
   private tick(): void {
@@ -191,6 +213,7 @@ export class LeaseExpiry {
 
   private dueAtMs(): number {
     const dueAtMs = this.heldSinceMs + this.ttlMs / 3;
+    if (this.owner.timers !== undefined) return this.owner.timers.momentMs(dueAtMs, this.ttlMs / 3);
     return this.owner.hasManyLeases === true ? sharedMomentMs(dueAtMs, this.ttlMs) : dueAtMs;
   }
 

@@ -13,9 +13,9 @@ import { checkOptions } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { type Caller, type CallOptions, callRules } from "../calls/caller.ts";
 import { within } from "../calls/within.ts";
-import { ClientError, closedError, toClientError } from "../client-error.ts";
+import { asUnknown, ClientError, closedError, toClientError } from "../client-error.ts";
 import type { LeaseKind } from "../settings.ts";
-import { ShortLivedMap } from "../short-lived.ts";
+import { ShortLivedMap, ShortLivedSet } from "../short-lived.ts";
 import { LeaseExpiry, type LeaseExpiryListener } from "./lease-expiry.ts";
 import { LeaseStream } from "./lease-stream.ts";
 
@@ -105,6 +105,8 @@ type Entry = {
   readonly expiry: LeaseExpiry;
   stream: LeaseStream;
   readonly requestedSeconds: number;
+  /** How many IDs the hub had drawn when this lease was granted. */
+  readonly drawnAt: number;
   /** The pending renewal of `refresh`. */
   renewal?: { readonly startMs: number; readonly done: Promise<void> } | undefined;
 };
@@ -115,6 +117,8 @@ const leasesPerBusyStream = 2;
 const streamsMax = 32;
 /** After this many IDs that are taken, the server chooses one. */
 const ownIdsMax = 3;
+/** A suspended lease is given up after this many later IDs, so that {@link LeaseHub.reserve} never gets the ID of one that may resume. */
+const laterIdsMax = 1_000_000;
 
 /** All leases of a client. */
 export class LeaseHub {
@@ -122,6 +126,10 @@ export class LeaseHub {
   private readonly trustedShare: number;
   private readonly streams: LeaseStream[] = [];
   private readonly held = new ShortLivedMap<Lease, Entry>();
+  private readonly heldIds = new ShortLivedSet<bigint>();
+  private drawnIds = 0;
+  /** How often all leases were reported as lost. */
+  private losses = 0;
   /** Cancels the replacement of a lost lease. */
   private readonly regrants = new Map<Lease, AbortController>();
   /** Leases that were released while held, and whose revocation no server has confirmed yet. */
@@ -140,6 +148,12 @@ export class LeaseHub {
 
   /** Grants a lease and keeps it alive. */
   async grant(options: LeaseOptions): Promise<Lease> {
+    const { id, ttl, sentMs } = await this.requestGrant(options);
+    if (this.caller.lifetime.aborted) throw closedError();
+    return this.keepAlive(id, ttl, sentMs, options);
+  }
+
+  private async requestGrant(options: LeaseOptions): Promise<{ id: bigint; ttl: number; sentMs: number }> {
     const { clock } = this.caller.settings;
     let sentMs = clock.now();
     const request = LeaseGrantRequest.create({ ttl: options.ttlSeconds, id: options.id ?? 0n });
@@ -152,8 +166,46 @@ export class LeaseHub {
       },
     });
     if (error !== "") throw new ClientError("internal", error, { serverText: error });
-    if (this.caller.lifetime.aborted) throw closedError();
-    return this.keepAlive(id, ttl, sentMs, options);
+    return { id, ttl, sentMs };
+  }
+
+  /**
+   * Returns a lease that is not granted yet, so that a write can name it at once. It protects nothing until {@link grantReserved} has
+   * resolved. Null unless the member keeps the order of the calls. @internal
+   */
+  reserve(kind: LeaseKind, ttlSeconds: number): Lease | null {
+    const { nextLeaseId, isEmbedded, clock } = this.caller.settings;
+    if (nextLeaseId === undefined || isEmbedded !== true) return null;
+    for (;;) {
+      const id = nextLeaseId(kind);
+      this.drawnIds++;
+      if (this.heldIds.has(id)) continue;
+      const lease = this.keepAlive(id, Number.POSITIVE_INFINITY, clock.now(), { ttlSeconds });
+      return Object.assign(lease, { ttlSeconds });
+    }
+  }
+
+  /** Grants a reserved lease, unless it is released first. Throws ClientError, and `lease-lost` if it must be replaced. @internal */
+  async grantReserved(lease: Lease, timeoutMs: number | undefined): Promise<void> {
+    lease.throwIfLost();
+    const entry = this.held.get(lease) as Entry;
+    const { id, signal, ttlSeconds } = lease;
+    const { losses } = this;
+    const granted = await this.requestGrant({ id, ttlSeconds, signal, timeoutMs, repeatable: true }).catch(
+      (cause: unknown) => {
+        const { code, outcome } = toClientError(cause);
+        if (code !== "already-exists") throw cause;
+        if (outcome === "refused") throw new ClientError("lease-lost", "the ID of a new lease is taken");
+        // It is the lease of a first attempt whose response was lost. A renewal shows how long it lasts.
+        return this.requestRenewal(id, { signal, timeoutMs }).catch((error: unknown) => {
+          throw asUnknown(toClientError(error));
+        });
+      },
+    );
+    if (this.losses !== losses || granted.ttl <= 0)
+      throw new ClientError("lease-lost", "a new lease has ended during its grant", { outcome: "unknown" });
+    Object.assign(lease, { ttlSeconds: granted.ttl });
+    entry.expiry.extend(granted.ttl, granted.sentMs);
   }
 
   /** Like {@link grant}, for a lease that the client manages. @internal */
@@ -161,6 +213,7 @@ export class LeaseHub {
     const { nextLeaseId } = this.caller.settings;
     for (let tries = 0; nextLeaseId !== undefined && tries < ownIdsMax; tries++) {
       try {
+        this.drawnIds++;
         return await this.grant({ ...options, id: nextLeaseId(kind), repeatable: true });
       } catch (error) {
         // It may be the lease of a first attempt whose response was lost. When its TTL began is unknown, so it is left to expire.
@@ -196,21 +249,24 @@ export class LeaseHub {
     const untilMs = settings.clock.now() + lease.remainingMs();
     const entry = this.held.get(lease);
     if (entry === undefined || entry.expiry.isRenewing) return null;
-    const { requestedSeconds } = entry;
+    const { requestedSeconds, drawnAt } = entry;
     const sinceMs = untilMs - ttlSeconds * 1_000 * this.trustedShare;
     this.release(lease, this.suspension);
     return {
       id,
       requestedSeconds,
-      isUsable: () => !lifetime.aborted && untilMs - settings.clock.now() > ttlSeconds * 500,
-      resume: () => this.keepAlive(id, ttlSeconds, sinceMs, { ttlSeconds: requestedSeconds }),
+      isUsable: () =>
+        !lifetime.aborted &&
+        untilMs - settings.clock.now() > ttlSeconds * 500 &&
+        this.drawnIds - drawnAt < laterIdsMax,
+      resume: () => this.keepAlive(id, ttlSeconds, sinceMs, { ttlSeconds: requestedSeconds }, drawnAt),
     };
   }
 
   /** Returns a released lease, or a stand-in with an unknown ID while a revocation of the real one would hit another user. */
   ended(released: Lease): Lease {
     const { id, ttlSeconds } = released;
-    if (!this.held.keys().some((each) => each.id === id)) return released;
+    if (!this.heldIds.has(id)) return released;
     const lease = this.keepAlive(id ^ (1n << 62n), ttlSeconds, this.caller.settings.clock.now(), {
       ttlSeconds,
     });
@@ -220,25 +276,41 @@ export class LeaseHub {
 
   /** Renews on a stream of its own, which neither waits behind the regular renewals nor delays them. */
   private async renewOnce(entry: Entry, startMs: number): Promise<void> {
-    const { caller } = this;
     const { id, signal } = entry.expiry;
-    let sentMs = startMs;
-    const onSend = (): void => {
-      sentMs = caller.settings.clock.now();
-    };
     try {
-      const options = { signal, onSend, repeatable: true, requiresLeader: true };
-      const { ttl } = await caller.unary(
-        leaseService.methods.leaseKeepAlive,
-        LeaseKeepAliveRequest.create({ id }),
-        options,
-      );
+      const { ttl, sentMs } = await this.requestRenewal(id, { signal });
       entry.expiry.extend(ttl, sentMs);
     } catch (error) {
       if (!signal.aborted) throw error;
     } finally {
       if (entry.renewal?.startMs === startMs) entry.renewal = undefined;
     }
+  }
+
+  private async requestRenewal(id: bigint, limits: CallOptions): Promise<{ ttl: number; sentMs: number }> {
+    const { caller } = this;
+    let sentMs = caller.settings.clock.now();
+    const onSend = (): void => {
+      sentMs = caller.settings.clock.now();
+    };
+    const options = { ...limits, onSend, repeatable: true, requiresLeader: true };
+    const request = LeaseKeepAliveRequest.create({ id });
+    const { ttl } = await caller.unary(leaseService.methods.leaseKeepAlive, request, options);
+    return { ttl, sentMs };
+  }
+
+  /** Renews a lease together with the others that are due, and on its stream if that fails. */
+  private renewTogether(entry: Entry): void {
+    const { expiry } = entry;
+    this.caller.holds.renew({
+      id: expiry.id,
+      patienceMs: expiry.sentTogether(),
+      onRenewed: (ttlSeconds, sentMs) => expiry.renewed(ttlSeconds, sentMs),
+      onFailed() {
+        expiry.unanswered();
+        if (!expiry.signal.aborted) entry.stream.renew(expiry);
+      },
+    });
   }
 
   private pickStream(leasesMax = leasesPerStream): LeaseStream {
@@ -258,13 +330,22 @@ export class LeaseHub {
     stream.leases++;
   }
 
-  private keepAlive(id: bigint, ttl: number, sentMs: number, options: LeaseOptions): Lease {
-    const { clock } = this.caller.settings;
+  private keepAlive(
+    id: bigint,
+    ttl: number,
+    sentMs: number,
+    options: LeaseOptions,
+    drawnAt = this.drawnIds,
+  ): Lease {
+    const { settings, holds, timers } = this.caller;
+    const { clock } = settings;
     const stream = this.pickStream();
     stream.leases++;
     const owner: LeaseExpiryListener = {
       hasManyLeases: this.held.size >= leasesPerStream,
+      timers: holds.isAvailable ? timers : undefined,
       onDue: (expiry, isBusy) => {
+        if (holds.isAvailable) return this.renewTogether(entry);
         if (isBusy) this.spread(entry);
         entry.stream.renew(expiry);
       },
@@ -274,7 +355,8 @@ export class LeaseHub {
     };
     const expiry = new LeaseExpiry(id, ttl, sentMs, clock, owner, this.trustedShare);
     const lease = new Lease(this, expiry, ttl);
-    const entry: Entry = { lease, expiry, stream, requestedSeconds: options.ttlSeconds };
+    const entry: Entry = { lease, expiry, stream, requestedSeconds: options.ttlSeconds, drawnAt };
+    this.heldIds.add(id);
     this.held.set(lease, entry);
     return lease;
   }
@@ -295,7 +377,9 @@ export class LeaseHub {
 
   /** Reports all leases as lost. */
   loseAll(why: string): void {
-    for (const { expiry } of this.held.values()) if (!expiry.signal.aborted) expiry.lose(why);
+    this.losses++;
+    for (const { expiry } of this.held.values())
+      if (!expiry.signal.aborted && !expiry.isReserved) expiry.lose(why);
   }
 
   /** Stops renewing all leases without revoking them. `reason` aborts their signals. */
@@ -310,6 +394,7 @@ export class LeaseHub {
     const entry = this.held.get(lease);
     if (entry === undefined) return;
     this.held.delete(lease);
+    this.heldIds.delete(lease.id);
     entry.expiry.release(
       error ?? new ClientError("lease-lost", `lease ${lease.id.toString(16)} was released`),
     );

@@ -198,12 +198,16 @@ class SharedLease {
 
   private planAudit(): void {
     const { clock } = this.caller.settings;
-    this.setTimer(Math.max(0, this.auditAtMs - clock.now()), () => {
+    const { timers } = this.caller;
+    const audit = (): void => {
       this.auditAtMs = clock.now() + this.lease.ttlSeconds * 1_000;
       this.planAudit();
       // The next audit tries again.
       this.audit().catch(() => undefined);
-    });
+    };
+    this.cancelTimer();
+    if (!this.lease.signal.aborted)
+      this.cancelTimer = timers.setAt(audit, timers.momentMs(this.auditAtMs, this.lease.ttlSeconds * 1_000));
   }
 
   private async audit(): Promise<void> {

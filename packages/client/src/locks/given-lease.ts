@@ -27,6 +27,8 @@ export function useGivenLease(caller: Caller, lease: Lease, isUsed: () => boolea
   return {
     lease,
     isReused: false,
+    isGranted: true,
+    grant: () => Promise.resolve(),
     refresh: () => Promise.resolve(),
     expose: () => lease,
     hasOtherUses: () => Promise.resolve(false),

@@ -5,6 +5,9 @@
  * key. That is done only if the program has not asked for the lease, no other key is attached to it, and no request that
  * names it can still arrive. Another program may have read the ID from the key, and may yet revoke it, so the lease then
  * stays with that queue. An idle lease is not renewed.
+ *
+ * With an embedded member, a grant travels with the put, and a revocation reports whether the key was still there. A new lease then costs
+ * no round, so a lease is reused only if that needs no read.
  */
 
 import { LeaseTimeToLiveRequest, leaseService } from "@quorate/etcd-api";
@@ -63,14 +66,12 @@ export class LeasePool {
       idle.requestedSeconds === ttlSeconds && (idle.boundTo ?? queue) === queue;
     const index = queue === null ? -1 : this.idle.findLastIndex(fits);
     const [idle] = index < 0 ? [] : this.idle.splice(index, 1);
-    if (idle === undefined || !idle.isUsable())
-      return new PooledLease(
-        this,
-        await this.hub.grantFor(this.kind, { ...options, ttlSeconds }),
-        queue,
-        null,
-      );
-    const pooled = new PooledLease(this, idle.resume(), queue, idle);
+    if (idle === undefined || !idle.isUsable()) {
+      const reserved = this.hub.reserve(this.kind, ttlSeconds);
+      const lease = reserved ?? (await this.hub.grantFor(this.kind, { ...options, ttlSeconds }));
+      return new PooledLease(this, lease, queue, null, reserved === null);
+    }
+    const pooled = new PooledLease(this, idle.resume(), queue, idle, true);
     // The renewal runs beside the put, and is awaited at the grant.
     pooled.refresh().catch(() => undefined);
     return pooled;
@@ -129,6 +130,9 @@ export class LeasePool {
 class PooledLease implements KeyLease {
   readonly lease: Lease;
   readonly isReused: boolean;
+  isGranted: boolean;
+  /** Resolves when the grant has ended, to whether the lease may be this client's. Null until the grant is sent. */
+  private granting: Promise<boolean> | null = null;
   private readonly pool: LeasePool;
   /** Null once the lease must not be reused. */
   private queue: string | null;
@@ -139,7 +143,14 @@ class PooledLease implements KeyLease {
   private isExposed = false;
 
   /** `idle` is null for a new lease. */
-  constructor(pool: LeasePool, lease: Lease, queue: string | null, idle: IdleLease | null) {
+  constructor(
+    pool: LeasePool,
+    lease: Lease,
+    queue: string | null,
+    idle: IdleLease | null,
+    isGranted: boolean,
+  ) {
+    this.isGranted = isGranted;
     this.pool = pool;
     this.lease = lease;
     this.queue = queue;
@@ -147,6 +158,17 @@ class PooledLease implements KeyLease {
     this.isReused = idle !== null;
     this.isTidy = !this.isReused;
     this.checkedMs = idle?.checkedMs ?? pool.caller.settings.clock.now();
+  }
+
+  grant({ signal, timeoutMs }: CallOptions): Promise<void> {
+    const { hub, caller } = this.pool;
+    const granted = hub.grantReserved(this.lease, timeoutMs).then(() => void (this.isGranted = true));
+    this.granting = granted.then(
+      () => true,
+      (error: unknown) => toClientError(error).outcome === "unknown",
+    );
+    // The grant outlasts a cancellation, so that a revocation can wait for it.
+    return within(caller, granted, "", { signal, timeoutMs: Number.POSITIVE_INFINITY });
   }
 
   refresh(signal?: AbortSignal, slackMs?: number): Promise<void> {
@@ -173,9 +195,11 @@ class PooledLease implements KeyLease {
     return this.pool.track(this.deleteOrRevoke(key, options));
   }
 
-  abandon({ createRevision, isInDoubt }: QueueKey): () => Promise<unknown> {
+  abandon(key: QueueKey): () => Promise<unknown> {
     const { pool, lease } = this;
+    const { createRevision, isInDoubt } = key;
     pool.hub.release(lease);
+    if (!this.isGranted) return () => this.removeUngranted(key, {});
     // A new leader extends all leases, so after an outage the key would block its queue for another TTL.
     return async () => (createRevision > 0 || isInDoubt) && revokeLease(pool.caller, lease.id, {});
   }
@@ -193,6 +217,7 @@ class PooledLease implements KeyLease {
 
   private async deleteOrRevoke(key: QueueKey, options: CallOptions): Promise<void> {
     const { pool, lease } = this;
+    if (!this.isGranted) return this.removeUngranted(key, options);
     if (await this.isReusableAfter(key, options)) {
       await key.delete(options);
       const suspended = this.queue !== null && !key.wasGone ? pool.hub.suspend(lease) : null;
@@ -200,22 +225,51 @@ class PooledLease implements KeyLease {
       this.isPassedOn = true;
       return pool.keep({ ...suspended, checkedMs: this.checkedMs, boundTo: this.boundTo });
     }
-    // A revocation does not tell whether the key was still there.
-    if (key.isVerified && key.lostWith === null) key.wasGone = !(await key.exists(options));
-    pool.hub.release(lease);
-    await revokeLease(pool.caller, lease.id, options).catch((error: unknown) => {
+    await this.revoke(key, options).catch((error: unknown) => {
       // Another user has attached a key that this one may not delete. It expires with the lease.
       if (toClientError(error).code !== "permission-denied") throw error;
       return key.delete(options);
     });
   }
 
+  private async revoke(key: QueueKey, options: CallOptions): Promise<void> {
+    const { pool, lease } = this;
+    const { caller, hub } = pool;
+    if (key.isVerified && key.lostWith === null) {
+      if (caller.holds.isAvailable) {
+        hub.release(lease);
+        const held = { id: lease.id, key: key.key, createRevision: key.createRevision };
+        const wasGone = await caller.holds.release(held, options);
+        key.wasGone = wasGone === true;
+        if (wasGone !== null) return;
+      }
+      // etcd's revocation does not tell whether the key was still there.
+      key.wasGone = !(await key.exists(options));
+    }
+    hub.release(lease);
+    await revokeLease(caller, lease.id, options);
+  }
+
+  /** Removes what a put may have left whose grant has failed, or has not ended yet. */
+  private async removeUngranted(key: QueueKey, options: CallOptions): Promise<void> {
+    const { lease, granting } = this;
+    const { caller, hub } = this.pool;
+    if (granting === null || (key.createRevision === 0 && !key.isInDoubt)) return hub.release(lease);
+    // A member serves revocations first, and one that overtakes the grant would remove nothing.
+    const mayBeOwn = await within(caller, granting, "the grant of a lease has not ended", options);
+    hub.release(lease);
+    if (mayBeOwn) await revokeLease(caller, lease.id, options);
+    else if (key.createRevision > 0) await deleteKey(caller, key.key, key.createRevision, options);
+  }
+
   private async isReusableAfter(key: QueueKey, options: CallOptions): Promise<boolean> {
     const nowMs = this.pool.caller.settings.clock.now();
     const livedMs = key.createRevision === 0 ? 0 : nowMs - key.storedMs;
     if (this.queue === null || key.isInDoubt || key.lostWith !== null || livedMs > briefMs) return false;
+    const isInstant = livedMs < (key.isJustGranted ? sameTaskMs : instantMs);
+    if (this.pool.caller.holds.isAvailable) return isInstant && nowMs - this.checkedMs < briefMs;
     const isFrequent = this.pool.isFrequent(this.queue, this.lease);
-    if (livedMs >= (key.isJustGranted ? sameTaskMs : instantMs)) {
+    if (!isInstant) {
       if (!isFrequent) return false;
       this.boundTo = this.queue;
     } else if (nowMs - this.checkedMs < briefMs) return true;

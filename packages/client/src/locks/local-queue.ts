@@ -94,6 +94,11 @@ export class LocalQueue {
     this.hasOneKey = hasOneKey;
   }
 
+  /** Whether any task waits. */
+  get hasWaiters(): boolean {
+    return this.waiters.size > 0;
+  }
+
   /** The requests that have no place, oldest first. */
   placeless(): LocalRequest[] {
     return [...this.waiters.values()].flatMap(({ request, place }) => (place === null ? [request] : []));

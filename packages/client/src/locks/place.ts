@@ -124,7 +124,9 @@ export class Place {
       const limits = { timeoutMs: Math.max(1, leftMs), signal: attempt.signal };
       const key = await this.recipe.createKey(limits);
       this.key = key;
-      this.progressMs = clock.now();
+      const onLeased = (): void => void (this.progressMs = clock.now());
+      if (key.keyLease.isGranted) onLeased();
+      else key.onLeased = onLeased;
       key.onLeft = this.listener.onLeft;
       key.whenLost((reason) => attempt.abort(reason));
       try {
@@ -132,12 +134,16 @@ export class Place {
       } catch (cause) {
         const error = key.lostWith ?? toClientError(cause);
         if (isLoss(error)) key.keyLease.discard();
-        // An idle lease may have been revoked, or lost in a restore. That is no concern of the task.
-        if (this.isWithdrawn || !isLoss(error) || !key.keyLease.isReused || key.createRevision > 0)
-          throw error;
+        // An idle lease may have been revoked, or lost in a restore, and a new one's ID may be taken. That is no concern of the task.
+        const isReplaceable = !key.keyLease.isGranted || (key.keyLease.isReused && key.createRevision === 0);
+        if (this.isWithdrawn || !isLoss(error) || !isReplaceable) throw error;
         this.key = null;
         key.onLeft = null;
-        void key.withdraw(true);
+        const withdrawn = key.withdraw(true);
+        if (key.createRevision === 0) continue;
+        // The next key would wait behind this one.
+        await withdrawn;
+        if (this.isWithdrawn) throw error;
       }
     }
   }

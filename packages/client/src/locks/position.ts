@@ -77,7 +77,7 @@ export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueK
   const watchKey = (): void => {
     if (isWatching) return;
     isWatching = true;
-    void isDeleted(caller, watches, key, fencingToken, signal).then((isGone) => isGone && queueKey.lose());
+    void isDeleted(caller, watches, queueKey, signal).then((isGone) => isGone && queueKey.lose());
   };
   const leave = (options: CallOptions = {}): Promise<void> => {
     ended.abort(new ClientError("lease-lost", `${new TextDecoder().decode(key)} was released`));
@@ -118,14 +118,16 @@ export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueK
 async function isDeleted(
   caller: Caller,
   watches: WatchHub,
-  key: Uint8Array,
-  fencingToken: number,
+  queueKey: QueueKey,
   signal: AbortSignal,
 ): Promise<boolean> {
+  const { key, createRevision: fencingToken } = queueKey;
   const from = { startRevision: fencingToken + 1, without: "puts", onCompacted: "restart" } as const;
   while (!signal.aborted) {
     try {
-      for await (const { kind } of new Watch(watches, { key, ...from, signal })) {
+      const watch = new Watch(watches, { key, ...from, signal });
+      queueKey.watchSession = () => watch.session;
+      for await (const { kind } of watch) {
         if (kind === "events") return true;
         if (kind === "gap" && (await get(caller, key, { signal }))?.createRevision !== fencingToken)
           return true;

@@ -9,8 +9,9 @@ import { backOffMs } from "../backoff.ts";
 import type { Caller, CallOptions, InnerOptions } from "../calls/caller.ts";
 import { ClientError, toClientError } from "../client-error.ts";
 import { get } from "../keys/kv.ts";
-import type { ReadOptions } from "../keys/operation.ts";
+import type { Operation, ReadOptions } from "../keys/operation.ts";
 import { toBytes } from "../keys/selection.ts";
+import type { Txn } from "../keys/txn.ts";
 import { deleteKey } from "../leases/delete-key.ts";
 import { type Lease, releaseTimeoutMs } from "../leases/lease.ts";
 import { sharedMomentMs } from "../leases/lease-expiry.ts";
@@ -21,11 +22,17 @@ export const watchAfterMs = 250;
 /** A caller whose put has had no response waits for the clean-up until this long after the put. */
 const cleanUpMs = 300;
 
+type Operations = readonly Operation<unknown>[];
+
 /** The lease of one queue key, which is the client's or the caller's. The asynchronous methods throw ClientError. */
 export type KeyLease = {
   readonly lease: Lease;
   /** Whether an earlier key has had this lease. */
   readonly isReused: boolean;
+  /** False for a lease that is granted together with the key's put, until that has succeeded. */
+  readonly isGranted: boolean;
+  /** Grants such a lease. */
+  grant(options: CallOptions): Promise<void>;
   /** Resolves when the lease has its whole TTL; see `LeaseHub.refresh`. */
   refresh(signal?: AbortSignal, slackMs?: number): Promise<void>;
   /** Returns the lease for the program, which may attach keys to it or revoke it. */
@@ -66,6 +73,10 @@ export class QueueKey {
   /** Called when the removal begins, and when its first attempt has ended. */
   onLeaving: (() => void) | null = null;
   onLeft: (() => void) | null = null;
+  /** Called when the lease of a put is granted. */
+  onLeased: (() => void) | null = null;
+  /** See `Watch.session`, for the watch that would show the key's deletion. */
+  watchSession: (() => object | null) | null = null;
   /** Whether the client runs the holder's work, and removes the key when that ends. */
   isScoped = false;
   /** Whether the key may move to another lease. Only the end of its own lease removes it then. */
@@ -78,6 +89,8 @@ export class QueueKey {
   private readonly forgetLease: () => void;
   private cancelAudit: () => void = () => undefined;
   private onLost: (reason: ClientError) => void = () => undefined;
+  /** The watch's session during the latest complete audit. */
+  private auditedSession: object | null = null;
   private putMs = 0;
   private removal: Promise<void> | null = null;
   private isLeaving = false;
@@ -94,8 +107,35 @@ export class QueueKey {
     this.forgetLease = onAbort(lease.signal, () => this.lose(toClientError(lease.signal.reason)));
   }
 
-  /** The options of a transaction that puts the key if it is missing. */
-  putOptions(options: CallOptions): InnerOptions {
+  /** Commits a transaction that puts the key if its conditions hold. Resolves only once the lease is granted. Throws ClientError. */
+  commit<Then extends Operations, Else extends Operations>(
+    txn: Txn<Then, Else>,
+    options: CallOptions,
+  ): ReturnType<Txn<Then, Else>["commit"]> {
+    const put = (): ReturnType<typeof txn.commit> => txn.commit(this.putOptions(options));
+    return this.keyLease.isGranted ? put() : this.putWithGrant(put, options);
+  }
+
+  /** Sends the grant and the put together, so that they share one round of the log. */
+  private async putWithGrant<Result extends { readonly succeeded: boolean; readonly revision: number }>(
+    put: () => Promise<Result>,
+    options: CallOptions,
+  ): Promise<Result> {
+    const granting = this.keyLease.grant(options).then(() => this.onLeased?.());
+    const [granted, result] = await Promise.allSettled([granting, put()]);
+    if (granted.status === "rejected") {
+      // The lease may be somebody else's, so only a key that this put has created is ours to remove.
+      if (result.status === "fulfilled" && result.value.succeeded)
+        this.createRevision = result.value.revision;
+      throw granted.reason;
+    }
+    if (result.status === "fulfilled") return result.value;
+    // The put has overtaken the grant.
+    if (toClientError(result.reason).code === "lease-not-found") return put();
+    throw result.reason;
+  }
+
+  private putOptions(options: CallOptions): InnerOptions {
     const onUnknown = (): void => {
       this.isInDoubt = true;
     };
@@ -264,14 +304,20 @@ export class QueueKey {
     this.completion = null;
   }
 
-  /** Reads the key once per TTL, because a restore can remove it, or bring back earlier ones, and no watch shows that. */
+  /**
+   * Reads the key once per TTL, because a restore can remove it, or bring back earlier ones, and no watch shows that. A restore does
+   * end an embedded member's streams, so its client reads a watched key only once for each session of the watch.
+   */
   private planAudit(): void {
     const { caller } = this;
     const isOver = (): boolean => this.isLeaving || this.lostWith !== null || caller.lifetime.aborted;
     const audit = async (): Promise<void> => {
+      const session = caller.settings.isEmbedded === true ? (this.watchSession?.() ?? null) : null;
       try {
+        if (session !== null && session === this.auditedSession) return this.planAudit();
         if (!isOver() && !(await this.exists({ once: true }))) this.lose();
         if (!isOver()) await this.keyLease.tidy(this);
+        this.auditedSession = session;
       } catch {
         // The next audit tries again.
       }
@@ -281,7 +327,11 @@ export class QueueKey {
     const { clock } = caller.settings;
     const [nowMs, ttlMs] = [clock.now(), this.lease.ttlSeconds * 1_000];
     const delayMs = sharedMomentMs(nowMs + ttlMs, ttlMs) - nowMs;
-    this.cancelAudit = clock.setTimer(() => void caller.checks.run(audit), delayMs);
+    const start = (): void => void caller.checks.run(audit);
+    this.cancelAudit =
+      caller.settings.isEmbedded === true
+        ? caller.timers.setPeriod(start, ttlMs)
+        : clock.setTimer(start, delayMs);
   }
 }
 

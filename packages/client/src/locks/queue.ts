@@ -186,7 +186,7 @@ class FirstPosition implements Recipe {
       .do(op.put(key, this.value ?? "", { lease }), op.range({ prefix }, { countOnly: true }))
       .else(op.get(key));
     for (;;) {
-      const result = await txn.commit(queueKey.putOptions(limits));
+      const result = await queueKey.commit(txn, limits);
       if (result.succeeded) {
         queueKey.setStored(result.revision);
         queueKey.queueLength = result.results[1].count;

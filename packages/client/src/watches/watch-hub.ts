@@ -76,6 +76,11 @@ export class WatchHub {
     return subscription;
   }
 
+  /** See `Watch.session`. @internal */
+  sessionOf(subscription: Subscription): object | null {
+    return this.stream?.sessionOf(subscription) ?? null;
+  }
+
   /** Ends a watch. */
   unsubscribe(subscription: Subscription): void {
     this.finish(subscription, null);

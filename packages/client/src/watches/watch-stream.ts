@@ -110,6 +110,12 @@ export class WatchStream {
     this.send({ case: "createRequest", value: subscription.toRequest() });
   }
 
+  /** The creation of a watch, once it is confirmed. @internal */
+  sessionOf(subscription: Subscription): object | null {
+    const creation = this.bySubscription.get(subscription);
+    return creation === undefined || creation.id === null ? null : creation;
+  }
+
   /** Cancels a watch. It receives nothing more. */
   cancel(subscription: Subscription): void {
     const creation = this.bySubscription.get(subscription);

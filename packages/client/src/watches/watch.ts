@@ -40,6 +40,11 @@ export class Watch implements AsyncIterable<WatchBatch>, AsyncDisposable {
     return this.subscription.nextRevision;
   }
 
+  /** An object that stays the same for as long as one stream serves the watch without a break; null while none does. @internal */
+  get session(): object | null {
+    return this.hub.sessionOf(this.subscription);
+  }
+
   /** Closes the watch. A loop over it ends without an error. */
   close(): void {
     this.signal?.removeEventListener("abort", this.abort);

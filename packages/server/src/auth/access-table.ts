@@ -15,6 +15,7 @@ import {
   electionService,
   encryptionService,
   healthService,
+  holdsService,
   kvService,
   leaseService,
   lockService,
@@ -98,6 +99,13 @@ const leaseRows = [
   }),
   // The handler checks each lease: the caller must be able to read the keys of all of them.
   row(lease.leaseLeases, "user"),
+  // The handler checks each lease.
+  row(holdsService.methods.renew, "user"),
+  row(holdsService.methods.release, "keys", {
+    judge: (view, principal, { id, key }) =>
+      view.authorize(principal, { kind: "lease-revoke", id }) ?? view.authorizeKeys(principal, [key], "read"),
+    describe: ({ id }) => ({ lease: idText(id) }),
+  }),
 ];
 
 const queueRows = [

@@ -6,6 +6,7 @@
 import {
   electionService,
   healthService,
+  holdsService,
   kvService,
   leaseService,
   lockService,
@@ -17,6 +18,8 @@ export const essentialPaths: ReadonlySet<string> = new Set(
   [
     leaseService.methods.leaseKeepAlive,
     leaseService.methods.leaseRevoke,
+    holdsService.methods.renew,
+    holdsService.methods.release,
     lockService.methods.unlock,
     electionService.methods.resign,
     kvService.methods.compact,

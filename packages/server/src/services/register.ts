@@ -12,6 +12,7 @@ import { registerElection } from "./election.ts";
 import { registerEncryption } from "./encryption.ts";
 import { essentialPaths } from "./essential-methods.ts";
 import { registerHealth } from "./health.ts";
+import { registerHolds } from "./holds.ts";
 import { registerKv } from "./kv.ts";
 import { LeaderGuard } from "./leader-guard.ts";
 import { registerLease } from "./lease.ts";
@@ -43,6 +44,7 @@ function registerStoreServices(router: Router, core: ServerCore): void {
   registerKv(router, core, guard);
   registerWatch(router, core, guard);
   registerLease(router, core, guard);
+  registerHolds(router, core);
   registerCluster(router, core);
   registerMaintenance(router, core, guard);
   registerAuth(router, core);

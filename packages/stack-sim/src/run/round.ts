@@ -13,7 +13,9 @@ import {
   type Credentials,
   createClient,
 } from "@quorate/client";
+import { createClientAsEmbedded } from "@quorate/client/embedded";
 import { pause } from "@quorate/foundation";
+import { ProcessLeases } from "@quorate/quorate/simulation";
 import type { RandomStream, RandomStreams } from "@quorate/sim";
 import {
   type Application,
@@ -235,6 +237,22 @@ export class Round {
     const client = createClient(this.clientOptions(application, user, options));
     this.state.clients.set(client, application);
     return client;
+  }
+
+  /** Like {@link client}, for a process that holds locks; see {@link createHolder}. */
+  holder(application: Application, options: Partial<ClientOptions> = {}): Client {
+    const client = this.createHolder(this.clientOptions(application, "app", options));
+    this.state.clients.set(client, application);
+    return client;
+  }
+
+  /** Creates a client that its caller closes. Every second one of a simulated run takes and renews its leases as that of `join()` does. */
+  createHolder(options: ClientOptions): Client {
+    const number = ++this.remember("holders", () => ({ count: 0 })).count;
+    if (!this.testbed.isSimulated || number % 2 === 1) return createClient(options);
+    const leases = new ProcessLeases(number);
+    this.mark("client of join()");
+    return createClientAsEmbedded(options, (kind) => leases.next(kind));
   }
 
   /** Waits on a process's clock, or on true time; returns early when the active phase ends. */

@@ -93,7 +93,11 @@ export class ScheduleHub {
    */
   follow(prefix: string, listener: (prefix: string) => void): () => void {
     if (this.listeners.size === 0)
-      this.cancelDateWatch = onFakeDate(this.coordinator.clock, () => this.notifyAll());
+      this.cancelDateWatch = onFakeDate(
+        this.coordinator.clock,
+        () => this.notifyAll(),
+        this.coordinator.caller.timers.periodClock,
+      );
     const listeners = this.listeners.get(prefix) ?? new Set();
     this.listeners.set(prefix, listeners.add(listener));
     this.open(this.scopeOf(prefix));

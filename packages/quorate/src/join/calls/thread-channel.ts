@@ -10,7 +10,7 @@
 
 import { writeU32be } from "@quorate/bytes";
 import type { CallListener, Channel, ChannelCall } from "@quorate/client/channel";
-import { decode, kvService, leaseService, RangeRequest } from "@quorate/etcd-api";
+import { decode, holdsService, kvService, leaseService, RangeRequest } from "@quorate/etcd-api";
 import { RisingMap } from "@quorate/foundation";
 import {
   acknowledgedBytesMin,
@@ -38,7 +38,12 @@ const newLane = (): Lane => ({ sentBytes: 0, waiting: new Set(), next: null });
 const { put, txn, deleteRange, range } = kvService.methods;
 const { leaseGrant, leaseRevoke, leaseTimeToLive } = leaseService.methods;
 /** Only calls that end by themselves can wait for each other. */
-const laneMethods = [[put, txn, deleteRange], [range, leaseTimeToLive], [leaseGrant], [leaseRevoke]];
+const laneMethods = [
+  [put, txn, deleteRange],
+  [range, leaseTimeToLive],
+  [leaseGrant],
+  [leaseRevoke, holdsService.methods.release],
+];
 const windowBytes = 3 * 1024 * 1024;
 /** What a call takes at the member besides its request. */
 const callBytes = 2048;

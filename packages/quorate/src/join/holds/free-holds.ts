@@ -37,8 +37,14 @@ export async function freeHolds(
       if ((await Promise.all(ids.splice(-revocationsMax).map(revoke))).includes(false)) return null;
     return isComplete;
   };
+  // A grant and its key may still be on their way through the log. The revocation of the first ID waits behind them, even if it has no lease.
+  const revokeTwice = async (): Promise<boolean | null> => {
+    if (!("tag" in ended)) return revokeAll();
+    const [first, isApplied] = await Promise.all([revokeAll(), revoke(leaseRange(ended.tag, "hold").low)]);
+    return first === null || !isApplied ? null : revokeAll();
+  };
   for (; !signal.aborted; await pause(clock, retryMs, signal)) {
-    const isComplete = await revokeAll().catch(() => null);
+    const isComplete = await revokeTwice().catch(() => null);
     if (isComplete !== null) return isComplete;
   }
   return false;

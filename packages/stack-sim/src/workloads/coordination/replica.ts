@@ -2,7 +2,7 @@
  * One process of an application that uses the coordination primitives, with the faults that it suffers.
  */
 
-import { type Client, ClientError, type ClientErrorCode, createClient } from "@quorate/client";
+import { type Client, ClientError, type ClientErrorCode } from "@quorate/client";
 import { type Clock, pause } from "@quorate/foundation";
 import { type Application, type Infrastructure, infrastructureOf } from "@quorate/testkit/testbed";
 import type { Outcome, Round } from "../../run/round.ts";
@@ -71,7 +71,7 @@ export class Replica {
     const options = round.clientOptions(this.application);
     const dial = random.chance(200_000) ? lossyDial(round, options.dial, { mayRepeat: true }) : options.dial;
     this.connections = new ReplicaConnections(dial, this.application.clock, random);
-    this.client = createClient({
+    this.client = round.createHolder({
       ...options,
       clock: this.countingClock(),
       dial: this.connections.dial,

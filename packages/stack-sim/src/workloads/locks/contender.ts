@@ -44,7 +44,7 @@ export class Contender {
     this.round = round;
     this.name = name;
     this.application = round.startApplication(name);
-    this.client = round.client(this.application);
+    this.client = round.holder(this.application);
     this.sharesLease = round.random.chance(500_000);
   }
 

@@ -22,8 +22,8 @@ export async function checkImpatience(round: Round, name: string): Promise<void>
   const { random } = round;
   const run = drawPrimitive(round, name, 120);
   const options = { coordination: { prefix: `${name}/` } };
-  await using web = round.client(round.startApplication("web"), "app", options);
-  await using worker = round.client(round.startApplication("worker"), "app", options);
+  await using web = round.holder(round.startApplication("web"), options);
+  await using worker = round.holder(round.startApplication("worker"), options);
   const startMs = round.nowMs;
   for (const client of [web, worker]) await run(client, () => undefined);
   // Work outlasts the requests to the store, however slow the network is.
@@ -70,8 +70,8 @@ export async function checkWholeTtl(round: Round, name: string): Promise<void> {
   const ttlMs = 6000;
   const run = drawPrimitive(round, name, ttlMs / 1000);
   const options = { coordination: { prefix: `${name}/` } };
-  const holder = round.client(round.startApplication("holder"), "app", options);
-  await using rival = round.client(round.startApplication("rival"), "app", options);
+  const holder = round.holder(round.startApplication("holder"), options);
+  await using rival = round.holder(round.startApplication("rival"), options);
   const granted = Promise.withResolvers<void>();
   const die = (): void => {
     holder.destroy();

@@ -21,7 +21,7 @@ export async function checkProgress(contention: Contention, name: string): Promi
   const prefix = isLock ? `${name}/` : `${name}/semaphore/pool/`;
   await using stack = new AsyncDisposableStack();
   const [busy, rare] = ["busy", "rare"].map((replica) =>
-    stack.use(round.client(round.startApplication(replica), "app", { coordination: { prefix: `${name}/` } })),
+    stack.use(round.holder(round.startApplication(replica), { coordination: { prefix: `${name}/` } })),
   ) as [Client, Client];
   const acquire = (client: Client, waitMs = Number.POSITIVE_INFINITY): Promise<Held> =>
     isLock
