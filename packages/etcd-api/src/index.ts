@@ -121,7 +121,13 @@ export {
 } from "./gen/encryption.ts";
 export { ResponseHeader } from "./gen/header.ts";
 export { HealthCheckRequest, HealthCheckResponse, healthService, ServingStatus } from "./gen/health.ts";
-export { holdsService } from "./gen/holds.ts";
+export {
+  holdsService,
+  ReleaseHoldRequest,
+  ReleaseHoldResponse,
+  RenewLeasesRequest,
+  RenewLeasesResponse,
+} from "./gen/holds.ts";
 export {
   CompactionRequest,
   CompactionResponse,
