@@ -43,6 +43,7 @@ const flagValues: Readonly<Record<string, readonly (string | number | boolean)[]
   "snapshot-count": [5, 20, 60],
   "snapshot-catchup-entries": [1, 10],
   "lease-reads": [true],
+  "rest-when-idle": [true],
   "auto-compaction-retention": ["1s", "3s"],
   "auto-compaction-on-quota": [true],
   "watch-progress-notify-interval": ["200ms", "1s"],

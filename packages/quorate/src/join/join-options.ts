@@ -108,7 +108,8 @@ export type JoinOptions = {
   /**
    * Further settings of the member, which override what the other options imply. The last column of docs/reference/configuration.md
    * has their names. Setting `autoCompaction` replaces the compaction of `join`; include `onQuota: true` to keep compacting when the
-   * store is nearly full. Default: none.
+   * store is nearly full. Setting the heartbeat interval or an election timeout turns `restWhenIdle` off, unless you set that too.
+   * Default: none.
    */
   readonly server?: Omit<StartServerSettings, "peers" | "join" | "dataDir"> | undefined;
 } & GivenClientOptions;
@@ -177,6 +178,9 @@ export function serverSettingsOf(options: JoinOptions): StartServerSettings & { 
     autoCompaction: { mode: "revision", retention: keptRevisions, onQuota: true },
     promptLeaseExpiry: true,
     ...server,
+    restWhenIdle:
+      server.restWhenIdle ??
+      (server.heartbeatMs ?? server.electionMinMs ?? server.electionMaxMs) === undefined,
     ...(peers !== null && { autopilot: { ...times, ...server.autopilot } }),
     name: server.name ?? options.name ?? ownName,
     corsOrigins: server.corsOrigins ?? [],

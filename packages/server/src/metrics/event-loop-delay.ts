@@ -10,8 +10,8 @@ import { alignedDelayMs } from "@quorate/foundation/system-clock";
 
 const busyIntervalMs = 10;
 const idleIntervalMs = 100;
-/** The directory lock is renewed at multiples of this anyway. */
-const restIntervalMs = 200;
+/** The directory lock wakes the process at multiples of this anyway. */
+const restIntervalMs = 400;
 /** The process is busy if the event loop has worked for this share of the last interval. */
 const busyShare = 0.1;
 

@@ -116,7 +116,8 @@ export class BurstClient implements User {
   }
 
   start(): void {
-    this.client.after(this.client.random.delayUs(10_000, this.everyUs), () => this.burst());
+    const { client } = this;
+    client.after(client.lullUs() + client.random.delayUs(10_000, this.everyUs), () => this.burst());
   }
 
   stop(): void {

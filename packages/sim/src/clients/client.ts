@@ -14,6 +14,11 @@ import type { World } from "../world/world.ts";
 /** When a client gives a call up whose answer got lost. */
 const patienceUs = 3_000_000;
 
+/** The time between two lulls. */
+const activeUs = 1_000_000;
+/** After a lull, the calls leave within this time, so that single ones meet a resting cluster. */
+const lullSpreadUs = 400_000;
+
 /** Nobody was there: the call never left. */
 export class NotConnected extends Error {}
 
@@ -58,6 +63,15 @@ export class Client {
   /** Calls back after about so long. */
   after(delayUs: number, callback: () => void): void {
     this.world.time.after(delayUs, Priority.client, callback);
+  }
+
+  /** How long a call that is made now waits for the end of a lull. */
+  lullUs(): number {
+    const { lullMs } = this.world.plan.workload.parameters;
+    if (typeof lullMs !== "number") return 0;
+    const periodUs = activeUs + 1000 * lullMs;
+    const phaseUs = this.nowUs % periodUs;
+    return phaseUs < activeUs ? 0 : periodUs - phaseUs + this.random.below(lullSpreadUs);
   }
 
   /** Goes to another machine next time. */
@@ -123,7 +137,7 @@ class OpenCall<Value> {
   }
 
   leave(): void {
-    this.client.after(this.wayUs(), () => this.arrive());
+    this.client.after(this.client.lullUs() + this.wayUs(), () => this.arrive());
   }
 
   private wayUs(): number {

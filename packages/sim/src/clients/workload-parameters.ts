@@ -14,6 +14,8 @@ export type WorkloadParameters = Partial<KvLoad> &
     readonly leases?: number;
     readonly compacts?: boolean;
     readonly churns?: boolean;
+    /** Clients hold their calls back for this long after each second of activity, so that the cluster can rest. */
+    readonly lullMs?: number;
     /** Administrators; with any, there are users, and clients act as them. */
     readonly auth?: number;
     /** Clients that ask for ranges; with administrators only. */

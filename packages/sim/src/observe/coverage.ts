@@ -26,6 +26,10 @@ export class Coverage {
     fault: new Map(),
   };
 
+  /** The members that rest now, and the faults that have begun while any did. */
+  private readonly resting = new Set<number>();
+  private readonly faultsAtRest: Counts = new Map();
+
   constructor(witness: Witness) {
     this.witness = witness;
     witness.subscribe((observation) => this.take(observation), namedKinds);
@@ -38,6 +42,7 @@ export class Coverage {
       all.delete(name);
       for (const [kind, { number }] of this.inside[name]) all.set(`${name} ${kind}`, number);
     }
+    for (const [kind, { number }] of this.faultsAtRest) all.set(`at rest: ${kind}`, number);
     return all;
   }
 
@@ -49,6 +54,8 @@ export class Coverage {
         break;
       case "member":
         count(member, observation.event.kind);
+        if (observation.event.kind === "rest-started") this.resting.add(observation.node);
+        else if (observation.event.kind === "rest-ended") this.resting.delete(observation.node);
         break;
       case "store":
         count(store, observation.event.kind);
@@ -61,9 +68,11 @@ export class Coverage {
         break;
       case "life":
         count(life, observation.what);
+        if (observation.what !== "resumed") this.resting.delete(observation.node);
         break;
       case "fault":
         if (observation.on) count(fault, observation.what);
+        if (observation.on && this.resting.size > 0) count(this.faultsAtRest, observation.what);
         break;
       default:
         break;
@@ -87,6 +96,7 @@ export const expectedMarks: readonly string[] = [
     ["paused", "disk-stalled", "quorum-lost", "snapshot-restored", "light-snapshot", "log-compacted"].map(
       (kind) => `member ${kind}`,
     ),
+    ["member rest-started", "member rest-ended"],
     ["ended", "killed", "crashed", "paused", "wiped"].map((what) => `life ${what}`),
     ["compacted", "lease-removed", "restored", "auth-changed"].map((kind) => `store ${kind}`),
   );

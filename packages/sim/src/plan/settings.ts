@@ -89,6 +89,18 @@ export function withOddSettings(plan: Plan, random: RandomStream): Plan {
   return { ...plan, settings: joinSettings(plan.settings, others) };
 }
 
+/** Lets the members of a third of the plans rest. In half of those, the clients leave them idle periods. */
+export function withRest(plan: Plan, random: RandomStream): Plan {
+  if (!random.chance(333_000)) return plan;
+  const { settings, workload } = plan;
+  const lulls = random.chance(500_000) && { lullMs: random.between(1000, 2500) };
+  return {
+    ...plan,
+    settings: { ...settings, restWhenIdle: true },
+    workload: { ...workload, parameters: { ...workload.parameters, ...lulls } },
+  };
+}
+
 /** Sizes of the store's blocks, mostly so small that a few keys cause splits, merges and separately stored values. */
 export function drawStorageTuning(random: RandomStream): Partial<StorageTuning> {
   if (random.below(4) === 0) return {};

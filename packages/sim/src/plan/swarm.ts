@@ -10,7 +10,7 @@ import { drawGrammar } from "./grammar-load.ts";
 import { memberStates } from "./pairs.ts";
 import type { Fault, FaultKind, Plan, Selector, Topology } from "./plan.ts";
 import { pickInRotation } from "./rotation.ts";
-import { withOddSettings, withTimeForBacklog } from "./settings.ts";
+import { withOddSettings, withRest, withTimeForBacklog } from "./settings.ts";
 
 /** How often clients do what, in percent: mixed, mostly reading, mostly writing. */
 const shares = [
@@ -139,10 +139,12 @@ export function swarmPlan(seed: number, options: SwarmOptions = {}): Plan {
     options.hasFaults === false ||
     (flavour !== null && ((flavour.lengthMs?.[1] ?? 0) > longMs || streams.stream("usual").chance(600_000)));
   const plan = isUsual ? drawn : withOddSettings(drawn, streams.stream("settings"));
-  if (flavour === null) return withTimeForBacklog(plan);
+  const complete = (one: Plan): Plan =>
+    withTimeForBacklog(options.hasFaults === false ? one : withRest(one, streams.stream("rest")));
+  if (flavour === null) return complete(plan);
   const { members } = options;
   const random = streams.stream(`flavour ${flavour.name}`);
-  const directed = withTimeForBacklog(flavour.direct(withLength(plan, flavour, random, options), random));
+  const directed = complete(flavour.direct(withLength(plan, flavour, random, options), random));
   return { ...directed, name: `seed ${seed}, ${flavour.name}`, members: members ?? directed.members };
 }
 

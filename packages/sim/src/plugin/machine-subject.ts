@@ -170,7 +170,14 @@ class OperationWorkload implements RunWorkload {
 // --- plans and scenarios: as they are for the store, with another workload
 
 /** Parameters of the store's workload that are about the cluster, so that they make sense here too. */
-const kept: ReadonlySet<string> = new Set(["bursts", "churns", "custom", "timeoutMs", "sessionsPercent"]);
+const kept: ReadonlySet<string> = new Set([
+  "bursts",
+  "churns",
+  "custom",
+  "lullMs",
+  "timeoutMs",
+  "sessionsPercent",
+]);
 
 /** Converts a store plan for a custom state machine, with the same faults at the same times. */
 export function planOfMachine(plan: Plan): Plan {

@@ -592,6 +592,8 @@ class SimulatedMachine implements ServerMachine {
   private noteEvent(event: MemberEvent): void {
     const { testbed, name } = this;
     for (const read of this.eventReaders) read(event);
+    if (event.kind === "rest-started" || event.kind === "rest-ended")
+      testbed.recorder.mark(`member ${event.kind}`);
     if (event.kind === "repair-waiting") testbed.log?.(name, `${event.kind}: ${event.reason}`);
     if (event.kind === "membership" && event.step === "identity-conflict") {
       testbed.log?.(name, `${event.step}: ${event.message}`);

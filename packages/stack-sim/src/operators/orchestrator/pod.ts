@@ -67,6 +67,7 @@ export class Pod {
   status: ClusterStatus | null = null;
   /** Null while it starts or acts as a client. */
   member: Member<unknown> | null = null;
+  isResting = false;
   /** Resolves when {@link settleData} has finished. */
   settled: Promise<unknown> = Promise.resolve();
   private readonly round: Round;
@@ -156,6 +157,9 @@ export class Pod {
         const onEvent: typeof own.onEvent = (sourced) => {
           const { event } = sourced;
           if (event.kind === "autopilot" || event.kind === "join-waiting") log.write("warn", event.reason);
+          if (event.kind === "rest-started" || event.kind === "rest-ended")
+            this.isResting = event.kind === "rest-started";
+          if (event.kind === "rest-started") round.mark("replica rests");
           own.onEvent(sourced);
         };
         const server = await startSimulatedServer(
