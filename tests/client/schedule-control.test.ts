@@ -3,14 +3,8 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type TestContext, test } from "node:test";
-import {
-  Client,
-  type ClientError,
-  type ClientOptions,
-  connect,
-  op,
-  type StoredJobContext,
-} from "@quorate/client";
+import { Client, ClientError, type ClientOptions, connect, op, type StoredJobContext } from "@quorate/client";
+import { systemClock } from "@quorate/foundation/system-clock";
 import { until } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { onBothServers } from "./both-servers.ts";
@@ -168,6 +162,28 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
     await until(async () => (await schedule.pause().catch(codeOf)) !== "no-quorum");
     assert.deepEqual(await admin.schedules.list(), []);
     await assert.rejects(schedule.pause(), { code: "not-found" });
+  });
+
+  test("a pause that fails after a lost response has an unknown outcome", async (context) => {
+    const { open, admin, url } = await setUp(context);
+    await admin.schedules.set("report", yearly, { handler: "mail" });
+    const proxy = new Proxy(url);
+    await proxy.start();
+    context.after(() => proxy.stop());
+    // The clock is read for each change, between its read and its write.
+    let onChange = ignore;
+    const client = await open({
+      endpoints: [proxy.url],
+      clock: { ...systemClock, wallNow: () => (onChange(), Date.now()) },
+    });
+    onChange = () => {
+      proxy.cutsLeft = 1;
+      onChange = () => {
+        throw new ClientError("busy", "the second attempt fails");
+      };
+    };
+    await assert.rejects(client.schedules.get("report").pause(), { code: "busy", outcome: "unknown" });
+    assert.equal((await admin.schedules.get("report").status()).isPaused, true);
   });
 
   test("a date whose record has expired does not run again, and its replicas leave no key", async (context) => {

@@ -5,7 +5,8 @@
 import type { Compare } from "@quorate/etcd-api";
 import { type Deadline, pause, withDeadline } from "@quorate/foundation";
 import { backOffMs } from "../../backoff.ts";
-import { ClientError } from "../../client-error.ts";
+import type { InnerOptions } from "../../calls/caller.ts";
+import { asUnknown, ClientError, toClientError } from "../../client-error.ts";
 import { range } from "../../keys/kv.ts";
 import { type Operation, op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
@@ -102,13 +103,18 @@ export class ScheduleRecord {
     repeatable: boolean,
     change: (state: ScheduleState, found: Found) => ScheduleState,
   ): Promise<ScheduleState> {
+    let isInDoubt = false;
+    const onUnknown = (): void => void (isInDoubt = true);
     return this.change(async (found) => {
       const before = this.stateOf(found);
       const state = change(before, found);
       if (state === before) return { result: state };
-      return (await this.swap(found, [putOf(found, state)], { repeatable })) === null
+      return (await this.swap(found, [putOf(found, state)], { repeatable, onUnknown })) === null
         ? null
         : { result: state };
+    }).catch((error: unknown) => {
+      // A resent write fails its comparison if its first attempt was applied.
+      throw isInDoubt ? asUnknown(toClientError(error)) : error;
     });
   }
 
@@ -133,9 +139,9 @@ export class ScheduleRecord {
     { prefix, keys }: Found,
     operations: readonly Operation<unknown>[],
     {
-      repeatable = false,
       conditions = [],
-    }: { readonly repeatable?: boolean; readonly conditions?: readonly Compare[] } = {},
+      ...options
+    }: Pick<InnerOptions, "repeatable" | "onUnknown"> & { readonly conditions?: readonly Compare[] } = {},
   ): Promise<number | null> {
     const { coordinator, signal } = this.deps;
     const unchanged = comparedKeys.map((name) =>
@@ -144,7 +150,7 @@ export class ScheduleRecord {
     const write = beginTxn(coordinator.caller)
       .if(...unchanged, ...conditions)
       .do(...operations)
-      .commit({ signal, repeatable });
+      .commit({ ...options, signal });
     const { succeeded, revision } = await this.explained(write, true);
     return succeeded ? revision : null;
   }
