@@ -30,6 +30,7 @@ export async function buildPage(
   // A development dependency: the published package contains the finished pages instead of this module.
   const { build, transform } = await import("esbuild");
   const options = { minify: true, target: "es2022", logLevel: "silent" } as const;
+  const sources: string[] = [];
   const { outputFiles } = await build({
     ...options,
     entryPoints: [fileURLToPath(files.script)],
@@ -45,14 +46,17 @@ export async function buildPage(
       {
         name: "sources",
         setup: (bundler) =>
-          bundler.onLoad({ filter: /\.ts$/ }, async ({ path }) => ({
-            contents: change(path, await readFile(path, "utf8")),
-            loader: "ts",
-          })),
+          bundler.onLoad({ filter: /\.ts$/ }, async ({ path }) => {
+            const contents = change(path, await readFile(path, "utf8"));
+            sources.push(contents);
+            return { contents, loader: "ts" };
+          }),
       },
     ],
   });
-  const script = outputFiles[0]?.text ?? "";
+  const bundle = outputFiles[0]?.text ?? "";
+  const mangleProps = new RegExp(`^(?:${privateMethods(sources.join("\n"), bundle).join("|")})$`);
+  const { code: script } = await transform(bundle, { ...options, charset: "utf8", mangleProps });
   const { code: style } = await transform(await readFile(files.style, "utf8"), { ...options, loader: "css" });
   const picture = Buffer.from(await readFile(icon)).toString("base64");
   return `<!doctype html>
@@ -68,4 +72,13 @@ export async function buildPage(
 <noscript>This page needs JavaScript. These commands give the same information: ${files.commands}</noscript>
 <script>${script.trim().replaceAll("</script", "<\\/script")}</script>
 `;
+}
+
+/** The names of private methods that can be shortened, because the bundle has them only where a method begins and after `this.`. */
+function privateMethods(sources: string, bundle: string): string[] {
+  const others = new Set(
+    bundle.replaceAll(/\bthis\.[\w$]+|(?<=[{};]|async )\w{1,60}\(/g, " ").match(/[\w$]+/g),
+  );
+  const names = [...sources.matchAll(/\bprivate (?:async )?(\w+)\(/g)].map(([, name = ""]) => name);
+  return names.filter((name) => !others.has(name));
 }
