@@ -16,6 +16,7 @@ const program = `
   const calls = {
     lock: (name) => cluster.withLock(name, () => {}),
     work: (name) => cluster.withLock(name, () => new Promise((resolve) => setTimeout(resolve, 2))),
+    mutex: (name) => cluster.semaphore(name, { limit: 1 }).run(() => new Promise((resolve) => setTimeout(resolve, 2))),
     hold: (name) => cluster.lock(name),
     put: (name) => cluster.put(name, ""),
     async application() {
@@ -36,7 +37,7 @@ const program = `
   process.send("ready");`;
 
 type Load = {
-  readonly call: "lock" | "work" | "hold" | "put" | "application" | "stop";
+  readonly call: "lock" | "work" | "mutex" | "hold" | "put" | "application" | "stop";
   readonly callers: number;
   readonly each: number;
 };
@@ -160,7 +161,10 @@ async function runRound(entries: readonly string[], scratch: string, size: numbe
   await measureLoad(sides, "the next 4,500 locks", { call: "lock", callers: 1, each: 1500 });
   await measureLoad(sides, "free lock, warm", { call: "lock", callers: 1, each: 600 });
   await measureLoad(sides, "the first locks with work", { call: "work", callers: 1, each: 150 });
-  await measureLoad(sides, "lock with work", { call: "work", callers: 1, each: 300 });
+  await measureLoad(sides, "withLock with work", { call: "work", callers: 1, each: 150 });
+  // A semaphore of one is a mutex, and earlier releases have it too.
+  await measureLoad(sides, "the first mutexes with work", { call: "mutex", callers: 1, each: 150 });
+  await measureLoad(sides, "mutex with work", { call: "mutex", callers: 1, each: 150 });
   await measureLoad(sides, "locks from 50 callers", { call: "lock", callers: 50, each: 150 * size });
   await measureMemory(sides, "after these locks");
   await measureLoad(sides, "locks from 50 callers that hold for 2 ms", {

@@ -16,7 +16,7 @@ type Store = {
 /** The operations of Quorate or Redis. A lock is acquired and released. */
 export type Contender = {
   readonly lock: (name: string, work?: () => Promise<unknown>) => Promise<unknown>;
-  readonly semaphore: (name: string) => Promise<unknown>;
+  readonly semaphore: Contender["lock"];
   readonly createStore: (name: string) => Store;
 };
 
@@ -67,15 +67,15 @@ function lockWithWork(callers: number): Load {
   return {
     callers,
     prepare:
-      async ({ lock }, name) =>
+      async ({ semaphore }, name) =>
       (count) =>
-        lock(`${name}-${count}`, () => sleep(2)),
+        semaphore(`${name}-${count}`, () => sleep(2)),
   };
 }
 
 /** The rows of the comparison with etcd and Redlock. */
 export const peerLoads: Readonly<Record<string, Load>> = {
-  "lock without work": loads["`lock`"] as Load,
+  "lock without work": loads["`semaphore`"] as Load,
   "lock with work": lockWithWork(1),
   "lock with work, 50 callers": lockWithWork(50),
 };
@@ -109,7 +109,7 @@ export async function quorateContender(client: Client, adapterUrl: string): Prom
   };
   return {
     lock: (name, work) => client.withLock(name, () => work?.()),
-    semaphore: (name) => client.semaphore(name, { limit: 1 }).run(() => undefined),
+    semaphore: (name, work) => client.mutex(name).run(() => work?.()),
     createStore: (name) => new QuorateStore(client, { name }),
   };
 }

@@ -405,7 +405,7 @@ describe("installed from the packed file", () => {
     const { components } = JSON.parse(read("dist/embedded.cdx.json")) as { components: { name: string }[] };
     assert.deepEqual(
       components.map(({ name }) => name).filter((name) => !name.startsWith("@opentelemetry/")),
-      ["@grpc/grpc-js", "@js-sdsl/ordered-map", "cockatiel", "jose", "valibot"],
+      ["@grpc/grpc-js", "@js-sdsl/ordered-map", "cockatiel", "croner", "jose", "valibot"],
     );
   });
 

@@ -2,26 +2,19 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";
 
-const { header } = process.report.getReport() as {
-  readonly header: { readonly glibcVersionRuntime?: string };
-};
-
 /** Runs the steps in a process whose timers fire only when a step says so. Returns what they print. */
 function run(steps: string): unknown {
   const program = `
-    import { readFileSync } from "node:fs";
     import { returnMemoryAtRest } from ${JSON.stringify(new URL("../src/assembly/memory-return.ts", import.meta.url))};
     const timers = new Set();
     const clock = { now: () => 0, setTimer: (callback) => (timers.add(callback), () => timers.delete(callback)) };
-    const returned = Promise.withResolvers();
-    const noteRest = returnMemoryAtRest(clock, clock, returned.resolve);
-    const anonymousKib = () => Number(/RssAnon:\\s+(\\d+)/.exec(readFileSync("/proc/self/status", "utf8"))[1]);
-    // One in 64 buffers stays, so that the C library's heap cannot shrink from its end.
+    const noteRest = returnMemoryAtRest(clock, clock);
+    const heapBytes = () => process.memoryUsage().heapTotal;
     function burst() {
-      globalThis.kept = Array.from({ length: 4096 }, () => new Uint8Array(50_000).fill(1));
-      const peakKib = anonymousKib();
-      kept = kept.filter((_, at) => at % 64 === 63);
-      return peakKib;
+      globalThis.kept = Array.from({ length: 800_000 }, (_, at) => ({ at }));
+      const peakBytes = heapBytes();
+      kept = null;
+      return peakBytes;
     }
     ${steps}`;
   const args = ["--input-type=module", "--eval", program];
@@ -30,15 +23,12 @@ function run(steps: string): unknown {
   return JSON.parse(stdout);
 }
 
-test("memory return: a rest after a burst gives the memory back, and the next rest collects nothing", {
-  skip: header.glibcVersionRuntime === undefined && "needs glibc",
-}, () => {
+test("memory return: a rest after a burst gives the memory back, and the next rest collects nothing", () => {
   const steps = `
-    const peakKib = burst();
+    const peakBytes = burst();
     noteRest(true);
     for (const fire of timers) timers.delete(fire) && fire();
-    await returned.promise;
-    const isHalved = anonymousKib() < peakKib / 2;
+    const isHalved = heapBytes() < peakBytes / 2;
     noteRest(false);
     noteRest(true);
     console.log(JSON.stringify([isHalved, timers.size]));`;

@@ -20,14 +20,15 @@ const unimplemented = (): Promise<never> =>
   Promise.reject(statusError(RpcCode.unimplemented, "unknown service quorate.holds.Holds", null));
 const logLength = async (client: Client): Promise<number> => (await client.maintenance.status()).raftIndex;
 
-test("a lock with work takes two rounds, three log entries and no read, and leaves no lease", async () => {
+test("a hold with work takes two rounds, or three for lock(), with three log entries and no read, and leaves no lease", async () => {
   for (const [kind, run] of Object.entries(runs))
     await withEmbedded(async ({ start, sleep }) => {
       const [{ client, rounds }, other] = [start("holder"), start("other").client];
       for (const name of ["a", "b", "b", "b"]) {
         const before = await logLength(other);
         await run(client, name, () => sleep(20));
-        assert.deepEqual(rounds.splice(0), [["LeaseGrant", "Txn"], ["Release"]], kind);
+        const taking = kind === "lock" ? [["LeaseGrant"], ["Txn"]] : [["LeaseGrant", "Txn"]];
+        assert.deepEqual(rounds.splice(0), [...taking, ["Release"]], kind);
         assert.equal((await logLength(other)) - before, 3, kind);
         assert.deepEqual(await other.leaseIds(), []);
       }
@@ -68,11 +69,19 @@ test("a release whose response is lost reports no loss", () =>
     await holder.client.withLock("job", () => sleep(20));
   }));
 
+test("a lock() that fails before its grant has sent no put, which nobody would remove after close()", () =>
+  withEmbedded(async ({ start, sleep }) => {
+    const holder = start("holder");
+    holder.onNext("LeaseGrant", (send) => sleep(500).then(send));
+    await assert.rejects(holder.client.lock("job", { waitMs: 100 }), { code: "lock-timeout" });
+    assert.ok(!holder.rounds.flat().includes("Txn"), holder.rounds.join());
+  }));
+
 test("a put that overtakes its grant is repeated", () =>
   withEmbedded(async ({ start, sleep }) => {
     const holder = start("holder");
     holder.onNext("LeaseGrant", (send) => sleep(100).then(send));
-    await holder.client.lock("job", { waitMs: 0 });
+    await holder.client.mutex("job").acquire({ waitMs: 0 });
     assert.deepEqual(holder.rounds, [["LeaseGrant", "Txn"], ["Txn"]]);
   }));
 
@@ -84,21 +93,26 @@ test("a lock whose grant has lost its response keeps its key, and is aborted bef
       await sleep(2000);
       throw dropped();
     });
-    const held = await holder.client.lock("job", { waitMs: 0, ttlSeconds: 10 });
+    const held = await holder.client.mutex("job", { ttlSeconds: 10 }).acquire();
     assert.equal((await holder.client.leaseIds()).length, 1);
     holder.partition();
-    await start("next").client.lock("job");
+    await start("next").client.mutex("job").acquire();
     assert.equal(held.signal.aborted, true);
   }));
 
 test("a wait that ends before the response to its grant leaves no key", async () => {
-  for (const limits of [() => ({ waitMs: 20 }), (signal: AbortSignal) => ({ signal })])
+  const waits: ((client: Client, signal: AbortSignal) => Promise<unknown>)[] = [
+    (client) => client.lock("job", { waitMs: 20 }),
+    (client, signal) => client.lock("job", { signal }),
+    (client, signal) => client.mutex("job").acquire({ signal }),
+  ];
+  for (const wait of waits)
     await withEmbedded(async ({ start, sleep }) => {
       const holder = start("holder");
       holder.onNext("LeaseGrant", (send) => sleep(100).then(send));
       const abort = new AbortController();
       void sleep(20).then(() => abort.abort());
-      await assert.rejects(holder.client.lock("job", limits(abort.signal)), {
+      await assert.rejects(wait(holder.client, abort.signal), {
         code: /^(?:lock-timeout|canceled)$/,
       });
       await sleep(200);
@@ -110,7 +124,9 @@ test("a canceled lock whose key is stored is revoked, although the response to i
   withEmbedded(async ({ start, sleep }) => {
     const holder = start("holder");
     holder.onNext("LeaseGrant", (send) => send().then((response) => sleep(100).then(() => response)));
-    await assert.rejects(holder.client.lock("job", { waitMs: 50 }), { code: "lock-timeout" });
+    const abort = new AbortController();
+    void sleep(50).then(() => abort.abort());
+    await assert.rejects(holder.client.mutex("job").acquire({ signal: abort.signal }), { code: "canceled" });
     assert.deepEqual(await holder.client.leaseIds(), []);
   }));
 
@@ -118,13 +134,14 @@ test("a lock whose lease ID is taken leaves that lease and its holder alone", as
   for (const isOwn of [true, false])
     await withEmbedded(async ({ start }) => {
       const contender = start("contender");
-      const held = await (isOwn ? contender : start("holder")).client.lock("job");
-      const { id } = held.lease;
+      const { client } = contender;
+      await (isOwn ? contender : start("holder")).client.mutex("job").acquire();
+      const [{ lease: id, key } = assert.fail()] = await client.getAll();
       contender.nextLeaseId = id;
-      await assert.rejects(contender.client.lock("job", { waitMs: 500 }), { code: "lock-timeout" });
+      await assert.rejects(client.mutex("job").acquire({ waitMs: 500 }), { code: "busy" });
       contender.nextLeaseId = id;
-      assert.notEqual((await contender.client.lock("free", { waitMs: 0 })).lease.id, id);
-      assert.deepEqual((await contender.client.leaseInfo(id, { withKeys: true })).keys, [held.key]);
+      await client.mutex("free").acquire({ waitMs: 0 });
+      assert.deepEqual((await client.leaseInfo(id, { withKeys: true })).keys, [key]);
     });
 });
 
@@ -132,7 +149,7 @@ test("a lock is not granted by a cluster that has given way while the responses 
   withEmbedded(async ({ start, sleep }) => {
     const holder = start("holder");
     holder.onNext("LeaseGrant", (send) => send().then((response) => sleep(100).then(() => response)));
-    const locking = holder.client.lock("job");
+    const locking = holder.client.mutex("job").acquire();
     await sleep(50);
     const [stored = assert.fail()] = await holder.client.getAll();
     applyHoldNotice(holder.client, { hasYielded: true });

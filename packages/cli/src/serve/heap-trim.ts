@@ -1,10 +1,9 @@
 /**
- * Trims the C library's heap of a server after collections. One buffer that is still in use at the end of that heap
- * otherwise keeps all the memory that a large response once needed.
+ * Returns the free memory of the C library's heap to the system. Buffers live in that heap, which glibc shrinks only from its end. One
+ * buffer that is still in use there keeps all the memory that a large response once needed.
  */
 
 import { readFileSync } from "node:fs";
-import { trimCHeap } from "@quorate/daemon/c-heap";
 
 /** V8 frees the buffers in the background after a collection. */
 const delayMs = 1000;
@@ -18,12 +17,14 @@ let collections: FinalizationRegistry<null> | undefined;
 
 /** Calls malloc_trim(3) after full garbage collections. Does nothing without Linux, glibc or the optional dependency koffi. */
 export function trimHeapAfterCollections(): void {
+  let trim: ((padBytes: number) => unknown) | undefined;
   let isDue = false;
   let earliestMs = 0;
   const trimIfLarge = async (): Promise<void> => {
     const [, kib] = /^RssAnon:\s+(\d+)/m.exec(readFileSync("/proc/self/status", "latin1")) ?? [];
     if (Number(kib) >= anonymousKibMin) {
-      await trimCHeap();
+      trim ??= (await import("koffi")).default.load(null).func("int malloc_trim(size_t pad)");
+      trim(0);
       earliestMs = performance.now() + intervalMs;
     }
     isDue = false;

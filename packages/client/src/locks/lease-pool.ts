@@ -67,7 +67,8 @@ export class LeasePool {
     const index = queue === null ? -1 : this.idle.findLastIndex(fits);
     const [idle] = index < 0 ? [] : this.idle.splice(index, 1);
     if (idle === undefined || !idle.isUsable()) {
-      const reserved = this.hub.reserve(this.kind, ttlSeconds);
+      // A put can be committed after its call has failed. The member removes a hold's key after `close()`, but not that of a `lock()`.
+      const reserved = this.kind === "hold" ? this.hub.reserve(this.kind, ttlSeconds) : null;
       const lease = reserved ?? (await this.hub.grantFor(this.kind, { ...options, ttlSeconds }));
       return new PooledLease(this, lease, queue, null, reserved === null);
     }

@@ -3,11 +3,12 @@
  *
  * A resting member allocates almost nothing, so V8 would keep its garbage and its empty pages indefinitely. The collection that frees
  * them pauses the thread for a tenth of a second or more, so it waits for a long rest, and runs between two of its heartbeats.
+ *
+ * The C library's heap is not trimmed. The application shares it, so `malloc_trim` would stall the application's thread too.
  */
 
 import { getHeapStatistics } from "node:v8";
 import type { CancelTimer, Clock } from "@quorate/foundation";
-import { trimCHeap } from "../c-heap.ts";
 import { garbageCollector } from "./garbage-collector.ts";
 
 /** A shorter rest is a gap between requests. */
@@ -20,13 +21,11 @@ const growthBytesMin = 24 * 1024 * 1024;
 const heapBytesMax = 96 * 1024 * 1024;
 
 /**
- * Returns the function to call when this thread's member begins or ends a rest. Growth counts from this call. `periodicTimers` are the member's. `onReturned` is called
- * after each collection.
+ * Returns the function to call when this thread's member begins or ends a rest. Growth counts from this call. `periodicTimers` are the member's.
  */
 export function returnMemoryAtRest(
   clock: Clock,
   periodicTimers: Pick<Clock, "setTimer">,
-  onReturned?: () => void,
 ): (isResting: boolean) => void {
   let settledBytes = heldBytes();
   let isDue = false;
@@ -39,14 +38,10 @@ export function returnMemoryAtRest(
     // V8 frees buffers in the background, and waits for that at its next collection.
     gc?.({ type: "minor" });
     settledBytes = heldBytes();
-    void trimCHeap()
-      .catch(() => undefined)
-      .then(onReturned);
   };
   return (isResting) => {
     cancel?.();
     if (!isResting) return;
-    // V8 may shrink its heap during the wait, but that returns nothing of the C library's.
     isDue ||= heldBytes() - settledBytes >= growthBytesMin;
     if (isDue)
       cancel = periodicTimers.setTimer(() => (cancel = clock.setTimer(collect, afterHeartbeatMs)), restMsMin);
