@@ -23,7 +23,7 @@ function run(steps: string): unknown {
   return JSON.parse(stdout);
 }
 
-test("memory return: a rest after a burst gives the memory back, and the next rest collects nothing", () => {
+test("memory return: a rest after a burst shrinks the heap, and the next rest collects nothing", () => {
   const steps = `
     const peakBytes = burst();
     noteRest(true);

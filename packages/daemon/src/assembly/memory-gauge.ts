@@ -5,8 +5,8 @@
 
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import { isMainThread } from "node:worker_threads";
-import { garbageCollector } from "./garbage-collector.ts";
 
 /** Node itself, the young generation, other threads and the C library's free memory. */
 const unmeasuredBytes = 64 * 1024 * 1024;
@@ -84,17 +84,29 @@ function readUsage(): Usage {
   return { bytes: heap.used_heap_size + heap.external_memory, heapBytes: heap.used_heap_size };
 }
 
+let gc = globalThis.gc;
+
+/** The function that collects this thread's garbage; undefined if V8 does not offer it. */
+export function garbageCollector(): typeof gc {
+  if (gc === undefined) {
+    setFlagsFromString("--expose-gc");
+    gc = runInNewContext("globalThis.gc") as typeof gc;
+    setFlagsFromString("--no-expose-gc");
+  }
+  return gc;
+}
+
 /** Collects a small heap at once, and a large one incrementally. */
 function collectGarbage(onCollected: () => void): void {
-  const gc = garbageCollector();
+  const collect = garbageCollector();
   const finish = (): void => {
     // V8 frees buffers in the background, and waits for that at its next collection.
-    gc?.({ type: "minor" });
+    collect?.({ type: "minor" });
     onCollected();
   };
-  if (readUsage().heapBytes > stalledHeapBytesMax) gc?.({ type: "minor" });
+  if (readUsage().heapBytes > stalledHeapBytesMax) collect?.({ type: "minor" });
   if (readUsage().heapBytes <= stalledHeapBytesMax) {
-    gc?.();
+    collect?.();
     finish();
     return;
   }
@@ -107,6 +119,6 @@ function collectGarbage(onCollected: () => void): void {
   observer.observe({ type: "gc" });
   // Node has no call that starts incremental marking. With this flag, V8 starts it after a minor collection.
   setFlagsFromString("--stress-incremental-marking");
-  gc?.({ type: "minor" });
+  collect?.({ type: "minor" });
   setFlagsFromString("--no-stress-incremental-marking");
 }

@@ -1,5 +1,5 @@
 /**
- * Gives a member's memory back to the system after a burst.
+ * Shrinks a member's JavaScript heap after a burst.
  *
  * A resting member allocates almost nothing, so V8 would keep its garbage and its empty pages indefinitely. The collection that frees
  * them pauses the thread for a tenth of a second or more, so it waits for a long rest, and runs between two of its heartbeats.
@@ -9,7 +9,7 @@
 
 import { getHeapStatistics } from "node:v8";
 import type { CancelTimer, Clock } from "@quorate/foundation";
-import { garbageCollector } from "./garbage-collector.ts";
+import { garbageCollector } from "./memory-gauge.ts";
 
 /** A shorter rest is a gap between requests. */
 const restMsMin = 5_000;

@@ -286,7 +286,8 @@ export class SteeredScheduleUsers implements PrimitiveUsers {
     const possible = this.ledger.at(token);
     if (token > declaration.removedAt || (this.isStored && !possible("exists").includes(true)))
       fail("XP52", "after its removal");
-    if (this.isStored && attempt === 1 && !possible("argument").includes(argument))
+    const wasSet = typeof argument === "number" && argument >= 1 && argument <= this.setCalls;
+    if (this.isStored && !(attempt === 1 ? possible("argument").includes(argument) : wasSet))
       fail("XP50", `with the argument ${JSON.stringify(argument)}`);
     if (attempt > 1 && this.options.delivery === "at-most-once") fail("XP4", "despite at-most-once");
     for (const other of attempts) {
