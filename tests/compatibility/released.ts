@@ -1,6 +1,6 @@
 /** Reads the fixtures in `releases/`. */
 
-import { globSync, readFileSync } from "node:fs";
+import { existsSync, globSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { zstdDecompressSync } from "node:zlib";
 
@@ -14,8 +14,10 @@ export function unpack(release: string, name: string): Buffer {
   return zstdDecompressSync(readFileSync(join(release, `${name}.zst`)));
 }
 
-/** The distinct rows of a table, over all releases. */
+/** The distinct rows of a table, over the releases that have it. */
 export function rows(name: "exports.tsv" | "flags.tsv"): string[][] {
-  const lines = releases.flatMap((release) => unpack(release, name).toString().trim().split("\n"));
+  const lines = releases
+    .filter((release) => existsSync(join(release, `${name}.zst`)))
+    .flatMap((release) => unpack(release, name).toString().trim().split("\n"));
   return Array.from(new Set(lines), (line) => line.split("\t"));
 }
