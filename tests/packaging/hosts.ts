@@ -23,9 +23,14 @@ const exec = promisify(execFile);
 const installedBytesMax = 120_000_000;
 
 const fixture = (name: string): string => readFileSync(join(import.meta.dirname, "hosts", name), "utf8");
-const guide = [...readFileSync(join(root, "docs/guide-testing.md"), "utf8").matchAll(/^```js\n(.*?)^```/gms)]
-  .map(([, block]) => block)
-  .join("\n");
+
+/** The Jest tests in a checkout's guide, as one file. */
+export function testingGuideIn(checkout: string): string {
+  const page = readFileSync(join(checkout, "docs/guide-testing.md"), "utf8");
+  return [...page.matchAll(/^```js\n(.*?)^```/gms)].map(([, block]) => block).join("\n");
+}
+
+const guide = testingGuideIn(root);
 const guideForVitest = `import { afterEach, beforeEach, expect, test, vi } from "vitest";
 ${guide.replaceAll(/const (.+) = require\((.+)\)/g, "import $1 from $2").replaceAll("jest.", "vi.")}`;
 

@@ -25,6 +25,7 @@ import { Subprocess, scratch } from "@quorate/testkit";
 import { packageTypes, readApiList } from "../../scripts/package/api-list.ts";
 import { inlinedLibraries } from "../../scripts/package/inlined-libraries.ts";
 import { readDependencies, readPeers } from "../../scripts/package/workspace.ts";
+import { describeReleasedManual } from "../compatibility/manual/manual.ts";
 import { rows } from "../compatibility/released.ts";
 import { describeArchive } from "./archive.ts";
 import { describeClientPackage } from "./client-package.ts";
@@ -454,6 +455,10 @@ describeReplicatedApp(context, unpack);
 describeTutorial(context, unpack);
 describeOperating(context, unpack);
 describeOtherPlatforms(context, unpack);
+describeReleasedManual(context, async (folder) => {
+  await unpack(folder);
+  linkPeers(folder);
+});
 
 function importOfEveryName(): string {
   const statements = readApiList(root).map(({ specifier, names }, index) => {

@@ -15,14 +15,18 @@ const exec = promisify(execFile);
 /** A project with the package in its `node_modules`, and the environment of its owner. */
 export type Project = { readonly folder: string; readonly env: NodeJS.ProcessEnv };
 
-/** The documents that users read. */
-export const documents: readonly string[] = globSync(
-  ["*.md", "{docs,deploy}/**/*.md", "packages/*/README.md", "examples/**/README.md"],
-  { cwd: root },
-);
+/** The documents that users read, in a checkout. */
+export function documentsIn(cwd: string): string[] {
+  return globSync(["*.md", "{docs,deploy}/**/*.md", "packages/*/README.md", "examples/**/README.md"], {
+    cwd,
+  });
+}
+
+/** The documents of this checkout. */
+export const documents: readonly string[] = documentsIn(root);
 
 /** A TypeScript block of a document, as a module. */
-type Snippet = {
+export type Snippet = {
   readonly name: string;
   readonly file: string;
   readonly text: string;
@@ -37,9 +41,9 @@ const blockPattern = /^(?:<!-- (given|not run): ((?:(?!-->).)*) -->\n)?```ts\n(.
  * Reads the snippets of some documents. A block after `<!-- given: DECLARATIONS -->` or `<!-- not run: REASON -->` is a fragment. Any
  * other block runs. If it uses `cluster` without declaring it, it gets the result of `join()`.
  */
-export function snippetsOf(pages: readonly string[]): Snippet[] {
+export function snippetsOf(pages: readonly string[], checkout = root): Snippet[] {
   return pages.flatMap((page) =>
-    [...readFileSync(join(root, page), "utf8").matchAll(blockPattern)].map(
+    [...readFileSync(join(checkout, page), "utf8").matchAll(blockPattern)].map(
       ([, mark, note = "", block = ""], at) => {
         const name = `${page}#${at + 1}`;
         const kind = mark !== undefined ? "fragment" : block.includes('"SIGINT"') ? "service" : "program";
@@ -55,7 +59,13 @@ export function snippetsOf(pages: readonly string[]): Snippet[] {
   );
 }
 
-const all = snippetsOf(documents);
+/** Applies `edit` to a document's snippet with this number, counted from 1, and to the comment before it. */
+export function editSnippet(page: string, number: number, edit: (block: string) => string): string {
+  let count = 0;
+  return page.replace(blockPattern, (block) => (++count === number ? edit(block) : block));
+}
+
+const all: readonly Snippet[] = snippetsOf(documents);
 
 /** The code of the snippet that a document has under a name, such as `docs/embedding.md#1`. */
 export function snippetText(name: string): string {
@@ -65,16 +75,22 @@ export function snippetText(name: string): string {
 }
 
 /** The compiler's errors in the snippets, and in the examples with the changes that their README describes. */
-export async function compileSnippets({ folder, env }: Project, snippets = all): Promise<string> {
+export async function compileSnippets(
+  { folder, env }: Project,
+  snippets = all,
+  checkout = root,
+): Promise<string> {
   assert.ok(all.length >= 10);
   const place = join(folder, "documents");
   // The certificate tool runs only in a checkout.
-  const examples = globSync("examples/**/*.ts", { cwd: root, exclude: ["examples/tls/**"] }).map((file) => ({
-    file,
-    text: readFileSync(join(root, file), "utf8")
-      .replaceAll('"@quorate/quorate"', '"quorate"')
-      .replaceAll('"@quorate/', '"quorate/'),
-  }));
+  const examples = globSync("examples/**/*.ts", { cwd: checkout, exclude: ["examples/tls/**"] }).map(
+    (file) => ({
+      file,
+      text: readFileSync(join(checkout, file), "utf8")
+        .replaceAll('"@quorate/quorate"', '"quorate"')
+        .replaceAll('"@quorate/', '"quorate/'),
+    }),
+  );
   for (const { file, text } of [...snippets, ...examples]) {
     mkdirSync(dirname(join(place, file)), { recursive: true });
     writeFileSync(join(place, file), text);

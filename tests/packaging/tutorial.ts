@@ -4,18 +4,21 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { Subprocess, until } from "@quorate/testkit";
 import type { PackageTestContext } from "./client-package.ts";
+import type { Project } from "./snippets.ts";
 
-const read = (page: string): string => readFileSync(resolve(import.meta.dirname, "../..", page), "utf8");
+const root = resolve(import.meta.dirname, "../..");
 
 /** The page's blocks and its instructions in bold, in order. */
-function stepsOf(page: string): { readonly kind: string; readonly text: string }[] {
-  return [...read(page).matchAll(/^```(\w*)\n(.*?)\n```$|\*\*(.*?)\*\*/gms)].map(([, kind, block, bold]) => ({
+function stepsOf(page: string, checkout = root): { readonly kind: string; readonly text: string }[] {
+  return [
+    ...readFileSync(join(checkout, page), "utf8").matchAll(/^```(\w*)\n(.*?)\n```$|\*\*(.*?)\*\*/gms),
+  ].map(([, kind, block, bold]) => ({
     kind: kind ?? "instruction",
     text: block ?? bold ?? "",
   }));
@@ -41,90 +44,103 @@ export function describeTutorial(
   });
 
   test("the tutorial works as written", { timeout: 180_000 }, async (context) => {
-    const steps = stepsOf("docs/tutorial.md");
-    const next = (kind: string, pattern = /./): string => {
-      const step = steps.shift();
-      assert.equal(step?.kind, kind, step?.text);
-      assert.match(step.text, pattern);
-      return step.text;
-    };
-    const cwd = project("tutorial", { "app.mjs": next("ts") });
-    await install(cwd);
-    const shell = async (command: string): Promise<string> =>
-      (await promisify(execFile)("sh", ["-c", command], { cwd, env, timeout: 60_000 })).stdout;
-
-    /** The running commands. Each leads a process group, as in a terminal. */
-    const terminals = new Map<Subprocess, string>();
-    const open = (command: string): Subprocess => {
-      const terminal = new Subprocess(["sh", "-c", `exec ${command}`], {
-        cwd,
-        env,
-        detached: true,
-        test: context,
-      });
-      terminals.set(terminal, command);
-      return terminal;
-    };
-    const reopen = (ended: Subprocess): void => {
-      open(terminals.get(ended) ?? "");
-      terminals.delete(ended);
-    };
-    /** Waits until a terminal prints the output that the page shows next. */
-    const appears = async (): Promise<{ terminal: Subprocess; pid: string }> => {
-      const pattern = patternOf(next("text"));
-      const printer = () =>
-        [...terminals.keys()].find(({ pid, output }) => pid !== null && pattern.test(output));
-      await until(() => printer() !== undefined);
-      const terminal = printer() ?? assert.fail();
-      return { terminal, pid: pattern.exec(terminal.output)?.[1] ?? "" };
-    };
-    const clearTerminals = (): void => {
-      for (const { lines } of terminals.keys()) lines.length = 0;
-    };
-    const nameOf = (terminal: Subprocess): string => `app-${terminals.get(terminal)?.split(" ").at(-1)}`;
-
-    for (const command of next("sh").split("\n")) open(command);
-    const leader = await appears();
-    await appears();
-
-    await shell(next("sh").replace("PID", leader.pid));
-    await leader.terminal.ended;
-    const nextLeader = await appears();
-    assert.notEqual(nextLeader.pid, leader.pid);
-    const holders = await shell(next("sh"));
-    assert.match(holders, patternOf(next("text")));
-    assert.match(holders, new RegExp(`^singleton +consumer +${nameOf(nextLeader.terminal)} `, "m"));
-    next("instruction", /start the killed replica again/);
-    reopen(leader.terminal);
-    // A reader needs longer for the next step than the replica needs to rejoin.
-    await until(async () => /^singleton +consumer +\S+ +2 /m.test(await shell("npx quorate holders")));
-
-    next("instruction", /press Ctrl-C/);
-    clearTerminals();
-    const reporter = () => [...terminals.keys()].find(({ output }) => output.includes("report sent"));
-    await until(() => reporter() !== undefined);
-    const stopped = reporter() ?? assert.fail();
-    clearTerminals();
-    assert.deepEqual(await stopped.stop("SIGINT"), { code: 0, signal: null });
-    const names = [stopped, (await appears()).terminal].map(nameOf);
-    next("instruction", /Start the stopped replica again/);
-    reopen(stopped);
-    const history = await shell(next("sh"));
-    assert.match(history, patternOf(next("text")));
-    for (const name of names) assert.ok(history.includes(name), history);
-
-    assert.equal(await shell(next("sh")), "OK\n");
-    await appears();
-
-    open(next("sh"));
-    const address = steps[0]?.text ?? "";
-    await appears();
-    assert.match(await (await fetch(address)).text(), /<title>/);
-
-    next("instruction", /press Ctrl-C/);
-    await Promise.all([...terminals.keys()].map((terminal) => terminal.stop("SIGINT")));
-    await shell(next("sh"));
-    assert.ok(!existsSync(join(cwd, "data")));
-    assert.deepEqual(steps, []);
+    const folder = project("tutorial");
+    await install(folder);
+    await followTutorial(context, { folder, env });
   });
+}
+
+/** Follows the tutorial of a checkout, in a project that has the package. */
+export async function followTutorial(
+  context: TestContext,
+  { folder: cwd, env }: Project,
+  checkout = root,
+): Promise<void> {
+  const steps = stepsOf("docs/tutorial.md", checkout);
+  const next = (kind: string, pattern = /./): string => {
+    const step = steps.shift();
+    assert.equal(step?.kind, kind, step?.text);
+    assert.match(step.text, pattern);
+    return step.text;
+  };
+  writeFileSync(join(cwd, "app.mjs"), next("ts"));
+  const shell = async (command: string): Promise<string> =>
+    (await promisify(execFile)("sh", ["-c", command], { cwd, env, timeout: 60_000 })).stdout;
+
+  /** The running commands. Each leads a process group, as in a terminal. */
+  const terminals = new Map<Subprocess, string>();
+  const open = (command: string): Subprocess => {
+    const terminal = new Subprocess(["sh", "-c", `exec ${command}`], {
+      cwd,
+      env,
+      detached: true,
+      test: context,
+    });
+    terminals.set(terminal, command);
+    return terminal;
+  };
+  const reopen = (ended: Subprocess): void => {
+    open(terminals.get(ended) ?? "");
+    terminals.delete(ended);
+  };
+  /** Waits until a terminal prints the output that the page shows next. */
+  const appears = async (): Promise<{ terminal: Subprocess; pid: string }> => {
+    const pattern = patternOf(next("text"));
+    const printer = () =>
+      [...terminals.keys()].find(({ pid, output }) => pid !== null && pattern.test(output));
+    await until(
+      () => printer() !== undefined,
+      () => [pattern, ...Array.from(terminals.keys(), ({ output }) => output)].join("\n"),
+    );
+    const terminal = printer() ?? assert.fail();
+    return { terminal, pid: pattern.exec(terminal.output)?.[1] ?? "" };
+  };
+  const clearTerminals = (): void => {
+    for (const { lines } of terminals.keys()) lines.length = 0;
+  };
+  const nameOf = (terminal: Subprocess): string => `app-${terminals.get(terminal)?.split(" ").at(-1)}`;
+
+  for (const command of next("sh").split("\n")) open(command);
+  const leader = await appears();
+  await appears();
+
+  await shell(next("sh").replace("PID", leader.pid));
+  await leader.terminal.ended;
+  const nextLeader = await appears();
+  assert.notEqual(nextLeader.pid, leader.pid);
+  const holders = await shell(next("sh"));
+  assert.match(holders, patternOf(next("text")));
+  assert.match(holders, new RegExp(`^singleton +consumer +${nameOf(nextLeader.terminal)} `, "m"));
+  next("instruction", /start the killed replica again/);
+  reopen(leader.terminal);
+  // A reader needs longer for the next step than the replica needs to rejoin.
+  await until(async () => /^singleton +consumer +\S+ +2 /m.test(await shell("npx quorate holders")));
+
+  next("instruction", /press Ctrl-C/);
+  clearTerminals();
+  const reporter = () => [...terminals.keys()].find(({ output }) => output.includes("report sent"));
+  await until(() => reporter() !== undefined);
+  const stopped = reporter() ?? assert.fail();
+  clearTerminals();
+  assert.deepEqual(await stopped.stop("SIGINT"), { code: 0, signal: null });
+  const names = [stopped, (await appears()).terminal].map(nameOf);
+  next("instruction", /Start the stopped replica again/);
+  reopen(stopped);
+  const history = await shell(next("sh"));
+  assert.match(history, patternOf(next("text")));
+  for (const name of names) assert.ok(history.includes(name), history);
+
+  assert.equal(await shell(next("sh")), "OK\n");
+  await appears();
+
+  open(next("sh"));
+  const address = steps[0]?.text ?? "";
+  await appears();
+  assert.match(await (await fetch(address)).text(), /<title>/);
+
+  next("instruction", /press Ctrl-C/);
+  await Promise.all([...terminals.keys()].map((terminal) => terminal.stop("SIGINT")));
+  await shell(next("sh"));
+  assert.ok(!existsSync(join(cwd, "data")));
+  assert.deepEqual(steps, []);
 }

@@ -22,19 +22,24 @@ export const lastReleases = ["557648e", "0e20403", "c01f57cd"] as const;
 export const release: string = lastReleases[2];
 
 /**
- * Writes the files of a commit into `dir`. Its third-party packages are links to those of this checkout, so nothing is downloaded.
+ * Writes the files of a commit into `dir`: all, or those that match Git's `pathspecs`.
  * @throws Error if this clone does not have the commit
  */
-export function checkOut(commit: string, dir: string): void {
-  const archive = spawnSync("git", ["archive", commit], { cwd: root, maxBuffer: Infinity });
+export function extractCommit(commit: string, dir: string, pathspecs: readonly string[] = []): void {
+  const archive = spawnSync("git", ["archive", commit, ...pathspecs], { cwd: root, maxBuffer: Infinity });
   if (archive.status !== 0)
     throw new Error(
       `cannot read release ${commit} from the Git history (${archive.error?.message ?? String(archive.stderr).trim()}). ` +
         'The compatibility tests need a full clone: run "git fetch --unshallow", or set "fetch-depth: 0" in a GitHub workflow.',
     );
+  execFileSync("tar", ["-x", "-C", dir], { input: archive.stdout });
+}
+
+/** Checks a commit out into `dir`. Its third-party packages are links to those of this checkout, so nothing is downloaded. */
+export function checkOut(commit: string, dir: string): void {
+  extractCommit(commit, dir);
   const modules = join(dir, "node_modules");
   mkdirSync(join(modules, "@quorate"), { recursive: true });
-  execFileSync("tar", ["-x", "-C", dir], { input: archive.stdout });
   for (const name of readdirSync(join(root, "node_modules")))
     if (!["@quorate", ".cache"].includes(name))
       symlinkSync(join(root, "node_modules", name), join(modules, name));
