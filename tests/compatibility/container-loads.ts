@@ -1,5 +1,5 @@
 /**
- * The loads of the container drill. Each grows with the container, and uses only what 0.3.0 has.
+ * The loads of the container drill. Each grows with the container, and uses only what 0.6.0 has.
  *
  * As a program, it runs one load and prints its {@link Rejections}: `DIST LOAD SCALE ENDPOINT CONSUL_URL [DATA_DIR]`. With a data
  * directory it calls `join()`, and otherwise `connect()`.

@@ -1,8 +1,7 @@
-/** Every primitive on replicas of two consecutive releases and of this one, which replace each other as in a rolling deploy. */
+/** Every primitive on replicas of 0.6.0 and of this checkout, which replace each other as in a rolling deploy. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import type { Client, ClientError, Hold } from "@quorate/client";
@@ -10,7 +9,7 @@ import * as current from "@quorate/quorate";
 import { freePorts, scratch, until } from "@quorate/testkit";
 import { noEtcd, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { onlyInDrills } from "../support/drill.ts";
-import { lastReleases, previousRelease, release } from "../support/previous-release.ts";
+import { previousRelease } from "../support/previous-release.ts";
 
 const quota = { limit: 150, windowMs: 365 * 86_400_000, timeoutMs: 30_000 };
 /** What every replica must have done before the next one is replaced. */
@@ -95,12 +94,8 @@ async function startReplica(client: Client, replica: string, ledger: Ledger, isC
   return { counts, stop, [Symbol.asyncDispose]: stop };
 }
 
-async function load(context: TestContext, commit: string): Promise<typeof current> {
-  const packages = join(previousRelease(context, commit), "packages");
-  // In 0.3.0 the root export is part of the command's package.
-  return (await import(
-    join(packages, existsSync(join(packages, "quorate")) ? "quorate" : "cli", "src/index.ts")
-  )) as typeof current;
+async function load(context: TestContext): Promise<typeof current> {
+  return (await import(join(previousRelease(context), "packages/quorate/src/index.ts"))) as typeof current;
 }
 
 /** Forms one cluster that has a member of each version. */
@@ -120,8 +115,8 @@ async function joinAll(context: TestContext, versions: readonly (typeof current)
   );
 }
 
-test("a replica of the last release waits for an owner's lock and for a list of names, and they wait for it", async (context) => {
-  const former = await load(context, release);
+test("a replica of 0.6.0 waits for an owner's lock and for a list of names, and they wait for it", async (context) => {
+  const former = await load(context);
   const members = await joinAll(context, [former, former, current]);
   await using stack = new AsyncDisposableStack();
   stack.defer(async () => void (await Promise.all(members.map((member) => member.close()))));
@@ -154,14 +149,12 @@ const kinds = [
   ["quorate", drill],
   ["etcd", drill || noEtcd],
 ] as const;
-const cases = lastReleases
-  .slice(1)
-  .flatMap((_, at) => kinds.map(([kind, skip]) => ({ kind, skip, commits: lastReleases.slice(at, at + 2) })));
-for (const { kind, skip, commits } of cases)
-  test(`replicas of ${commits.join(", ")} and this checkout share every primitive on ${kind}`, {
+for (const [kind, skip] of kinds)
+  test(`replicas of 0.6.0 and this checkout share every primitive on ${kind}`, {
     skip,
   }, async (context) => {
-    const versions = [...(await Promise.all(commits.map((commit) => load(context, commit)))), current];
+    const former = await load(context);
+    const versions = [former, former, current];
     await using servers = new AsyncDisposableStack();
     const isEmbedded = kind === "join()";
     const members = isEmbedded ? await joinAll(context, versions) : [];
@@ -171,9 +164,9 @@ for (const { kind, skip, commits } of cases)
     const ledger = new Ledger();
     const running: Awaited<ReturnType<typeof startReplica>>[] = [];
     const started: string[] = [];
-    // Indexes of `versions`. Clients go through an upgrade, a rollback, and a hand-over between each pair of versions.
-    for (const at of isEmbedded ? [0, 1, 2, 0, 1, 2] : [0, 0, 0, 2, 2, 2, 1, 0, 1, 2, 0, 0, 0]) {
-      const replica = `${commits[at] ?? "current"}-${started.length}`;
+    // Indexes of `versions`. Clients go through an upgrade and a rollback.
+    for (const at of isEmbedded ? [0, 1, 2, 0, 1, 2] : [0, 0, 0, 2, 2, 2, 0, 0, 0]) {
+      const replica = `${versions[at] === current ? "current" : "former"}-${started.length}`;
       started.push(replica);
       // A member's next replica uses the same client, so the previous one stops first.
       if (isEmbedded && running.length === 3) await running.shift()?.stop();

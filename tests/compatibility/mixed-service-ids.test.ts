@@ -1,4 +1,4 @@
-/** Unique service IDs in a cluster with a member of release 0.5.0, and through a rollback to that release. */
+/** Unique service IDs in a cluster with a member of release 0.6.0, and through a rollback to that release. */
 
 import assert from "node:assert/strict";
 import { request } from "node:http";
@@ -11,11 +11,11 @@ import { runCommand } from "../support/run-client-command.ts";
 
 const skip = process.platform !== "linux" && "needs several loopback addresses";
 
-test("members of 0.5.0 keep the setting of unique IDs, and serve the instances registered with it", {
+test("members of 0.6.0 and new ones share the setting of unique IDs, and replace each other's instances", {
   skip,
   timeout: 180_000,
 }, async (context) => {
-  const released = join(previousRelease(context, "c01f57cd"), "packages/cli/bin/quorate.js");
+  const released = join(previousRelease(context), "packages/cli/bin/quorate.js");
   const dir = scratch(context);
   const urls = (await freePorts(6)).map((port) => `http://127.0.0.1:${port}`);
   const member = (name: string, [peer = "", client = "", consul = ""]: readonly string[]) => {
@@ -74,15 +74,14 @@ test("members of 0.5.0 keep the setting of unique IDs, and serve the instances r
   };
   const [upgraded, old] = [member("a", urls.slice(0, 3)), member("b", urls.slice(3))];
   await Promise.all([upgraded.run(program), old.run(released)]);
-  assert.match((await old.namespace("default", "--ids", "unique")).stderr, /upgrade all members first/);
   assert.equal((await upgraded.namespace("default", "--ids", "unique")).code, 0);
-  assert.match((await old.namespace()).stdout, /^default +ap +0 +per-host/m);
+  assert.match((await old.namespace()).stdout, /^default +ap +0 +unique/m);
 
   await old.register(21);
   await upgraded.register(22);
   await old.offers(22);
   await old.register(23);
-  await upgraded.offers(22, 23);
+  await upgraded.offers(23);
   await upgraded.register(24);
   await old.offers(24);
 

@@ -1,38 +1,19 @@
-/** Real processes of a past release are replaced one at a time, while a client of each member writes. */
+/** Real processes of a past release are replaced: those of 0.6.0 one at a time under writes, and older ones all at once. */
 
 import assert from "node:assert/strict";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { setTimeout as delay } from "node:timers/promises";
-import { type Client, ClientError, createClient } from "@quorate/client";
+import { createClient } from "@quorate/client";
 import { freePorts, type Subprocess, scratch, until } from "@quorate/testkit";
 import { program, quorate } from "@quorate/testkit/fixtures/processes";
-import { onlyInDrills } from "../support/drill.ts";
-import { release as lastRelease, lastReleases, previousRelease } from "../support/previous-release.ts";
+import { assertKept, write } from "../support/acknowledged-writes.ts";
+import { previousRelease } from "../support/previous-release.ts";
 import { runCommand } from "../support/run-client-command.ts";
 
 const names = ["a", "b", "c"];
 /** Each step waits for this many writes through each member, so that logs are compacted during the upgrade. */
 const snapshotCount = 50;
-
-/** Writes new keys until the signal is aborted, and records the revision of each acknowledged write. */
-async function write(
-  client: Client,
-  prefix: string,
-  acknowledged: Map<string, number>,
-  signal: AbortSignal,
-): Promise<void> {
-  for (let number = 0; !signal.aborted; number++) {
-    const key = `${prefix}/${number}`;
-    try {
-      acknowledged.set(key, (await client.put(key, key)).revision);
-    } catch (error) {
-      if (!(error instanceof ClientError)) throw error;
-    }
-    await delay(5);
-  }
-}
 
 async function makeMembers(context: TestContext, isSelfForming: boolean, flags: readonly string[]) {
   const dir = scratch(context);
@@ -87,9 +68,7 @@ async function upgrade(
   await Promise.all(members.map((member) => member.start(previous)));
   const stopped = new AbortController();
   const signal = AbortSignal.any([stopped.signal, context.signal]);
-  const writing = members.map(({ client, name, acknowledged }) =>
-    write(client, `key/${name}`, acknowledged, signal),
-  );
+  const writing = members.map(({ client, name, acknowledged }) => write(client, name, acknowledged, signal));
   const untilWritten = (through: readonly Member[]): Promise<unknown> =>
     Promise.all(
       through.map(({ name, acknowledged }) => {
@@ -128,14 +107,8 @@ async function upgrade(
   await Promise.all(writing);
 
   assert.deepEqual(await listMembers(), listed);
-  const expected = members.flatMap(({ acknowledged }) => [...acknowledged]);
-  const check = async ({ name, client }: Member): Promise<void> => {
-    const stored = new Set(
-      (await client.getAll("key/")).map((one) => `${one.keyText()}=${one.text()}@${one.modRevision}`),
-    );
-    const lost = expected.filter(([key, revision]) => !stored.has(`${key}=${key}@${revision}`));
-    assert.deepEqual(lost, [], `${name} has lost writes`);
-  };
+  const writes = members.map(({ acknowledged }) => acknowledged);
+  const check = ({ name, client }: Member): Promise<void> => assertKept(client, name, writes);
   for (const member of members) await check(member);
   const [first = assert.fail()] = members;
   for (const launcher of hasArchive ? [program, previous] : []) {
@@ -152,29 +125,80 @@ async function upgrade(
     await check(first);
     assert.ok((await first.client.put("token", "")).revision > issued + 1);
   }
-  context.diagnostic(`${expected.length} acknowledged writes are on every member`);
+  context.diagnostic(
+    `${writes.reduce((sum, { size }) => sum + size, 0)} acknowledged writes are on every member`,
+  );
 }
 
-for (const release of lastReleases) {
-  const skip = release !== lastRelease && onlyInDrills("the upgrade from the last release always runs");
-  const launcherOf = (context: TestContext): string =>
-    join(previousRelease(context, release), "packages/cli/bin/quorate.js");
+const launcherOf = (context: TestContext, commit?: string): string =>
+  join(previousRelease(context, commit), "packages/cli/bin/quorate.js");
 
-  test(`a rolling upgrade from ${release} keeps every member and every acknowledged write`, {
-    skip,
-    timeout: 600_000,
-  }, async (context) => {
-    const previous = launcherOf(context);
-    const options = { timeout: 300_000 };
-    await context.test("with a static member list", options, (inner) => upgrade(inner, previous, false));
-    await context.test("with --join", options, (inner) => upgrade(inner, previous, true));
-  });
+const bootstraps = [
+  ["a static member list", false],
+  ["--join", true],
+] as const;
 
-  // 0.3.0 has no archive.
-  if (release !== "557648e")
-    test(
-      `a rolling upgrade from ${release} and back, with an archive, loses nothing`,
-      { skip, timeout: 600_000 },
-      (context) => upgrade(context, launcherOf(context), true, true),
+test("a rolling upgrade from 0.6.0 keeps every member and every acknowledged write", {
+  timeout: 600_000,
+}, async (context) => {
+  const previous = launcherOf(context);
+  for (const [bootstrap, isSelfForming] of bootstraps)
+    await context.test(`with ${bootstrap}`, { timeout: 300_000 }, (inner) =>
+      upgrade(inner, previous, isSelfForming),
     );
+});
+
+test(
+  "a rolling upgrade from 0.6.0 and back, with an archive, loses nothing",
+  { timeout: 600_000 },
+  (context) => upgrade(context, launcherOf(context), true, true),
+);
+
+/** All members stop under writes, one of them by a crash. They then start with this checkout on the same disks. */
+async function upgradeStopped(context: TestContext, previous: string, isSelfForming: boolean): Promise<void> {
+  const members = await makeMembers(context, isSelfForming, []);
+  const [{ client, url } = assert.fail()] = members;
+  await Promise.all(members.map((member) => member.start(previous)));
+  const cli = async (...args: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await runCommand([...args, "--endpoints", url]);
+    assert.equal(code, 0, stderr);
+    return stdout;
+  };
+  const lease = (await cli("lease", "grant", "86400")).split(" ")[1] ?? "";
+  await cli("put", "leased", "yes", "--lease", lease);
+  const { revision } = await client.put("colour", "red");
+  await client.put("colour", "blue");
+  const stopped = new AbortController();
+  const signal = AbortSignal.any([stopped.signal, context.signal]);
+  const writing = members.map((member) => write(member.client, member.name, member.acknowledged, signal));
+  const writes = members.map(({ acknowledged }) => acknowledged);
+  await until(() => writes.every(({ size }) => size >= snapshotCount));
+  const listMembers = async (): Promise<string[]> =>
+    (await cli("member", "list")).trim().split("\n").toSorted();
+  const listed = await listMembers();
+  assert.equal(listed.length, names.length);
+
+  await Promise.all(members.map((member) => member.stop(member.name === "b" ? "SIGKILL" : "SIGTERM")));
+  stopped.abort();
+  await Promise.all(members.map((member) => member.start(program)));
+  await Promise.all(writing);
+
+  assert.deepEqual(await listMembers(), listed);
+  assert.equal(await cli("get", "colour", "--rev", `${revision}`, "--print-value-only"), "red\n");
+  assert.match(await cli("lease", "timetolive", lease, "--keys"), /leased/);
+  for (const member of members) {
+    const key = `key/after/${member.name}`;
+    member.acknowledged.set(key, (await member.client.put(key, key)).revision);
+  }
+  for (const member of members) await assertKept(member.client, member.name, writes);
 }
+
+test("a cluster of 0.3.0 upgrades with all members stopped, keeps its data, and accepts writes", {
+  timeout: 600_000,
+}, async (context) => {
+  const previous = launcherOf(context, "557648e");
+  for (const [bootstrap, isSelfForming] of bootstraps)
+    await context.test(`with ${bootstrap}`, { timeout: 300_000 }, (inner) =>
+      upgradeStopped(inner, previous, isSelfForming),
+    );
+});

@@ -8,7 +8,7 @@ import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { isInstalled, Subprocess, scratch } from "@quorate/testkit";
 import { onlyInDrills } from "../support/drill.ts";
-import { builtRelease, lastReleases } from "../support/previous-release.ts";
+import { builtRelease } from "../support/previous-release.ts";
 
 const isolated = ["--user", "--map-root-user", "--net", "--mount"];
 const skip =
@@ -48,8 +48,7 @@ test("deploys of the installed package", { skip, timeout: 1_800_000 }, async (co
   await context.test("pm2 reload keeps one singleton running, and fails no write", (inner) =>
     runDrill(inner, "pm2", project),
   );
-  for (const release of lastReleases)
-    await context.test(`replicas of ${release} are replaced in place and by temporary ones`, (inner) =>
-      runDrill(inner, "upgrade", project, join(builtRelease(inner, release), "dist/index.js")),
-    );
+  await context.test("replicas of 0.6.0 are replaced in place and by temporary ones", (inner) =>
+    runDrill(inner, "upgrade", project, join(builtRelease(inner), "dist/index.js")),
+  );
 });

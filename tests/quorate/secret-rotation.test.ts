@@ -208,9 +208,9 @@ for (const [what, released, own] of [
   ["the second line", old, steps[1]],
   ["the same two lines", steps[0], steps[0]],
 ] as const)
-  test(`secret rotation: a member of 0.4.0 works with a list if it has ${what}`, limit, async (context) => {
+  test(`secret rotation: a member of 0.6.0 works with a list if it has ${what}`, limit, async (context) => {
     const release = (await import(
-      joinPath(previousRelease(context, "0e20403"), "packages/quorate/src/index.ts")
+      joinPath(previousRelease(context), "packages/quorate/src/index.ts")
     )) as typeof current;
     const { start } = await makeDeployment(context, 2);
     const [one, other] = await Promise.all([

@@ -18,8 +18,8 @@ const root = resolve(import.meta.dirname, "../..");
 
 /** The commits of the releases from 0.3.0 on, the first with an API list and `join()`, oldest first. */
 export const lastReleases = ["557648e", "0e20403", "c01f57cd"] as const;
-/** The commit of the last release. */
-export const release: string = lastReleases[2];
+/** The commit of 0.6.0, the oldest release that can share a cluster with this checkout. */
+export const release: string = "202f1600";
 
 /**
  * Writes the files of a commit into `dir`: all, or those that match Git's `pathspecs`.

@@ -38,15 +38,8 @@ export async function makeMembers(context: TestContext) {
         const series = lines.filter((line) => line.split(/[ {]/)[0] === metric);
         return series.reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
       },
-      /** Another `launcher` is that of a release without the flag. */
       async start(launcher = program): Promise<void> {
-        running = quorate(
-          context,
-          launcher === program ? [...args, "--rest-when-idle"] : args,
-          {},
-          "",
-          launcher,
-        );
+        running = quorate(context, [...args, "--rest-when-idle"], {}, "", launcher);
         await running.line(/"event":"ready"/);
       },
     };
