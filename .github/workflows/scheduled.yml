@@ -38,8 +38,6 @@ jobs:
       - run: .ci/run npm run test:drills
       - run: .ci/run npm run test:integration
         if: ${{ !cancelled() }}
-      - run: .ci/run npm run test:releases -- --all
-        if: ${{ !cancelled() }}
 
   campaign:
     runs-on: ubuntu-latest

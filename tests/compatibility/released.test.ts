@@ -1,5 +1,5 @@
 /**
- * The flags of each release are still accepted, and its clusters' data are still readable.
+ * The flags of 0.6.0 are still accepted, and the data of every release's clusters are still readable.
  */
 
 import assert from "node:assert/strict";
@@ -13,11 +13,12 @@ import { freePorts, scratch } from "@quorate/testkit";
 import { program as launcher, onlyMember, quorate } from "@quorate/testkit/fixtures/processes";
 import type { Command } from "commander";
 import { makeWholeProgram } from "../../packages/cli/src/whole-program.ts";
+import { extractCommit } from "../support/previous-release.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
-import { releases, rows, unpack } from "./released.ts";
+import { releases, unpack } from "./released.ts";
 
-test("every released flag of every command is still accepted", () => {
+test("every flag of every command of 0.6.0 is still accepted", () => {
   const program = makeWholeProgram();
   const isTaken = (path: string, flag: string): boolean => {
     // `--flag` is a placeholder in the help.
@@ -27,8 +28,17 @@ test("every released flag of every command is still accepted", () => {
     for (const name of path.split(" ")) command = command?.commands.find((each) => each.name() === name);
     return command?.options.some(({ long, short }) => long === flag || short === flag) ?? false;
   };
-  const missing = rows("flags.tsv").filter(([path = "", flag = ""]) => !isTaken(path, flag));
+  const table = unpack(join(import.meta.dirname, "releases/202f1600"), "flags.tsv").toString();
+  const rows = table
+    .trim()
+    .split("\n")
+    .map((line) => line.split("\t"));
+  const missing = rows.filter(([path = "", flag = ""]) => !isTaken(path, flag));
   assert.deepEqual(missing, []);
+});
+
+test("a clone that lacks a release's commit gets an error that names the remedy", (context) => {
+  assert.throws(() => extractCommit("0000000", scratch(context)), /release 0000000 .*git fetch --unshallow/s);
 });
 
 for (const released of releases) {

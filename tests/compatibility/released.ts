@@ -1,6 +1,6 @@
 /** Reads the fixtures in `releases/`. */
 
-import { existsSync, globSync, readFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { zstdDecompressSync } from "node:zlib";
 
@@ -12,12 +12,4 @@ export const releases: readonly string[] = globSync("releases/*/data.tgz", { cwd
 /** The content of a release's file `NAME.zst`. */
 export function unpack(release: string, name: string): Buffer {
   return zstdDecompressSync(readFileSync(join(release, `${name}.zst`)));
-}
-
-/** The distinct rows of a table, over the releases that have it. */
-export function rows(name: "exports.tsv" | "flags.tsv"): string[][] {
-  const lines = releases
-    .filter((release) => existsSync(join(release, `${name}.zst`)))
-    .flatMap((release) => unpack(release, name).toString().trim().split("\n"));
-  return Array.from(new Set(lines), (line) => line.split("\t"));
 }

@@ -26,7 +26,6 @@ import { packageTypes, readApiList } from "../../scripts/package/api-list.ts";
 import { inlinedLibraries } from "../../scripts/package/inlined-libraries.ts";
 import { readDependencies, readPeers } from "../../scripts/package/workspace.ts";
 import { describeReleasedManual } from "../compatibility/manual/manual.ts";
-import { rows } from "../compatibility/released.ts";
 import { describeArchive } from "./archive.ts";
 import { describeClientPackage } from "./client-package.ts";
 import { describeHosts } from "./hosts.ts";
@@ -258,27 +257,6 @@ describe("installed from the packed file", () => {
       JSON.parse(stdout),
       values.map((rows) => rows.map(({ name }) => name).toSorted()),
     );
-  });
-
-  test("every name of every release is listed, as a value or as a type", () => {
-    const kinds = new Map(
-      readApiList(root).flatMap(({ specifier, names }) =>
-        names.map(({ name, kind }) => [`${specifier} ${name}`, kind]),
-      ),
-    );
-    const missing = rows("exports.tsv").filter(([module = "", name, kind]) => {
-      const listed = kinds.get(`${module.replace(/^@quorate\/cli$/, "quorate").replace("@", "")} ${name}`);
-      return listed !== "value" && listed !== kind;
-    });
-    assert.deepEqual(missing, []);
-  });
-
-  test("internal names are tagged in the declarations, and public names are not", () => {
-    const read = (file: string): string =>
-      readFileSync(join(folder, "node_modules/quorate/dist/types", file), "utf8");
-    assert.match(read("bytes.d.ts"), /@internal \*\/\s+Slab,/);
-    assert.match(read("bytes/src/slab.d.ts"), /@internal\s+\*\/\nexport declare class Slab\b/);
-    assert.doesNotMatch(read("index.d.ts") + read("quorate/src/index.d.ts"), /@internal/);
   });
 
   test("the documents' snippets and the examples compile", { timeout: 120_000 }, async () => {

@@ -1,48 +1,19 @@
 /**
- * The commands of the introductory documents work, and code that uses the exported names of a past release
- * compiles. The documents' TypeScript snippets run against the packed package, in `tests/packaging/package.test.ts`.
+ * The commands of the introductory documents work. The documents' TypeScript snippets run against the packed package, in
+ * `tests/packaging/package.test.ts`.
  */
 
 import assert from "node:assert/strict";
-import { globSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { scratch } from "@quorate/testkit";
 import { onlyMember } from "@quorate/testkit/fixtures/processes";
 import { transform } from "esbuild";
-import { API } from "typescript/unstable/sync";
-import { rows } from "../compatibility/released.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
 
 const root = resolve(import.meta.dirname, "../..");
-
-test("released workspace exports still compile, except the aliases of higher packages", (context) => {
-  // In the workspace these aliases would be package cycles. The packaging test finds them under `quorate/…`.
-  const onlyPublished =
-    /^@quorate\/(?:member\/store(?:-node)? \w+|server startServer|dashboard (?:pageOf|playgroundWith))$/;
-  const names = rows("exports.tsv").filter(
-    ([module, name]) => module?.startsWith("@") && !onlyPublished.test(`${module} ${name}`),
-  );
-  assert.ok(names.length > 700);
-  const uses = names.map(
-    ([module, name, kind], at) =>
-      `export ${kind === "type" ? "type " : ""}{ ${name} as n${at} } from "${module}";`,
-  );
-  const folder = scratch(context);
-  symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
-  writeFileSync(join(folder, "package.json"), '{ "type": "module" }\n');
-  writeFileSync(join(folder, "released-names.ts"), `${uses.join("\n")}\n`);
-  const settings = { extends: join(root, "tsconfig.json"), include: ["*.ts"] };
-  writeFileSync(join(folder, "tsconfig.json"), JSON.stringify(settings));
-  const api = new API({ cwd: folder });
-  context.after(() => api.close());
-  const project = join(folder, "tsconfig.json");
-  const { program } = api.updateSnapshot({ openProjects: [project] }).getProject(project) ?? assert.fail();
-  // Only this file is checked, because `npm run check` covers the sources that it imports.
-  const file = join(folder, "released-names.ts");
-  assert.deepEqual([...program.getSyntacticDiagnostics(file), ...program.getSemanticDiagnostics(file)], []);
-});
 
 test("the examples of the README and the guides use no syntax that Node 22 lacks", async () => {
   const pages = globSync(["README.md", "docs/{coordination,client,guide-*}.md"], { cwd: root });

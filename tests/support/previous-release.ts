@@ -16,8 +16,6 @@ import { scratch } from "@quorate/testkit";
 
 const root = resolve(import.meta.dirname, "../..");
 
-/** The commits of the releases from 0.3.0 on, the first with an API list and `join()`, oldest first. */
-export const lastReleases = ["557648e", "0e20403", "c01f57cd"] as const;
 /** The commit of 0.6.0, the oldest release that can share a cluster with this checkout. */
 export const release: string = "202f1600";
 
@@ -36,7 +34,7 @@ export function extractCommit(commit: string, dir: string, pathspecs: readonly s
 }
 
 /** Checks a commit out into `dir`. Its third-party packages are links to those of this checkout, so nothing is downloaded. */
-export function checkOut(commit: string, dir: string): void {
+function checkOut(commit: string, dir: string): void {
   extractCommit(commit, dir);
   const modules = join(dir, "node_modules");
   mkdirSync(join(modules, "@quorate"), { recursive: true });
