@@ -1,39 +1,26 @@
 /**
- * Checks the API list in `api/` against the sources, the released names and package.json: `npm run api -- [--reference] [--record]`.
+ * Checks the API list in `api/` against the sources and package.json: `npm run api -- [--reference]`.
  *
  * Prints one line per problem and exits with status 1 if there is one. A stale api.md or options.md in docs/reference is a problem,
- * and `--reference` regenerates both. `--record` adds today's members to the released ones.
+ * and `--reference` regenerates both.
  */
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { readApi } from "./package/api.ts";
-import { checkMembers, recordMembers } from "./package/members.ts";
 import { renderOptions } from "./package/options-reference.ts";
 import { renderReference } from "./package/reference.ts";
 
 const root = resolve(import.meta.dirname, "..");
-const { values } = parseArgs({ options: { reference: { type: "boolean" }, record: { type: "boolean" } } });
-const { subpaths, problems: listProblems } = readApi(root);
-const membersFile = join(root, "api/released-members.txt");
-const members = readFileSync(membersFile, "utf8");
-const problems = [...listProblems, ...checkMembers(root, subpaths, members)];
+const { values } = parseArgs({ options: { reference: { type: "boolean" } } });
+const { subpaths, problems } = readApi(root);
 const names = subpaths.flatMap((subpath) => subpath.names);
-const {
-  public: current = [],
-  internal = [],
-  deprecated = [],
-} = Object.groupBy(names, ({ status }) => status);
-const documented = current.filter(({ declaration }) => declaration.doc !== "");
-console.log(
-  `${subpaths.length} subpaths: ${current.length} public names (${documented.length} with a docstring), ` +
-    `${deprecated.length} deprecated, ${internal.length} internal`,
-);
+const documented = names.filter(({ declaration }) => declaration.doc !== "");
+console.log(`${subpaths.length} subpaths: ${names.length} names (${documented.length} with a docstring)`);
 if (problems.length > 0) {
   fail(`${problems.join("\n")}\nSee api/README.md for the format of the list.`);
 } else {
-  if (values.record === true) writeFileSync(membersFile, recordMembers(root, subpaths, members));
   const options = renderOptions(root);
   for (const problem of options.problems) fail(problem);
   updatePage("docs/reference/api.md", renderReference(subpaths));

@@ -9,7 +9,6 @@ import { join } from "node:path";
 export type ApiName = {
   readonly name: string;
   readonly kind: "value" | "type";
-  readonly status: "public" | "internal" | "deprecated";
   /** The workspace module that exports the name, such as `@quorate/member/node`. */
   readonly module: string;
 };
@@ -25,7 +24,7 @@ export type Subpath = {
   readonly names: readonly ApiName[];
 };
 
-const rowPattern = /^([\w$]+)\s+(value|type)\s+(public|internal|deprecated)(?:\s+(@quorate\/\S+))?\s*$/;
+const rowPattern = /^([\w$]+)\s+(value|type)(?:\s+(@quorate\/\S+))?\s*$/;
 
 /**
  * Reads all subpaths, sorted by specifier.
@@ -70,13 +69,10 @@ function readSubpath(root: string, file: string): Subpath {
   const lines = readFileSync(join(root, file), "utf8").split(/\r?\n/);
   const names = lines.flatMap((line, index) => {
     if (line === "") return [];
-    const [, name, kind, status, module = `@quorate/${isRoot ? "quorate" : path}`] =
-      rowPattern.exec(line) ?? [];
+    const [, name, kind, module = `@quorate/${isRoot ? "quorate" : path}`] = rowPattern.exec(line) ?? [];
     if (name === undefined)
-      throw new Error(
-        `${file}:${index + 1}: expected "NAME value|type public|internal|deprecated [@quorate/MODULE]", found "${line}"`,
-      );
-    return [{ name, kind, status, module } as ApiName];
+      throw new Error(`${file}:${index + 1}: expected "NAME value|type [@quorate/MODULE]", found "${line}"`);
+    return [{ name, kind, module } as ApiName];
   });
   return {
     file,

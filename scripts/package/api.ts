@@ -1,6 +1,5 @@
 /**
- * The published API: the list in `api/` joined with the declarations in the sources, and checked against them, the released
- * names and package.json.
+ * The published API: the list in `api/` joined with the declarations in the sources, and checked against them and package.json.
  */
 
 import { readFileSync } from "node:fs";
@@ -42,36 +41,16 @@ export function readApi(root: string): Api {
       return source === undefined || declaration === null ? [] : [{ ...row, source, declaration }];
     }),
   }));
-  return { subpaths, problems: [...problems, ...checkReleased(root, list), ...checkManifest(root, list)] };
+  return { subpaths, problems: [...problems, ...checkManifest(root, list)] };
 }
 
 function checkRow({ names }: Subpath, row: ApiName, declaration: Declaration | null): string | null {
   if (names.find(({ name }) => name === row.name) !== row) return "is listed twice. Remove one row.";
   if (declaration === null)
-    return (
-      `is not exported by ${row.module}. Export it again (as a deprecated alias if it was renamed), or name its new ` +
-      "module in a fourth column. Only a name that is not in api/released.txt may be removed."
-    );
+    return `is not exported by ${row.module}. Export it, name its module in a third column, or remove the row.`;
   if (declaration.kind !== row.kind)
     return `is listed as a ${row.kind}, but ${row.module} exports a ${declaration.kind}. Correct the export or the row.`;
-  if (row.status === "public" && declaration.deprecation !== null)
-    return 'has a @deprecated tag. Change its status to "deprecated", and add a "public" row for its replacement.';
-  if (row.status === "deprecated" && declaration.deprecation === null)
-    return "is listed as deprecated, but has no @deprecated tag. Add a tag that names its replacement.";
   return null;
-}
-
-function checkReleased(root: string, list: readonly Subpath[]): string[] {
-  const lines = readFileSync(join(root, "api/released.txt"), "utf8").split(/\r?\n/);
-  return lines.flatMap((line) => {
-    const [specifier, kind, ...released] = line.split(" ");
-    const rows = list.find((subpath) => subpath.specifier === specifier)?.names ?? [];
-    return released
-      .filter((name) => !rows.some((row) => row.name === name && (row.kind === kind || kind === "type")))
-      .map(
-        (name) => `${specifier}: the released ${kind} ${name} must stay importable. Restore its row in api/.`,
-      );
-  });
 }
 
 function checkManifest(root: string, list: readonly Subpath[]): string[] {

@@ -51,17 +51,6 @@ const linkPages: Plugin = {
   },
 };
 
-/** Bypasses the indexes in `released`, so that no source can use their names and no bundle includes what they import. */
-const skipReleased: Plugin = {
-  name: "skip-released",
-  setup(setup) {
-    setup.onResolve({ filter: /^@quorate\/(?:server|dashboard)$/ }, ({ path }) => ({
-      path: join(root, "packages", basename(path), "src/index.ts"),
-      sideEffects: false,
-    }));
-  },
-};
-
 /** Every entry that needs the traced files reaches this module. */
 const lmdbModule = join(root, "packages/store/src/backend/lmdb-file.ts");
 
@@ -164,7 +153,7 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
     ...Object.keys(readDependencies(root, "optionalDependencies")),
     ...readPeers(root),
   ];
-  const links = [linkGrpc, linkPages, skipReleased];
+  const links = [linkGrpc, linkPages];
   const options: BuildOptions = {
     outdir: outputDir,
     absWorkingDir: root,

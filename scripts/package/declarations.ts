@@ -1,12 +1,11 @@
 /**
- * Turns the compiler's declarations of the workspace into those of the published package: adds one entry for each subpath, tags
- * internal names, rewrites workspace imports as relative ones, and removes the files that no entry reaches.
+ * Turns the compiler's declarations of the workspace into those of the published package: adds one entry for each subpath,
+ * rewrites workspace imports as relative ones, and removes the files that no entry reaches.
  */
 
 import { cpSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, posix } from "node:path";
 import type { PublishedName, PublishedSubpath } from "./api.ts";
-import { declarationPattern } from "./source-exports.ts";
 
 const importPattern = /(\bfrom |\bimport\(|^import )"([^"]+)"/gm;
 
@@ -20,8 +19,6 @@ export function writeDeclarations(
   subpaths: readonly PublishedSubpath[],
   modules: ReadonlyMap<string, string>,
 ): void {
-  const published = subpaths.flatMap(({ names }) => names);
-  tagInternal(folder, published);
   for (const { output, names } of subpaths)
     writeFileSync(join(folder, `${output}.d.ts`), entryDeclarations(names));
   const reached = new Set<string>();
@@ -83,32 +80,13 @@ function relativeSpecifier(file: string, target: string): string {
 
 function entryDeclarations(names: readonly PublishedName[]): string {
   const statements = [...Map.groupBy(names, ({ module }) => module)].map(([module, group]) => {
-    const items = group.map(({ name, kind, status, declaration: { deprecation } }) => {
-      const tags = [
-        ...(status === "internal" ? ["@internal"] : []),
-        ...(deprecation === null ? [] : [`@deprecated ${deprecation}`]),
-      ];
-      const comment = tags.length === 0 ? "" : `  /** ${tags.join(" ")} */\n`;
-      return `${comment}  ${kind === "type" ? "type " : ""}${name},\n`;
-    });
+    const items = group.map(
+      ({ name, kind }) => `  ${kind === "type" ? "type " : ""}${name},
+`,
+    );
     return `export {\n${items.join("")}} from "${module}";\n`;
   });
   return statements.join("");
-}
-
-/** Editors show the docstring of the declaration, not of the re-export. A declaration that is also public is not tagged. */
-function tagInternal(folder: string, names: readonly PublishedName[]): void {
-  const byDeclaration = Map.groupBy(names, ({ declaration }) => `${declaration.file} ${declaration.name}`);
-  for (const [first, ...others] of byDeclaration.values()) {
-    if (first?.status !== "internal" || others.some(({ status }) => status !== "internal")) continue;
-    const path = join(folder, declarationFileOf(first.declaration.file));
-    const tagged = readFileSync(path, "utf8").replaceAll(
-      declarationPattern(first.declaration.name),
-      (_, comment: string | undefined, start: string) =>
-        `${(comment ?? "/***/").slice(0, -2).trimEnd()}\n * @internal\n */\n${start}`,
-    );
-    writeFileSync(path, tagged);
-  }
 }
 
 /** The declaration file that an import refers to; null for a module of Node or npm. */

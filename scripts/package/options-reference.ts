@@ -133,7 +133,7 @@ class Renderer {
       .filter((member) => {
         if (isForeign(member) || member.name.startsWith("__")) return false;
         const { signature, doc } = read(member);
-        return !signature.startsWith("private ") && !/@(?:internal|deprecated)\b/.test(doc);
+        return !signature.startsWith("private ") && !/@internal\b/.test(doc);
       });
   }
 

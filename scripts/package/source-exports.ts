@@ -18,8 +18,6 @@ export type Declaration = {
   readonly kind: "value" | "type";
   /** The docstring on one line, without tags; empty if there is none. */
   readonly doc: string;
-  /** The text of a `@deprecated` tag on the declaration or on a re-export; null if there is none. */
-  readonly deprecation: string | null;
 };
 
 /** Returns the declaration of a name that a file exports, or null if the file does not export it. */
@@ -30,18 +28,17 @@ type Link = {
   readonly name: string;
   readonly from: string | null;
   readonly isType: boolean;
-  readonly comment: string;
 };
 
 const docComment = String.raw`/\*\*(?:[^*]|\*(?!/))*\*/`;
 const listPattern = new RegExp(
-  String.raw`^(?:(${docComment})\n)?(import|export) (type )?\{((?:${docComment}|[^}])*?)\}(?: from "([^"]+)")?;`,
+  String.raw`^(import|export) (type )?\{((?:${docComment}|[^}])*?)\}(?: from "([^"]+)")?;`,
   "gm",
 );
-const itemPattern = new RegExp(String.raw`(?:(${docComment})\s*)?(type )?([\w$]+)(?: as ([\w$]+))?`, "g");
+const itemPattern = new RegExp(String.raw`(?:${docComment}\s*)?(type )?([\w$]+)(?: as ([\w$]+))?`, "g");
 
 /** Matches each top-level declaration of `name`. Groups: the docstring, the statement's start, `export`, the keyword. */
-export function declarationPattern(name: string): RegExp {
+function declarationPattern(name: string): RegExp {
   const keyword = String.raw`function\*?|const|let|class|type|interface`;
   const start = String.raw`(export )?(?:declare )?(?:abstract |async )?(${keyword}) ${name.replaceAll("$", "\\$")}(?![\w$])`;
   return new RegExp(String.raw`^(?:(${docComment})\n(?://.*\n)*)?(${start})`, "gm");
@@ -65,8 +62,7 @@ export function createExportFinder(root: string, modules: ReadonlyMap<string, st
     if (link.from !== null && target === undefined) return null;
     const found = target === undefined ? find(file, link.name, "import") : find(target, link.name, "export");
     if (found === null) return null;
-    const deprecation = readDeprecation(link.comment) ?? found.deprecation;
-    return { ...found, kind: link.isType ? "type" : found.kind, deprecation };
+    return { ...found, kind: link.isType ? "type" : found.kind };
   }
 
   return (file, name) => find(file, name, "export");
@@ -74,10 +70,10 @@ export function createExportFinder(root: string, modules: ReadonlyMap<string, st
 
 function parse(text: string): { readonly text: string; readonly links: ReadonlyMap<string, Link> } {
   const links = new Map<string, Link>();
-  for (const [, listComment = "", scope, listType, list = "", from = null] of text.matchAll(listPattern)) {
+  for (const [, scope, listType, list = "", from = null] of text.matchAll(listPattern)) {
     const items = list.replaceAll(/^\s*\/\/.*$/gm, "").matchAll(itemPattern);
-    for (const [, comment = listComment, type, name = "", alias = name] of items)
-      links.set(`${scope} ${alias}`, { name, from, isType: (listType ?? type) !== undefined, comment });
+    for (const [, type, name = "", alias = name] of items)
+      links.set(`${scope} ${alias}`, { name, from, isType: (listType ?? type) !== undefined });
   }
   return { text, links };
 }
@@ -90,15 +86,8 @@ function findDeclared(file: string, text: string, name: string, mustBeExported: 
   if (matches.length === 0) return null;
   const comment = matches.find((match) => match[1] !== undefined)?.[1] ?? "";
   const isValue = matches.some((match) => match[4] !== "type" && match[4] !== "interface");
-  const doc = commentText(comment).replace(
-    /(?:^| )@(?:param|returns?|throws|deprecated|example|see)\b.*/,
-    "",
-  );
-  return { file, name, kind: isValue ? "value" : "type", doc, deprecation: readDeprecation(comment) };
-}
-
-function readDeprecation(comment: string): string | null {
-  return /@deprecated\b ?(.*)/.exec(commentText(comment))?.[1] ?? null;
+  const doc = commentText(comment).replace(/(?:^| )@(?:param|returns?|throws|example|see)\b.*/, "");
+  return { file, name, kind: isValue ? "value" : "type", doc };
 }
 
 /** The text of a docstring, on one line. */

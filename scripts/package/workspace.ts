@@ -14,13 +14,12 @@ type Manifest = {
 
 /**
  * The source file of each workspace module, relative to the root, by specifier (`@quorate/member/node`). Modules outside `src`
- * are omitted, and an index in `released` stands for the one in `src`.
+ * are omitted.
  */
 export function readModules(root: string): ReadonlyMap<string, string> {
   return new Map(
     readManifests(root).flatMap(({ folder, manifest }) =>
       Object.entries(manifest.exports ?? {})
-        .map(([key, path]) => [key, path.replace("./released/index.ts", "./src/index.ts")] as const)
         .filter(([, path]) => path.startsWith("./src/") && existsSync(join(root, "packages", folder, path)))
         .map(([key, path]) => [`${manifest.name}${key.slice(1)}`, posix.join("packages", folder, path)]),
     ),

@@ -10,7 +10,7 @@ import { test } from "node:test";
 import { type Api, readApi } from "../package/api.ts";
 import { renderReference } from "../package/reference.ts";
 
-const rows = "Term\ttype\tpublic\nelect\tvalue\tpublic\nvote\tvalue\tdeprecated\n";
+const rows = "Term\ttype\nelect\tvalue\n";
 const workspace: Readonly<Record<string, string>> = {
   "package.json": JSON.stringify({
     exports: {
@@ -25,10 +25,8 @@ const workspace: Readonly<Record<string, string>> = {
     },
   }),
   "api/raft.tsv": rows,
-  "api/released.txt": "quorate/raft type Term\nquorate/raft value vote\n",
   "packages/raft/package.json": `{ "name": "@quorate/raft", "exports": { ".": "./src/index.ts" } }`,
-  "packages/raft/src/index.ts": `export { vote } from "./deprecated.ts";\nexport { elect, shared, type Term } from "./term.ts";\n`,
-  "packages/raft/src/deprecated.ts": `export {\n  /** @deprecated Use {@link elect}. */\n  elect as vote,\n} from "./term.ts";\n`,
+  "packages/raft/src/index.ts": `export { elect, shared, type Term } from "./term.ts";\n`,
   "packages/raft/src/term.ts": [
     "export type Term = number;",
     "/**\n * Starts an election (see e.g. §5.2). Returns at once.\n * @throws Error\n */",
@@ -52,7 +50,7 @@ function apiWith(changes: Readonly<Record<string, string>>): Api {
   }
 }
 
-test("the API list agrees with the sources, the released names and package.json", () => {
+test("the API list agrees with the sources and package.json", () => {
   assert.deepEqual(readApi(resolve(import.meta.dirname, "../..")).problems, []);
 });
 
@@ -61,23 +59,20 @@ test("unlisted exports and packages are not published", () => {
   assert.deepEqual(problems, []);
   assert.deepEqual(
     subpaths.map(({ specifier, names }) => [specifier, ...names.map(({ name }) => name)]),
-    [["quorate/raft", "Term", "elect", "vote"]],
+    [["quorate/raft", "Term", "elect"]],
   );
 });
 
 test("a row can name another module as the source of a name", () => {
-  const { subpaths, problems } = apiWith({ "api/raft.tsv": `Log\tvalue\tinternal\t@quorate/log\n${rows}` });
+  const { subpaths, problems } = apiWith({ "api/raft.tsv": `Log\tvalue\t@quorate/log\n${rows}` });
   assert.deepEqual(problems, []);
   assert.equal(subpaths[0]?.names[0]?.source, "packages/log/src/index.ts");
 });
 
 for (const [what, list, expected] of [
-  ["a name that is not exported", `${rows}gone\tvalue\tpublic\n`, /gone is not exported by @quorate\/raft/],
+  ["a name that is not exported", `${rows}gone\tvalue\n`, /gone is not exported by @quorate\/raft/],
   ["a wrong kind", rows.replace("Term\ttype", "Term\tvalue"), /Term is listed as a value/],
-  ["a duplicate row", `${rows}elect\tvalue\tinternal\n`, /elect is listed twice/],
-  ["an unlisted deprecation", rows.replace("deprecated", "public"), /vote has a @deprecated tag/],
-  ["a deprecation without a tag", rows.replace("public", "deprecated"), /Term .* has no @deprecated tag/],
-  ["a removed released name", rows.replace(/vote.*\n/, ""), /released value vote must stay importable/],
+  ["a duplicate row", `${rows}elect\tvalue\n`, /elect is listed twice/],
 ] as const) {
   test(`the API check reports ${what}`, () => {
     const { problems } = apiWith({ "api/raft.tsv": list });
@@ -92,12 +87,11 @@ test("the API check reports differences between the subpaths and package.json", 
 });
 
 test("a malformed row of the API list is reported with its line number", () => {
-  assert.throws(() => apiWith({ "api/raft.tsv": `${rows}elect public\n` }), /api\/raft\.tsv:4: expected/);
+  assert.throws(() => apiWith({ "api/raft.tsv": `${rows}elect public\n` }), /api\/raft\.tsv:3: expected/);
 });
 
-test("the reference has the first sentence of public names, and omits internal names", () => {
-  const text = renderReference(apiWith({ "api/raft.tsv": `${rows}shared\tvalue\tinternal\n` }).subpaths);
+test("the reference has the first sentence of each listed name", () => {
+  const text = renderReference(apiWith({}).subpaths);
   assert.match(text, /^\| `elect` \| Starts an election \(see e\.g\. §5\.2\)\. \|$/m);
-  assert.match(text, /^\| `vote` \| Use `elect`\. \|$/m);
   assert.doesNotMatch(text, /shared/);
 });

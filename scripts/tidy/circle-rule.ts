@@ -57,8 +57,7 @@ export function checkPackageCycles(tree: Tree): Finding[] {
       line: 1,
       rule: "package-cycle",
       message: `packages depend on each other in a cycle: ${cycle.join(" → ")}.`,
-      remedy:
-        "move the shared code into the lower package. For a released name, give its new module in api/.",
+      remedy: "move the shared code into the lower package.",
     };
   });
 }

@@ -128,7 +128,7 @@ function checkLayer(tree: Tree, at: Import, name: string): Finding | null {
       ...describe(at, "layering", "reaches into test code."),
       remedy: "move what both need to testkit.",
     };
-  if (isCrossPackage(at.file) || area === "released" || (target === "testkit" && area !== "src")) return null;
+  if (isCrossPackage(at.file) || (target === "testkit" && area !== "src")) return null;
   if (folder === null) {
     if (area === "examples") return null;
     return {

@@ -26,7 +26,7 @@ export function checkNames(tree: Tree): Finding[] {
         tree.packages.some(({ folder, manifest }) =>
           Object.values(manifest.exports ?? {}).includes(file.replace(`packages/${folder}`, ".")),
         ));
-    if (facts.isBarrel && !isIndex && placeOf(file).area !== "released") {
+    if (facts.isBarrel && !isIndex) {
       add(
         "barrel",
         "this file only re-exports.",
@@ -68,7 +68,6 @@ export function checkConstructs(tree: Tree): Finding[] {
   const findings: Finding[] = [];
   for (const [file, facts] of tree.sources) {
     for (const { kind, text, line } of facts.constructs) {
-      if (kind === "export-star" && placeOf(file).area === "released") continue;
       const message = `${text} is not used here.`;
       findings.push({ file, line, rule: kind, message, remedy: constructRemedies[kind] });
     }

@@ -4,8 +4,6 @@
 
 export { Agent, type NodeSettings } from "./agent.ts";
 export { type ConsulBackend, ConsulServer, type ConsulSettings } from "./consul-server.ts";
-// oxlint-disable-next-line typescript/no-deprecated -- released names stay importable
-export { type Answer, emptyAnswer, jsonAnswer, type Look, textAnswer } from "./deprecated.ts";
 export { DnsServer, type DnsSettings, type HostPort } from "./dns/dns-server.ts";
 export type { QueryResult, Resource } from "./http/blocking.ts";
 export { Fields, parseBody } from "./http/fields.ts";

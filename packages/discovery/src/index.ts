@@ -6,8 +6,6 @@ export type { Staleness } from "./backends/backend.ts";
 export type { CallOptions, Work } from "./calling/caller.ts";
 export type { Balance } from "./calling/chooser.ts";
 export type { FetchOptions } from "./calling/http-call.ts";
-// oxlint-disable-next-line typescript/no-deprecated -- released names stay importable
-export type { ListStanding, Standing } from "./deprecated.ts";
 export type { ListStaleness } from "./discovering/service-list.ts";
 export type { ServiceInstance } from "./instance.ts";
 export type { Departure, DepartureOptions } from "./registering/departure.ts";

@@ -43,8 +43,6 @@ export {
 } from "./cluster/rescue.ts";
 export { Session } from "./cluster/session.ts";
 export type { StepDownOptions, StepDownPlan } from "./cluster/step-down.ts";
-// oxlint-disable-next-line typescript/no-deprecated -- released names stay importable
-export { definitely, drawBirth, ownTurn, perhaps, type Tell } from "./deprecated.ts";
 export type { BootstrapGuard } from "./discovery/settings.ts";
 export {
   type AutopilotTiming,

@@ -44,10 +44,8 @@ import { resolveTiming, tickMs } from "./timing.ts";
 /** The check of Node's version, and durable operations on files that are kept beside a member's log. */
 export { checkNodeVersion, NodeDisk, renameFile, replaceFile, syncDirectory, Volume } from "@quorate/storage";
 /** Node's clock and random source, and certificate handling, for servers that apply the same rules to clients. */
-/* oxlint-disable typescript/no-deprecated -- released names stay importable */
 export {
   type CertificateEnd,
-  type CertificateRefusal,
   type CertificateRejection,
   CredentialFiles,
   type Credentials,
@@ -57,8 +55,6 @@ export {
   nodeRandom,
   nodeSockets,
   peerCertificate,
-  refusedByAlert,
-  refusedCertificate,
   rejectedByAlert,
   rejectedCertificate,
   type Sockets,
@@ -66,7 +62,6 @@ export {
 } from "@quorate/transport";
 export { findRunningMember, openDiscovery } from "./discovery/node-discovery.ts";
 export { followOwnHost, waitForOwnHost } from "./discovery/own-host.ts";
-/* oxlint-enable typescript/no-deprecated */
 export { storedRoster } from "./replica/stored-roster.ts";
 export type { StartHooks } from "./start.ts";
 export type { NodeSettings, StartSettings, TlsFiles };

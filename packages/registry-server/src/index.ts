@@ -2,8 +2,6 @@
  * The public interface of `@quorate/registry-server`. See README.md.
  */
 
-// oxlint-disable-next-line typescript/no-deprecated -- released names stay importable
-export { type AnswerStanding, RegistryDesk } from "./deprecated.ts";
 export type { IdMode } from "./id-mode.ts";
 export { type JournalSettings, type JournalTiming, type OpenJournal, openJournal } from "./journal.ts";
 export type { RegistryMeters } from "./meters.ts";

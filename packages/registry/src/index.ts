@@ -2,8 +2,6 @@
  * The public interface of `@quorate/registry`. See README.md.
  */
 
-// oxlint-disable-next-line typescript/no-deprecated -- released names stay importable
-export type { Standing } from "./deprecated.ts";
 export { Directory, type DirectoryListener, type Follower, type Following } from "./directory.ts";
 export type { RegistryEvent, RegistryEventSink } from "./event.ts";
 export {

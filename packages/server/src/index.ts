@@ -3,8 +3,6 @@
  */
 
 export {
-  // oxlint-disable-next-line typescript/no-deprecated -- released names stay importable
-  type AnswerStanding,
   type DeregisterOptions,
   defaultNamespace,
   type IdMode,
@@ -13,8 +11,6 @@ export {
   type RegistrationOptions,
   RegistryApi,
   type RegistryCaller,
-  // oxlint-disable-next-line typescript/no-deprecated -- released names stay importable
-  RegistryDesk,
   registeredFrom,
 } from "@quorate/registry-server";
 export type {
@@ -59,17 +55,6 @@ export { inlinePasswords } from "./auth/inline-passwords.ts";
 export { type PasswordThread, WorkerThread } from "./auth/password-thread.ts";
 export { type BackupFiles, nodeBackupFiles } from "./backups/backup-files.ts";
 export { type BackupEvent, Backups } from "./backups/backups.ts";
-/* oxlint-disable typescript/no-deprecated -- released names stay importable */
-export {
-  Front,
-  type FrontEvent,
-  type FrontLimits,
-  type FrontOptions,
-  frontLimitsDefault,
-  type Gatekeeper,
-  logFrontEvents,
-} from "./deprecated.ts";
-/* oxlint-enable typescript/no-deprecated */
 export { type KeySource, parseKeys, readKeyFileText } from "./encryption/key-file.ts";
 export type { ServerEncryption } from "./encryption/keyring.ts";
 export { Keyring, type KeyStore, nodeKeyStore } from "./encryption/keyring.ts";

@@ -25,17 +25,6 @@ export { withTypedRuns } from "./campaign/typed-runs.ts";
 export type { Client } from "./clients/client.ts";
 export { Grammar, SharedKnowledge } from "./clients/grammar.ts";
 export { isSingleCall } from "./clients/single-calls.ts";
-/* oxlint-disable typescript/no-deprecated -- released names stay importable */
-export {
-  type ClientTurn,
-  type ExperimentParts,
-  faultyWays,
-  RecordKeeper,
-  type RunFigures,
-  untoldRunsMax,
-  type WayFault,
-} from "./deprecated.ts";
-/* oxlint-enable typescript/no-deprecated */
 export type { CustomFault, CustomFaults } from "./faults/fault-driver.ts";
 export { FaultDriver } from "./faults/fault-driver.ts";
 export { faultyLinks } from "./faults/network-faults.ts";

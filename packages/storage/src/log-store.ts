@@ -66,8 +66,6 @@ export type LogStoreOptions = {
   /** A monotonic clock in milliseconds, for the durations in events. Default: always 0. */
   readonly now?: () => number;
   readonly events?: StorageEventSink | undefined;
-  /** @deprecated Has no effect. @internal */
-  readonly freeBytes?: () => number;
   /** The account of the directory's volume. With it, segments follow the free space, and an append waits for room. @internal */
   readonly volume?: Volume;
 };

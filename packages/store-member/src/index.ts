@@ -13,17 +13,6 @@ export type {
   StoreCallOptions,
 } from "./auth-calls.ts";
 export type { AutoCompaction } from "./auto-compaction.ts";
-/* oxlint-disable typescript/no-deprecated -- released names stay importable */
-export type {
-  AuthNamesAnswer,
-  AuthRoleAnswer,
-  AuthStatusAnswer,
-  AuthUserAnswer,
-  ConsistentParts,
-  NamespaceRefusal,
-  StoreMemberParts,
-} from "./deprecated.ts";
-/* oxlint-enable typescript/no-deprecated */
 export type { EncryptionSettings, EncryptionStatus, ValueEncryption } from "./encryption/value-encryption.ts";
 export type { KeptAlive, LeaseTime } from "./lease-calls.ts";
 export {

@@ -87,21 +87,6 @@ export {
   txnOperationsMax,
 } from "./commands/request-check.ts";
 export { repeatsLists, returnsRows } from "./commands/response-size.ts";
-/* oxlint-disable typescript/no-deprecated -- released names stay importable */
-export {
-  type AuthRefusalCode,
-  type FlushKeeper,
-  makeOpener,
-  type RefusalCode,
-  type Refused,
-  type ResealCommand,
-  type SnapshotFigures,
-  type StoreFigures,
-  sealingKey,
-  sealValue,
-  type WatchRefusal,
-} from "./deprecated.ts";
-/* oxlint-enable typescript/no-deprecated */
 export { encryptValue, keyMissing, makeDecryptor, type ValueKeys } from "./encryption/encrypted-value.ts";
 export {
   activeKey,

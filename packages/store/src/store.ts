@@ -594,12 +594,6 @@ export class Store {
     return log.nextSequence - log.after(this.revision - 1);
   }
 
-  /** @deprecated A member asks the account of its volume. @internal */
-  volumeRoomBytes(): number {
-    const { totalBytes, inUseBytes } = this.backend.sizes();
-    return (this.backend.freeBytes?.() ?? Number.POSITIVE_INFINITY) + totalBytes - inUseBytes;
-  }
-
   /** The bytes that count against the quota: those in use in the backend, and those buffered for it. */
   usedBytes(): number {
     const { ownBytes, sweeper } = this.state;

@@ -27,15 +27,6 @@ export { type CertificateEnd, CredentialFiles, type Credentials } from "./certif
 export { allowPartialChains } from "./certificates/partial-chains.ts";
 export type { TlsOptions } from "./certificates/tls-identity.ts";
 export { RefusalCause, type RefusalCauseName, remedyOf } from "./connections/admission.ts";
-/* oxlint-disable typescript/no-deprecated -- released names stay importable */
-export {
-  type CertificateRefusal,
-  type InquiryAnswer,
-  isAnswering,
-  refusedByAlert,
-  refusedCertificate,
-} from "./deprecated.ts";
-/* oxlint-enable typescript/no-deprecated */
 export type {
   Direction,
   DisconnectCause,

@@ -37,8 +37,6 @@ export type CallWire = {
   readonly announcedBytes?: number | undefined;
   /** Bytes that were written but not yet accepted by the connection. */
   readonly bufferedBytes: number;
-  /** @deprecated Ignored: the memory budget limits unsent bytes. */
-  readonly isCongested?: boolean;
   /** Whether the wire keeps no reference to a gRPC frame that it does not count as buffered. */
   readonly copiesFrames?: boolean;
   /** Drops those bytes and breaks the call, so that its client treats the outcome as unknown. */

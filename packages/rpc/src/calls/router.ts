@@ -12,8 +12,6 @@ export type RouteOptions = {
   readonly isEssential?: boolean;
   /** Replaces DEADLINE_EXCEEDED and CANCELED as the status of a unary call whose request has arrived. @internal */
   readonly interruptedStatus?: RpcError | undefined;
-  /** @deprecated Has no effect: reads wait until there is memory for their responses. */
-  readonly isDroppable?: boolean;
 };
 
 /** A method with its handler. */

@@ -143,8 +143,6 @@ export class Machine {
   disk: MachineDisk;
   state: StateDisk;
   readonly clientLink: ClientLink = { cutsTo: 0, cutsFrom: 0, delayUs: 0 };
-  /** @deprecated Use `clientLink`. */
-  readonly clientWay: ClientLink = this.clientLink;
   process: Process | null = null;
   /** An offline tool that uses the disk while no member runs. A power failure ends it. */
   tool: ProcessGate | null = null;

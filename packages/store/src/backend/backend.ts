@@ -121,8 +121,6 @@ export type Backend = BackendView & {
   commitNow(changes: Changes): void;
   /** Pins the current committed state. */
   pin(): PinnedView;
-  /** @deprecated The store no longer calls it. */
-  keyBehind?(low: Uint8Array, high: Uint8Array, entries: number): Uint8Array | null;
   sizes(): BackendSizes;
   /** The free bytes of its volume; infinite if they are unknown. @internal */
   freeBytes?(): number;

@@ -140,11 +140,6 @@ export class LmdbBackend implements Backend {
     return this.file.view.count(low, high);
   }
 
-  /** @deprecated The store no longer calls it. */
-  keyBehind(low: Uint8Array, high: Uint8Array, entries: number): Uint8Array | null {
-    return this.file.view.keyAtOffset(low, high, entries);
-  }
-
   commit(changes: Changes, done: (error: Error | null) => void): void {
     invariant(!this.committing, "a commit is already in progress");
     this.beforeCommit?.();

@@ -251,14 +251,6 @@ export class TableView implements BackendView {
     while (cursor.next()) count++;
     return count;
   }
-
-  /** The key at offset `entries` in `[low, high)`, counting a space of long keys as one entry. Skips without reading. */
-  keyAtOffset(low: Uint8Array, high: Uint8Array, entries: number): Uint8Array | null {
-    if (isVoid(low, high)) return null;
-    const options = { ...bounds(low, high, false), ...this.options, offset: entries, limit: 1 };
-    const [key] = this.tables.state.getKeys(options);
-    return key === undefined || compareBytes(key, low) <= 0 ? null : key;
-  }
 }
 
 type Entry = { key: Uint8Array; value: Uint8Array };

@@ -54,10 +54,6 @@ export type WatchLimits = {
   /** Revisions that one catch-up step examines (etcd's batch), and bytes after which it stops. */
   readonly catchUpRevisionsMax: number;
   readonly catchUpBytesMax: number;
-  /** @deprecated Has no effect: lagging watches read the version log. */
-  readonly recentRevisionsMax: number;
-  /** @deprecated Has no effect. */
-  readonly recentBytesMax: number;
 };
 
 export const defaultWatchLimits: Required<WatchLimits> = {
@@ -66,10 +62,6 @@ export const defaultWatchLimits: Required<WatchLimits> = {
   totalBytesMax: 256 * 1024 * 1024,
   catchUpRevisionsMax: 1024,
   catchUpBytesMax: 1024 * 1024,
-  /* oxlint-disable typescript/no-deprecated -- released fields stay readable */
-  recentRevisionsMax: 4096,
-  recentBytesMax: 8 * 1024 * 1024,
-  /* oxlint-enable typescript/no-deprecated */
 };
 
 /** The memory of one revision's events, which the buffers of `holders` watchers share. */
@@ -161,20 +153,6 @@ export class Watcher {
   /** Whether the key is in this watch's range. */
   holds(key: Uint8Array): boolean {
     return rangeHolds(this.range, key);
-  }
-
-  /** @deprecated Use `hasRoom` and `append`, which accounts for the memory. */
-  offer(group: RevisionChanges, bytes: number): boolean {
-    if (!this.hasRoom(group.events)) return false;
-    const { nextRevision } = this;
-    this.append(group, bytes, { bytes: 0, holders: 1 });
-    this.nextRevision = nextRevision;
-    return true;
-  }
-
-  /** @deprecated Always null, because the hub keeps a partly read revision. */
-  get partial(): (RevisionChanges & { readonly next: number }) | null {
-    return null;
   }
 
   /** Takes everything out of the buffer. */

@@ -35,11 +35,6 @@ export class MachineClock {
     this.unsetMs = beginsAtMs;
   }
 
-  /** @deprecated Use `now`. */
-  nowMs(): number {
-    return this.now();
-  }
-
   /** Monotonic milliseconds. */
   now(): number {
     const passedUs = this.time.nowUs - this.anchorUs;

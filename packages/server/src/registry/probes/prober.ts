@@ -229,12 +229,3 @@ function shown(text: string): string {
     .slice(0, outputCharsMax)
     .toWellFormed();
 }
-
-/** @deprecated Use {@link CheckRunner}. */
-export type Looker = CheckRunner;
-
-/** @deprecated Use {@link CheckResult}. */
-export type Sight = CheckResult;
-
-/** @deprecated Use {@link makeCheckRunner}. */
-export const makeLooker = makeCheckRunner;
