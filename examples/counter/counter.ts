@@ -2,7 +2,7 @@
  * A counter: the smallest useful state machine. A command adds a number to a named counter and returns the new value.
  */
 
-import type { Command, SnapshotWriter, StateMachine } from "@quorate/member";
+import type { Command, SnapshotWriter, StateMachine } from "quorate/member";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();

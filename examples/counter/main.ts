@@ -7,7 +7,7 @@
  * ```
  */
 
-import type { Consistency } from "@quorate/member";
+import type { Consistency } from "quorate/member";
 import { RequestError } from "../kit/http-server.ts";
 import { runMember } from "../kit/run-member.ts";
 import { type Added, Counters, encodeAdd } from "./counter.ts";

@@ -6,7 +6,7 @@
  * client.
  */
 
-import { type Member, MemberError, type Session } from "@quorate/member";
+import { type Member, MemberError, type Session } from "quorate/member";
 
 /** The maximum number of clients; the least recently active one is evicted first. */
 const clientsMax = 1000;

@@ -2,7 +2,7 @@
  * One member in one process: a counter of how often this program has run. See README.md.
  */
 
-import { startMember } from "@quorate/member/node";
+import { startMember } from "quorate/member/node";
 import { type Added, Counters, encodeAdd } from "./counter.ts";
 
 const counters = new Counters();

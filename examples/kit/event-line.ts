@@ -2,7 +2,7 @@
  * Formats the events that matter to an operator as log lines, and omits routine traffic.
  */
 
-import type { MemberEvent, SourcedEvent } from "@quorate/member";
+import type { MemberEvent, SourcedEvent } from "quorate/member";
 
 /** Returns a line, or null to skip the event. `nameOf` maps a member's ID to its name. */
 export function eventLine(sourced: SourcedEvent, nameOf: (id: number) => string): string | null {

@@ -4,7 +4,7 @@
  */
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
-import { MemberError } from "@quorate/member";
+import { MemberError } from "quorate/member";
 
 /** Maps a route such as `"POST /add"` to its handler, whose return value is sent as JSON. */
 export type Routes = Readonly<Record<string, (query: URLSearchParams) => unknown>>;

@@ -3,8 +3,8 @@
  */
 
 import { parseArgs } from "node:util";
-import { type MemberLimits, memberLimitsDefault, type TimingProfile } from "@quorate/member";
-import type { TlsFiles } from "@quorate/member/node";
+import { type MemberLimits, memberLimitsDefault, type TimingProfile } from "quorate/member";
+import type { TlsFiles } from "quorate/member/node";
 
 /** The parsed command line. */
 export type MemberOptions = {

@@ -6,7 +6,7 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-import type { MemberStatus } from "@quorate/member";
+import type { MemberStatus } from "quorate/member";
 
 /** A member's response to `GET /status`. */
 export type ProcessStatus = MemberStatus & { readonly pid: number };

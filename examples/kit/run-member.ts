@@ -3,10 +3,10 @@
  * gracefully.
  */
 
-import { type Member, MemberError, memberIdOf, type SourcedEvent, type StateMachine } from "@quorate/member";
-import { startMember } from "@quorate/member/node";
-import { StorageError } from "@quorate/storage";
-import { TransportError } from "@quorate/transport";
+import { type Member, MemberError, memberIdOf, type SourcedEvent, type StateMachine } from "quorate/member";
+import { startMember } from "quorate/member/node";
+import { StorageError } from "quorate/storage";
+import { TransportError } from "quorate/transport";
 import { eventLine } from "./event-line.ts";
 import { RequestError, type Routes, required, serve } from "./http-server.ts";
 import { type MemberOptions, readMemberOptions, UsageError } from "./member-options.ts";

@@ -2,7 +2,7 @@
  * A locking provider with the methods of Medusa's `ILockingProvider`. Medusa counts times in seconds.
  */
 
-import type { Client } from "@quorate/client";
+import type { Client } from "quorate/client";
 
 type Keys = string | string[];
 type Owner = { readonly ownerId?: string | null };

@@ -2,9 +2,9 @@
  * A store for Verrou, the lock library of AdonisJS.
  */
 
-import type { Client } from "@quorate/client";
 import { E_LOCK_NOT_OWNED } from "@verrou/core";
 import type { LockStore } from "@verrou/core/types";
+import type { Client } from "quorate/client";
 
 /** Pass it to Verrou as `driver: { factory: () => quorateStore(cluster) }`. */
 export function quorateStore(cluster: Client): LockStore {

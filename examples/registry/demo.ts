@@ -10,8 +10,8 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { styleText } from "node:util";
-import { openRegistry, type Registry } from "@quorate/discovery";
-import { registryService, SetNamespaceRequest } from "@quorate/etcd-api";
+import { openRegistry, type Registry } from "quorate/discovery";
+import { registryService, SetNamespaceRequest } from "quorate/etcd-api";
 import type { MemberPlan } from "./member.ts";
 
 const services = ["web", "users"] as const;

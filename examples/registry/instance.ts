@@ -10,7 +10,7 @@
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { openRegistry, type RegisterOptions } from "@quorate/discovery";
+import { openRegistry, type RegisterOptions } from "quorate/discovery";
 
 type Options = Pick<RegisterOptions, "service" | "id" | "ttlMs"> & {
   readonly endpoints: readonly string[];

@@ -3,7 +3,7 @@
  * process.
  */
 
-import { startServer } from "@quorate/quorate";
+import { startServer } from "quorate";
 
 /** A member's settings, as the demo passes them. */
 export type MemberPlan = {

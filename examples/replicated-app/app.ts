@@ -2,8 +2,8 @@
  * A Fastify application whose replicas share cron jobs, a singleton, feature flags and a rate limit, with no other server.
  */
 
-import { join } from "@quorate/quorate";
 import Fastify from "fastify";
+import { join } from "quorate";
 import { bill, consumeQueue, sendHeartbeat } from "./jobs.ts";
 
 const { HOST: host = "127.0.0.1", PEERS: peers, SECRET: secret, DATA_DIR: dataDir } = process.env;

@@ -3,7 +3,7 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Hold, JobContext } from "@quorate/client";
+import type { Hold, JobContext } from "quorate/client";
 
 /** A missed heartbeat does no harm, so this job runs at most once. */
 export function sendHeartbeat({ slot }: JobContext): void {

@@ -5,7 +5,7 @@
  * token it has seen and rejects lower ones, so a former leader cannot change anything.
  */
 
-import type { Command, SnapshotWriter, StateMachine } from "@quorate/member";
+import type { Command, SnapshotWriter, StateMachine } from "quorate/member";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();

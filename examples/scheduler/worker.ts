@@ -4,7 +4,7 @@
 
 import { createHash } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
-import { type Leadership, type Member, MemberError } from "@quorate/member";
+import { type Leadership, type Member, MemberError } from "quorate/member";
 import { encodeJobCommand, type Job, type JobCommand, type JobResult, type Jobs } from "./jobs.ts";
 
 /** Claims, runs and completes jobs. */

@@ -7,7 +7,7 @@
  */
 
 import { Server, ServerCredentials, type ServerUnaryCall, type sendUnaryData, status } from "@grpc/grpc-js";
-import { openRegistry } from "@quorate/discovery";
+import { openRegistry } from "quorate/discovery";
 import { type GreetRequest, type GreetResponse, greeting } from "./greeting.ts";
 
 const registry = openRegistry({ endpoints: process.argv.slice(2) });

@@ -8,9 +8,9 @@
 
 import type { AddressInfo } from "node:net";
 import { credentials, makeGenericClientConstructor, type ServiceError } from "@grpc/grpc-js";
-import { openRegistry } from "@quorate/discovery";
-import { resolveGrpc } from "@quorate/discovery/grpc";
 import { fastify } from "fastify";
+import { openRegistry } from "quorate/discovery";
+import { resolveGrpc } from "quorate/discovery/grpc";
 import { type GreetRequest, type GreetResponse, greeting } from "./greeting.ts";
 
 const registry = openRegistry({ endpoints: process.argv.slice(2) });

@@ -3,7 +3,7 @@
  * falls behind.
  */
 
-import { defineSimulatedMachine } from "@quorate/sim";
+import { defineSimulatedMachine } from "quorate/sim";
 import { encodeState, Inventory } from "./inventory.ts";
 import { workload } from "./inventory-workload.ts";
 

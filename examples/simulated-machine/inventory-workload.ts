@@ -2,7 +2,7 @@
  * The clients' workload for an inventory, and the model that their results are checked against.
  */
 
-import { defineWorkload, type Model } from "@quorate/sim";
+import { defineWorkload, type Model } from "quorate/sim";
 import { encodeCommand, type Inventory, type InventoryCommand, type InventoryResult } from "./inventory.ts";
 
 /** A command, or a query for an item's count. */

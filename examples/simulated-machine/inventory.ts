@@ -3,7 +3,7 @@
  * example's correct state machine.
  */
 
-import type { Command, SnapshotWriter, StateMachine } from "@quorate/member";
+import type { Command, SnapshotWriter, StateMachine } from "quorate/member";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();

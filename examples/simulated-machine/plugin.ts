@@ -2,7 +2,7 @@
  * A plugin that adds a fault, an invariant and a client to the simulator.
  */
 
-import { type Checker, definePlugin, Priority } from "@quorate/sim";
+import { type Checker, definePlugin, Priority } from "quorate/sim";
 import type { InventoryResult } from "./inventory.ts";
 
 /** No two reservations ever have the same ticket. */

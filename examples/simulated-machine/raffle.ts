@@ -3,8 +3,8 @@
  * proposer to draw a number and put it in the command.
  */
 
-import type { Command, SnapshotWriter, StateMachine } from "@quorate/member";
-import { defineSimulatedMachine } from "@quorate/sim";
+import type { Command, SnapshotWriter, StateMachine } from "quorate/member";
+import { defineSimulatedMachine } from "quorate/sim";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();

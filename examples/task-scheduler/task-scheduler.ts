@@ -2,7 +2,7 @@
  * A task scheduler with the methods of Backstage's `SchedulerService`, for tasks that run on one replica at a time.
  */
 
-import { type Client, ClientError } from "@quorate/client";
+import { type Client, ClientError } from "quorate/client";
 
 const unitsMs = {
   ...{ years: 365 * 86_400_000, months: 30 * 86_400_000, weeks: 7 * 86_400_000, days: 86_400_000 },

@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { startMember } from "@quorate/member/node";
+import { startMember } from "quorate/member/node";
 import { version1, version2 } from "./shop.ts";
 
 const [a = "7031", b = "7032", c = "7033"] = process.argv.slice(2);

@@ -2,7 +2,7 @@
  * A shop's stock as a typed state machine, in two versions.
  */
 
-import { defineMachine } from "@quorate/member";
+import { defineMachine } from "quorate/member";
 
 /** The first release counts items. */
 export const version1 = defineMachine({

@@ -3,7 +3,7 @@
  */
 
 import assert from "node:assert/strict";
-import { defineMachineWorkload } from "@quorate/sim";
+import { defineMachineWorkload } from "quorate/sim";
 import { version2 } from "./shop.ts";
 
 export const machine = version2;

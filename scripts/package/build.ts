@@ -2,7 +2,8 @@
  * Builds the package `quorate` into `dist`, and `quorate-client` into `dist-client`: `npm run build`.
  *
  * The list in `api/` determines the entries and their type declarations. As `npm run prepare`, the script builds only when the
- * repository is installed as a dependency; the workspace itself runs from its sources, and needs only the playground built.
+ * repository is installed as a dependency; the workspace itself runs from its sources, and needs only the playground
+ * and the examples' link.
  */
 
 import { spawnSync } from "node:child_process";
@@ -13,6 +14,7 @@ import { buildClientPackage } from "./client-package.ts";
 import { writeCommonJs } from "./commonjs.ts";
 import { writeDeclarations } from "./declarations.ts";
 import { bundledModules, writeEntries } from "./entries.ts";
+import { linkExamples } from "./examples-link.ts";
 import { readModules } from "./workspace.ts";
 
 const root = resolve(import.meta.dirname, "../..");
@@ -43,8 +45,10 @@ async function buildPackage(): Promise<void> {
 }
 
 if (isWanted()) await buildPackage();
-else
+else {
+  linkExamples(root);
   spawnSync(process.execPath, ["packages/playground/scripts/build-playground.ts"], {
     cwd: root,
     stdio: "inherit",
   });
+}

@@ -130,7 +130,13 @@ function checkLayer(tree: Tree, at: Import, name: string): Finding | null {
     };
   if (isCrossPackage(at.file) || (target === "testkit" && area !== "src")) return null;
   if (folder === null) {
-    if (area === "examples") return null;
+    // The certificate tool runs only in a checkout.
+    if (at.file.startsWith("examples/tls/")) return null;
+    if (area === "examples")
+      return {
+        ...describe(at, "layering", "does not work in a user's copy."),
+        remedy: 'import "quorate" or one of its subpaths.',
+      };
     return {
       ...describe(at, "layering", "is forbidden in scripts."),
       remedy: "run the package's own entry instead.",
@@ -156,6 +162,7 @@ function checkLayer(tree: Tree, at: Import, name: string): Finding | null {
 function checkExternal(tree: Tree, at: Import, name: string): Finding | null {
   const { folder, area } = placeOf(at.file);
   if (folder !== null && area === "src") return checkDeclared(tree, at, folder, name);
+  if (area === "examples" && name === "quorate") return null;
   const own = tree.packages.find((one) => one.folder === folder);
   const known = {
     ...tree.manifest.dependencies,
