@@ -25,9 +25,7 @@ const stallCount = 30;
 type Interruption = { readonly replica: Replica; readonly startMs: number };
 
 function readExample(file: string): string {
-  return readFileSync(join(root, "examples/replicated-app", file), "utf8")
-    .replaceAll('"@quorate/quorate"', '"quorate"')
-    .replaceAll('"@quorate/', '"quorate/');
+  return readFileSync(join(root, "examples/replicated-app", file), "utf8");
 }
 
 /** Registers the tests. `unpack` installs the packed package without a registry. */

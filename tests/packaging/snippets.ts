@@ -74,7 +74,7 @@ export function snippetText(name: string): string {
   return found.text;
 }
 
-/** The compiler's errors in the snippets, and in the examples with the changes that their README describes. */
+/** The compiler's errors in the snippets, and in the examples of a checkout. */
 export async function compileSnippets(
   { folder, env }: Project,
   snippets = all,
@@ -86,9 +86,7 @@ export async function compileSnippets(
   const examples = globSync("examples/**/*.ts", { cwd: checkout, exclude: ["examples/tls/**"] }).map(
     (file) => ({
       file,
-      text: readFileSync(join(checkout, file), "utf8")
-        .replaceAll('"@quorate/quorate"', '"quorate"')
-        .replaceAll('"@quorate/', '"quorate/'),
+      text: readFileSync(join(checkout, file), "utf8"),
     }),
   );
   for (const { file, text } of [...snippets, ...examples]) {

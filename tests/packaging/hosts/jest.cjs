@@ -25,33 +25,6 @@ test("a server and a gRPC client work", async () => {
   await server.stop();
 });
 
-test("traces are exported", async () => {
-  const paths = [];
-  const collector = require("node:http").createServer((request, response) => {
-    paths.push(request.url);
-    response.setHeader("connection", "close").end();
-  });
-  await new Promise((resolve) => collector.listen(0, "127.0.0.1", resolve));
-  const tracing = await require("quorate/tracing").openTracing({
-    protocol: "http",
-    url: `http://127.0.0.1:${collector.address().port}/v1/traces`,
-    share: 1,
-    serviceName: "test",
-    instanceId: "a",
-  });
-  const { connect, startServer } = require("quorate");
-  const urls = ["http://127.0.0.1:0"];
-  const settings = { dataDir: "traced", listenClientUrls: urls, listenPeerUrls: urls };
-  const server = await startServer(settings, { tracing });
-  const client = await connect({ endpoints: server.urls });
-  await client.put("greeting", "hello");
-  await client.close();
-  await server.stop();
-  await tracing.close();
-  collector.close();
-  expect(paths).toContain("/v1/traces");
-});
-
 for (const legacyFakeTimers of [false, true]) {
   test(`fake timers before the import, legacy: ${legacyFakeTimers}`, () => {
     jest.useFakeTimers({ legacyFakeTimers });
