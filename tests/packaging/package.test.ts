@@ -260,8 +260,9 @@ describe("installed from the packed file", () => {
   });
 
   test("the documents' snippets and the examples compile", { timeout: 120_000 }, async () => {
-    const withWorkspaceNames = documents.filter((file) =>
-      readFileSync(join(root, file), "utf8").includes('"@quorate/'),
+    const withWorkspaceNames = documents.filter(
+      (file) =>
+        !file.startsWith("packages/") && readFileSync(join(root, file), "utf8").includes('"@quorate/'),
     );
     assert.deepEqual(withWorkspaceNames, []);
     assert.equal(await compileSnippets({ folder, env }), "");

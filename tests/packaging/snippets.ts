@@ -74,6 +74,12 @@ export function snippetText(name: string): string {
   return found.text;
 }
 
+/** Creates a folder for snippets. The README of an internal package imports it by its workspace name. */
+function makeSnippetFolder(place: string): void {
+  mkdirSync(join(place, "node_modules"), { recursive: true });
+  symlinkSync(join(root, "node_modules/@quorate"), join(place, "node_modules/@quorate"));
+}
+
 /** The compiler's errors in the snippets, and in the examples of a checkout. */
 export async function compileSnippets(
   { folder, env }: Project,
@@ -89,7 +95,9 @@ export async function compileSnippets(
       text: readFileSync(join(checkout, file), "utf8"),
     }),
   );
-  for (const { file, text } of [...snippets, ...examples]) {
+  makeSnippetFolder(join(place, "snippets"));
+  for (const { file, text } of snippets) writeFileSync(join(place, "snippets", file), text);
+  for (const { file, text } of examples) {
     mkdirSync(dirname(join(place, file)), { recursive: true });
     writeFileSync(join(place, file), text);
   }
@@ -156,7 +164,7 @@ export async function runSnippets(
   ];
   const whole = snippets.filter(({ kind }) => kind === "program");
   const place = join(folder, "running");
-  mkdirSync(place);
+  makeSnippetFolder(place);
   for (const { file, text } of whole) {
     const here = places.reduce((code, [written, real]) => code.replaceAll(written, real), text);
     writeFileSync(join(place, file), here);

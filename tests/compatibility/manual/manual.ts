@@ -19,10 +19,12 @@ const commit = "202f1600";
 const limit = { timeout: 240_000 };
 
 /** The READMEs of these packages describe internals, and import modules that the package does not export. */
-const internalPages = [
-  ...["bytes", "consul", "dashboard", "doctor", "etcd-api"],
-  ...["registry", "storage", "store", "store-member", "tracing"],
-].map((name) => `packages/${name}/README.md`);
+const internalPages = new Set(
+  [
+    ...["bytes", "consul", "dashboard", "doctor", "etcd-api"],
+    ...["registry", "storage", "store", "store-member", "tracing"],
+  ].map((name) => `packages/${name}/README.md`),
+);
 
 function editFile(file: string, edit: (text: string) => string): void {
   writeFileSync(file, edit(readFileSync(file, "utf8")));
@@ -56,7 +58,7 @@ export function describeReleasedManual(
         text.replaceAll('"@quorate/quorate"', '"quorate"').replaceAll('"@quorate/', '"quorate/'),
       );
     for (const one of applied) applyEdit(folder, one);
-    const pages = documentsIn(folder).filter((page) => !internalPages.includes(page));
+    const pages = documentsIn(folder).filter((page) => !internalPages.has(page));
     return { folder, env, freePorts, snippets: snippetsOf(pages, folder) };
   }
 
