@@ -11,13 +11,7 @@ import { bundledGrpc, grpcPackage } from "./bundled-grpc.ts";
 import { bundledPackages, licenceNotices, writeBill } from "./bundled-packages.ts";
 
 /** These are ES modules, or call `import()`. Jest supports neither by default, so the CommonJS build uses copies. */
-const jestLibraries: readonly string[] = [
-  "@opentelemetry/exporter-trace-otlp-grpc",
-  "@opentelemetry/exporter-trace-otlp-http",
-  "@opentelemetry/exporter-trace-otlp-proto",
-  "cockatiel",
-  "jose",
-];
+const jestLibraries: readonly string[] = ["cockatiel", "jose"];
 
 export const inlinedLibraries: readonly string[] = [grpcPackage, ...jestLibraries];
 
@@ -82,9 +76,9 @@ export async function writeLibraries(
         bundle: true,
         format: "cjs",
         platform: "node",
-        // ES modules leave less unused code, but those of the gRPC exporter call `createRequire`, which cannot be bundled.
+        // ES modules leave less unused code.
         mainFields: ["module", "main"],
-        conditions: library.endsWith("otlp-grpc") ? ["require"] : [],
+        conditions: [],
         logOverride: { "empty-import-meta": "error" },
         supported: { "dynamic-import": false },
         external: external.filter((name) => name !== library),

@@ -3,7 +3,7 @@
  * `darwin`, in the ways listed in docs/platforms.md. Quorate's own code runs unchanged. Dependencies and Node itself still see
  * Linux, because their native code is for Linux. So LMDB, SQLite, sockets and the console are not tested for those platforms.
  *
- * To pass, code must use `syncDirectory`, `renameFile` and `replaceFile` of `quorate/storage`, and close a file before it replaces it.
+ * To pass, code must use `syncDirectory`, `renameFile` and `replaceFile` of `@quorate/storage`, and close a file before it replaces it.
  */
 
 import { ChildProcess } from "node:child_process";

@@ -384,7 +384,7 @@ describe("installed from the packed file", () => {
     );
     const { components } = JSON.parse(read("dist/embedded.cdx.json")) as { components: { name: string }[] };
     assert.deepEqual(
-      components.map(({ name }) => name).filter((name) => !name.startsWith("@opentelemetry/")),
+      components.map(({ name }) => name),
       ["@grpc/grpc-js", "@js-sdsl/ordered-map", "cockatiel", "croner", "jose", "valibot"],
     );
   });

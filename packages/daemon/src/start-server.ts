@@ -1,5 +1,5 @@
 /**
- * `startServer` of `quorate/server`. It loads the composition root on first use, so that importing the subpath does not.
+ * `startServer` with complete settings, for tests. It loads the composition root on first use, so that importing the subpath does not.
  */
 
 import type { Server, ServerOptions, ServerSettings } from "@quorate/server";

@@ -40,7 +40,7 @@ export type ServerOptions = StartLimits & {
   readonly onStoreEvent?: (event: StoreEvent) => void;
   /** Receives the records of the audit log. Must not throw. Default: none. */
   readonly onAudit?: AuditSink;
-  /** Enables tracing: see `quorate/tracing`. Default: none. */
+  /** Enables tracing. Default: none. @internal */
   readonly tracing?: Tracing;
   /** Whether the process prints one line and exits with code 70 when the member fails. Default true; see `failed`. */
   readonly exitOnFailure?: boolean;
