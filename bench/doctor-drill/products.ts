@@ -26,7 +26,7 @@ export type ProgramPaths = {
 };
 
 export const defaultProducts = ["etcd-3.4", "etcd-3.7", "quorate"];
-export const productNames = [...defaultProducts, "etcd-3.4-zap", "quorate-uncoded"];
+export const productNames = [...defaultProducts, "etcd-3.4-zap"];
 
 const root = resolve(import.meta.dirname, "../..");
 const etcd37Version = "v3.7.1";
@@ -53,8 +53,6 @@ export async function findProduct(name: string, paths: ProgramPaths): Promise<Pr
       previous: old,
     };
   }
-  if (name === "quorate-uncoded")
-    return old === null ? "it needs --old-quorate" : { name, kind: "quorate", command: old, previous: null };
   if (name === "etcd-3.7") {
     const command = program(paths["etcd-3.7"] ?? buildEtcd37());
     if (command === null) return "Go is missing or could not build it; give its path with --etcd-3.7";

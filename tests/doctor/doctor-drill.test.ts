@@ -81,7 +81,7 @@ test("a 'healthy' verdict is wrong for an incident, and 'cannot tell' is never w
     assert.equal(grade({ outcome: "unknown", findings: [] }, given).grade, "cannot tell");
 });
 
-for (const product of ["etcd-3.4", "etcd-3.7", "quorate-0.1.0", "quorate"]) {
+for (const product of ["etcd-3.4", "etcd-3.7", "quorate"]) {
   test(`recorded ${product} logs get no wrong verdict, and 90 % of incidents are identified`, () => {
     const files = readPackedRecordings();
     const trials = [...incidents, ...operations]

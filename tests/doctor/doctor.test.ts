@@ -91,14 +91,14 @@ test("the doctor understands the lines that members write", () => {
   );
 });
 
-const line = (node: string, ts: string, term: number, msg: string): string =>
-  `${JSON.stringify({ level: "info", ts: `2026-12-20T10:00:${ts}Z`, service: "quorate", node, term, index: 9, msg })}\n`;
+const line = (node: string, ts: string, term: number, event: string, fields = {}): string =>
+  `${JSON.stringify({ level: "info", ts: `2026-12-20T10:00:${ts}Z`, service: "quorate", node, term, index: 9, event, ...fields, msg: event })}\n`;
 
 test("a folder of plain or compressed logs yields a report, JSON and an exit code by severity", async (context) => {
   const dir = scratch(context);
   mkdirSync(join(dir, "logs"), { recursive: true });
-  writeFileSync(join(dir, "logs", "a.log.1.gz"), gzipSync(line("a", "01.000", 2, "is leader now")));
-  writeFileSync(join(dir, "logs", "b.log"), `\ufeff${line("b", "01.000", 2, "is leader now")}`, "utf16le");
+  writeFileSync(join(dir, "logs", "a.log.1.gz"), gzipSync(line("a", "01.000", 2, "became-leader")));
+  writeFileSync(join(dir, "logs", "b.log"), `\ufeff${line("b", "01.000", 2, "became-leader")}`, "utf16le");
   const report = await runCommand(["doctor", "--logs", join(dir, "logs")]);
   assert.equal(report.code, 2);
   assert.match(report.stdout, /^CRITICAL {2}a and b both became leader in term 2/);
@@ -106,12 +106,14 @@ test("a folder of plain or compressed logs yields a report, JSON and an exit cod
   const json = await runCommand(["doctor", join(dir, "logs", "b.log"), "-w", "json"]);
   assert.equal(json.code, 3);
   assert.match((JSON.parse(json.stdout) as { verdict: string }).verdict, /^cannot tell: the log of b alone/);
-  const calm = ["a", "b", "c"].map((name) => line(name, "01.000", 2, "the leader is a")).join("");
+  const calm = ["a", "b", "c"]
+    .map((name) => line(name, "01.000", 2, "leader-changed", { peer: "a" }))
+    .join("");
   const healthy = await runCommand(["doctor", "--logs", "-", "-w", "json"], { stdin: calm });
   assert.equal(healthy.code, 0);
   assert.equal((JSON.parse(healthy.stdout) as { verdict: string }).verdict, "nothing is wrong");
   const piped = await runCommand(["doctor", "--logs", "-"], {
-    stdin: line("a", "01.000", 2, "alarm NOSPACE for a"),
+    stdin: line("a", "01.000", 2, "alarm-raised", { alarm: "NOSPACE", peer: "a" }),
   });
   assert.equal(piped.code, 2);
   const empty = await runCommand(["doctor", "--logs", "-"], { stdin: "hello\n" });

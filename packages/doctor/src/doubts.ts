@@ -53,6 +53,7 @@ export function doubtsOf(history: History, findings: readonly LogFinding[]): rea
   const isError = ({ kind, level }: LogEvent): boolean =>
     kind === "failed" || level === "fatal" || level === "error";
   return [
+    eventCodeDoubt(history),
     errorDoubt(open.filter(isError)),
     orderDoubt(history),
     ...leaderlessDoubts(history),
@@ -106,6 +107,16 @@ function worstLines(events: readonly LogEvent[], countMax: number): Doubt["evide
 
 function writersOf(events: readonly LogEvent[]): string {
   return listOf([...new Set(events.map(({ member }) => member))].sort());
+}
+
+function eventCodeDoubt({ lacksEventCodes }: History): Doubt | null {
+  if (!lacksEventCodes) return null;
+  return {
+    reason: "no line of Quorate has an event code, so none was recognized",
+    evidence: [],
+    collect: ["logs of Quorate 0.6.0 or later, with the field event of each line"],
+    isAlwaysShown: true,
+  };
 }
 
 function errorDoubt(errors: readonly LogEvent[]): Doubt | null {

@@ -40,6 +40,8 @@ export type ReadLogs = {
    * errors, known problems, and each member's state at that time.
    */
   readonly detailFromMs: number | null;
+  /** Whether there are lines of Quorate, and none of them has an event code. */
+  readonly lacksEventCodes: boolean;
 };
 
 /** Settings of a {@link LogReader}. */
@@ -77,6 +79,8 @@ export class LogReader {
   private readonly writers: Writer[] = [];
   private lines = 0;
   private memberLines = 0;
+  /** Null until a line of Quorate is read. */
+  private hasEventCodes: boolean | null = null;
   private unsettledCharacters = 0;
 
   constructor(options: LogReaderOptions = {}) {
@@ -126,6 +130,7 @@ export class LogReader {
       lines: this.lines,
       unknownLines: this.lines - this.memberLines,
       detailFromMs: this.store.detailFromMs,
+      lacksEventCodes: this.hasEventCodes === false,
     };
   }
 
@@ -153,7 +158,10 @@ export class LogReader {
     writer.identify(identity, isStepBack && author !== "other" && line.format !== "shared");
     if (line.product === "etcd") this.peers.learn(line);
     const { section } = writer;
-    if (line.product === "quorate") section.product = "quorate";
+    if (line.product === "quorate") {
+      section.product = "quorate";
+      this.hasEventCodes ||= "event" in line.fields;
+    }
     if (author === "member" && !isExact) section.hasZone = false;
     section.isMember ||= isKnown || (author === "possible" && line.level === "fatal");
     const isEcho = writer.isEcho(line, author, meaning);

@@ -12,15 +12,15 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
   [
     "a killed leader, in logs that end with the election of its successor",
     cluster({
-      a: [[10.6, 1, "c answers"]],
+      a: [[10.6, 1, "peer-active", { peer: "c" }]],
       b: [
-        [11, 1, "a does not answer", { silentMs: 300 }],
-        [11.1, 2, "is candidate now"],
-        [11.2, 2, "is leader now"],
+        [11, 1, "peer-silent", { peer: "a", silentMs: 300 }],
+        [11.1, 2, "became-candidate"],
+        [11.2, 2, "became-leader"],
       ],
       c: [
-        [11, 1, "a does not answer", { silentMs: 300 }],
-        [11.15, 2, "votes for b", { candidateTerm: 2 }],
+        [11, 1, "peer-silent", { peer: "a", silentMs: 300 }],
+        [11.15, 2, "vote-granted", { peer: "b", candidateTerm: 2 }],
       ],
     }),
     ["warning killed: a"],
@@ -29,11 +29,15 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     "two leaders in one term: the member that voted twice is at fault",
     {
       "a.log": quorate("a", calm.a),
-      "b.log": quorate("b", [...calm.b, [5, 0, "starting"], [6, 1, "votes for c", { candidateTerm: 1 }]]),
+      "b.log": quorate("b", [
+        ...calm.b,
+        [5, 0, "starting"],
+        [6, 1, "vote-granted", { peer: "c", candidateTerm: 1 }],
+      ]),
       "c.log": quorate("c", [
         [0, 0, "starting"],
-        [5.9, 1, "is candidate now"],
-        [6.1, 1, "is leader now"],
+        [5.9, 1, "became-candidate"],
+        [6.1, 1, "became-leader"],
       ]),
     },
     ["critical two-leaders: b", "critical double-vote: b", "warning killed: b"],
@@ -41,30 +45,30 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
   [
     "no problem when leaders of different terms briefly overlap",
     cluster({
-      a: [[9, 2, "is follower now", { reason: "higher term", by: "b" }]],
+      a: [[9, 2, "became-follower", { reason: "higher term", by: "b" }]],
       b: [
-        [8, 2, "is candidate now"],
-        [8.1, 2, "is leader now"],
+        [8, 2, "became-candidate"],
+        [8.1, 2, "became-leader"],
       ],
-      c: [[8.05, 2, "votes for b", { candidateTerm: 2 }]],
+      c: [[8.05, 2, "vote-granted", { peer: "b", candidateTerm: 2 }]],
     }),
     ["info old-leader: a"],
   ],
   [
     "an election storm",
     cluster({
-      b: [2, 4, 6].map((term) => [10 + term, term, "is candidate now"] as const),
-      c: [3, 5, 7].map((term) => [10 + term, term, "is candidate now"] as const),
+      b: [2, 4, 6].map((term) => [10 + term, term, "became-candidate"] as const),
+      c: [3, 5, 7].map((term) => [10 + term, term, "became-candidate"] as const),
     }),
     ["warning election-storm: b c"],
   ],
   [
     "a one-way link failure from the leader to one member",
     cluster({
-      a: [[12, 1, "ignores that b calls for votes: a leader is heard", { candidateTerm: 2 }]],
+      a: [[12, 1, "vote-ignored", { peer: "b", candidateTerm: 2 }]],
       b: [
-        [11, 1, "a does not answer", silent],
-        [11, 1, "c does not answer", silent],
+        [11, 1, "peer-silent", { ...silent, peer: "a" }],
+        [11, 1, "peer-silent", { ...silent, peer: "c" }],
       ],
     }),
     ["warning one-way-link: b"],
@@ -73,10 +77,15 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     "a leaderless follower that can dial its peers but cannot be dialed",
     cluster({
       a: [10, 10.2, 10.5, 70].flatMap((at) => [
-        [at, 1, "cannot connect to b", { cause: "timeout", error: "no connection within 200 ms" }] as const,
-        [at + 0.1, 1, "ignores that b calls for votes: a leader is heard", { candidateTerm: 2 }] as const,
+        [
+          at,
+          1,
+          "peer-unreachable",
+          { peer: "b", cause: "timeout", error: "no connection within 200 ms" },
+        ] as const,
+        [at + 0.1, 1, "vote-ignored", { peer: "b", candidateTerm: 2 }] as const,
       ]),
-      b: [[10.1, 1, "campaigns", { leader: "a", reason: "heartbeat timeout" }]],
+      b: [[10.1, 1, "election-started", { leader: "a", reason: "heartbeat timeout" }]],
     }),
     ["warning one-way-link: a b"],
   ],
@@ -84,22 +93,24 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     "an unreachable member as down, not as a link failure",
     cluster({
       a: [
-        [9, 1, "b does not answer", silent],
-        ...[10, 10.2, 10.5].map((at) => [at, 1, "cannot connect to b", { cause: "timeout" }] as const),
+        [9, 1, "peer-silent", { ...silent, peer: "b" }],
+        ...[10, 10.2, 10.5].map(
+          (at) => [at, 1, "peer-unreachable", { peer: "b", cause: "timeout" }] as const,
+        ),
       ],
-      c: [[9, 1, "b does not answer", silent]],
+      c: [[9, 1, "peer-silent", { ...silent, peer: "b" }]],
     }),
     ["warning killed: b"],
   ],
   [
     "a partitioned member",
     cluster({
-      a: [[11, 1, "c does not answer", silent]],
-      b: [[11, 1, "c does not answer", silent]],
+      a: [[11, 1, "peer-silent", { ...silent, peer: "c" }]],
+      b: [[11, 1, "peer-silent", { ...silent, peer: "c" }]],
       c: [
-        [11, 1, "a does not answer", silent],
-        [11, 1, "b does not answer", silent],
-        [14, 1, "a majority is missing: only serializable reads are answered", { sinceMs: 3000 }],
+        [11, 1, "peer-silent", { ...silent, peer: "a" }],
+        [11, 1, "peer-silent", { ...silent, peer: "b" }],
+        [14, 1, "quorum-lost", { sinceMs: 3000 }],
       ],
     }),
     ["warning cut-off: c"],
@@ -108,12 +119,12 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     "a leader that loses leadership because of a slow disk",
     cluster({
       a: [
-        [10, 1, "the disk does not answer", { forMs: 1200 }],
-        [10.2, 1, "no longer leads: resigned"],
+        [10, 1, "disk-stalled", { forMs: 1200 }],
+        [10.2, 1, "stepped-down", { cause: "resigned" }],
       ],
       b: [
-        [10.3, 2, "is candidate now"],
-        [10.4, 2, "is leader now"],
+        [10.3, 2, "became-candidate"],
+        [10.4, 2, "became-leader"],
       ],
     }),
     ["warning slow-disk: a"],
@@ -121,56 +132,43 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
   [
     "a stalled process, without blaming its peers",
     cluster({
-      a: [[11, 1, "b does not answer", silent]],
+      a: [[11, 1, "peer-silent", { ...silent, peer: "b" }]],
       b: [
-        [15, 1, "the process was held up", { pausedMs: 5000 }],
-        [15, 1, "a does not answer", silent],
+        [15, 1, "process-stalled", { pausedMs: 5000 }],
+        [15, 1, "peer-silent", { ...silent, peer: "a" }],
       ],
-      c: [[11, 1, "b does not answer", silent]],
+      c: [[11, 1, "peer-silent", { ...silent, peer: "b" }]],
     }),
     ["warning held-up: b"],
   ],
   [
     "clock skew that two peers report",
     cluster({
-      a: [
-        [9, 1, "the clock of c is off from this member's: check the time service of both", { offsetMs: 80 }],
-      ],
-      b: [
-        [9, 1, "the clock of c is off from this member's: check the time service of both", { offsetMs: 80 }],
-      ],
-      c: [
-        [9, 1, "the clock of a is off from this member's: check the time service of both", { offsetMs: -80 }],
-      ],
+      a: [[9, 1, "peer-clock-offset", { peer: "c", offsetMs: 80 }]],
+      b: [[9, 1, "peer-clock-offset", { peer: "c", offsetMs: 80 }]],
+      c: [[9, 1, "peer-clock-offset", { peer: "a", offsetMs: -80 }]],
     }),
     ["warning clock: c"],
   ],
   [
     "clock skew that a time server reports",
     cluster({
-      b: [
-        [
-          9,
-          1,
-          "the clock of this machine is off: check its time service",
-          { timeServer: "ntp", offsetMs: -90 },
-        ],
-      ],
+      b: [[9, 1, "clock-offset", { timeServer: "ntp", offsetMs: -90 }]],
     }),
     ["warning clock: b"],
   ],
   [
     "disks that are slow together",
     cluster({
-      a: [[9, 1, "a write of the log took long", { durationMs: 700 }]],
-      b: [[9.2, 1, "a write of the log took long", { durationMs: 900 }]],
+      a: [[9, 1, "disk-slow", { durationMs: 700 }]],
+      b: [[9.2, 1, "disk-slow", { durationMs: 900 }]],
     }),
     ["warning shared-disk: a b"],
   ],
   [
     "a disk that is somewhat slow all the time",
     cluster({
-      a: [10, 12, 14].map((at) => [at, 1, "a write of the log took long", { durationMs: 260 }] as const),
+      a: [10, 12, 14].map((at) => [at, 1, "disk-slow", { durationMs: 260 }] as const),
     }),
     ["warning slow-disk: a"],
   ],
@@ -178,10 +176,10 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     "one write and one heartbeat that were somewhat late",
     cluster({
       a: [
-        [10, 1, "a write of the log took long", { durationMs: 260 }],
-        [10, 1, "heartbeats left late: the disk or the processor of this leader is slow", { lateMs: 180 }],
+        [10, 1, "disk-slow", { durationMs: 260 }],
+        [10, 1, "heartbeat-late", { lateMs: 180 }],
       ],
-      b: [[10, 1, "a write of the log took long", { durationMs: 260 }]],
+      b: [[10, 1, "disk-slow", { durationMs: 260 }]],
     }),
     [],
   ],
@@ -192,8 +190,8 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
       "b.log": quorate("b", calm.b),
       "c.log": quorate("c", [
         [0.9, 0, "starting"],
-        [1.12, 1, "votes for a", { candidateTerm: 1 }],
-        [1.13, 1, "the leader is a"],
+        [1.12, 1, "vote-granted", { peer: "a", candidateTerm: 1 }],
+        [1.13, 1, "leader-changed", { peer: "a" }],
       ]),
     },
     [],
@@ -202,11 +200,11 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     "a majority that is down",
     cluster({
       a: [
-        [10, 1, "b does not answer", silent],
-        [10, 1, "c does not answer", silent],
-        [10.5, 1, "no longer leads: quorum inactive"],
-        [14, 1, "a majority is missing: only serializable reads are answered", { sinceMs: 3500 }],
-        [30, 1, "campaigns"],
+        [10, 1, "peer-silent", { ...silent, peer: "b" }],
+        [10, 1, "peer-silent", { ...silent, peer: "c" }],
+        [10.5, 1, "stepped-down", { cause: "quorum inactive" }],
+        [14, 1, "quorum-lost", { sinceMs: 3500 }],
+        [30, 1, "election-started"],
       ],
     }),
     ["critical no-quorum: b c", "warning killed: b", "warning killed: c"],
@@ -217,7 +215,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
       ...cluster({}),
       "d.log": quorate("d", [
         [5, 0, "starting", { initialCluster: ["d=http://d:7000", "x=http://x:7000"] }],
-        [6, 0, "a refused this member: it is of another cluster. Correct it", {}],
+        [6, 0, "rejected-by-peer", { cause: "wrongCluster", peer: "a", error: "it is of another cluster" }],
       ]),
     },
     ["warning wrong-cluster: d"],
@@ -234,9 +232,9 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
         "b.log": quorate("b", [[0, 0, "starting", list], [0.5, 0, other], ...b.slice(1)]),
         "c.log": quorate("c", [
           [0, 0, "starting", { initialCluster: ["c=http://c:7000"] }],
-          [0.2, 1, "is candidate now"],
-          [0.3, 1, "is leader now"],
-          [1.2, 1, "membership: a has data of another birth of the cluster"],
+          [0.2, 1, "became-candidate"],
+          [0.3, 1, "became-leader"],
+          [1.2, 1, "peer-other-incarnation", { peer: "a" }],
         ]),
       };
     })(),
@@ -244,28 +242,38 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
   ],
   [
     "a removed member that keeps connecting",
-    cluster({ a: [[9, 1, "refused a connection of x: it was removed from the cluster. Stop it"]] }),
+    cluster({
+      a: [[9, 1, "peer-rejected", { cause: "removed", peer: "x", error: "it was removed from the cluster" }]],
+    }),
     ["warning removed-member: x"],
   ],
   [
     "repeated snapshot transfers",
     cluster({
-      a: [10, 60, 110].map((at) => [at, 1, "c lags too far for the log: it gets a snapshot"] as const),
+      a: [10, 60, 110].map((at) => [at, 1, "snapshot-needed", { peer: "c" }] as const),
     }),
     ["warning snapshot-loop: c"],
   ],
-  ["a full store", cluster({ b: [[9, 1, "alarm NOSPACE for a"]] }), ["critical no-space: a"]],
+  [
+    "a full store",
+    cluster({ b: [[9, 1, "alarm-raised", { alarm: "NOSPACE", peer: "a" }]] }),
+    ["critical no-space: a"],
+  ],
   [
     "missing backups",
-    cluster({ b: [[9, 1, "a backup failed: the disk of /b has 3 MiB left", { dir: "/b" }]] }),
+    cluster({ b: [[9, 1, "backup-failed", { error: "the disk of /b has 3 MiB left", dir: "/b" }]] }),
     ["warning failed-backup: b"],
   ],
-  ["diverged data", cluster({ a: [[9, 1, "alarm CORRUPT for c"]] }), ["critical different-data: c"]],
+  [
+    "diverged data",
+    cluster({ a: [[9, 1, "alarm-raised", { alarm: "CORRUPT", peer: "c" }]] }),
+    ["critical different-data: c"],
+  ],
   [
     "an expired certificate",
     cluster({
-      a: [[9, 1, "cannot connect to c", { error: "TLS: its certificate expired on 2026-12-20" }]],
-      b: [[9, 1, "cannot connect to c", { error: "TLS: its certificate expired on 2026-12-20" }]],
+      a: [[9, 1, "peer-unreachable", { peer: "c", error: "TLS: its certificate expired on 2026-12-20" }]],
+      b: [[9, 1, "peer-unreachable", { peer: "c", error: "TLS: its certificate expired on 2026-12-20" }]],
     }),
     ["critical certificate: c"],
   ],
@@ -276,19 +284,29 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
         [
           9,
           1,
-          "cannot connect to c",
-          { cause: "error", error: "its certificate expired on 2026-12-20 [CN=c]" },
+          "peer-unreachable",
+          { peer: "c", cause: "error", error: "its certificate expired on 2026-12-20 [CN=c]" },
         ],
         [
           9,
           1,
-          "dropped a connection that no member made",
+          "handshake-failed",
           { address: "10.0.0.3:47260", error: "TLS: its certificate expired on 2026-12-20 [CN=c]" },
         ],
       ],
       c: [
-        [9, 1, "cannot connect to a", { cause: "refused", error: "its certificate expired on 2026-12-20" }],
-        [9, 1, "a refused this member: its certificate expired on 2026-12-20. Give this member another"],
+        [
+          9,
+          1,
+          "peer-unreachable",
+          { peer: "a", cause: "refused", error: "its certificate expired on 2026-12-20" },
+        ],
+        [
+          9,
+          1,
+          "rejected-by-peer",
+          { cause: "certificate", peer: "a", error: "its certificate expired on 2026-12-20" },
+        ],
       ],
     }),
     ["critical certificate: c"],
@@ -339,14 +357,14 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
       "a.log": quorate(
         "a",
         [1, 3, 5]
-          .map((term) => [10 * term, term, "is leader now"] as const)
-          .flatMap((line) => [line, [line[0] + 9, line[1] + 1, "is follower now"] as const]),
+          .map((term) => [10 * term, term, "became-leader"] as const)
+          .flatMap((line) => [line, [line[0] + 9, line[1] + 1, "became-follower"] as const]),
       ),
       "b.log": quorate(
         "b",
         [2, 4, 6]
-          .map((term) => [10 * term, term, "is leader now"] as const)
-          .flatMap((line) => [line, [line[0] + 9, line[1] + 1, "is follower now"] as const]),
+          .map((term) => [10 * term, term, "became-leader"] as const)
+          .flatMap((line) => [line, [line[0] + 9, line[1] + 1, "became-follower"] as const]),
       ),
     },
     ["warning leader-flips: a b"],
@@ -355,10 +373,10 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     "a log that is shorter after a restart",
     cluster({
       b: [
-        [10, 1, "the leader is a", { index: 500 }],
-        [20, 1, "c answers", { index: 510 }],
+        [10, 1, "leader-changed", { peer: "a", index: 500 }],
+        [20, 1, "peer-active", { peer: "c", index: 510 }],
         [30, 0, "starting"],
-        [30.1, 1, "opened its log", { lastIndex: 200, lastTerm: 1, index: 200 }],
+        [30.1, 1, "log-opened", { lastIndex: 200, lastTerm: 1, index: 200 }],
       ],
     }),
     ["critical lost-entries: b", "warning killed: b"],
@@ -386,7 +404,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     cluster({
       a: [[50, 1, "stopped"]],
       b: [
-        [50.1, 1, "a does not answer"],
+        [50.1, 1, "peer-silent", { peer: "a" }],
         [51, 1, "stopped"],
       ],
       c: [[50.2, 1, "stopped"]],
@@ -408,7 +426,8 @@ for (const [what, logs, expected] of cases) {
 
 test("a fatal message without a name or timestamp is attributed to the process that wrote it", () => {
   const logs = cluster({ c: [[9, 0, "starting"]] });
-  const words = "quorate: /etc/c.pem expired on Dec 20 10:00:08 2026 GMT; renew it";
+  const words =
+    "quorate: /etc/c.pem expired on Dec 20 10:00:08 2026 GMT; renew it (event=start-failed reason=certificate)";
   const { findings } = examineLogs({ ...logs, "c.log": [...(logs["c.log"] ?? []), words] });
   const [finding] = findings;
   assert.equal(finding?.title, "the certificate of c expired on 2026-12-20T10:00:08Z");
@@ -435,7 +454,7 @@ test("the term history shows each leader and each vote", () => {
 });
 
 test("a member that logs nothing is assumed to be still running", () => {
-  const { stretches, toMs } = examineLogs(cluster({ a: [[60, 1, "c answers"]] }));
+  const { stretches, toMs } = examineLogs(cluster({ a: [[60, 1, "peer-active", { peer: "c" }]] }));
   assert.deepEqual(
     ["a", "b", "c"].map((name) => stretches.get(name)?.at(-1)?.toMs),
     [toMs, toMs, toMs],
@@ -444,10 +463,10 @@ test("a member that logs nothing is assumed to be still running", () => {
 
 test("a member that learns of a leader late is not assumed to have a clock offset", () => {
   const { members } = examineLogs({
-    ...cluster({ a: [[15, 2, "the leader is b"]] }),
+    ...cluster({ a: [[15, 2, "leader-changed", { peer: "b" }]] }),
     "b.log": quorate("b", [
-      [1.025, 1, "the leader is a"],
-      [10, 2, "is leader now"],
+      [1.025, 1, "leader-changed", { peer: "a" }],
+      [10, 2, "became-leader"],
     ]),
   });
   assert.deepEqual(

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { failureReasons, lifeCycleReasons, logEvents } from "@quorate/foundation/log-events";
 import { assertFileHolds } from "@quorate/testkit";
@@ -7,8 +6,6 @@ import { LogReader } from "../src/index.ts";
 import { catalogue } from "../src/problems/catalogue.ts";
 import { logEventsPage } from "./log-events-page.ts";
 import { examineLogs, type Fields, found, type QuorateLine, quorate } from "./written-logs.ts";
-
-const read = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
 
 function eventsOf(lines: readonly string[]) {
   const reader = new LogReader();
@@ -106,26 +103,25 @@ test("a line of join()'s default log means what its code says, not a failed star
   assert.equal(kindsOf("quorate: no space event=member-failed reason=disk-full").at(-1), "failed");
 });
 
-test("a failed start names its problem by its reason, or in older logs by its text", () => {
+test("a failed start names its problem by its reason, or by its text if the reason is other", () => {
   const problemOf = (last: string) => eventsOf([...quorate("a", [[0, 0, "starting"]]), last]).at(-1)?.problem;
   for (const [text, reason, problem] of failures) {
     assert.equal(problemOf(`quorate: reworded (event=start-failed reason=${reason})`), problem);
-    assert.equal(problemOf(`quorate: ${text}`), problem);
+    assert.equal(problemOf(`quorate: ${text} (event=start-failed reason=other)`), problem);
     assert.ok(catalogue.has(problem));
   }
 });
 
-for (const release of ["6300047", "cbdfdf0"]) {
-  test(`the logs of release ${release}, in which the leader b was killed, are understood`, () => {
-    const lines = read(`released-logs/${release}.log`).trimEnd().split("\n");
-    assert.deepEqual(
-      eventsOf(lines).filter(({ kind }) => kind === "unrecognized"),
-      [],
-    );
-    const logs = Object.groupBy(lines, (line) => `${/"node":"(\w)"/.exec(line)?.[1]}.log`);
-    assert.ok(found(examineLogs(logs as Record<string, string[]>)).includes("warning killed: b"));
-  });
-}
+test("logs without event codes are never healthy, and the verdict says that nothing was recognized", () => {
+  const logs = Object.fromEntries(
+    ["a", "b", "c"].map((name) => [`${name}.log`, quorate(name, [[1, 1, "the leader is a"]])]),
+  );
+  const { outcome, verdict } = examineLogs(logs);
+  assert.equal(outcome, "unknown");
+  assert.match(verdict, /no line of Quorate has an event code, so none was recognized/);
+  const coded = quorate("d", [[0, 0, "starting"]]);
+  assert.doesNotMatch(examineLogs({ ...logs, "d.log": coded }).verdict, /event code/);
+});
 
 test("docs/reference/log-events.md is up to date, and lists every code and every reason", () => {
   const command = "npm test -- packages/doctor/test/log-events.test.ts";

@@ -19,8 +19,8 @@ test("the missing name of a connected member is a warning", () => {
 });
 
 test("a missing name does not hide a partition of that member", () => {
-  const lost = (peer: string): QuorateLine => [35, 1, `${peer} does not answer`, { silentMs: 900 }];
-  const back = (peer: string): QuorateLine => [55, 1, `${peer} answers`];
+  const lost = (peer: string): QuorateLine => [35, 1, "peer-silent", { peer, silentMs: 900 }];
+  const back = (peer: string): QuorateLine => [55, 1, "peer-active", { peer }];
   const peer = [unresolved(31), lost("c"), back("c"), unresolved(85)];
   const logs = cluster({ a: peer, b: peer, c: [lost("a"), lost("b"), back("a"), back("b")] });
   assert.deepEqual(found(examineLogs(logs)).toSorted(), ["warning cut-off: c", "warning unresolved-name: c"]);

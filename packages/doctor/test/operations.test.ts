@@ -44,7 +44,7 @@ const withoutPeers = (error: string): readonly EtcdLine[] => [
   ...[23, 28].flatMap((at) => [probe(at, "1a", error), probe(at, "3c", error)]),
 ];
 const missing = (error: string): readonly QuorateLine[] => [
-  [10, 1, "c does not answer", { silentMs: 400 }],
+  [10, 1, "peer-silent", { peer: "c", silentMs: 400 }],
   [12, 1, "cannot connect to c", { event: "peer-unreachable", peer: "c", error }],
 ];
 
@@ -53,12 +53,12 @@ function restored(name: string, first: string, second: string): readonly string[
   const election = (at: number, winner: string): readonly QuorateLine[] =>
     winner === name
       ? [
-          [at, 3, "is candidate now"],
-          [at + 0.02, 3, "is leader now"],
+          [at, 3, "became-candidate"],
+          [at + 0.02, 3, "became-leader"],
         ]
       : [
-          [at + 0.01, 3, `votes for ${winner}`, { candidateTerm: 3 }],
-          [at + 0.03, 3, `the leader is ${winner}`],
+          [at + 0.01, 3, "vote-granted", { peer: winner, candidateTerm: 3 }],
+          [at + 0.03, 3, "leader-changed", { peer: winner }],
         ];
   return quorate(name, [
     ...election(10, first),
@@ -204,13 +204,13 @@ const cases: readonly (readonly [what: string, logs: Logs, outcome: string, find
       {
         "a.log": quorate("a", [
           ...calm.a,
-          [10, 1, "a new configuration is in force", { voters: ["a"], learners: ["33841b13cfea5"] }],
-          [12, 1, "33841b13cfea5 answers"],
-          [13, 1, "a new configuration is in force", { voters: ["a", "b"] }],
+          [10, 1, "configuration-changed", { voters: ["a"], learners: ["33841b13cfea5"] }],
+          [12, 1, "peer-active", { peer: "33841b13cfea5" }],
+          [13, 1, "configuration-changed", { voters: ["a", "b"] }],
         ]),
         "b.log": quorate("b", [
           [11, 0, "starting"],
-          [12, 1, "the leader is a"],
+          [12, 1, "leader-changed", { peer: "a" }],
         ]),
       },
       "healthy",
@@ -280,8 +280,8 @@ const cases: readonly (readonly [what: string, logs: Logs, outcome: string, find
           ...calm.b,
           silent(10, "a", "read ECONNRESET"),
           silent(10, "c", "read ECONNRESET"),
-          [10.1, 1, "campaigns"],
-          [14, 1, "campaigns"],
+          [10.1, 1, "election-started"],
+          [14, 1, "election-started"],
         ]),
       },
       "unknown",
@@ -375,11 +375,11 @@ const cases: readonly (readonly [what: string, logs: Logs, outcome: string, find
       {
         "b.log": quorate("b", [
           ...calm.b,
-          [10, 1, "a does not answer", { silentMs: 400 }],
-          [10, 1, "c does not answer", { silentMs: 400 }],
-          [20, 2, "the leader is c"],
-          [20, 2, "c answers"],
-          [20.1, 2, "a answers"],
+          [10, 1, "peer-silent", { peer: "a", silentMs: 400 }],
+          [10, 1, "peer-silent", { peer: "c", silentMs: 400 }],
+          [20, 2, "leader-changed", { peer: "c" }],
+          [20, 2, "peer-active", { peer: "c" }],
+          [20.1, 2, "peer-active", { peer: "a" }],
         ]),
       },
       "unknown",

@@ -137,7 +137,7 @@ test("members are distinguished by ID, whatever the file names", () => {
   const starts = (at: number, memberId: string) =>
     quorate("a", [
       [at, 0, "starting"],
-      [at, 0, "opened its log", { memberId }],
+      [at, 0, "log-opened", { memberId }],
     ]);
   assert.deepEqual(names({ m: [...starts(0, "aa"), ...starts(5, "aa"), ...starts(9, "bb")] }), ["a", "a-aa"]);
 });

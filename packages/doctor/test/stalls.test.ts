@@ -6,12 +6,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { cluster, examineLogs, found, type QuorateLine } from "./written-logs.ts";
 
-const lost = (peer: string, term: number): QuorateLine => [
-  11,
-  term,
-  `${peer} does not answer`,
-  { silentMs: 900 },
-];
+const lost = (peer: string, term: number): QuorateLine => [11, term, "peer-silent", { peer, silentMs: 900 }];
 
 /** The leader a is partitioned from second 10 until `healedAt`, and one member stalls until `resumedAt`. */
 function partition(
@@ -25,24 +20,24 @@ function partition(
     a: [
       lost("b", 1),
       lost("c", 1),
-      [healedAt, 1, "b answers"],
-      [healedAt, 1, "c answers"],
-      [healedAt + 0.1, 2, "the leader is b"],
+      [healedAt, 1, "peer-active", { peer: "b" }],
+      [healedAt, 1, "peer-active", { peer: "c" }],
+      [healedAt + 0.1, 2, "leader-changed", { peer: "b" }],
     ],
     b: [
       lost("a", 1),
-      [11.1, 2, "is candidate now", { reason: "heartbeat timeout" }],
-      [11.2, 2, "is leader now"],
-      [healedAt, 2, "a answers"],
+      [11.1, 2, "became-candidate", { reason: "heartbeat timeout" }],
+      [11.2, 2, "became-leader"],
+      [healedAt, 2, "peer-active", { peer: "a" }],
     ],
     c: [
       lost("a", 1),
-      [11.15, 2, "votes for b", { candidateTerm: 2 }],
-      [11.25, 2, "the leader is b"],
-      [healedAt, 2, "a answers"],
+      [11.15, 2, "vote-granted", { peer: "b", candidateTerm: 2 }],
+      [11.25, 2, "leader-changed", { peer: "b" }],
+      [healedAt, 2, "peer-active", { peer: "a" }],
     ],
   };
-  logs[member].push([resumedAt, member === "a" ? 1 : 2, "the process was held up", { pausedMs }], ...more);
+  logs[member].push([resumedAt, member === "a" ? 1 : 2, "process-stalled", { pausedMs }], ...more);
   logs[member].sort(([one], [other]) => one - other);
   return examineLogs(cluster(logs));
 }
@@ -63,9 +58,9 @@ for (const [what, diagnose, stalled] of [
   });
 
 test("doctor: a stall is the only finding, and cites the peers, if they have lost contact during it", () => {
-  const peer: readonly QuorateLine[] = [lost("c", 1), [13, 1, "c answers"]];
+  const peer: readonly QuorateLine[] = [lost("c", 1), [13, 1, "peer-active", { peer: "c" }]];
   const diagnosis = examineLogs(
-    cluster({ a: peer, b: peer, c: [[13, 1, "the process was held up", { pausedMs: 2850 }]] }),
+    cluster({ a: peer, b: peer, c: [[13, 1, "process-stalled", { pausedMs: 2850 }]] }),
   );
   assert.deepEqual(found(diagnosis), ["warning held-up: c"]);
   assert.deepEqual(diagnosis.findings[0]?.evidence.map(({ member }) => member).toSorted(), ["a", "b", "c"]);
@@ -75,7 +70,7 @@ test("doctor: a partition of the leader comes first although a member had also s
   const stall = (at: number, term: number, pausedMs: number): QuorateLine => [
     at,
     term,
-    "the process was held up",
+    "process-stalled",
     { pausedMs },
   ];
   const diagnosis = partition(30, "c", 27, 3000, [stall(4, 1, 700)]);
@@ -84,25 +79,29 @@ test("doctor: a partition of the leader comes first although a member had also s
 
 test("doctor: a stall of the leader comes before an earlier partition of a follower", () => {
   const cutOff: readonly QuorateLine[] = [
-    [3, 1, "c does not answer", { silentMs: 900 }],
-    [8, 1, "c answers"],
+    [3, 1, "peer-silent", { peer: "c", silentMs: 900 }],
+    [8, 1, "peer-active", { peer: "c" }],
   ];
   const diagnosis = examineLogs(
     cluster({
-      a: [...cutOff, [30, 1, "the process was held up", { pausedMs: 10_000 }], [30.1, 2, "the leader is b"]],
+      a: [
+        ...cutOff,
+        [30, 1, "process-stalled", { pausedMs: 10_000 }],
+        [30.1, 2, "leader-changed", { peer: "b" }],
+      ],
       b: [
         ...cutOff,
-        [20.4, 2, "is candidate now", { reason: "heartbeat timeout" }],
-        [20.5, 2, "is leader now"],
-        [21, 2, "a does not answer", { silentMs: 900 }],
-        [30, 2, "a answers"],
+        [20.4, 2, "became-candidate", { reason: "heartbeat timeout" }],
+        [20.5, 2, "became-leader"],
+        [21, 2, "peer-silent", { peer: "a", silentMs: 900 }],
+        [30, 2, "peer-active", { peer: "a" }],
       ],
       c: [
-        ...["a", "b"].map((peer): QuorateLine => [3, 1, `${peer} does not answer`, { silentMs: 900 }]),
-        ...["a", "b"].map((peer): QuorateLine => [8, 1, `${peer} answers`]),
-        [20.55, 2, "the leader is b"],
-        [21, 2, "a does not answer", { silentMs: 900 }],
-        [30, 2, "a answers"],
+        ...["a", "b"].map((peer): QuorateLine => [3, 1, "peer-silent", { peer, silentMs: 900 }]),
+        ...["a", "b"].map((peer): QuorateLine => [8, 1, "peer-active", { peer }]),
+        [20.55, 2, "leader-changed", { peer: "b" }],
+        [21, 2, "peer-silent", { peer: "a", silentMs: 900 }],
+        [30, 2, "peer-active", { peer: "a" }],
       ],
     }),
   );

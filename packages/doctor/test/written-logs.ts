@@ -2,10 +2,11 @@
  * Logs for tests, written line by line: seconds after ten o'clock, the message, its fields.
  */
 
+import { logEvents } from "@quorate/foundation/log-events";
 import { type Diagnosis, diagnose, LogReader } from "../src/index.ts";
 
 export type Fields = Readonly<Record<string, unknown>>;
-/** Of Quorate's lines the term stands before the message. */
+/** A line of Quorate has the term before the message. A message that is an event code is also the line's `event`. */
 export type QuorateLine = readonly [atSeconds: number, term: number, message: string, fields?: Fields];
 export type EtcdLine = readonly [atSeconds: number, message: string, fields?: Fields];
 
@@ -23,6 +24,7 @@ export function quorate(node: string, lines: readonly QuorateLine[]): readonly s
       node,
       term,
       index: 10 * term,
+      ...(Object.hasOwn(logEvents, msg) && { event: msg }),
       ...fields,
       msg,
     }),
@@ -58,20 +60,20 @@ export function found({ findings }: Diagnosis): readonly string[] {
 export const calm = {
   a: [
     [0, 0, "starting"],
-    [1, 1, "campaigns"],
-    [1.01, 1, "is candidate now"],
-    [1.02, 1, "is leader now"],
-    [1.03, 1, "the leader is a"],
+    [1, 1, "election-started"],
+    [1.01, 1, "became-candidate"],
+    [1.02, 1, "became-leader"],
+    [1.03, 1, "leader-changed", { peer: "a" }],
   ],
   b: [
     [0, 0, "starting"],
-    [1.015, 1, "votes for a", { candidateTerm: 1 }],
-    [1.025, 1, "the leader is a"],
+    [1.015, 1, "vote-granted", { peer: "a", candidateTerm: 1 }],
+    [1.025, 1, "leader-changed", { peer: "a" }],
   ],
   c: [
     [0, 0, "starting"],
-    [1.016, 1, "votes for a", { candidateTerm: 1 }],
-    [1.026, 1, "the leader is a"],
+    [1.016, 1, "vote-granted", { peer: "a", candidateTerm: 1 }],
+    [1.026, 1, "leader-changed", { peer: "a" }],
   ],
 } as const satisfies Readonly<Record<string, readonly QuorateLine[]>>;
 
@@ -88,18 +90,18 @@ export function cluster(more: Readonly<Partial<Record<"a" | "b" | "c", readonly 
 export const killedLeader = cluster({
   a: [
     [20, 0, "starting"],
-    [21, 2, "the leader is b"],
+    [21, 2, "leader-changed", { peer: "b" }],
   ],
   b: [
-    [11, 1, "a does not answer", { silentMs: 900 }],
-    [11.1, 2, "is candidate now", { reason: "heartbeat timeout" }],
-    [11.2, 2, "is leader now"],
-    [20.5, 2, "a answers"],
+    [11, 1, "peer-silent", { peer: "a", silentMs: 900 }],
+    [11.1, 2, "became-candidate", { reason: "heartbeat timeout" }],
+    [11.2, 2, "became-leader"],
+    [20.5, 2, "peer-active", { peer: "a" }],
   ],
   c: [
-    [11, 1, "a does not answer", { silentMs: 900 }],
-    [11.15, 2, "votes for b", { candidateTerm: 2 }],
-    [11.25, 2, "the leader is b"],
-    [20.5, 2, "a answers"],
+    [11, 1, "peer-silent", { peer: "a", silentMs: 900 }],
+    [11.15, 2, "vote-granted", { peer: "b", candidateTerm: 2 }],
+    [11.25, 2, "leader-changed", { peer: "b" }],
+    [20.5, 2, "peer-active", { peer: "a" }],
   ],
 });

@@ -51,6 +51,8 @@ export class History {
   readonly toMs: number;
   /** See {@link ReadLogs.detailFromMs}. */
   readonly detailFromMs: number | null;
+  /** See {@link ReadLogs.lacksEventCodes}. */
+  readonly lacksEventCodes: boolean;
   readonly roster: Roster;
   readonly incarnations: readonly Incarnation[];
   readonly leaderships: readonly Leadership[];
@@ -95,6 +97,7 @@ export class History {
     this.byName = new Map(this.members.map((member) => [member.name, member]));
     this.product = this.members.some(({ product }) => product === "quorate") ? "quorate" : "etcd";
     this.detailFromMs = logs.detailFromMs;
+    this.lacksEventCodes = logs.lacksEventCodes;
     this.clockSteps = own.clockSteps.map(corrected);
     this.recreation = recreation === null ? null : corrected(recreation);
 

@@ -7,7 +7,6 @@ import type { CodeAt, FailureReason, FieldOf, LogEventCode } from "@quorate/foun
 import type { Line, LineFields } from "../lines/line.ts";
 import { problemIn } from "../problems/catalogue.ts";
 import { lifeCycleKey, lifeCycleProblems } from "../problems/life-cycle.ts";
-import { legacyFieldsOf, legacyReasonOf } from "./quorate-legacy.ts";
 import type { EventParts, Meaning } from "./vocabulary.ts";
 
 /** Reads a field as text; empty if it is absent. A trailing `?` marks one that the code does not require. */
@@ -287,13 +286,42 @@ const problemsByReason: Readonly<Record<FailureReason, string>> = {
   other: "",
 };
 
+/** A member states the reason `other` if its error has no code, as for a port that is in use. */
+const reasonsByText: readonly (readonly [FailureReason, RegExp])[] = [
+  ["address-in-use", /^cannot listen on .*(?:the port is in use|is in use or no socket)/],
+  ["address-unavailable", /^cannot listen\b/],
+  ["data-locked", / is in use by another running member/],
+  ["wrong-data", / belongs to another member or another cluster| holds data of etcd/],
+  ["data-missing", /knows this member, but its disk is empty/],
+  ["removed", /was removed from the cluster/],
+  ["newer-format", /written in format version \d+|has format \d+, (?:known|but)/],
+  ["disk-full", /the disk is full|Free space on this volume|: make room there/],
+  ["read-only-disk", /its file system is read-only/],
+  ["permission-denied", /this user may not write there/],
+  ["address-space", /the address space of this process/],
+  ["encryption-key", /encryption[ -]key/],
+  ["certificate", /certificate|\.(?:pem|crt|cer)\b/],
+  ["corrupt-state", /MDB_(?:CORRUPTED|INVALID|PAGE_NOTFOUND)|\.mdb\b.*(?:damaged|corrupt|checksum)/],
+  ["corrupt-snapshot", /\bsnapshot-[\da-f]{16}.*(?:damaged|corrupt|checksum|Do not start this member again)/],
+  ["corrupt-log", /Do not start this member again with this data/],
+  ["bad-configuration", /^(?:--[a-z]|(?:ETCD|QUORATE)_[A-Z]|unknown flag)/],
+];
+
+/** Only the start of an error is matched, which bounds the time of every pattern. */
+const errorCharactersMax = 1024;
+
+function reasonIn(error: string): FailureReason {
+  const text = error.slice(0, errorCharactersMax);
+  return reasonsByText.find(([, pattern]) => pattern.test(text))?.[0] ?? "other";
+}
+
 function failure(field: Field<"reason" | "error">): Meaning {
   const detail = field("error");
   const stated = field("reason");
   // The member restarts inside its process.
   if (stated === "archive-recovery" || stated === "lost-majority") return problem(problemsByReason[stated]);
   const isKnown = stated !== "other" && Object.hasOwn(problemsByReason, stated);
-  const reason = isKnown ? (stated as FailureReason) : legacyReasonOf(detail);
+  const reason = isKnown ? (stated as FailureReason) : reasonIn(detail);
   return as("failed", { detail }, reason === "other" ? problemIn(detail, true) : problemsByReason[reason]);
 }
 
@@ -310,8 +338,8 @@ export class QuorateVocabulary {
     if (typeof line.fields["event"] === "string") return interpret(line.fields);
     const heap = heapExhausted.exec(line.message);
     if (heap !== null) return as("failed", { detail: heap[1] ?? "" }, "heap-limit");
-    const fields = lastWords.exec(line.message)?.groups ?? legacyFieldsOf(line);
-    return fields === null ? null : interpret(fields);
+    const fields = lastWords.exec(line.message)?.groups;
+    return fields === undefined ? null : interpret(fields);
   }
 }
 
