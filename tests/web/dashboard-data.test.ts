@@ -281,18 +281,11 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
       assert.equal((await client.schedule("report", "0 2 1 7 *", job).status()).next?.getUTCFullYear(), 2999);
     });
 
-    await context.test("removes a schedule, unless a replica of an earlier release has it", async () => {
-      const earlier = "/quorate/schedule/report/candidate/earlier";
-      await client.put(earlier, '{"replica":"web-0"}');
+    await context.test("removes a schedule that has a run", async () => {
       await act("Run now", "report");
       await sees("Schedules", / running\s+test/);
       await open("Remove", "report");
-      await submit("Remove");
-      await browser.sees(
-        /creates it again[^]*Nothing was changed: .*"web-0" runs a release before/,
-        "dialog",
-      );
-      await client.delete(earlier);
+      await browser.sees(/creates it again/, "dialog");
       await submitAndClose("Remove");
       await until(async () => (await client.count({ prefix: "/quorate/schedule/" })) === 1);
       assert.notEqual((await client.get("/quorate/schedule/report/removed"))?.lease ?? 0n, 0n);

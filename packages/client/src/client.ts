@@ -110,9 +110,6 @@ export class Client implements AsyncDisposable {
     for (const key of [...client.caller.queueKeys]) key.noteTokenFloor(floor);
   }
 
-  /** @deprecated Has no effect. `join()` finds a process's holds by their lease IDs. @internal */
-  static onHold(_client: Client, _listener: unknown): void {}
-
   /** See `Coordinator.noteOrigin`. @internal */
   static noteOrigin(client: Client, atMs: number, hasData: boolean): void {
     if (client.coordinator.noteOrigin(atMs, hasData) && !hasData)

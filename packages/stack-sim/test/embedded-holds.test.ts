@@ -2,9 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Client, type Hold, statusError } from "@quorate/client";
+import type { Client, Hold } from "@quorate/client";
 import { applyHoldNotice } from "@quorate/client/embedded";
-import { RpcCode } from "@quorate/etcd-api";
 import { dropped, holdKinds, type Scene, withClients } from "./scripted-clients.ts";
 
 type Run = (client: Client, name: string, work: (hold: Hold) => unknown) => Promise<unknown>;
@@ -16,8 +15,6 @@ const runs: Record<string, Run> = {
 };
 
 const withEmbedded = (script: (scene: Scene) => Promise<void>): Promise<void> => withClients(script, true);
-const unimplemented = (): Promise<never> =>
-  Promise.reject(statusError(RpcCode.unimplemented, "unknown service quorate.holds.Holds", null));
 const logLength = async (client: Client): Promise<number> => (await client.maintenance.status()).raftIndex;
 
 test("a hold with work takes two rounds, or three for lock(), with three log entries and no read, and leaves no lease", async () => {
@@ -46,12 +43,11 @@ test("a release deletes the keys that another program has attached to the lease"
     });
 });
 
-test("a release reports a deleted key or lease, also beside an attached key and at a member of release 0.5", async () => {
+test("a release reports a deleted key or lease, also beside an attached key", async () => {
   for (const run of Object.values(runs))
-    for (const change of ["key", "key beside another", "lease", "key at an old member"])
+    for (const change of ["key", "key beside another", "lease"])
       await withEmbedded(async ({ start }) => {
         const [holder, other] = [start("holder"), start("other").client];
-        if (change === "key at an old member") holder.onNext("Release", unimplemented);
         const work = async (): Promise<void> => {
           const [{ key, lease } = assert.fail()] = await other.getAll();
           if (change === "key beside another") await other.put("note", "", { lease });
@@ -185,19 +181,16 @@ test("a short TTL is renewed in time beside a long one, and a revoked lease is l
     for (const lease of leases.slice(0, 4)) lease.throwIfLost();
   }));
 
-test("a renewal that fails, or that a member of release 0.5 rejects, continues on a stream", async () => {
-  for (const failure of [unimplemented, () => Promise.reject(dropped())])
-    await withEmbedded(async ({ start, sleep }) => {
-      const holder = start("holder");
-      const held = await holdKinds.lock(holder.client, "job");
-      holder.onNext("Renew", failure);
-      await sleep(30_000);
-      held.throwIfLost();
-      const renewals = holder.rounds.flat().filter((method) => /Renew|KeepAlive/.test(method));
-      const third = failure === unimplemented ? "LeaseKeepAlive" : "Renew";
-      assert.deepEqual(renewals.slice(0, 3), ["Renew", "LeaseKeepAlive", third]);
-    });
-});
+test("a renewal that fails continues on a stream", () =>
+  withEmbedded(async ({ start, sleep }) => {
+    const holder = start("holder");
+    const held = await holdKinds.lock(holder.client, "job");
+    holder.onNext("Renew", () => Promise.reject(dropped()));
+    await sleep(30_000);
+    held.throwIfLost();
+    const renewals = holder.rounds.flat().filter((method) => /Renew|KeepAlive/.test(method));
+    assert.deepEqual(renewals.slice(0, 3), ["Renew", "LeaseKeepAlive", "Renew"]);
+  }));
 
 test("a late response to a shared renewal does not extend the hold", () =>
   withEmbedded(async ({ start, sleep }) => {

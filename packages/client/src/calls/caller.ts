@@ -138,8 +138,6 @@ export class Caller {
   readonly queueKeys = new ShortLivedSet<{ noteTokenFloor(floor: number): void }>();
   private readonly closing = new AbortController();
   private readonly tokens: TokenSource | null;
-  /** A server has rejected a call that had no token: older releases take no password with a registry call. */
-  private isTokenRequired = false;
   /** Watches that have not started: the promise of each, and the reason for its delay. */
   private readonly starting = new Map<Promise<unknown>, () => ClientError | null>();
 
@@ -301,12 +299,6 @@ export class Caller {
     const plan = this.plan(method, {}, options);
     try {
       const endpoint = await this.connected(plan);
-      if (this.passwordFor(method) !== null && !this.isTokenRequired) {
-        // The stream is not opened again, so a unary call finds out first whether this server requires a token.
-        const { listNamespaces } = registryService.methods;
-        const pinned = { ...options, endpoint: endpoint.url, once: true, requiresLeader: false };
-        await this.unary(listNamespaces, listNamespaces.request.create(), pinned).catch(() => undefined);
-      }
       const metadata = this.metadataFor(
         method,
         await this.tokenWithin(method, plan),
@@ -359,17 +351,10 @@ export class Caller {
 
   /**
    * {@link token} for one method. A login needs a quorum and the registry does not, so registry calls carry the password
-   * instead, and log in only after a server has asked for a token.
+   * instead.
    */
   async tokenFor(method: Pick<Method, "path">): Promise<string> {
-    if (this.passwordFor(method) !== null && !this.isTokenRequired) return "";
-    try {
-      return await this.token();
-    } catch (error) {
-      // The next server may take the password.
-      this.isTokenRequired = false;
-      throw error;
-    }
+    return this.passwordFor(method) === null ? await this.token() : "";
   }
 
   /** The metadata of a call, with the token from {@link tokenFor}. */
@@ -381,7 +366,6 @@ export class Caller {
 
   /** Records that a server rejected a stream's token. */
   async refuseToken(token: string): Promise<void> {
-    if (token === "") this.isTokenRequired = true;
     await this.tokens?.refuse(token);
   }
 

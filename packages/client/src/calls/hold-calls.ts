@@ -1,6 +1,6 @@
 /**
  * The calls of `quorate.holds.Holds`, which renew many leases at once and release a lock without a read. Only the client of an embedded
- * member makes them. That member may be another process's, of release 0.5, so each call has a fallback to etcd's API.
+ * member makes them.
  */
 
 import { holdsService, type Method } from "@quorate/etcd-api";
@@ -37,24 +37,21 @@ type HeldKey = { readonly id: bigint; readonly key: Uint8Array; readonly createR
 
 /** The member's limit. */
 const leasesPerCall = 1_000;
-/** A member that lacks the service may be replaced by a newer one. */
-const askAgainMs = 60_000;
 
 /** See the top of this file. */
 export class HoldCalls {
   private readonly settings: Settings;
   private readonly unary: Unary;
   private readonly due: Renewal[] = [];
-  private missingUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(settings: Settings, unary: Unary) {
     this.settings = settings;
     this.unary = unary;
   }
 
-  /** Whether the member is expected to have the service. */
+  /** Whether the member is known to have the service. */
   get isAvailable(): boolean {
-    return this.settings.isEmbedded === true && this.settings.clock.now() >= this.missingUntilMs;
+    return this.settings.isEmbedded === true;
   }
 
   /** Renews a lease together with all others that become due in this task. */
@@ -66,16 +63,15 @@ export class HoldCalls {
     });
   }
 
-  /** Revokes a key's lease. Resolves to whether the key was gone before that, or to null without the service. Throws ClientError. */
-  async release(held: HeldKey, options: Options): Promise<boolean | null> {
+  /** Revokes a key's lease. Resolves to whether the key was gone before that. Throws ClientError. */
+  async release(held: HeldKey, options: Options): Promise<boolean> {
     try {
       return (await this.unary(holdsService.methods.release, held, { ...options, repeatable: true })).wasGone;
     } catch (cause) {
       const { code, outcome } = toClientError(cause);
       // After a lost response, the first attempt has probably revoked the lease.
       if (code === "lease-not-found") return outcome === "refused";
-      if (!this.noteMissing(cause)) throw cause;
-      return null;
+      throw cause;
     }
   }
 
@@ -88,19 +84,13 @@ export class HoldCalls {
     try {
       const { leases } = await this.unary(holdsService.methods.renew, request, { timeoutMs, once: true });
       for (const { id, ttl } of leases) ttls.set(id, ttl);
-    } catch (cause) {
-      this.noteMissing(cause);
+    } catch {
+      // Each lease is renewed by itself below.
     }
     for (const renewal of batch) {
       const ttl = ttls.get(renewal.id);
       if (ttl === undefined) renewal.onFailed();
       else renewal.onRenewed(ttl, sentMs);
     }
-  }
-
-  private noteMissing(cause: unknown): boolean {
-    if (toClientError(cause).code !== "unimplemented") return false;
-    this.missingUntilMs = this.settings.clock.now() + askAgainMs;
-    return true;
   }
 }

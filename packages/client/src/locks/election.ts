@@ -99,7 +99,7 @@ export async function* observe(
     for (;;) {
       if (signal?.aborted) return;
       const { leader: now, revision } = await currentLeader(deps, name, { signal });
-      if (isFirst || (now?.modRevision !== last?.modRevision && !hasOnlyMoved(last, now))) yield now;
+      if (isFirst || now?.modRevision !== last?.modRevision) yield now;
       isFirst = false;
       last = now;
       const from = { startRevision: revision + 1, onCompacted: "restart" } as const;
@@ -112,11 +112,4 @@ export async function* observe(
   } finally {
     watch?.close();
   }
-}
-
-/** A leader on 0.4.0 that reads its `lease` moves its key to another lease, which is no news to observers. */
-function hasOnlyMoved(last: KeyValue | null | undefined, now: KeyValue | null): boolean {
-  if (!last || !now) return false;
-  const isSame = last.createRevision === now.createRevision && Buffer.compare(last.value, now.value) === 0;
-  return isSame && last.lease !== now.lease;
 }

@@ -240,9 +240,8 @@ class PooledLease implements KeyLease {
       if (caller.holds.isAvailable) {
         hub.release(lease);
         const held = { id: lease.id, key: key.key, createRevision: key.createRevision };
-        const wasGone = await caller.holds.release(held, options);
-        key.wasGone = wasGone === true;
-        if (wasGone !== null) return;
+        key.wasGone = await caller.holds.release(held, options);
+        return;
       }
       // etcd's revocation does not tell whether the key was still there.
       key.wasGone = !(await key.exists(options));

@@ -4,7 +4,6 @@
 
 import { ClientError } from "@quorate/client/error";
 import {
-  checkReplicas,
   comparedKeys,
   leaseAfter,
   parseTiming,
@@ -21,7 +20,7 @@ import {
 } from "@quorate/client/schedule-state";
 import type { Api } from "./api.ts";
 import { bytesOf, endOfPrefix, toBase64 } from "./bytes.ts";
-import { candidatesOf, nameOfGroup, stateOf } from "./coordination-records.ts";
+import { nameOfGroup, stateOf } from "./coordination-records.ts";
 import { type Group, readGroup } from "./key-groups.ts";
 
 /** A change that the user has confirmed. */
@@ -78,13 +77,10 @@ async function writesOf(api: Api, change: ScheduleChange, nowMs: number): Promis
     case "resume":
       return put(withPause(before, action === "pause", nowMs));
     case "cancel":
-      checkReplicas(subject, candidatesOf(group), "canceled");
       return put(withCancel(before, "dashboard", nowMs));
     case "reschedule":
-      checkReplicas(subject, candidatesOf(group), "changed");
       return put(withReschedule(subject, before, parseTiming(when, timezone, nowMs), nowMs));
     case "remove":
-      checkReplicas(subject, candidatesOf(group), "removed");
       return removal(api, change);
   }
 }

@@ -7,7 +7,6 @@ import { ClientError } from "../../client-error.ts";
 import { checkText } from "../../value-checks.ts";
 import { withTiming } from "./schedule-rules.ts";
 import {
-  earlierReplicas,
   isFinished,
   removalTtlSeconds,
   type ScheduleState,
@@ -30,20 +29,6 @@ export type Removal = {
 
 /** A change applies only if these keys still have the revisions that were read. */
 export const comparedKeys = [scheduleKeys.state, scheduleKeys.removed] as const;
-
-/** Throws ClientError `failed-precondition` if one of the candidates, given by their values, would not follow the change. */
-export function checkReplicas(
-  subject: string,
-  candidates: readonly string[],
-  action: "canceled" | "changed" | "removed",
-): void {
-  const [replica] = earlierReplicas(candidates);
-  if (replica === undefined) return;
-  const text = `${subject} cannot be ${action}, because the replica ${JSON.stringify(replica)} runs a release before 0.6.0`;
-  throw new ClientError("failed-precondition", text, {
-    remedy: "upgrade that replica first, or pause the schedule",
-  });
-}
 
 /** Reads a timing that a user has typed. Throws ClientError `invalid`. */
 export function parseTiming(when: string, timezone: string, nowMs: number): NewTiming {

@@ -7,9 +7,9 @@ import { grantExpiringLease } from "../../keys/expiring-lease.ts";
 import { op } from "../../keys/operation.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { Declaration } from "./declaration.ts";
-import { checkReplicas, removalOf, withReschedule } from "./schedule-changes.ts";
+import { removalOf, withReschedule } from "./schedule-changes.ts";
 import { readTiming, slotsOf } from "./schedule-options.ts";
-import { type Found, ScheduleRecord } from "./schedule-record.ts";
+import { ScheduleRecord } from "./schedule-record.ts";
 import { scheduleKeys, withCancel } from "./schedule-state.ts";
 import { candidatesOf, infoOf, type ScheduleInfo, type ScheduleKeys } from "./schedule-status.ts";
 import type { ScheduleTime } from "./timing.ts";
@@ -65,13 +65,12 @@ export class ScheduleControl {
   /**
    * Cancels the runs in progress: their signals are aborted with the code `canceled`, and they get no further attempt. Waiting retries
    * and a waiting `runNow` are dropped. Later slots run as usual. Resolves to whether there was a run to cancel, without waiting for
-   * the job to end. Throws `failed-precondition` while a replica of 0.5.0 or earlier has the job.
+   * the job to end.
    */
   async cancel(): Promise<boolean> {
     const { coordinator } = this;
     let hadRuns = false;
-    await this.record.update(false, (state, found) => {
-      this.checkReplicas(found, "canceled");
+    await this.record.update(false, (state) => {
       const canceled = withCancel(state, coordinator.replica, coordinator.wallMs());
       hadRuns = canceled !== state || state.active.length > 0;
       return canceled;
@@ -82,14 +81,13 @@ export class ScheduleControl {
   /**
    * Changes the times on all replicas, from now on. A declared schedule keeps the change across restarts, until a replica starts
    * with another declaration than the one that was changed. Throws `invalid`, and `failed-precondition` for a date that is not after
-   * the slots that have run, or while a replica of 0.5.0 or earlier has the job.
+   * the slots that have run.
    */
   async reschedule(when: ScheduleTime, options: RescheduleOptions = {}): Promise<void> {
     const { coordinator, record } = this;
     checkOptions("reschedule", options, { timezone: true });
     slotsOf(coordinator, readTiming(when, options.timezone));
-    await record.update(false, (state, found) => {
-      this.checkReplicas(found, "changed");
+    await record.update(false, (state) => {
       const timing = readTiming(when, options.timezone ?? state.timezone);
       return withReschedule(
         record.subject,
@@ -102,8 +100,7 @@ export class ScheduleControl {
 
   /**
    * Stops the schedule on all replicas, and deletes its record. The signals of its runs are aborted with the code `canceled`. A later
-   * call of `client.schedule`, as after a restart, creates a declared schedule again. Resolves to whether the schedule existed. Throws
-   * `failed-precondition` while a replica of 0.5.0 or earlier has the job.
+   * call of `client.schedule`, as after a restart, creates a declared schedule again. Resolves to whether the schedule existed.
    */
   remove(): Promise<boolean> {
     const { coordinator, record } = this;
@@ -112,7 +109,6 @@ export class ScheduleControl {
       const { kind, prefix, keys } = found;
       if (!keys.has(scheduleKeys.state) && candidatesOf(keys).length + local.length === 0)
         return { result: false };
-      this.checkReplicas(found, "removed");
       const { key, prefix: claims, marker } = removalOf(kind === "stored-schedule");
       const operations = [op.delete(prefix + key), op.delete({ prefix: prefix + claims })];
       if (marker === null) return (await record.swap(found, operations)) === null ? null : { result: true };
@@ -125,11 +121,6 @@ export class ScheduleControl {
       for (const declaration of local) declaration.noteRemoval();
       return { result: true };
     });
-  }
-
-  private checkReplicas({ keys }: Found, action: "canceled" | "changed" | "removed"): void {
-    const candidates = candidatesOf(keys).map((key) => key.text());
-    checkReplicas(this.record.subject, candidates, action);
   }
 }
 

@@ -102,7 +102,7 @@ const historyMax = 10;
 
 /** The start of a single date's text. */
 export const datePrefix = "@at ";
-/** The `version` in a candidate key. Replicas that do not know of removals, overrides and cancellations write none. */
+/** The `version` in a candidate key. Release 0.6.0 rejects some changes of a schedule while a candidate has none. */
 export const candidateVersion = 2;
 
 /** How long the key `removed` stays, for the replicas that are out of contact. */
@@ -157,21 +157,6 @@ export function isFinished(state: ScheduleState): boolean {
   const { next, active, request, override } = state;
   const isSingle = dateOf(state) !== null && dateOf(override?.declared ?? state) !== null;
   return isSingle && next === null && active.length === 0 && request?.isClaimed !== false;
-}
-
-/** The replicas among the values of candidate keys that know nothing of removals, overrides and cancellations. */
-export function earlierReplicas(values: readonly string[]): string[] {
-  return values.flatMap((value) => {
-    try {
-      const { replica, version } = JSON.parse(value) as {
-        readonly replica?: unknown;
-        readonly version?: unknown;
-      };
-      return typeof replica === "string" && version === undefined ? replica : [];
-    } catch {
-      return [];
-    }
-  });
 }
 
 /** Adds an entry to the history. */

@@ -171,7 +171,7 @@ export class Schedules {
       }
     } catch (error) {
       const explained = explain(error, `the list of ${kind.replace("-", " ")}s`);
-      // Users of earlier releases may have a permission for the declared schedules alone.
+      // A user's role may grant the declared schedules alone.
       if (kind === "schedule" || explained.code !== "permission-denied") throw explained;
       this.coordinator.report("schedules.list", explained);
     }
