@@ -235,7 +235,7 @@ describe("indexes", () => {
     assert.match((await registry.clock.run(waiting, 10_000)).text, /"w2"/);
   });
 
-  it("block a client that is ahead of a lagging member, unless its index is from an earlier release", async () => {
+  it("block a client that is ahead of a lagging member, unless its index is from another cluster", async () => {
     const cluster = await started(2);
     const { clock } = cluster.registry;
     cluster.registry.isolate(1);

@@ -93,13 +93,9 @@ export function routeRegistry(router: RegistryRouter, deps: RegistryHandlerDeps)
 
   router.unary(methods.register, async (request, call) => {
     const read = toRegistration(request.registration);
-    const { newLife: isNewLife, automatic: isAutomatic, role, formerFence } = request;
-    // Older clients send their updates without the field.
-    const isOwnUpdate =
-      isAutomatic && !isNewLife && api.directory.instance(keyOf(read))?.fence === formerFence;
-    if (request.update && (isNewLife || formerFence <= 0))
+    const { newLife: isNewLife, automatic: isAutomatic, update: isUpdate, role, formerFence } = request;
+    if (isUpdate && (isNewLife || formerFence <= 0))
       throw new RpcError(RpcCode.invalidArgument, "an update needs former_fence, and cannot have new_life");
-    const isUpdate = request.update || isOwnUpdate;
     const options = {
       isNewLife,
       isAutomatic,

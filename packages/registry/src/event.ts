@@ -35,7 +35,7 @@ export type RegistryEvent =
   /** No reachable member has contact with this member, so the others take over its instances. */
   | { readonly kind: "member-lost"; readonly member: NodeId }
   | { readonly kind: "member-back"; readonly member: NodeId }
-  /** A member is reachable but does not exchange records. It may run an older version. */
+  /** A member is reachable but does not exchange records. */
   | { readonly kind: "exchange-failed"; readonly member: NodeId; readonly message: string }
   /** This member was paused for this long. No instance expires because of it. */
   | { readonly kind: "paused"; readonly pausedMs: number }

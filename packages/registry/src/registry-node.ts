@@ -660,7 +660,7 @@ export class RegistryNode {
 
   /** Applies and commits an order at the member that checks the instance, so that it cannot race with another change. */
   private async order(key: string, order: Order): Promise<boolean> {
-    // A member of an earlier release ignores the fence.
+    // The checker may not know yet that the incarnation has ended.
     if (!isMeant(this.recordStore.instance(key), order)) return false;
     const checker = this.ownership.otherChecker(key);
     const isKnown =
@@ -679,9 +679,7 @@ export class RegistryNode {
       );
       if (!answer.flag("isKnown")) return false;
       await this.pull(checker, [key]);
-      return (
-        answer.optional("isOvertaken", () => answer.flag("isOvertaken")) !== true || this.obey(key, order)
-      );
+      return !answer.flag("isOvertaken") || this.obey(key, order);
     } catch (error) {
       this.gossip.noteSilence(checker, error);
       return this.obey(key, order);
@@ -696,8 +694,8 @@ export class RegistryNode {
    * Whether an operation was made after a forwarded one had timed out. Its sender has acknowledged that one by then, so it must not
    * be applied again. If only the sender's clock is behind, the sender is still waiting, and applies it itself.
    */
-  private isOvertaken(key: string, stamp: keyof Stamps, timeoutUs: number | null): boolean {
-    return timeoutUs !== null && (this.recordStore.instance(key)?.stamps?.[stamp] ?? 0) > timeoutUs;
+  private isOvertaken(key: string, stamp: keyof Stamps, timeoutUs: number): boolean {
+    return (this.recordStore.instance(key)?.stamps?.[stamp] ?? 0) > timeoutUs;
   }
 
   private obey(key: string, order: Order): boolean {

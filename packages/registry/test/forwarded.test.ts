@@ -55,7 +55,7 @@ describe("a report that is forwarded to the former checker", { timeout: 60_000 }
     assert.equal(cluster.node(3).instance("default", "a")?.owner, 2);
   });
 
-  test("is forwarded again if that member, of an earlier release, responds as if it had applied it", async () => {
+  test("is forwarded again if that member has taken it, but the record of the present one lacks it", async () => {
     const cluster = await moved();
     const request = cluster.request.bind(cluster);
     cluster.request = async (...sent) =>

@@ -23,8 +23,8 @@ fuzz("registry-messages", { cases: 750, rejections: [RegistryFormatError] }, () 
   const questions = [
     { kind: "push", records, unreached: [2], wereMissed: false },
     { kind: "compare", sums: [1, 2], only: [1], from: 0, to: 2 },
-    { kind: "beats", beats: [{ key, fence: 1, check: "c", status: "passing", output: "" }] },
-    { kind: "order", key, order: { maintenance: "disks", isDraining: true } },
+    { kind: "beats", beats: [{ key, fence: 1, check: "c", status: "passing", output: "" }], timeoutUs: 1 },
+    { kind: "order", key, order: { maintenance: "disks", isDraining: true }, timeoutUs: 1 },
     { kind: "told", key, service: "web", waitMs: 100 },
   ];
   return (mutator) => {

@@ -72,15 +72,14 @@ describe("the exchange of indexes", () => {
     assert.deepEqual(cluster.node(3).indexes.entries(), cluster.node(1).indexes.entries());
   });
 
-  test("rarely retries a member that rejects it, and catches that member up after its upgrade", async () => {
+  test("rarely retries a member that rejects it, and catches that member up when it accepts", async () => {
     const cluster = new RegistryCluster(2);
     const request = cluster.request.bind(cluster);
     let rejected = 0;
-    // As release 0.2.0 does.
     cluster.request = (from, to, bytes, timeoutMs) => {
       if (!Buffer.from(bytes).includes('"kind":"indexes"')) return request(from, to, bytes, timeoutMs);
       rejected++;
-      return Promise.reject(new Error("this member does not know that question; upgrade it"));
+      return Promise.reject(new Error("the member is starting"));
     };
     cluster.node(1).indexes.open();
     for (let second = 0; second < 30; second++) {

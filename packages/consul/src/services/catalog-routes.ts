@@ -51,7 +51,7 @@ type Read = {
   readonly isPerHost?: boolean;
 };
 
-/** A client that is further ahead of this member has its index from another cluster, or from an earlier release. */
+/** A client that is further ahead of this member has its index from another cluster. */
 const lagMax = 100_000;
 
 /** Checks in one `catalog/register`: each one that belongs to another service is a registration of its own. */

@@ -162,8 +162,8 @@ export class Heartbeats {
       this.place.resolve(this.stream);
     }
     const incarnation = this.incarnations.get(id);
-    // A late response may be about the previous incarnation. Older servers return no fence.
-    if (fence === 0 || fence === incarnation?.fence) incarnation?.answered(verdict);
+    // A late response may be about the previous incarnation.
+    if (fence === incarnation?.fence) incarnation.answered(verdict);
   }
 }
 

@@ -180,7 +180,6 @@ export class Gossip {
       case "compare":
         return this.differing(question);
       case "fetch": {
-        // An older member ignores `answered`, and fetches the rest at its next comparison.
         const keys = this.batchOf(question.keys, 0);
         return { records: this.packed(keys), answered: keys.length };
       }
@@ -207,7 +206,7 @@ export class Gossip {
     for (let at = 0; at < keys.length; ) {
       const answer = fieldsOf(await this.ask(peer, { kind: "fetch", keys: keys.slice(at) }));
       records.push(...readRecords(answer));
-      at += answer.optional("answered", () => Math.max(1, answer.count("answered"))) ?? keys.length;
+      at += Math.max(1, answer.count("answered"));
     }
     return records;
   }

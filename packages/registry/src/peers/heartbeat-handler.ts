@@ -35,7 +35,7 @@ type Waiting = {
   readonly settle: (verdict: BeatVerdict | null) => void;
 };
 
-/** `moved`: the receiver has a newer record, and has not applied the heartbeat. An earlier release reads that as `unknown-instance`. */
+/** `moved`: the receiver has a newer record, and has not applied the heartbeat. */
 const verdicts = ["taken", "gone", "unknown-instance", "unknown-check", "moved"] as const;
 /** How often a heartbeat is forwarded before this member processes it itself. */
 const forwardsMax = 3;
@@ -117,7 +117,7 @@ export class HeartbeatHandler {
           return false;
         });
         await pull(owner, [...keysOf(open)]);
-        // An earlier release responds with `taken` also if it no longer checks the instance.
+        // The instance may have moved meanwhile, with a record that lacks the reported status.
         const dropped = keysOf(open.filter(({ beat }) => otherChecker(beat.key) !== owner && isChange(beat)));
         for (const { beat, settle } of open)
           settle(moved.has(beat.key) || dropped.has(beat.key) ? null : "taken");

@@ -24,7 +24,7 @@ export type IndexExchangeDeps = {
  * it again, and watchers would wake twice.
  */
 const holdBackMs = 200;
-/** The wait after a failed request doubles up to the maximum: a member of an older release rejects every one. */
+/** The wait after a failed request doubles up to the maximum. */
 const retryMsMin = 200;
 const retryMsMax = 5000;
 

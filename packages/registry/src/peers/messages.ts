@@ -47,7 +47,7 @@ export type Order = {
   readonly fence?: number;
 };
 
-/** The sender's indexes. After a start, the sender also requests all of the receiver's. Release 0.2.0 rejects it. */
+/** The sender's indexes. After a start, the sender also requests all of the receiver's. */
 export type IndexesRequest = {
   readonly kind: "indexes";
   readonly floor: number;
@@ -79,10 +79,10 @@ export type PeerRequest =
       readonly to: number;
     }
   | { readonly kind: "fetch"; readonly keys: readonly string[] }
-  /** At `timeoutUs`, in microseconds since 1970, the sender stops waiting and applies them itself. Null up to release 0.4.0. */
-  | { readonly kind: "beats"; readonly beats: readonly Beat[]; readonly timeoutUs: number | null }
+  /** At `timeoutUs`, in microseconds since 1970, the sender stops waiting and applies them itself. */
+  | { readonly kind: "beats"; readonly beats: readonly Beat[]; readonly timeoutUs: number }
   /** Changes an instance that the receiver owns. */
-  | { readonly kind: "order"; readonly key: string; readonly order: Order; readonly timeoutUs: number | null }
+  | { readonly kind: "order"; readonly key: string; readonly order: Order; readonly timeoutUs: number }
   /** Releases the protected instances of this service that the receiver owns. */
   | { readonly kind: "release"; readonly namespace: string; readonly service: string }
   /** Requests the time since the receiver last heard from this member. */
@@ -140,14 +140,14 @@ export function readQuestion(bytes: Uint8Array): PeerRequest | null {
       return {
         kind,
         beats: fields.list("beats", beatsPerMessageMax, readBeat),
-        timeoutUs: fields.optional("timeoutUs", readCount),
+        timeoutUs: fields.count("timeoutUs"),
       };
     case "order":
       return {
         kind,
         key: fields.text("key", keyCharsMax),
         order: readOrder(fields.optional("order", (value) => value)),
-        timeoutUs: fields.optional("timeoutUs", readCount),
+        timeoutUs: fields.count("timeoutUs"),
       };
     case "release":
       return {
