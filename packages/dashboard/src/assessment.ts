@@ -84,8 +84,7 @@ export function takesPart(member: KnownMember): boolean {
 }
 
 /**
- * Whether the member is running. A member without a status may be busy or run an older version, and still respond to
- * its peers.
+ * Whether the member is running. A member without a status may be busy, and still respond to its peers.
  */
 export function isUp(cluster: ClusterView, member: KnownMember): boolean {
   if (takesPart(member)) return true;

@@ -37,15 +37,21 @@ export type LinkView = {
 };
 
 /** The usage of a limited resource, in bytes except for `files`. */
-export type LimitView = {
-  readonly kind: "quota" | "disk" | "memory" | "files";
+export type LimitView =
+  | { readonly kind: "quota" | "memory" | "files"; readonly used: number; readonly max: number }
+  | VolumeView;
+
+/** The usage of a volume, in bytes. */
+type VolumeView = {
+  readonly kind: "disk";
   readonly used: number;
   readonly max: number;
-  /** For `disk`, unless the member runs an earlier release: a directory on the volume, and the bytes of each thing that takes room. */
-  readonly path?: string;
-  readonly uses?: Readonly<Record<string, number>>;
-  /** For `disk`: whether the member rejects writes because of it. */
-  readonly isFull?: boolean;
+  /** A directory on the volume. */
+  readonly path: string;
+  /** The bytes of each thing that takes room. */
+  readonly uses: Readonly<Record<string, number>>;
+  /** Whether the member rejects writes because of it. */
+  readonly isFull: boolean;
 };
 
 /** A member's status, as reported by that member. */
@@ -81,8 +87,8 @@ export type MemberView = {
   readonly delayMs: number;
   readonly links: readonly LinkView[];
   readonly limits: readonly LimitView[];
-  /** Its heaviest clients, the heaviest first. Absent if it runs a release before 0.4.0. */
-  readonly clients?: readonly {
+  /** Its heaviest clients, the heaviest first. */
+  readonly clients: readonly {
     /** `address:port` of the heaviest of `connections`, which share an address and a user. */
     readonly peer: string;
     readonly user: string | null;
@@ -94,8 +100,7 @@ export type MemberView = {
   /** Absent if it has no archive. */
   readonly archive?: {
     readonly name: string;
-    /** Absent if the member runs an earlier release. */
-    readonly isEncrypted?: boolean;
+    readonly isEncrypted: boolean;
     /** The last revision that is archived. */
     readonly revision: number;
     /** The age of the oldest unsaved write, or 0, and the age that is permitted. */

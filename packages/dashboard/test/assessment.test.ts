@@ -45,7 +45,7 @@ function clusterOf(count: number, differences: Readonly<Record<string, Differenc
       role: id === "a" ? "leader" : "follower",
       ...{ term: 4, commit: 10, applied: 10, revision: 3, dbBytes: 1, dbInUseBytes: 1, keys: 1, leases: 0 },
       ...{ isLearner: false, isIsolated: false, isDiskStalled: false, hasLostQuorum: false },
-      ...{ watches: 0, syncMs: 1, delayMs: 1, limits: [] },
+      ...{ watches: 0, syncMs: 1, delayMs: 1, limits: [], clients: [] },
       links: ids.filter((to) => to !== id).map((to) => link(to, !deafTo.includes(to))),
     };
     return {
@@ -202,7 +202,7 @@ describe("predicted effects of actions", () => {
 });
 
 test("a limit's usage is formatted as text with a severity", () => {
-  assert.deepEqual(limitText({ kind: "disk", used: 90, max: 100 }), {
+  assert.deepEqual(limitText({ kind: "disk", used: 90, max: 100, path: "/d", uses: {}, isFull: false }), {
     level: "warning",
     share: 0.9,
     text: "disk: 10 B left, 90 % used",
@@ -270,6 +270,7 @@ describe("the timeline of the last hour", () => {
 test("the archive is shown as the leader sees it, with a level for its lag, its error and its lease", () => {
   const healthy = {
     name: "/archive",
+    isEncrypted: false,
     revision: 3,
     lagMs: 2000,
     lagLimitMs: 5000,

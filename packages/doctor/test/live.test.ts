@@ -168,13 +168,17 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
     ],
     [
       "a nearly full volume",
-      [reading("a", { limits: [{ kind: "disk", used: 90, max: 100 }] }), reading("b"), reading("c")],
+      [
+        reading("a", { limits: [{ kind: "disk", used: 90, max: 100, path: "/d", uses: {}, isFull: false }] }),
+        reading("b"),
+        reading("c"),
+      ],
       ["warning low-resources: a"],
     ],
     [
       "a full volume",
       [
-        reading("a", { limits: [{ kind: "disk", used: 99, max: 100, isFull: true }] }),
+        reading("a", { limits: [{ kind: "disk", used: 99, max: 100, path: "/d", uses: {}, isFull: true }] }),
         reading("b"),
         reading("c"),
       ],

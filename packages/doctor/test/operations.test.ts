@@ -200,7 +200,7 @@ const cases: readonly (readonly [what: string, logs: Logs, outcome: string, find
       [],
     ],
     [
-      "an earlier release of Quorate knows a learner by its ID first",
+      "a log of Quorate has a learner only in the configuration, by its ID",
       {
         "a.log": quorate("a", [
           ...calm.a,

@@ -41,11 +41,6 @@ test("a small volume gets a warning well before its reserve, and a large one wit
   assert.deepEqual(rulesOf(100_000, 1000, 85_000), []);
 });
 
-test("the volume of an earlier release, which reports no uses, still gets a warning", () => {
-  const [finding] = findingsOf({ limits: [{ kind: "disk", used: 99, max: 100 }] });
-  assert.deepEqual([finding?.rule, finding?.remedy.length], ["low-resources", 1]);
-});
-
 test("logs show a volume that fills, and that it has room again", () => {
   const uses = { log: mebibyte, "other files": 60 * mebibyte };
   const error = describeVolume({ path: "/d", totalBytes: 64 * mebibyte, freeBytes: 3 * mebibyte, uses });

@@ -121,7 +121,7 @@ export function createContext(
     async coordinationPrefix() {
       for (const endpoint of await resolveAll(settings.endpoints)) {
         if (choice.routes?.prefix !== undefined) return choice.routes.prefix;
-        // etcd and earlier releases have no such route.
+        // etcd has no such route.
         const response = await cluster
           .request({ endpoint, path: "/dashboard/coordination" })
           .catch(() => null);

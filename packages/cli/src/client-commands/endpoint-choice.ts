@@ -76,11 +76,8 @@ export class EndpointChoice {
     const routes = members.some(needsReplica) ? await this.loadRoutes() : null;
     if (routes === null || !(await routes.reaches(members.map(({ id }) => id))))
       return members.map(({ clientUrls }) => clientUrls);
-    return Promise.all(
-      members.map(async (member) => {
-        const endpoint = replicaScheme + member.name;
-        return needsReplica(member) && !(await routes.isTooOld(endpoint)) ? [endpoint] : member.clientUrls;
-      }),
+    return members.map((member) =>
+      needsReplica(member) ? [replicaScheme + member.name] : member.clientUrls,
     );
   }
 

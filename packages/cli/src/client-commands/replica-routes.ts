@@ -8,14 +8,9 @@ import { connect, type Socket } from "node:net";
 import { isAbsolute, resolve } from "node:path";
 import type { ClientOptions } from "@quorate/client";
 import { dialGrpc } from "@quorate/client/grpc-dial";
-import {
-  describeReplica,
-  earlierRelease,
-  type LocalReplica,
-  requestConnection,
-} from "@quorate/quorate/local-replicas";
+import { describeReplica, type LocalReplica, requestConnection } from "@quorate/quorate/local-replicas";
 import { findDirectories } from "@quorate/quorate/replica-directories";
-import { CommandFailure, clientExitCode, messageOf } from "./command-failure.ts";
+import { CommandFailure, clientExitCode } from "./command-failure.ts";
 import { replicaScheme } from "./connection-flags.ts";
 
 type Route = { readonly socketPath: string; readonly member: string };
@@ -57,16 +52,6 @@ export class ReplicaRoutes {
   async reaches(ids: readonly string[]): Promise<boolean> {
     this.chosen ??= (await this.replicas()).find(({ memberId }) => ids.includes(memberId)) ?? null;
     return this.chosen !== null;
-  }
-
-  /** Whether the member of an endpoint is too old to be reached in this way. */
-  async isTooOld(endpoint: string): Promise<boolean> {
-    try {
-      (await this.open(await this.add(endpoint))).destroy();
-      return false;
-    } catch (error) {
-      return messageOf(error).endsWith(earlierRelease);
-    }
   }
 
   /** Finds the route of an endpoint, and resolves to the endpoint with its member's name. @throws CommandFailure */

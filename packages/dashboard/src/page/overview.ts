@@ -174,7 +174,7 @@ export class Overview {
       view?.lead === id && isCurrent ? "leader" : role === "voter" ? null : awaitsVote ? "catching up" : role,
       isIsolatedNow ? "isolated" : null,
       view?.isDiskStalled ? "disk stalled" : null,
-      view?.limits.some(({ isFull }) => isFull) ? "disk full" : null,
+      view?.limits.some((limit) => limit.kind === "disk" && limit.isFull) ? "disk full" : null,
       view !== null && /candidate/.test(view.role) && isCurrent ? "candidate" : null,
     ].filter((word) => word !== null);
     const cell = (label: string, content: Child, extra = ""): View =>
@@ -459,7 +459,7 @@ function archive(cluster: ClusterView): Child {
   const lease = leaseMs === 0 ? "expired" : `${spanText(leaseMs ?? 0)} left`;
   const cells = [
     [levelSign(level), ` ${name}`],
-    isEncrypted === undefined ? "–" : isEncrypted ? "yes" : "no",
+    isEncrypted ? "yes" : "no",
     lagMs === 0 ? "none" : `${spanText(lagMs)} old`,
     revision === 0 ? "–" : String(revision),
     leaseMs === null ? "off" : `lease ${lease}`,

@@ -69,7 +69,7 @@ export function isSeenFromBothSides(
 export function isJustAdded(history: History, { silent, fromMs }: Silence): boolean {
   const span = around(fromMs, startupMs, beforeExitMs);
   const additions = eventsIn(history.of("member-added"), span).filter(({ peer }) => peer === silent);
-  // Earlier releases of Quorate log only the configuration, with the new member's ID.
+  // A member without a leader logs only the configuration, with the new member's ID.
   const listings = eventsIn(history.of("config"), span).filter(
     ({ text }) => isId(silent) && text.includes(`"${silent}"`),
   );

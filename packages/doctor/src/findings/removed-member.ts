@@ -23,7 +23,7 @@ export function removedMember(history: History): readonly (LogFinding | null)[] 
     .filter((event) => event.kind === "removed" || isOfRemoval(event));
   const namesById = new Map(history.of("member-removed").map(({ detail, peer }) => [detail, peer]));
   const exitNear = finderOf(signs.filter(isExit));
-  // Older releases of Quorate log a new configuration without naming the member that left.
+  // A member without a leader logs a new configuration without naming the member that left.
   const changeNear = finderOf(history.of("config"));
   const subjectOf = (event: LogEvent): string => {
     if (isExit(event)) return event.member;

@@ -200,9 +200,7 @@ function linksFromMetrics({ metrics, status }: Reading, listed: readonly ListedM
   return (hasSeries ? listed : [])
     .filter(({ id }) => id !== status?.id)
     .map(({ id }) => {
-      // Quorate's first release has the label To instead.
-      const value = sampleOf(metrics, active, { Remote: id }) ?? sampleOf(metrics, active, { To: id });
-      const isConnected = (value ?? 0) > 0;
+      const isConnected = (sampleOf(metrics, active, { Remote: id }) ?? 0) > 0;
       const agoMs = isConnected ? 0 : null;
       return { to: id, isConnected, heardAgoMs: agoMs, answeredAgoMs: agoMs };
     });

@@ -11,8 +11,7 @@ import type { Limit } from "./reading.ts";
 import { thresholds } from "./thresholds.ts";
 
 /**
- * What HashKV covers has changed between releases: Quorate hashed the history while it reported version 3.6 and has hashed the
- * live keys since, and etcd changed its handling of tombstones in patch releases. So the exact version is part of the algorithm.
+ * etcd has changed how HashKV treats tombstones in patch releases, so the exact version is part of the algorithm.
  */
 function comparisonsOf({ responding, size }: Cluster): readonly HashComparison<Member>[] {
   const hashes = responding.flatMap((member) =>
@@ -112,10 +111,12 @@ export function incomparableHashes(cluster: Cluster): readonly Draft[] {
 }
 
 /** How close a resource is to running out. */
-export function usageOf({ used, max, isFull = false }: Limit): {
+export function usageOf(limit: Limit): {
   readonly share: number;
   readonly level: "good" | "warning" | "critical";
 } {
+  const { used, max } = limit;
+  const isFull = limit.kind === "disk" && limit.isFull;
   const share = max === 0 ? 1 : used / max;
   const level =
     isFull || share > thresholds.usageCritical
@@ -209,16 +210,12 @@ export function lowResources(cluster: Cluster): readonly Draft[] {
   });
 }
 
-/** The last scheduled backup has failed. Earlier releases show that only if all have. */
+/** The last scheduled backup has failed. */
 export function failedBackups({ responding }: Cluster): readonly Draft[] {
-  const count = ({ metrics }: Member, result: string): number =>
-    sampleOf(metrics, "quorate_backups_total", { result }) ?? 0;
+  const failures = ({ metrics }: Member): number =>
+    sampleOf(metrics, "quorate_backups_total", { result: "failed" }) ?? 0;
   return responding
-    .filter(
-      (member) =>
-        sampleOf(member.metrics, "quorate_backup_last_failed", {}) === 1 ||
-        (count(member, "failed") > 0 && count(member, "made") === 0),
-    )
+    .filter(({ metrics }) => sampleOf(metrics, "quorate_backup_last_failed", {}) === 1)
     .map((member) => ({
       rule: "failed-backup",
       severity: "warning",
@@ -227,6 +224,6 @@ export function failedBackups({ responding }: Cluster): readonly Draft[] {
       members: [member],
       cause: "its --backup-dir is full, missing or not writable",
       remedy: [readLogsStep([member])],
-      evidence: [[member, "quorate_backups_total", `${count(member, "failed")} failed`]],
+      evidence: [[member, "quorate_backups_total", `${failures(member)} failed`]],
     }));
 }

@@ -41,15 +41,21 @@ export type Link = {
 };
 
 /** A resource that can run out. In bytes, except for `files`. */
-export type Limit = {
-  readonly kind: "quota" | "disk" | "memory" | "files";
+export type Limit =
+  | { readonly kind: "quota" | "memory" | "files"; readonly used: number; readonly max: number }
+  | VolumeLimit;
+
+/** The usage of a volume, in bytes. */
+export type VolumeLimit = {
+  readonly kind: "disk";
   readonly used: number;
   readonly max: number;
-  /** For `disk`, unless the member runs an earlier release: a directory on the volume, and the bytes of each thing that takes room. */
-  readonly path?: string;
-  readonly uses?: Readonly<Record<string, number>>;
-  /** For `disk`: whether the member rejects writes because of it. */
-  readonly isFull?: boolean;
+  /** A directory on the volume. */
+  readonly path: string;
+  /** The bytes of each thing that takes room. */
+  readonly uses: Readonly<Record<string, number>>;
+  /** Whether the member rejects writes because of it. */
+  readonly isFull: boolean;
 };
 
 /** The responses of one endpoint. */

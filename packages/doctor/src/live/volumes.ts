@@ -7,11 +7,11 @@ import { volumeRemedy } from "../problems/volumes.ts";
 import { type Cluster, type Draft, type Member, subjectOf } from "./cluster.ts";
 import { usageOf } from "./data.ts";
 import { sampleOf, sumOf } from "./metrics.ts";
-import type { Limit } from "./reading.ts";
+import type { VolumeLimit } from "./reading.ts";
 
 /** The volumes of a member, as it reports them or else as its metrics show. Both list the fullest first. */
-function volumesOf({ limits, metrics }: Member): readonly Limit[] {
-  if (limits !== undefined) return limits.filter(({ kind }) => kind === "disk");
+function volumesOf({ limits, metrics }: Member): readonly VolumeLimit[] {
+  if (limits !== undefined) return limits.filter((limit) => limit.kind === "disk");
   return (metrics?.get("quorate_volume_size_bytes") ?? []).map(({ labels, value: max }, at) => {
     const { path = "" } = labels;
     const uses = (metrics?.get("quorate_volume_used_bytes") ?? [])
@@ -28,13 +28,12 @@ export function hasFullVolume(member: Member): boolean {
   return volumesOf(member).some(({ isFull }) => isFull);
 }
 
-function isLow(limit: Limit): boolean {
+function isLow(limit: VolumeLimit): boolean {
   return usageOf(limit).level === "critical" || limit.max - limit.used < lowVolumeBytes(limit.max);
 }
 
-/** Empty for a member of an earlier release, which does not report what takes the room. */
-function usageText({ used, max, path = "", uses }: Limit): string {
-  return uses === undefined ? "" : describeVolume({ path, totalBytes: max, freeBytes: max - used, uses });
+function usageText({ used, max, path, uses }: VolumeLimit): string {
+  return describeVolume({ path, totalBytes: max, freeBytes: max - used, uses });
 }
 
 /** One finding for the members with a full volume, and one for those with a nearly full one. */
@@ -47,8 +46,7 @@ export function fullVolumes({ responding }: Cluster): readonly Draft[] {
         return limit === undefined ? [] : [{ member, limit, usage: usageText(limit) }];
       });
     const members = found.map(({ member }) => member);
-    const known = found.filter(({ usage }) => usage !== "");
-    const causes = known.map(({ member, usage }) => `on the volume of ${member.name}: ${usage}`);
+    const causes = found.map(({ member, usage }) => `on the volume of ${member.name}: ${usage}`);
     return [
       {
         rule: isFull ? "disk-full" : "low-resources",
@@ -58,8 +56,8 @@ export function fullVolumes({ responding }: Cluster): readonly Draft[] {
           ? `${subjectOf(members, "has a full volume, and rejects", "have full volumes, and reject")} writes that need room`
           : `${subjectOf(members, "is", "are")} running out of disk space`,
         members,
-        cause: causes.join("; ") || "the database, the WAL, snapshots or other files fill the volume",
-        remedy: volumeRemedy(known.map(({ usage }) => usage)),
+        cause: causes.join("; "),
+        remedy: volumeRemedy(found.map(({ usage }) => usage)),
         evidence: found.map(({ member, limit }) => [
           member,
           "disk",

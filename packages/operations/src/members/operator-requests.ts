@@ -144,8 +144,8 @@ export type AutopilotView = {
   readonly failureTolerance: number;
   readonly members: readonly (Pick<ClusterNode, "id" | "name" | "status"> & {
     readonly role: "leader" | "voter" | "standby" | "learner";
-    /** Whether it is reachable and keeps up with the leader's log. Earlier releases omit it. */
-    readonly isHealthy?: boolean;
+    /** Whether it is reachable and keeps up with the leader's log. */
+    readonly isHealthy: boolean;
     readonly zone: string;
     readonly leaderPriority: number;
   })[];

@@ -58,7 +58,7 @@ type MemberRevision = {
 };
 type Checksum = Pick<ComparedMember, "id" | "name" | "endpoint" | "sha256" | "problem">;
 
-/** `reencryptions` is null if values were re-encrypted during the hashing. */
+/** `reencryptions` is null if values were re-encrypted during the hashing, and absent if there is no checksum. */
 type Reading = Checksum & { readonly reencryptions?: number | null };
 
 /**
@@ -139,13 +139,12 @@ function readRevisions(access: ClusterAccess, endpoints: readonly string[], sign
 
 /**
  * Re-encryption changes a checksum without changing the revision, so a difference counts only if no checksum changes, and no
- * member lags behind in the re-encryption. Earlier releases do not report how far they are.
+ * member lags behind in the re-encryption.
  */
 export function confirmed(first: readonly Reading[], second: readonly Reading[]): readonly Reading[] {
   const counts = new Set(
     second.filter(({ sha256 }) => sha256 !== "").map(({ reencryptions }) => reencryptions),
   );
-  counts.delete(undefined);
   const sums = second.map(({ sha256 }) => sha256).filter((sum) => sum !== "");
   const isStable = second.every(({ sha256 }, at) => sha256 === "" || sha256 === first[at]?.sha256);
   if ((isStable && counts.size <= 1 && !counts.has(null)) || new Set(sums).size <= 1) return second;
@@ -181,13 +180,14 @@ async function digestOf(
       timeoutMs: digestMs,
       signal,
     });
-    const { sha256, reencryptions } = JSON.parse(Buffer.from(page).toString()) as Reading;
-    return { sha256, problem: "", ...(reencryptions === undefined ? {} : { reencryptions }) };
+    const { sha256, reencryptions } = JSON.parse(Buffer.from(page).toString()) as Required<Reading>;
+    return { sha256, problem: "", reencryptions };
   } catch (error) {
-    const isOld = messageOf(error).includes("returned HTTP 404");
+    // etcd has no such route.
+    const isUnsupported = messageOf(error).includes("returned HTTP 404");
     return {
       sha256: "",
-      problem: isOld ? "unknown: its version does not support this checksum" : messageOf(error),
+      problem: isUnsupported ? "unknown: its version does not support this checksum" : messageOf(error),
     };
   }
 }

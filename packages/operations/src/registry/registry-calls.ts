@@ -101,14 +101,7 @@ export class RegistryCalls<Connection extends RpcClient = RpcClient> {
 
   /** Sets `per-host` or `unique` service IDs. */
   async setIdMode(name: string, ids: string): Promise<void> {
-    try {
-      await this.call(methods.setNamespace, { name, ids });
-    } catch (cause) {
-      // A member that does not know the field misses the mode.
-      if (!messageOf(cause).includes('"" is not a namespace mode')) throw cause;
-      const text = `this member's release cannot set ${ids} service IDs; upgrade all members first`;
-      throw new OperationError("failed", text, { cause });
-    }
+    await this.call(methods.setNamespace, { name, ids });
   }
 
   private read<Request extends object, Response extends object>(

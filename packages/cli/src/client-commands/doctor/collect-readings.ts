@@ -129,19 +129,13 @@ async function collect(context: CommandContext, probed: Probe): Promise<Collecte
   return { reading, isLoggedIn: calls?.isLoggedIn === true, revision: calls?.status.header?.revision ?? 0 };
 }
 
-/** The body of `/debug/report`. Each release may leave fields out. */
-type Report = Pick<MemberReading, "log" | "limits" | "release" | "process">;
+/** The body of `/debug/report`. */
+type Report = Required<Pick<MemberReading, "log" | "limits" | "release" | "process">>;
 
-function reportedFields({ log = [], limits = [], release, process }: Report): Report {
-  // A server also logs its release at the start.
+function reportedFields({ log, limits, release, process }: Report): Report {
+  // A server that runs from a checkout has its version only in its log.
   const logged = log.findLast((line) => /"event":"starting"/.test(line))?.match(/"quorate":"([^"]+)"/)?.[1];
-  const known = logged ?? release;
-  return {
-    log,
-    limits,
-    ...(known === undefined ? {} : { release: known }),
-    ...(process === undefined ? {} : { process }),
-  };
+  return { log, limits, release: logged ?? release, process };
 }
 
 type Calls = {

@@ -85,7 +85,7 @@ function rowsOf({ members }: AutopilotView): string[][] {
     id,
     name,
     role,
-    status === "active" && isHealthy === false ? "unhealthy" : status,
+    status === "active" && !isHealthy ? "unhealthy" : status,
     zone,
     String(leaderPriority),
   ]);

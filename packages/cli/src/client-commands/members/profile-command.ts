@@ -67,7 +67,7 @@ A trace is a timeline of loop iterations, garbage collections and disk writes fo
       const path = `/debug/pprof/${name}?format=pprof${query}`;
       const file = await fetch(endpoint, path, seconds * 1000 + graceMs).catch((error: unknown) => {
         if (!messageOf(error).includes(" 404:")) throw error;
-        const remedy = `profiling is disabled${isTrace ? ", or this release has no traces" : ""}; start the member with --enable-pprof`;
+        const remedy = "profiling is disabled; start the member with --enable-pprof";
         throw new CommandFailure(clientExitCode.failure, `${endpoint}: ${remedy}`);
       });
       let summary: readonly string[];
