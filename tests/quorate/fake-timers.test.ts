@@ -76,7 +76,7 @@ test("timeouts that the program chose end when fake timers pass them", async () 
     import { once } from "node:events";
     import { createServer } from "node:http2";
     import { mock } from "node:test";
-    import { connect, pause, systemClock } from "@quorate/client";
+    import { connect } from "@quorate/client";
     import { openRegistry } from "@quorate/discovery";
     const silent = createServer().listen(0, "127.0.0.1");
     await once(silent, "listening");
@@ -87,7 +87,6 @@ test("timeouts that the program chose end when fake timers pass them", async () 
       client.put("key", "", { timeoutMs: 600_000 }),
       patient.get("key"),
       openRegistry({ endpoints }).service("web").ready(600_000),
-      pause(systemClock, 600_000, new AbortController().signal),
     ];
     await once(silent, "stream");
     mock.timers.tick(600_000);
@@ -99,7 +98,7 @@ test("timeouts that the program chose end when fake timers pass them", async () 
     cwd: import.meta.dirname,
     timeout: 60_000,
   });
-  assert.equal(stdout, "unknown timeout timeout unavailable ended\n");
+  assert.equal(stdout, "unknown timeout timeout unavailable\n");
 });
 
 test("fake timers end a call with the default timeout, and make only a disconnected map stale", async () => {

@@ -2,13 +2,7 @@
  * The clock with `nowMs` and `after` that `quorate/client` has released, and its conversion to a Clock.
  */
 
-import {
-  type CancelTimer,
-  type Clock,
-  deadlineClock,
-  pause as pauseOn,
-  setDeadline,
-} from "@quorate/foundation";
+import { type CancelTimer, type Clock, deadlineClock, setDeadline } from "@quorate/foundation";
 import {
   areTimersReplaced,
   isDateFake,
@@ -23,18 +17,13 @@ export type FormerClock = {
   after(delayMs: number, callback: () => void): () => void;
 };
 
-export type {
-  /** @deprecated Give the `clock` option `now()`, `setTimer(callback, delayMs)` and optionally `wallNow()`. */
-  FormerClock as Clock,
-};
-
 const fakeDatePollMs = 250;
 /** The real time that a member gets to respond after fake time has passed a deadline. */
 export const responseMs = 1_000;
 
 /** Converts the `clock` option. An object that has both sets of methods is used through `nowMs` and `after`. */
 export function toClock(option: Clock | FormerClock | undefined): Clock {
-  const clock = option === systemClock ? system : (option ?? system);
+  const clock = option ?? system;
   if (!("after" in clock && typeof clock.nowMs === "function")) return clock as Clock;
   return {
     now: () => clock.nowMs(),
@@ -127,15 +116,4 @@ export function onFakeDate(clock: Clock, listener: () => void, timers = clock): 
   };
   if (clock === system) cancel = timers.setTimer(poll, fakeDatePollMs);
   return () => cancel();
-}
-
-/** The system's monotonic clock. */
-export const systemClock: FormerClock = {
-  nowMs: () => system.now(),
-  after: (delayMs, callback) => setWaitTimer(system, callback, delayMs, 0),
-};
-
-/** Resolves after `delayMs`, or as soon as the signal is aborted. */
-export function pause(clock: FormerClock, delayMs: number, signal: AbortSignal): Promise<void> {
-  return pauseOn(waitClock(toClock(clock), 0), delayMs, signal);
 }

@@ -66,8 +66,7 @@ export type {
   SingletonTask,
 } from "./coordination/singleton.ts";
 export type { StandardSchema } from "./coordination/standard-schema.ts";
-// oxlint-disable-next-line typescript/no-deprecated -- released names stay importable
-export { type Clock, pause, systemClock, toClock, waitClock, waitDeadlineClock } from "./former-clock.ts";
+export { type FormerClock, toClock, waitClock, waitDeadlineClock } from "./former-clock.ts";
 export { KeyValue } from "./keys/key-value.ts";
 export type { CompactOptions, IterateOptions } from "./keys/kv.ts";
 export {

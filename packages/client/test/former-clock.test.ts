@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { pause, systemClock, toClock } from "../src/former-clock.ts";
+import { toClock } from "../src/former-clock.ts";
 
 test("clock option: an object with nowMs, wallMs and after supplies the time and the timers", () => {
   const former = {
@@ -17,10 +17,4 @@ test("clock option: an object with nowMs, wallMs and after supplies the time and
   assert.deepEqual([clock.now(), clock.wallNow?.(), ...former.timers.keys()], [5, 7, 9]);
   cancel();
   assert.equal(former.timers.size, 0);
-});
-
-test("released pause: resolves on the released systemClock", async () => {
-  const startMs = systemClock.nowMs();
-  await pause(systemClock, 1, new AbortController().signal);
-  assert.ok(systemClock.nowMs() > startMs);
 });
