@@ -30,6 +30,8 @@ export {
   type ClientErrorDetails,
   type Outcome,
 } from "./client-error.ts";
+// oxlint-disable-next-line typescript/no-deprecated -- released names stay importable
+export { type FormerClock, toClock } from "./clock-option.ts";
 export { connect, createClient } from "./connect.ts";
 export type { Counter, NextOptions } from "./coordination/counter.ts";
 export type { Hold } from "./coordination/hold.ts";
@@ -66,7 +68,7 @@ export type {
   SingletonTask,
 } from "./coordination/singleton.ts";
 export type { StandardSchema } from "./coordination/standard-schema.ts";
-export { type FormerClock, toClock, waitClock, waitDeadlineClock } from "./former-clock.ts";
+export { waitClock, waitDeadlineClock } from "./fake-timers.ts";
 export { KeyValue } from "./keys/key-value.ts";
 export type { CompactOptions, IterateOptions } from "./keys/kv.ts";
 export {

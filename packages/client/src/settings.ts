@@ -11,9 +11,9 @@ import type { Random } from "./backoff.ts";
 import type { Connection } from "./calls/connection.ts";
 import { conceal } from "./calls/token.ts";
 import { ClientError } from "./client-error.ts";
+import { type FormerClock, toClock } from "./clock-option.ts";
 import { completePrefix, defaultPrefix } from "./coordination/key-layout.ts";
 import type { ScheduleRun } from "./coordination/schedule/schedule-state.ts";
-import { type FormerClock, toClock } from "./former-clock.ts";
 
 /** TLS certificates and server verification. Certificates and keys are PEM, as text or bytes. */
 export type TlsOptions = {

@@ -18,7 +18,7 @@ import { Deadline, deadlineClock, pause } from "@quorate/foundation";
 import { checkOptions, type Rules, rule } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { asUnknown, ClientError, closedError, toClientError } from "../client-error.ts";
-import { hasFakeTimers, responseMs, setWaitDeadline } from "../former-clock.ts";
+import { hasFakeTimers, responseMs, setWaitDeadline } from "../fake-timers.ts";
 import type { Settings } from "../settings.ts";
 import { ShortLivedSet } from "../short-lived.ts";
 import { Balancer } from "./balancer.ts";

@@ -8,7 +8,7 @@ import { checkFunction, checkInteger, checkText } from "../arguments.ts";
 import type { Random } from "../backoff.ts";
 import type { Caller } from "../calls/caller.ts";
 import { ClientError, closedError } from "../client-error.ts";
-import { waitClock } from "../former-clock.ts";
+import { waitClock } from "../fake-timers.ts";
 import { LeaseHub } from "../leases/lease.ts";
 import { SharedLeases } from "../leases/shared-leases.ts";
 import { LeasePool } from "../locks/lease-pool.ts";

@@ -6,7 +6,7 @@ import { type Deadline, pause, withDeadline } from "@quorate/foundation";
 import { checkFunction, checkInteger, checkOptions, checkText, type Rules } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { ClientError, toClientError } from "../client-error.ts";
-import { hasFakeTimers, responseMs, setWaitTimer } from "../former-clock.ts";
+import { hasFakeTimers, responseMs, setWaitTimer } from "../fake-timers.ts";
 import { grantExpiringLease, ttlSecondsMax } from "../keys/expiring-lease.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { get, put, remove } from "../keys/kv.ts";

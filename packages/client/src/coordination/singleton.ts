@@ -8,7 +8,7 @@ import { checkFunction, checkInteger, checkOptions, type Rules, rule } from "../
 import { backOffMs } from "../backoff.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError } from "../client-error.ts";
-import { waitClock } from "../former-clock.ts";
+import { waitClock } from "../fake-timers.ts";
 import { releaseTimeoutMs } from "../leases/lease.ts";
 import { leader } from "../locks/election.ts";
 import type { HeldPosition, QueuePosition } from "../locks/position.ts";

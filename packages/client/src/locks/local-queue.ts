@@ -10,7 +10,7 @@
 import { type Clock, type Deadline, setDeadline } from "@quorate/foundation";
 import type { Cancellation } from "../abort.ts";
 import { type ClientError, isUnreachable, toClientError } from "../client-error.ts";
-import { hasFakeTimers, setWaitDeadline, setWaitTimer } from "../former-clock.ts";
+import { hasFakeTimers, setWaitDeadline, setWaitTimer } from "../fake-timers.ts";
 import { isLoss, Place, type Recipe } from "./place.ts";
 import type { QueueKey } from "./queue-key.ts";
 

@@ -8,7 +8,7 @@
 import { onAbort } from "../../abort.ts";
 import { checkFunction, checkOptions, checkText } from "../../arguments.ts";
 import { backOffMs } from "../../backoff.ts";
-import { wallSleepMs } from "../../former-clock.ts";
+import { wallSleepMs } from "../../fake-timers.ts";
 import type { KeyValue } from "../../keys/key-value.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { explain } from "../errors.ts";

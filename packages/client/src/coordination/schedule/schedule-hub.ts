@@ -3,7 +3,7 @@
  */
 
 import type { ClientError } from "../../client-error.ts";
-import { onFakeDate } from "../../former-clock.ts";
+import { onFakeDate } from "../../fake-timers.ts";
 import type { KeyValue } from "../../keys/key-value.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { type KeyChange, Mirror } from "../mirror.ts";

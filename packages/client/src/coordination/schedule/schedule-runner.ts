@@ -10,7 +10,7 @@ import { onAbort } from "../../abort.ts";
 import { backOffMs } from "../../backoff.ts";
 import { within } from "../../calls/within.ts";
 import { ClientError } from "../../client-error.ts";
-import { wallSleepMs } from "../../former-clock.ts";
+import { wallSleepMs } from "../../fake-timers.ts";
 import { grantExpiringLease, ttlSecondsMax } from "../../keys/expiring-lease.ts";
 import type { KeyValue } from "../../keys/key-value.ts";
 import { op } from "../../keys/operation.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { toClock } from "../src/former-clock.ts";
+import { toClock } from "../src/clock-option.ts";
 
 test("clock option: an object with nowMs, wallMs and after supplies the time and the timers", () => {
   const former = {

@@ -1,5 +1,5 @@
 /**
- * The clock with `nowMs` and `after` that `quorate/client` has released, and its conversion to a Clock.
+ * Timers for the durations that a program chooses, which also follow a test's fake timers and fake `Date`.
  */
 
 import { type CancelTimer, type Clock, deadlineClock, setDeadline } from "@quorate/foundation";
@@ -10,27 +10,9 @@ import {
   systemClock as system,
 } from "@quorate/foundation/system-clock";
 
-/** A clock with `nowMs` for `now`, `wallMs` for `wallNow`, and `after` for `setTimer`. */
-export type FormerClock = {
-  nowMs(): number;
-  wallMs?(): number;
-  after(delayMs: number, callback: () => void): () => void;
-};
-
 const fakeDatePollMs = 250;
 /** The real time that a member gets to respond after fake time has passed a deadline. */
 export const responseMs = 1_000;
-
-/** Converts the `clock` option. An object that has both sets of methods is used through `nowMs` and `after`. */
-export function toClock(option: Clock | FormerClock | undefined): Clock {
-  const clock = option ?? system;
-  if (!("after" in clock && typeof clock.nowMs === "function")) return clock as Clock;
-  return {
-    now: () => clock.nowMs(),
-    wallNow: () => clock.wallMs?.() ?? system.wallNow(),
-    setTimer: (callback, delayMs) => clock.after(delayMs, callback),
-  };
-}
 
 /**
  * Sets the timer of a duration that the program chose. On the system clock, it also fires `graceMs` of real time after a test's
