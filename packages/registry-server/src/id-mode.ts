@@ -1,8 +1,8 @@
 /**
  * The setting of a namespace that says whether hosts may share a service ID, and the store key that holds it.
  *
- * The key is separate from that of the namespace's mode, because release 0.5.0 takes any key there for the mark of a CP namespace.
- * It ignores this key, and keeps it like any other. Format version 1 is `{"version":1,"ids":"unique"}`; no key means `per-host`.
+ * The key is separate from that of the namespace's mode, where any key marks a CP namespace.
+ * Format version 1 is `{"version":1,"ids":"unique"}`; no key means `per-host`.
  */
 
 import { deleteRangeRequest, putRequest, rangeRequest } from "@quorate/store";

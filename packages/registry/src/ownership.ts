@@ -99,7 +99,10 @@ export class Ownership {
     return hostMemberOf(instance) === self && instance.owner !== self;
   }
 
-  /** Takes back instances of this host that another member adopted, or that a member of an earlier release took over. */
+  /**
+   * Takes back instances of this host that another member adopted.
+   * Migration: release 0.2.0 stored such a takeover without `isAdopted`.
+   */
   private reclaim(): void {
     const { recordStore } = this.deps;
     for (const key of this.strayed) {

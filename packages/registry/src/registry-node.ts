@@ -17,7 +17,7 @@ import { Gossip } from "./peers/gossip.ts";
 import { GroupCommit } from "./peers/group-commit.ts";
 import { HeartbeatHandler } from "./peers/heartbeat-handler.ts";
 import { IndexExchange } from "./peers/index-exchange.ts";
-import { IndexRepair } from "./peers/index-repair.ts";
+import { IndexMigration } from "./peers/index-migration.ts";
 import { Liveness } from "./peers/liveness.ts";
 import {
   type Beat,
@@ -116,7 +116,7 @@ export class RegistryNode {
   /** The indexes of blocking queries. */
   readonly indexes: IndexTable;
   private readonly indexExchange: IndexExchange;
-  private indexRepair: IndexRepair | null = null;
+  private indexMigration: IndexMigration | null = null;
   private readonly seams: RegistrySeams;
   private readonly timing: Required<RegistryTiming>;
   private readonly limits: RegistryLimits;
@@ -611,7 +611,7 @@ export class RegistryNode {
     this.recordStore.showLostHosts((member) => this.liveness.isLost(member));
     this.ownership.tick();
     this.gossip.tick((peer) => this.liveness.isHeard(peer));
-    this.indexRepair?.tick((peer) => this.liveness.isHeard(peer));
+    this.indexMigration?.tick((peer) => this.liveness.isHeard(peer));
     this.indexExchange.tick((peer) => this.liveness.isHeard(peer));
     this.healthChecker.tick();
     if (nowMs - this.sweptAtMs >= sweepMs) {
@@ -646,7 +646,7 @@ export class RegistryNode {
     const latestMs = known.reduce((latest, { changedUs }) => Math.max(latest, changedUs / 1000), savedMs);
     if (reservedIndex > 0) this.indexes.observe(reservedIndex);
     else if (known.length > 0)
-      this.indexRepair = new IndexRepair(this.recordStore, this.gossip, this.seams.links.peers());
+      this.indexMigration = new IndexMigration(this.recordStore, this.gossip, this.seams.links.peers());
     this.directory.continueAbove(Math.round(latestMs * 1000));
     for (const record of known) {
       this.recordStore.restore(record);

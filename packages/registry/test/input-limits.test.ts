@@ -1,5 +1,5 @@
 /**
- * Many and long tags, in a form that release 0.2.0 accepts, and addresses with control characters.
+ * Many and long tags, in their packed form, and addresses with control characters.
  */
 
 import assert from "node:assert/strict";
@@ -27,21 +27,21 @@ function instanceOf(registration: Registration): Instance {
   return registered.instance;
 }
 
-/** The limits of release 0.2.0. */
-function assertReadableByOlder({ tags, attributes }: Instance): void {
+/** The limits of the packed form. */
+function assertPacked({ tags, attributes }: Instance): void {
   assert.ok(tags.length <= 64 && tags.every(({ length }) => length <= 512));
   const values = Object.values(attributes);
   assert.ok(values.length <= 32 && values.every((value) => value.length <= 4096 && value.isWellFormed()));
 }
 
-test("large tags round-trip through the journal, peer messages and store keys, within old limits", () => {
+test("large tags round-trip through the journal, peer messages and store keys, in packed form", () => {
   for (const tags of [manyTags, ["x".repeat(95_000)], [`a${"🙂".repeat(40_000)}`], ['"'.repeat(47_000)]]) {
     const instance = instanceOf({ ...bare("a"), tags, attributes: { registeredFrom: "10.0.0.1" } });
     const stored = JSON.parse(JSON.stringify(packRecord(instance))) as Instance;
-    assertReadableByOlder(stored);
+    assertPacked(stored);
     assert.deepEqual(readRecord(stored), instance);
     const value = encodeEndpoint(instance);
-    assertReadableByOlder((JSON.parse(value) as { Metadata: { quorate: Instance } }).Metadata.quorate);
+    assertPacked((JSON.parse(value) as { Metadata: { quorate: Instance } }).Metadata.quorate);
     const version = { createRevision: 1, version: 1 };
     assert.deepEqual(readEndpoint("default", instanceKey(instance), value, version)?.tags, tags);
   }
@@ -63,7 +63,7 @@ test("many large records reach every member in messages of bounded size, also by
     for (const message of [bytes, answer]) {
       bytesMax = Math.max(bytesMax, message.length);
       const { records = [] } = JSON.parse(Buffer.from(message).toString()) as { records?: Instance[] };
-      for (const record of records) assertReadableByOlder(record);
+      for (const record of records) assertPacked(record);
     }
     return answer;
   };

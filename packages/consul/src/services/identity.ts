@@ -246,7 +246,7 @@ export function hasNodeAddress({ attributes }: Pick<Instance, "attributes">): bo
   return attributes[attributeNames.addressOf] === "node";
 }
 
-/** Release 0.2.0 did not record the member at which a local client registered. */
+/** Migration: release 0.2.0 did not store the member at which a local client registered. */
 function isOfUnknownHost(instance: Instance): boolean {
   return homeMemberOf(instance) === null && originOf(instance).startsWith("member ");
 }

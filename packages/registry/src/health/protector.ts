@@ -9,7 +9,7 @@
  *    reported a failure or that refuses connections.
  *
  * The member that checks an instance decides, and writes the decision into the record: a check that fails open is silent but
- * keeps its last good `status`. Members of release 0.2.0 therefore offer the same instances.
+ * keeps its last good `status`.
  */
 
 import type { NodeId } from "@quorate/raft";
@@ -253,7 +253,7 @@ export class Protector {
     const nowMs = awake.now;
     let { protection } = instance;
     if (!hasSilentCheck(instance)) {
-      // Release 0.2.0 did not mark the checks of a protected instance. They are run anew.
+      // Migration: release 0.2.0 stored a protected instance without marking its checks. They are run anew.
       this.end(instance, "");
       return;
     }

@@ -1,7 +1,7 @@
 /**
  * Host-bound instances: services that run on a member's own host, stay with that member and fail with it.
  *
- * The binding is an attribute, because members of release 0.2.0 pass attributes on and drop fields that they do not know.
+ * The binding is an attribute of the record.
  * All other instances are floating: any member may check them, and the others take them over when that member is lost.
  */
 
@@ -24,11 +24,12 @@ export function checkerOf(instance: Instance): NodeId {
   return instance.isAdopted === true ? instance.owner : (hostMemberOf(instance) ?? instance.owner);
 }
 
-/** The attribute that holds the ID of the member that accepted a registration, in decimal. Release 0.2.0 does not set it. */
+/** The attribute that holds the ID of the member that accepted a registration, in decimal. */
 export const registeredAtAttribute = "registeredAt";
 
 /** The member of an instance's host, or else the one that accepted its registration. A takeover does not change it; null: unknown. */
 export function homeMemberOf(instance: Pick<Registration, "attributes">): NodeId | null {
+  // Migration: release 0.2.0 stored neither attribute.
   return hostMemberOf(instance) ?? (Number(instance.attributes[registeredAtAttribute]) || null);
 }
 

@@ -11,8 +11,8 @@ import type { Instance, Registration, RegistryRecord } from "./instance.ts";
 /** The attribute with the ID that an instance moves to when another host's instance displaces it. */
 export const fallbackIdAttribute = "fallbackId";
 /**
- * Ends the fallback ID of a registration whose ID is unique in the cluster. All hosts then have the same fallback ID, so members of
- * release 0.5.0 also take their records for one instance.
+ * Ends the fallback ID of a registration whose ID is unique in the cluster. All hosts then have the same fallback ID, so their
+ * records count as one instance.
  */
 export const uniqueIdSuffix = "@any-host";
 /** The attribute with the rest of the claim: `FREED_AT[,HOST:FENCE…] ORIGIN`. */

@@ -128,7 +128,7 @@ export type Version = {
    * A repeated registration that changes nothing keeps it.
    */
   readonly changedUs: number;
-  /** No part of the order. Absent if a release without indexes wrote the record or passed it on; see `indexesOf`. */
+  /** No part of the order. Read them with `indexesOf`, which handles their absence. */
   readonly indexes?: RecordIndexes;
 };
 
@@ -185,7 +185,7 @@ export type Instance = Version &
     readonly isDraining: boolean;
     readonly protection: Protection | null;
     readonly flapping: Flapping | null;
-    /** Absent in records of release 0.2.0, and in CP namespaces. */
+    /** Absent in CP namespaces. Migration: release 0.2.0 stored none. */
     readonly stamps?: Stamps;
     /** Host-bound only: its heartbeats arrive at its owner while the member of its host cannot be reached. */
     readonly isAdopted?: true;
@@ -210,9 +210,9 @@ export type Removal = Version & {
   readonly by: string;
   /** The removed instance's claim to the ID, if it had one; see `id-claim.ts`. */
   readonly attributes?: Registration["attributes"];
-  /** The maintenance of an instance that expired, for its automatic re-registration. Absent if it was never set, and up to 0.4.0. */
+  /** The maintenance of an instance that expired, for its automatic re-registration. Absent if it was never set. */
   readonly maintenance?: string | null;
-  /** Absent in records of release 0.2.0. */
+  /** Migration: release 0.2.0 stored none. */
   readonly stamps?: Stamps;
 };
 

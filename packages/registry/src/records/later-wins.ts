@@ -2,7 +2,7 @@
  * Of two explicit operations on an instance, the later one wins.
  *
  * The order of records (version.ts) cannot promise that: a removal outranks every record of its incarnation, and a few changes of
- * health outrank a change of maintenance. That order is fixed, because members of release 0.2.0 use it. So records carry the
+ * health outrank a change of maintenance. That order is fixed, because all members must share it. So records carry the
  * times of the explicit operations that they contain. A member at which the winner by order meets a record with a later operation
  * reissues that operation above the winner. A status that a client reports is kept in the same way,
  * but no heartbeat or health check ever revives anything.
@@ -92,11 +92,12 @@ export function resumed(
 
 /**
  * A record above `winner` that holds the later operations of `loser`; null if it has none. Members that hold the same two records
- * get the same result. Records without stamps were written or relayed by an earlier release, and keep their order.
+ * get the same result.
  */
 export function reissue(winner: RegistryRecord, loser: RegistryRecord): RegistryRecord | null {
   const { stamps: won } = winner;
   const { stamps: lost } = loser;
+  // Migration: release 0.2.0 stored records without stamps. They keep their order.
   if (won === undefined || lost === undefined) return null;
   const isNamedLater = lost.idUs > won.idUs;
   const withOrders = (): RegistryRecord | null => {

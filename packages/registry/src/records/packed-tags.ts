@@ -1,10 +1,8 @@
 /**
  * How a record with many or long tags is stored and sent.
  *
- * Release 0.2.0 rejects a record with more than 64 tags or a tag of more than 512 characters, together with the rest of its
- * message. It does keep attributes. Such tags therefore travel as JSON in the attributes `tags.0`, `tags.1`, …, and `tags` is
- * empty. An older member then stores and relays the record intact, and shows the instance without tags: a part of a routing
- * configuration could be worse than none.
+ * If there are more than 64 tags, or one has more than 512 characters, they are JSON in the attributes `tags.0`, `tags.1`, …, and
+ * `tags` is empty.
  */
 
 import type { Registration, RegistryRecord } from "./instance.ts";
@@ -17,7 +15,7 @@ const plainTagCharsMax = 512;
 const pieceCharsMax = 4096;
 const prefix = "tags.";
 
-/** Whether tags exceed what older members accept. */
+/** Whether tags are too many or too long for the field `tags`. */
 export function needsPacking(tags: readonly string[]): boolean {
   return tags.length > plainTagsMax || tags.some(({ length }) => length > plainTagCharsMax);
 }
@@ -42,13 +40,14 @@ export function packRecord(record: RegistryRecord): RegistryRecord {
   return record.kind === "instance" ? packTags(record) : record;
 }
 
-/** Reverses {@link packTags}. Tags that an older member has set since take precedence. */
+/** Reverses {@link packTags}. */
 export function unpackTags<Value extends Tagged>(instance: Value): Value {
   if (instance.attributes[`${prefix}0`] === undefined) return instance;
   let text = "";
   for (let piece = 0; `${prefix}${piece}` in instance.attributes; piece++)
     text += instance.attributes[`${prefix}${piece}`];
   const others = Object.entries(instance.attributes).filter(([name]) => !name.startsWith(prefix));
+  // Migration: release 0.2.0 stored new tags beside the outdated pieces.
   const tags = instance.tags.length > 0 ? instance.tags : parseTags(text);
   return { ...instance, tags, attributes: Object.fromEntries(others) };
 }

@@ -88,7 +88,10 @@ function checkTags(registration: Registration): void {
     );
 }
 
-/** Addresses end up in configuration files, headers and logs. Stored records are not checked: older releases allowed this. */
+/**
+ * Addresses end up in configuration files, headers and logs.
+ * Migration: release 0.2.0 stored addresses with control characters, so `readRecord` does not check them.
+ */
 function checkAddresses({ address, node, taggedAddresses, checks, attributes }: Registration): void {
   const check = (name: string, text: string): void => {
     if (/[\p{Cc}\u2028\u2029]/u.test(text)) throw new RegistryFormatError(`${name} has control characters`);

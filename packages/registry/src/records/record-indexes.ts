@@ -4,7 +4,7 @@
 
 import type { Instance, RecordIndexes, RegistryRecord, Version } from "./instance.ts";
 
-/** For a record that a release without indexes wrote or passed on. */
+/** Migration: release 0.2.0 stored records without indexes. */
 const firstIndexes: RecordIndexes = { create: 1, definition: 1, health: 1 };
 
 const definitionFields = [

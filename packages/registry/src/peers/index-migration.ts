@@ -1,5 +1,5 @@
 /**
- * Fetches the indexes that this member dropped from other members' records while it ran a release without indexes.
+ * Migration: release 0.2.0 stored other members' records without their indexes. This fetches them from the peers.
  *
  * Anti-entropy does not find them, because the records' versions are equal.
  */
@@ -13,8 +13,8 @@ import { recordsPerMessageMax } from "./messages.ts";
 /** Attempts per peer. After that, an instance shows the first index here until it changes. */
 const attemptsMax = 10;
 
-/** The repair after the first start of an upgraded member. */
-export class IndexRepair {
+/** Runs after a start from such a journal. */
+export class IndexMigration {
   private readonly recordStore: RecordStore;
   private readonly gossip: Gossip;
   /** The attempts that are left for each peer. */
@@ -27,13 +27,13 @@ export class IndexRepair {
     this.attempts = new Map(peers.map((peer) => [peer, attemptsMax]));
   }
 
-  /** Continues the repair with a reachable peer. */
+  /** Continues the migration with a reachable peer. */
   tick(isHeard: (peer: NodeId) => boolean): void {
     const peer = [...this.attempts.keys()].find(isHeard);
-    if (peer !== undefined && !this.isRunning) void this.repair(peer);
+    if (peer !== undefined && !this.isRunning) void this.fetchFrom(peer);
   }
 
-  private async repair(peer: NodeId): Promise<void> {
+  private async fetchFrom(peer: NodeId): Promise<void> {
     const { recordStore, gossip, attempts } = this;
     const keys = [...recordStore.catalog.all()]
       .filter(({ kind, indexes }) => kind === "instance" && indexes === undefined)
