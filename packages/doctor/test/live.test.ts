@@ -377,7 +377,7 @@ test("the exported list of metrics covers those that the rules read", () => {
   const samples = [{ labels: { direction: "in", peer: "b1" }, value: 0 }];
   metrics.get = (name) => {
     asked.add(name.replace(/_(?:count|bucket)$/, ""));
-    return samples;
+    return name === "quorate_backup_last_failed" ? [{ labels: {}, value: 1 }] : samples;
   };
   const all = ["a", "b"].map((name) =>
     reading(name, { ...abc, ...status(name, { leader: `${name}1` }), metrics }),
