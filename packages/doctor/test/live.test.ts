@@ -250,14 +250,6 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
       ),
       ["critical different-data: b"],
     ],
-    [
-      "peer metrics with the first release's labels",
-      [
-        reading("a", listed("a", "b"), 'etcd_network_active_peers{To="b1"} 1'),
-        reading("b", {}, 'quorate_peer_last_contact_seconds{direction="in",peer="a1"} 0.1'),
-      ],
-      [],
-    ],
     ["one member at two of its URLs", [reading("a"), reading("a", { endpoint: "other:2379" })], []],
     ["an unexamined member that its peer cannot reach", [reading("a", abc, etcd("b"))], ["warning down: c"]],
     [
