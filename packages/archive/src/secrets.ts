@@ -1,16 +1,10 @@
 /**
- * Reads an archive's secrets from a text, which may be the contents of a file. Release 0.4 took a file line by line and an option as a
- * whole, so both readings decrypt.
+ * Reads an archive's secrets from a text, which may be the contents of a file.
  */
 
-import {
-  isCertainSecret,
-  isSecretComment,
-  isWrappedSecret,
-  secretLengthMin,
-  secretLinesOf,
-} from "@quorate/transport/secrets";
+import { isCertainSecret, isWrappedSecret, secretLengthMin, secretLinesOf } from "@quorate/transport/secrets";
 import { ArchiveError } from "./archive-error.ts";
+import { formerHeadSecretsOf, formerSecretsOf } from "./secret-migration.ts";
 
 export type Secrets = {
   /** The first encrypts, and all decrypt. */
@@ -39,9 +33,6 @@ export function readSecrets(given: string | readonly string[] | undefined): Secr
       "invalid",
       `the archive's secret must have at least ${secretLengthMin} characters; create one with: openssl rand -hex 32`,
     );
-  const former = [...texts.flatMap(earlierTextsOf), ...lines.flat()].filter(
-    (text) => text.length >= secretLengthMin && !isSecretComment(text),
-  );
   const [first = ""] = texts;
   // A label above the secret must not become the key. It may also be a former passphrase, which stays in use where it is.
   const ownSecrets = meant[0]?.secrets ?? [];
@@ -50,30 +41,14 @@ export function readSecrets(given: string | readonly string[] | undefined): Secr
     ownSecrets.findIndex((line) => isCertainSecret(line, first) || isBase64(line)),
   );
   return {
-    secrets: [...new Set([...ownSecrets.slice(best), ...secrets, ...former])],
-    keptSecrets: [
-      ...ownSecrets.slice(0, best),
-      ...earlierTextsOf(first).slice(0, 4),
-      ...(first.includes("-----") ? (lines[0] ?? []).slice(0, 1) : []),
-    ],
+    secrets: [...new Set([...ownSecrets.slice(best), ...secrets, ...formerSecretsOf(texts)])],
+    keptSecrets: [...ownSecrets.slice(0, best), ...formerHeadSecretsOf(first)],
   };
-}
-
-/** A text, and what it was before a line was added at its end, or at its start; each with both kinds of line breaks. The reader of files drops carriage returns, which an option kept. */
-function earlierTextsOf(text: string): readonly string[] {
-  const breaks = [text.indexOf("\n"), text.lastIndexOf("\n")] as const;
-  const shorter =
-    breaks[0] === breaks[1] ? [] : [text.slice(0, breaks[1]).trim(), text.slice(breaks[0]).trim()];
-  return [text, ...shorter].flatMap((one) => [one, withCrLf(one)]);
 }
 
 /** As from `openssl rand -base64 32`. */
 function isBase64(line: string): boolean {
   return [/^[A-Za-z\d+/]{32,}={0,2}$/, /[A-Z]/, /[a-z]/].every((pattern) => pattern.test(line));
-}
-
-function withCrLf(text: string): string {
-  return text.replaceAll(/\r?\n/g, "\r\n");
 }
 
 /** Why the archive may be less protected than was intended; null if nothing suggests that. */

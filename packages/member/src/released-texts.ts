@@ -36,15 +36,6 @@ export function otherClusterOf({ cause, code, text }: Rejection): string | undef
   return code ?? /^cluster \w+ is not (\w+)$/.exec(text)?.[1];
 }
 
-/** Who has requested the configuration that a rescue or a recovery makes. Snapshots store it, and have no field for a code. */
-export function rescueRequester(name: string): string {
-  return `rescue by ${name}`;
-}
-
-export function isRescueRequester(by: string): boolean {
-  return by.startsWith("rescue by");
-}
-
 /** Why a stopping member rejects a probe, by whose last work it still serves. Members of this version send a `drain` request. */
 export const stoppingTexts = {
   clients: "this member is stopping when the work of its clients has ended",
@@ -55,8 +46,3 @@ export const stoppingTexts = {
 /** The autopilot's reasons for a number of voters. */
 export const votersSetText = (voters: number): string => `set to ${voters} voters`;
 export const autopilotStartedText = (voters: number): string => `started, with ${voters} voters`;
-
-/** Whether the requester of a configuration shows such a reason. It counts only in a state that lacks `isPinned`. */
-export function hasChosenVoters(by: string): boolean {
-  return /^autopilot: (?:set to|started, with) \d+ voters/.test(by);
-}

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { autopilotRequester } from "../src/autopilot/autopilot.ts";
 import * as texts from "../src/released-texts.ts";
 
 test("released texts: a new member's rejection keeps its wording", () => {
@@ -19,12 +18,6 @@ test("released texts: the rejection of a running member's name keeps its wording
 test("released texts: the other cluster's ID is read from the transport's rejection", () => {
   assert.equal(texts.otherClusterOf({ cause: "wrongCluster", text: "cluster 1f is not c0ffee" }), "c0ffee");
   assert.equal(texts.otherClusterOf({ cause: "identity", text: "member 1f is not known" }), undefined);
-});
-
-test("released texts: a rescue is recognized by its requester", () => {
-  assert.equal(texts.rescueRequester("m1"), "rescue by m1");
-  assert.equal(texts.isRescueRequester("rescue by m1"), true);
-  assert.equal(texts.isRescueRequester("autopilot: rescue by m1"), false);
 });
 
 test("codes: the other cluster's ID is read from the code, whatever the text", () => {
@@ -66,12 +59,4 @@ test("released texts: a stopping member's rejections of a probe keep their wordi
     own: "this member is stopping when its work has ended",
     none: "this member is stopping",
   });
-});
-
-test("released texts: a chosen number of voters is recognized in the history", () => {
-  const reasons = [texts.votersSetText(5), texts.autopilotStartedText(3)];
-  assert.deepEqual(reasons, ["set to 5 voters", "started, with 3 voters"]);
-  for (const reason of reasons)
-    assert.equal(texts.hasChosenVoters(`${autopilotRequester}${reason} by root`), true);
-  assert.equal(texts.hasChosenVoters("autopilot: paused by root"), false);
 });

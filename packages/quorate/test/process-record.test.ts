@@ -11,7 +11,7 @@ import { Subprocess, scratch, until } from "@quorate/testkit";
 import { SharedDirectory } from "../src/join/directory/shared-directory.ts";
 import { leaseRange, ProcessLeases, tagsMax } from "../src/join/holds/process-leases.ts";
 import { ProcessRecord, RecordWatch } from "../src/join/holds/process-record.ts";
-import { findRecordsOfFormat1 } from "../src/join/holds/record-format-1.ts";
+import { findRecordsOfFormat1 } from "../src/join/holds/record-migration.ts";
 
 const endedTags = async (folder: string): Promise<unknown[]> =>
   (await new RecordWatch(folder, () => undefined).findEnded()).map((record) => "tag" in record && record.tag);

@@ -14,7 +14,7 @@ import { removeAbandoned, removeSetAside, touchData } from "../src/join/director
 import { leaveDirectory } from "../src/join/directory/deletion.ts";
 import { ResumableDirectory } from "../src/join/directory/resumable-directory.ts";
 import { SharedDirectory } from "../src/join/directory/shared-directory.ts";
-import { findRecordsOfFormat1 } from "../src/join/holds/record-format-1.ts";
+import { findRecordsOfFormat1 } from "../src/join/holds/record-migration.ts";
 import { type JoinOptions, placeOf, serverSettingsOf } from "../src/join/join-options.ts";
 
 const common = { peers: "a.test,b.test", expect: 3, secret: "a secret of some length" };

@@ -110,10 +110,10 @@ export { DamagedCopy, type DamagedView } from "./reconstruction/damaged-copy.ts"
 /** @internal */
 export { Rebuilder, type RebuildResult } from "./reconstruction/rebuilder.ts";
 export type { KvHash } from "./state/digest.ts";
-/** @internal */
-export { writeEarlierFormat } from "./state/earlier-format.ts";
 export { type ExportedVersion, HistoryExport } from "./state/history-export.ts";
 export { HistoryImport, type ImportedPlace } from "./state/history-import.ts";
+/** @internal */
+export { writeEarlierFormat } from "./state/migration-input.ts";
 export { type Hasher, sha256 } from "./state/sha256.ts";
 export type { SnapshotReader } from "./state/snapshot.ts";
 export { type SnapshotStatistics, SnapshotSurvey, snapshotMagic } from "./state/snapshot-parser.ts";

@@ -15,8 +15,9 @@ import type { AutopilotTiming } from "../discovery/settings.ts";
 import { addressKey } from "../loop/address-book.ts";
 import type { Engine } from "../loop/engine.ts";
 import { definiteError, MemberError } from "../member-error.ts";
+import { hasChosenVoters } from "../migrations.ts";
 import { requestKind } from "../peer-requests.ts";
-import { autopilotStartedText, hasChosenVoters, namesakeText, votersSetText } from "../released-texts.ts";
+import { autopilotStartedText, namesakeText, votersSetText } from "../released-texts.ts";
 import type {
   AutopilotState,
   Candidate,
@@ -208,7 +209,7 @@ export class Autopilot {
     return length >= voters && length > this.deps.names.length ? names : undefined;
   }
 
-  /** Earlier releases show an operator's choice only in the history. */
+  /** Migration: release 0.3.0 stored an operator's choice only in the history. */
   private isPinned({ isPinned }: AutopilotState): boolean {
     const { roster } = this.deps.engine.replica;
     return isPinned ?? roster.history().some(({ by }) => hasChosenVoters(by));

@@ -60,7 +60,7 @@ export function foundingTimeOf(incarnation: number): number | null {
   return incarnation > incarnationMax ? incarnation : null;
 }
 
-/** The incarnation of clusters that started without a number, as all did in earlier versions. */
+/** Migration: the incarnation of a cluster that release 0.1.0 bootstrapped, which stored no number. */
 export const unnumbered = 0;
 
 /** The request of a member with an empty disk: whether it is known, and whether it may choose the incarnation. */

@@ -20,7 +20,7 @@
 import { type ConfState, type Entry, EntryType } from "@quorate/raft";
 import { definiteError } from "../member-error.ts";
 import type { MemberLog } from "../member-log.ts";
-import { rescueRequester } from "../released-texts.ts";
+import { rescueRequester } from "../migrations.ts";
 import { decodeEnvelope } from "../replica/envelope.ts";
 import { flushed } from "../replica/first-state.ts";
 import { Replica } from "../replica/replica.ts";

@@ -5,7 +5,7 @@
 import type { NodeId } from "@quorate/raft";
 import { leaversOf } from "../discovery/affiliation.ts";
 import type { Loss, Terms } from "../discovery/messages.ts";
-import { isRescueRequester } from "../released-texts.ts";
+import { isRescueRequester } from "../migrations.ts";
 import type { ConfigVersion, MemberInfo, Placement, Roster } from "../replica/roster.ts";
 
 /** A member of the cluster. A node without data may know only its addresses. */

@@ -28,7 +28,7 @@ export type Placement = {
   readonly leaderPriority: number;
   /** The name that this member had until a node without data joined under it. */
   readonly formerName?: string;
-  /** The number of voters that the member is configured for; 0 for any. Absent for members of earlier releases. */
+  /** The number of voters that the member is configured for; 0 for any. Migration: release 0.3.0 stored none. */
   readonly expect?: number;
   /** Set if the member's data may end with its process. */
   readonly isTemporary?: boolean;
@@ -126,7 +126,7 @@ export type ConfigVersion = {
   readonly proposedAtMs: number;
 };
 
-/** Format 1 had members without `clientUrls` and `awaitsVote`. Format 3 is written only once there is an autopilot. */
+/** Migration: format 1, of release 0.1.0, has members without `clientUrls` and `awaitsVote`. Format 3 is written only once there is an autopilot. */
 type RosterState = {
   readonly format: 1 | 2 | 3;
   readonly autopilot?: AutopilotState;

@@ -8,7 +8,9 @@
  *  96 1 if the log was closed there      zeros
  * ```
  *
- * Only a repair reads from byte 64 on. Earlier releases ignore what they do not know, and write zeros there.
+ * Only a repair reads from byte 64 on.
+ *
+ * Migration: releases up to 0.3.0 wrote zeros there.
  */
 
 import { emptyHardState, type HardState, none } from "@quorate/raft";

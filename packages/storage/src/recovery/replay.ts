@@ -36,7 +36,7 @@ export class Replay {
   beginSegment(path: string, header: SegmentHeader): void {
     const isEnd = ({ index, term }: LogStart): boolean =>
       index === header.last.index && term === header.last.term;
-    // Earlier releases wrote the header of a segment that starts with a reset as if the reset were already applied.
+    // Migration: release 0.1.0 wrote the header of a segment that starts with a reset as if the reset were already applied.
     const isAnew = header.last.index > this.index.last.index && this.snapshots.some(isEnd);
     if (isAnew) this.index.reset(header.last);
     if (header.firstSequence !== this.sequence + 1 || !isEnd(this.index.last)) {

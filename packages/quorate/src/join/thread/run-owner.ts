@@ -30,7 +30,7 @@ import type { ResumableDirectory } from "../directory/resumable-directory.ts";
 import type { SharedDirectory } from "../directory/shared-directory.ts";
 import { announceExit } from "../holds/exit-notice.ts";
 import { RecordWatch } from "../holds/process-record.ts";
-import { findRecordsOfFormat1 } from "../holds/record-format-1.ts";
+import { findRecordsOfFormat1 } from "../holds/record-migration.ts";
 import type { ReplicaStatus } from "../protocol/cluster-status.ts";
 import type { FromThread, Outbox, ThreadData } from "../protocol/messages.ts";
 import { newRunRecord, Replica, type ReplicaDeps } from "./replica.ts";

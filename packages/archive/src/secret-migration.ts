@@ -1,0 +1,32 @@
+/**
+ * The keys with which release 0.4 may have encrypted an archive. It took a file line by line, and an option as a whole.
+ */
+
+import { isSecretComment, secretLengthMin, secretLinesOf } from "@quorate/transport/secrets";
+
+/** Both readings of the texts, which only decrypt. */
+export function formerSecretsOf(texts: readonly string[]): readonly string[] {
+  return [...texts.flatMap(earlierTextsOf), ...texts.flatMap(secretLinesOf)].filter(
+    (text) => text.length >= secretLengthMin && !isSecretComment(text),
+  );
+}
+
+/** The readings of the first text that stay in use where they encrypt the head. */
+export function formerHeadSecretsOf(text: string): readonly string[] {
+  return [
+    ...earlierTextsOf(text).slice(0, 4),
+    ...(text.includes("-----") ? secretLinesOf(text).slice(0, 1) : []),
+  ];
+}
+
+/** A text, and what it was before a line was added at its end, or at its start; each with both kinds of line breaks. The reader of files drops carriage returns, which an option kept. */
+function earlierTextsOf(text: string): readonly string[] {
+  const breaks = [text.indexOf("\n"), text.lastIndexOf("\n")] as const;
+  const shorter =
+    breaks[0] === breaks[1] ? [] : [text.slice(0, breaks[1]).trim(), text.slice(breaks[0]).trim()];
+  return [text, ...shorter].flatMap((one) => [one, withCrLf(one)]);
+}
+
+function withCrLf(text: string): string {
+  return text.replaceAll(/\r?\n/g, "\r\n");
+}
