@@ -3,7 +3,6 @@
  */
 
 export { RisingMap } from "@quorate/foundation";
-export { cancelledLocksVersion } from "@quorate/transport";
 export {
   assembleMember,
   closeLinks,

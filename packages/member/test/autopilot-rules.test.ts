@@ -244,7 +244,5 @@ test("a standby with the highest priority in the leader's zone becomes the leade
       members: all,
     });
     assert.deepEqual([view.leader, votersOf(view).map(({ id }) => id)], [4, [2, 3, 4]]);
-    const earlier = all.map((one) => ({ ...one, returnsLeadership: true }));
-    assert.equal(decide({ ...view, leader: 1, members: earlier }), null);
   }
 });

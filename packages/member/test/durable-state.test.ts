@@ -377,7 +377,7 @@ test("crashes of all members around a membership change leave one configuration,
 });
 
 for (const isAnyUnreached of [false, true]) {
-  test(`a new member gets one snapshot, ${isAnyUnreached ? "a portable one while another has never been reached" : "in the current format"}`, async () => {
+  test(`a new member gets one snapshot, in the current format${isAnyUnreached ? ", although another has never been reached" : ""}`, async () => {
     const cluster = await start();
     const lead = await cluster.leader();
     await write(cluster, lead.name, 200);
@@ -391,9 +391,7 @@ for (const isAnyUnreached of [false, true]) {
     await write(cluster, lead.name, 10);
     assert.equal((await cluster.converged()).length, 210);
     assert.deepEqual(joiner.machine.texts, lead.machine.texts);
-    assert.deepEqual(machineOf(lead).snapshotPurposes.filter(Boolean), [
-      { isForCurrentPeers: !isAnyUnreached },
-    ]);
+    assert.deepEqual(machineOf(lead).snapshotPurposes.filter(Boolean), [{ isForCurrentPeers: true }]);
     for (const host of cluster.followers())
       assert.equal(cluster.events.of("snapshot-done", host.name).length, 0, host.name);
   });

@@ -132,10 +132,10 @@ function watchRivals(node: ReturnType<typeof nodeAmong>): () => Promise<boolean>
     );
 }
 
-test("the remedy for a second cluster depends on whether its release can raise fencing tokens", async () => {
+test("the remedy for a second cluster depends on whether it reports its revision", async () => {
   const standing = { sinceUs: 1, ageMs: 1, isTemporary: false, revision: 5 };
   for (const [status, remedy] of [
-    [rival, /That one runs an earlier release: if its revision is higher/],
+    [rival, /That one does not report its revision: if it is higher/],
     [{ ...rival, standing }, /Keep the other running meanwhile/],
   ] as const) {
     const node = nodeBeside(status);

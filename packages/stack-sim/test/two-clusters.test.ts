@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import type { Hold } from "@quorate/client";
 import { seededTest, VirtualScenario } from "@quorate/testkit/fixtures/virtual-scenario";
-import { protocolVersions } from "@quorate/transport";
 import { Pod } from "../src/operators/orchestrator/pod.ts";
 import { Round, RoundState } from "../src/run/round.ts";
 import type { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
@@ -280,31 +279,6 @@ scenario("holders of low tokens are told, and their successors get high ones", a
   await works;
   await expectGrants(8, 1000);
 });
-
-scenario(
-  "a member of an earlier release delays the merge only while it runs",
-  async (platform) => {
-    const group = await platform.deploy("old", 3, { isTemporary: false });
-    const { max } = protocolVersions;
-    // Links keep the version that they have agreed on.
-    Object.assign(protocolVersions, { max: 5 });
-    await platform
-      .deploy("old", 1, { isTemporary: false, group })
-      .finally(() => Object.assign(protocolVersions, { max }));
-    await platform.deploy("young", 3);
-    platform.answer = () => platform.pods;
-    await platform.until(() => areWarned(platform.pods));
-    await platform.always(() => areWarned(platform.pods), 35_000);
-    platform.pods.splice(3, 1)[0]?.application.kill();
-    await platform.always(() => areWarned(platform.pods), 20_000);
-    await platform.until(
-      () => platform.pods.every(({ status }) => status?.leader?.startsWith("old")),
-      30_000,
-    );
-    await assertOrigin(platform.pods, "old");
-  },
-  skipLong,
-);
 
 scenario("the revisions that a recovery skips end no hold", async (platform) => {
   const group = await platform.deploy("old", 3, { hasArchive: true });

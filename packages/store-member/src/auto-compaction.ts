@@ -17,7 +17,6 @@ import {
   type Store,
   type StoreEvent,
 } from "@quorate/store";
-import { raisedRevisionsVersion } from "@quorate/transport";
 
 /** The automatic compaction policy. */
 export type AutoCompaction = (
@@ -191,17 +190,9 @@ export class AutoCompactor {
 
   /** A compaction keeps the deletions of its own revision for watchers, and under the alarm no put makes a later one. */
   private isStuckOnTombstones(): boolean {
-    const { member, store, clock } = this;
+    const { store, clock } = this;
     if (this.stuck.revision !== store.revision) this.stuck = { revision: store.revision, atMs: clock.now() };
-    return (
-      clock.now() - this.stuck.atMs >= tombstonesKeptMs &&
-      store.latestChanges() > tombstonesMin &&
-      member
-        .status()
-        .peers.every(
-          ({ id, protocolVersion }) => id === member.id || (protocolVersion ?? 0) >= raisedRevisionsVersion,
-        )
-    );
+    return clock.now() - this.stuck.atMs >= tombstonesKeptMs && store.latestChanges() > tombstonesMin;
   }
 
   /** This member's NOSPACE alarm and, on the leader, those of former members, which nobody else would clear. */

@@ -111,8 +111,8 @@ export type StoreOptions = {
 /** Options of {@link Store.snapshot}. */
 export type SnapshotOptions = {
   /**
-   * The snapshot is only for stores of this release or later. It is then made and restored several times faster. Default false: every
-   * release can restore it.
+   * The snapshot has the stored records as they are, and is made and restored several times faster. Default false: the portable format,
+   * which backups use.
    */
   readonly isNative?: boolean;
 };

@@ -67,14 +67,8 @@ export type {
 export { TransportError, type TransportErrorCode, WireError, type WireFault } from "./transport-error.ts";
 export { ByteReader } from "./wire/byte-reader.ts";
 export {
-  autopilotVersion,
-  cancelledLocksVersion,
-  departuresVersion,
-  interimLeadersVersion,
-  nativeSnapshotsVersion,
   parseHandshake,
   protocolVersions,
-  raisedRevisionsVersion,
   type VersionRange,
 } from "./wire/handshake.ts";
 export { Lane, type LaneName, laneName, laneOf } from "./wire/lane.ts";

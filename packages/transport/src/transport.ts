@@ -91,8 +91,8 @@ export type PeerStats = {
 /** A member's end of the network. */
 export type Transport = {
   /**
-   * True if `send` delivers `Message.clusterIncarnation`. Otherwise a member also puts that value in `Message.vote`, where
-   * earlier releases carried it.
+   * True if `send` delivers `Message.clusterIncarnation`. Otherwise a member also puts that value in `Message.vote`, which
+   * a custom transport that does not know the field still delivers.
    */
   readonly deliversClusterIncarnation?: boolean;
   /** Gives the transport its handlers and starts it. Once. */

@@ -77,7 +77,7 @@ fuzz("peer-acceptor", { cases: 50 }, () => async (mutator) => {
         ];
   const dialer = new RawDialer(member.tcp.port);
   try {
-    dialer.hello({ lane, versions: { min: 1, max: 2 } });
+    dialer.hello({ lane });
     await until(() => dialer.answer() !== null);
     assert.equal(dialer.answer()?.kind, "welcome");
     for (const chunk of mutator.chunks(mutatedFrames(mutator, lane, units))) {

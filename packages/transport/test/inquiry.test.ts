@@ -1,14 +1,15 @@
 /** Inquiries, which are requests without a member ID: responses, rejections and limits. */
 
 import assert from "node:assert/strict";
-import { createServer, type Server, type Socket } from "node:net";
+import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import { describe, it } from "node:test";
 import { iterations, until } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
+import { RefusalCause } from "../src/connections/admission.ts";
 import { MemoryNetwork } from "../src/memory/memory-network.ts";
 import { Inquirer, type InquiryResponse } from "../src/tcp/inquiry.ts";
 import { TransportError } from "../src/transport-error.ts";
-import { encodeHandshake, inquiryBytesMax, replyBytesMax } from "../src/wire/handshake.ts";
+import { encodeHandshake, inquiryBytesMax, protocolVersions, replyBytesMax } from "../src/wire/handshake.ts";
 import { RawDialer } from "./raw-peer.ts";
 import { RecordingMember } from "./recording-member.ts";
 import { clusterId, type TcpMember, type TcpMemberOptions, TcpNetwork } from "./tcp-network.ts";
@@ -104,9 +105,20 @@ describe("inquiries (requests without a member ID)", () => {
     }
   });
 
-  test("with an unsupported version are rejected", { versions: { min: 7, max: 9 } }, async (one) => {
+  test("with an unsupported version are rejected", { versions: { min: 8, max: 9 } }, async (one) => {
     const answer = await ask(one.address);
     assert.deepEqual([answer.ok, answer.ok ? null : answer.cause], [false, "noCommonVersion"]);
+  });
+
+  it("to a member before 0.6.0 fail with the way to upgrade it", async () => {
+    const detail = "versions 6-7 and 1-5";
+    const refusal = encodeHandshake({ kind: "refusal", cause: RefusalCause.noCommonVersion, detail });
+    const server = createServer((socket) => socket.once("data", () => socket.end(refusal)));
+    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+    const answer = await ask(`127.0.0.1:${(server.address() as AddressInfo).port}`).finally(() =>
+      server.close(),
+    );
+    assert.match(answer.ok ? "" : answer.text, /^versions 6-7 and 1-5\. .*upgrade it to 0\.6\.0 first/);
   });
 
   test("are rate-limited", { limits: { inquiriesPerSecondMax: 2 } }, async (one) => {
@@ -256,7 +268,7 @@ describe("inquiries (requests without a member ID)", () => {
 
 function inquiry(): Buffer {
   return Buffer.from(
-    encodeHandshake({ kind: "inquiry", clusterId, versions: { min: 1, max: 1 }, bytes: question }),
+    encodeHandshake({ kind: "inquiry", clusterId, versions: protocolVersions, bytes: question }),
   );
 }
 

@@ -3,7 +3,13 @@
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { tcpLimitsDefault } from "../src/limits.ts";
 import { FrameReader, type FrameType, makeFrame, type Unit } from "../src/wire/frame.ts";
-import { encodeHandshake, type Handshake, type Hello, parseHandshake } from "../src/wire/handshake.ts";
+import {
+  encodeHandshake,
+  type Handshake,
+  type Hello,
+  parseHandshake,
+  protocolVersions,
+} from "../src/wire/handshake.ts";
 import { Lane } from "../src/wire/lane.ts";
 import { clusterId } from "./tcp-network.ts";
 
@@ -14,7 +20,7 @@ export function helloOf(fields: Partial<Hello> = {}): Hello {
     clusterId,
     from: 2,
     to: 1,
-    versions: { min: 1, max: 1 },
+    versions: protocolVersions,
     lane: Lane.urgent,
     incarnation: 5,
     addresses: [],
@@ -127,7 +133,12 @@ export class RawAcceptor {
         incoming = { socket, hello, units: [], isClosed: false };
         this.incoming.push(incoming);
         reader = new FrameReader(hello.lane, tcpLimitsDefault);
-        const welcome = { kind: "welcome", from: hello.to, version: 1, incarnation: 9 } as const;
+        const welcome = {
+          kind: "welcome",
+          from: hello.to,
+          version: protocolVersions.max,
+          incarnation: 9,
+        } as const;
         socket.write(encodeHandshake(this.answer?.(hello) ?? welcome));
         if (!this.reads(hello.lane)) socket.pause();
         return;

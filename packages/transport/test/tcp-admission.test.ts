@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { MessageType } from "@quorate/raft";
 import { iterations, until } from "@quorate/testkit";
 import { remedyOf } from "../src/connections/admission.ts";
 import { FrameType, frameHeaderBytes } from "../src/wire/frame.ts";
@@ -123,15 +122,39 @@ describe("TCP admission", () => {
     assert.equal(two.transport.stats(1)?.protocolVersion, 3);
   });
 
-  test("a peer whose version lacks message annotations gets only the messages", {}, async (network, one) => {
-    const two = await network.add(2, { versions: { min: 1, max: 1 } });
-    one.transport.setPeers(new Map([[2, [two.address]]]));
-    await until(() => one.transport.stats(2)?.connected === true);
-    one.transport.note(2, MessageType.MsgHeartbeat, Uint8Array.of(1));
-    one.transport.send([heartbeat(1, 2, 7)]);
-    await until(() => two.messages.length === 1);
-    assert.deepEqual(two.notes, []);
-    assert.equal(one.transport.stats(2)?.connected, true);
+  const upgradePath =
+    /upgrade it to 0\.6\.0 first, one member at a time, or stop all members and upgrade them together if they have disks\.$/;
+
+  test(
+    "a dialer before 0.6.0 is rejected, and both sides learn how to upgrade it",
+    {},
+    async (network, one) => {
+      const old = await network.add(2, { versions: { min: 1, max: 5 } });
+      old.transport.setPeers(new Map([[1, [one.address]]]));
+      await until(() => old.of("refused-by-peer").length > 0);
+      assert.equal(one.of("peer-refused")[0]?.cause, "noCommonVersion");
+      assert.match(one.of("peer-refused")[0]?.remedy ?? "", upgradePath);
+      // The dialer's remedy is that of its own release, so the text must have this one's.
+      assert.match(old.of("refused-by-peer")[0]?.text ?? "", upgradePath);
+    },
+  );
+
+  test("a dialer learns how to upgrade an acceptor before 0.6.0", {}, async (network, one) => {
+    const old = await network.add(2, { versions: { min: 1, max: 5 } });
+    one.transport.setPeers(new Map([[2, [old.address]]]));
+    await until(() => one.of("refused-by-peer").length > 0);
+    assert.equal(one.of("refused-by-peer")[0]?.cause, "noCommonVersion");
+    assert.match(one.of("refused-by-peer")[0]?.remedy ?? "", upgradePath);
+  });
+
+  test("a peer of 0.6.0 gets version 6, and one of this release version 7", {}, async (network, one) => {
+    const peers = [await network.add(2, { versions: { min: 1, max: 6 } }), await network.add(3)];
+    one.transport.setPeers(new Map(peers.map(({ address }, at) => [at + 2, [address]])));
+    await until(() => [2, 3].every((id) => one.transport.stats(id)?.connected === true));
+    assert.deepEqual(
+      [2, 3].map((id) => one.transport.stats(id)?.protocolVersion),
+      [6, 7],
+    );
   });
 
   test("garbage closes the connection at its first byte", {}, async (_network, one, dial) => {

@@ -4,7 +4,7 @@
  */
 
 import { type ConfChangeSingle, ConfChangeType, type NodeId, Role } from "@quorate/raft";
-import { autopilotVersion, interimLeadersVersion, TransportError } from "@quorate/transport";
+import { TransportError } from "@quorate/transport";
 import type { MembershipChanger, Said } from "../cluster/membership-change.ts";
 import type { MembershipChecks } from "../cluster/membership-checks.ts";
 import type { AutopilotRequest } from "../cluster/peer-server.ts";
@@ -118,8 +118,7 @@ export class Autopilot {
     const { engine, changer } = this.deps;
     await changer.untilIdle();
     const state = engine.replica.roster.autopilot;
-    if (state === null)
-      throw definiteError("refused", "the autopilot starts when all members run this release and respond");
+    if (state === null) throw definiteError("refused", "the autopilot has not started yet; try again");
     if (request.kind === "register") return this.register(request.candidate, state, request.asClient);
     if (request.kind === "set-autopilot") return this.set(request.change, state, request.by);
     await this.recordDeparture(request.id, request.departure ?? "restart");
@@ -331,7 +330,6 @@ export class Autopilot {
         failingMs: failingMs ?? (archiveRole === "unable" ? 0 : null),
         isNeededAsLeader: archiveRole === "needed",
         hasVoted: isVoter || roster.history().some((version) => hadVote(version, member)),
-        returnsLeadership: (stats?.protocolVersion ?? 0) < interimLeadersVersion,
         link: isAlive || stats?.connected === true ? "up" : isHeard ? "down" : "new",
         addedMs: isHeard || id === self ? 0 : this.addedMs(id),
         healthyMs: isCaughtUp && !isUnfit ? aliveMs : null,
@@ -399,12 +397,9 @@ export class Autopilot {
       throw definiteError("change-pending", "the configuration has changed since the decision");
   }
 
-  /** Starts the autopilot in a cluster that was static. Earlier releases would lose its state. */
+  /** Starts the autopilot in a cluster that was static. */
   private async enable(): Promise<void> {
-    const { id, node, replica, transport } = this.deps.engine;
-    const isSupported = (member: MemberInfo): boolean =>
-      member.id === id || (transport.stats(member.id)?.protocolVersion ?? 0) >= autopilotVersion;
-    if (!replica.roster.list().every(isSupported)) return;
+    const { node } = this.deps.engine;
     const voters = Math.max(this.deps.voters, node.config.voters.length);
     await this.update(
       { voters, isPaused: false, isPinned: voters > this.deps.voters },

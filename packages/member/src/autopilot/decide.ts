@@ -13,8 +13,6 @@ export type Observed = {
   readonly isVoter: boolean;
   /** Whether a configuration on record has given it a vote. */
   readonly hasVoted?: boolean;
-  /** Whether it runs an earlier release, which as an interim leader would pass the leadership straight back. */
-  readonly returnsLeadership?: boolean;
   /** Whether it can renew the lease on the archive, which no leader has done for a whole lease. */
   readonly isNeededAsLeader?: boolean;
   /** Null for a member that an operator manages. It counts, but is never changed. */
@@ -521,7 +519,7 @@ class Rules {
     }
     // The leader cannot lose its vote, so it makes way first.
     const [heir] = leader === undefined ? [] : preferredTo(leader);
-    const interim = this.weakest().findLast((one) => one.returnsLeadership !== true);
+    const interim = this.weakest().at(-1);
     if (heir === undefined || interim === undefined || this.isVisitor(interim)) return null;
     return {
       transferTo: interim.id,

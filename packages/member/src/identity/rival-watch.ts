@@ -3,7 +3,6 @@
  * the README.
  */
 
-import { raisedRevisionsVersion, type Transport } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import { type FoundMember, isOtherIncarnation } from "../discovery/affiliation.ts";
 import { type Discovery, membersAmong, type Poll } from "../discovery/discovery.ts";
@@ -22,14 +21,10 @@ type RivalWatchDeps = {
   readonly id: number;
   readonly life: LifeCycle;
   readonly discovery: Discovery;
-  readonly transport: Pick<Transport, "peers" | "stats">;
   readonly clock: MemberClock;
   readonly wallNow: () => number;
 };
 type OwnCluster = { readonly roster: Roster; readonly incarnation: number | null };
-
-/** A peer that has been silent for this long does not hold up a raise. A restart takes less. */
-const silenceMsMax = 30_000;
 
 export class RivalWatch {
   /** Whether the last poll has found another cluster, or listed addresses that could hide one. */
@@ -43,8 +38,6 @@ export class RivalWatch {
   private isRaising = false;
   /** The highest revision that a rival has reported; null once this cluster is above it. */
   private rivalRevision: number | null = null;
-  /** When a raise first had to consider each peer. The silence of one that was never heard counts from then. */
-  private readonly consideredAtMs = new Map<number, number>();
 
   constructor(deps: RivalWatchDeps) {
     this.deps = deps;
@@ -116,8 +109,8 @@ export class RivalWatch {
     );
     if (own === undefined || older.length === 0) {
       const remedy = yieldsTo(rival.standing, own)
-        ? "That one is younger, and gives way once all replicas run this release"
-        : `Stop the members of one, and start them without their data. ${rival.standing === undefined ? `That one runs an earlier release: if its revision is higher than ${own?.revision ?? "this one's"}, keep it, or fencing tokens fall` : "Keep the other running meanwhile, so that it raises its fencing tokens"}`;
+        ? "That one is younger, and gives way by itself"
+        : `Stop the members of one, and start them without their data. ${rival.standing === undefined ? `That one does not report its revision: if it is higher than ${own?.revision ?? "this one's"}, keep it, or fencing tokens fall` : "Keep the other running meanwhile, so that it raises its fencing tokens"}`;
       life.notePeers(
         "second-cluster",
         `the member at ${rival.address} belongs to another cluster of this deployment. Both grant locks, and they have different data. ${remedy}`,
@@ -141,7 +134,7 @@ export class RivalWatch {
     if (ready === undefined)
       life.notePeers(
         "second-cluster",
-        `the member at ${older[0]?.address} belongs to another cluster of this deployment, which is older. This one gives way once that one has raised its fencing tokens, for which all its replicas must run this release`,
+        `the member at ${older[0]?.address} belongs to another cluster of this deployment, which is older. This one gives way once that one has raised its fencing tokens`,
       );
     else
       life.notePeers(
@@ -178,21 +171,9 @@ export class RivalWatch {
     return this.isRaising;
   }
 
-  /** An earlier release fails at the raise. For a peer that is down, that is a lesser harm than two clusters that grant locks. */
-  private blocksRaise(peer: number): boolean {
-    const stats = this.deps.transport.stats(peer);
-    if ((stats?.protocolVersion ?? 0) >= raisedRevisionsVersion) return false;
-    const nowMs = this.deps.clock.now();
-    const sinceMs = this.consideredAtMs.get(peer) ?? nowMs;
-    this.consideredAtMs.set(peer, sinceMs);
-    return nowMs - (stats?.lastHeardAtMs ?? sinceMs) < silenceMsMax;
-  }
-
   private raiseAbove(revision: number): void {
-    const { life, transport } = this.deps;
-    const { tokens } = life;
+    const { tokens } = this.deps.life;
     if (tokens === null || tokens.latest() > revision || this.isRaising) return;
-    if (transport.peers().filter((peer) => this.blocksRaise(peer)).length > 0) return;
     this.isRaising = true;
     // Rounded, so that the requests of several members lead to one raise.
     const target = (Math.ceil(revision / tokenMargin) + 1) * tokenMargin;

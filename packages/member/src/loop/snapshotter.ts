@@ -16,12 +16,7 @@ import {
   type Snapshot,
   type Storage,
 } from "@quorate/raft";
-import {
-  nativeSnapshotsVersion,
-  type SnapshotOffer,
-  type SnapshotWriter,
-  type SnapshotReader as Transfer,
-} from "@quorate/transport";
+import { type SnapshotOffer, type SnapshotWriter, type SnapshotReader as Transfer } from "@quorate/transport";
 import { nextIteration } from "../clock.ts";
 import type { Replica } from "../replica/replica.ts";
 import { concatenate, encodeHead, readerOf } from "../replica/replica-head.ts";
@@ -436,22 +431,13 @@ export class Snapshotter {
   /** Captured synchronously between two iterations, so state, sessions and configuration are all those at one index. */
   private capture(): { readonly reader: SnapshotReader; readonly metadata: Snapshot["metadata"] } {
     const { replica } = this.loop;
-    const reader = replica.snapshot({ isForCurrentPeers: this.arePeersCurrent });
+    const reader = replica.snapshot({ isForCurrentPeers: true });
     const metadata = {
       index: replica.applied,
       term: replica.appliedTerm,
       confState: replica.config,
     };
     return { reader, metadata };
-  }
-
-  /** A peer that has not been reached yet may run any release. One that is added later gets a later snapshot. */
-  private get arePeersCurrent(): boolean {
-    const { id, replica, transport } = this.loop;
-    const { voters, votersOutgoing, learners } = replica.config;
-    return [...voters, ...votersOutgoing, ...learners].every(
-      (peer) => peer === id || (transport.stats(peer)?.protocolVersion ?? 0) >= nativeSnapshotsVersion,
-    );
   }
 
   private begin(reader: SnapshotReader, metadata: Snapshot["metadata"], kind: Kind): Promise<Error | null> {

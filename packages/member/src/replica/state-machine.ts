@@ -35,7 +35,7 @@ export type SnapshotReader = {
 
 /** The readers of a snapshot. If it is absent, every release must be able to read the snapshot. */
 export type SnapshotPurpose = {
-  /** Only members that run this release of Quorate or a later one. It says nothing about the application's own version. */
+  /** Only members of this cluster, and not the readers of a backup. It says nothing about the application's own version. */
   readonly isForCurrentPeers: boolean;
 };
 

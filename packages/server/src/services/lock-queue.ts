@@ -10,7 +10,7 @@
  * the queue again if the key was deleted first. So a call must learn whether it created the key, even after it has ended.
  */
 
-import { cancelledLocksVersion, MemberError } from "@quorate/member";
+import { MemberError } from "@quorate/member";
 import type { CallContext } from "@quorate/rpc";
 import { RpcCode, RpcError } from "@quorate/rpc";
 import {
@@ -60,8 +60,6 @@ export type Contender = {
   readonly enteredRevision: number;
   /** Whether it was first in the queue when it entered. */
   readonly isFirst: boolean;
-  /** The Raft term before its key was proposed. */
-  readonly term: number;
 };
 
 /** Returns the prefix of the contenders' keys for a name. */
@@ -183,7 +181,6 @@ async function joinQueue(
     success: [putRequest({ key, value, lease }), first],
     failure: [rangeRequest({ key }), first],
   });
-  const { term } = core.storeMember.member;
   // The proposal may outlive the call, so it uses neither the call's account nor a place in the window of writes.
   const response = await core.asCaller(context, (options) =>
     core.storeMember.execute(command, { ...options, account: undefined, timeoutMs: outcomeWaitMs }),
@@ -202,7 +199,6 @@ async function joinQueue(
     hasOwnLease,
     enteredRevision: entered.revision,
     isFirst,
-    term,
   };
 }
 
@@ -272,39 +268,20 @@ async function deletionOf(
 async function leaveQueue(core: ServerCore, contender: Contender): Promise<void> {
   const { key, lease, createRevision, formerValue, hasOwnLease } = contender;
   if (formerValue !== null) return;
-  // An older member grants a key that was first from its creation to a retry without rewriting it.
-  const isSafe = (): boolean => !contender.isFirst || hasOwnLease || !hasOlderPeer(core, contender);
   const isUnmodified = compare({ key, target: CompareTarget.mod, number: createRevision });
   const command = hasOwnLease
     ? ({ kind: "lease-revoke", id: lease } as const)
     : txnRequest({ compare: [isUnmodified], success: [deleteRangeRequest({ key })] });
-  await cleanUp(core, command, isSafe);
-}
-
-/**
- * Whether an older member may have served a retry. A peer that never connected to this member has an unknown version. It cannot have
- * seen the key if it has never started, or if this member has been the leader since before the key was proposed.
- */
-function hasOlderPeer(core: ServerCore, contender: Contender): boolean {
-  const { member } = core.storeMember;
-  const { id, lead, term, peers } = member.status();
-  const { voters, startedVoters } = member.health();
-  const hasLed = lead === id && term === contender.term;
-  return peers.some((peer) => {
-    if (peer.id === id) return false;
-    if (peer.protocolVersion !== null) return peer.protocolVersion < cancelledLocksVersion;
-    return !hasLed && (startedVoters.includes(peer.id) || !voters.includes(peer.id));
-  });
+  await cleanUp(core, command);
 }
 
 /** Resolves after the first attempt. The command is repeated in the background until it is applied or the member stops. */
-async function cleanUp(core: ServerCore, command: Command, isSafe: () => boolean): Promise<void> {
-  if (!isSafe()) return;
+async function cleanUp(core: ServerCore, command: Command): Promise<void> {
   try {
     await core.storeMember.execute(command, { timeoutMs: core.requestTimeoutMs, principal: systemPrincipal });
   } catch (error) {
     if (error instanceof MemberError && !["stopped", "failed", "removed"].includes(error.code))
-      core.clock.setTimer(() => void cleanUp(core, command, isSafe), leaveRetryMs);
+      core.clock.setTimer(() => void cleanUp(core, command), leaveRetryMs);
   }
 }
 

@@ -134,7 +134,7 @@ export type ReencryptCommand = {
 export type CompactionRequest = {
   readonly kind: "compaction";
   readonly revision: number;
-  /** Skips to the revision first. Does nothing if the store has reached it. Needs peer protocol 6 on all members. @internal */
+  /** Skips to the revision first. Does nothing if the store has reached it. @internal */
   readonly raises?: true;
   /** With `raises`: keeps the recent history. That is safe if no other cluster can have used the revisions before the skip. @internal */
   readonly keepsHistory?: true;

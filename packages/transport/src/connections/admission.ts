@@ -58,7 +58,8 @@ const remedies: Readonly<Record<RefusalCauseName, string>> = {
   ownId: "Give each member its own ID, and check that no peer address points to the member itself.",
   removed:
     "A removed member cannot come back under its old ID. Stop it, wipe its data directory and add it as a new member.",
-  noCommonVersion: "Upgrade the older member, or go through a release that supports both versions.",
+  noCommonVersion:
+    "If the older member runs a release before 0.6.0, upgrade it to 0.6.0 first, one member at a time, or stop all members and upgrade them together if they have disks.",
   isolated: "An operator isolated the member; end the isolation there when it is healthy again.",
   crowded: "Add this member to the remote member's peers (setPeers), or raise provisionalPeersMax.",
   certificateName:
@@ -73,6 +74,12 @@ const remedies: Readonly<Record<RefusalCauseName, string>> = {
 /** What an operator can do about a refused connection. */
 export function remedyOf(cause: RefusalCauseName): string {
   return remedies[cause];
+}
+
+/** The text of a refusal for a reader that does not get this release's remedy otherwise: an older dialer, or the sender of an inquiry. */
+export function withUpgradePath(cause: RefusalCauseName | null, detail: string): string {
+  const remedy = remedies.noCommonVersion;
+  return cause === "noCommonVersion" && !detail.includes(remedy) ? `${detail}. ${remedy}` : detail;
 }
 
 /** What the decision depends on. */
@@ -130,7 +137,6 @@ function refusePending(clusterId: bigint, policy: InquiryPolicy): Admission | nu
     const detail = `cluster ${hex(clusterId)} lost its majority, and continues as cluster ${hex(policy.clusterId)} without its other members`;
     return refuse("removed", detail);
   }
-  // Earlier releases read the ID from the text, so its wording must stay.
   const own = hex(policy.clusterId);
   return refuse("wrongCluster", `cluster ${hex(clusterId)} is not ${own}`, own);
 }

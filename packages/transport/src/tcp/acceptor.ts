@@ -16,6 +16,7 @@ import {
   causeNumber,
   type InquiryPolicy,
   remedyOf,
+  withUpgradePath,
 } from "../connections/admission.ts";
 import { Connection } from "../connections/connection.ts";
 import type { Environment } from "../connections/environment.ts";
@@ -312,7 +313,14 @@ class PendingConnection {
     });
     // End the socket rather than destroy it: unread input from the peer would reset the connection and lose the
     // refusal.
-    socket.end(encodeHandshake({ kind: "refusal", cause: causeNumber(cause), detail, code }));
+    socket.end(
+      encodeHandshake({
+        kind: "refusal",
+        cause: causeNumber(cause),
+        detail: withUpgradePath(cause, detail),
+        code,
+      }),
+    );
   }
 
   /** The admission rules that apply to members and inquirers alike. */
@@ -380,7 +388,14 @@ class PendingConnection {
     }
     const { cause, detail, code } = outcome;
     this.environment.emit({ kind: "inquiry-refused", address, text: detail });
-    socket.end(encodeHandshake({ kind: "refusal", cause: causeNumber(cause), detail, code }));
+    socket.end(
+      encodeHandshake({
+        kind: "refusal",
+        cause: causeNumber(cause),
+        detail: withUpgradePath(cause, detail),
+        code,
+      }),
+    );
   }
 
   private welcome(socket: Socket, hello: Hello, version: number): void {

@@ -10,7 +10,12 @@ import type { LinkSecurity } from "../certificates/link-security.ts";
 import { loadSecurity } from "../certificates/load-security.ts";
 import { isKeyRejected } from "../certificates/shared-secret.ts";
 import type { TlsOptions } from "../certificates/tls-identity.ts";
-import { type Objection, type RefusalCauseName, refusalCauseName } from "../connections/admission.ts";
+import {
+  type Objection,
+  type RefusalCauseName,
+  refusalCauseName,
+  withUpgradePath,
+} from "../connections/admission.ts";
 import { openSocket } from "../connections/dial.ts";
 import { lookUpHost } from "../connections/host-lookup.ts";
 import { type TcpLimits, tcpLimitsDefault } from "../limits.ts";
@@ -170,7 +175,7 @@ function listen(socket: Socket, resolve: (answer: InquiryResponse) => void): voi
         resolve({
           ok: false,
           cause: causeOf(handshake),
-          text: handshake.detail,
+          text: withUpgradePath(causeOf(handshake), handshake.detail),
           ...(handshake.code && { code: handshake.code }),
         });
       else resolve({ ok: false, cause: null, text: `got ${handshake.kind} instead of a response` });

@@ -13,7 +13,6 @@ import type { SnapshotSender } from "../snapshots/snapshot-sender.ts";
 import type { PeerStats, TransportHandlers } from "../transport.ts";
 import { WireError } from "../transport-error.ts";
 import { FrameType, type Unit } from "../wire/frame.ts";
-import { notesVersion } from "../wire/handshake.ts";
 import { Lane, laneName, laneOf, noteLaneOf } from "../wire/lane.ts";
 import { messageBytes } from "../wire/message-codec.ts";
 import {
@@ -162,8 +161,7 @@ export class Peer {
   /** Queues a note in front of the messages that it is about. */
   note(type: MessageType, bytes: Uint8Array): void {
     const link = this.link(noteLaneOf(type));
-    if ((link.connection?.identity.version ?? 0) >= notesVersion)
-      link.send(unitOf(FrameType.note, [bytes], 0));
+    if (link.connection !== null) link.send(unitOf(FrameType.note, [bytes], 0));
   }
 
   /** Sends the queued messages. This is separate from `send`, so that the messages of one batch share frames. */

@@ -27,7 +27,7 @@ export const FrameType = {
   snapshotProgress: 9,
   /** The result of the transfer. */
   snapshotResult: 10,
-  /** The dialer's metadata for the following messages. Requires protocol version 2. */
+  /** The dialer's metadata for the following messages. */
   note: 11,
 } as const;
 export type FrameType = (typeof FrameType)[keyof typeof FrameType];

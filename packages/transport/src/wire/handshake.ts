@@ -23,22 +23,8 @@ import type { Lane } from "./lane.ts";
 /** Protocol versions that a member speaks, both ends included. */
 export type VersionRange = { readonly min: number; readonly max: number };
 
-/** The protocol versions that this release supports. */
-export const protocolVersions: VersionRange = { min: 1, max: 6 };
-/** The first version with notes. */
-export const notesVersion = 2;
-/** The first version whose members read the store's native snapshots. Frames and messages are those of version 2. */
-export const nativeSnapshotsVersion = 3;
-/** The first version whose members keep the autopilot's state. Frames and messages are those of version 2. */
-export const autopilotVersion = 4;
-/** The first version whose leaders record departures, and give a vote to any standby that has caught up. Frames and messages are those of version 2. */
-export const departuresVersion = 5;
-/** The first version whose members expect a cancelled call to give up a lock that was free. Frames and messages are those of version 2. */
-export const cancelledLocksVersion = 6;
-/** The first version whose members apply the command that raises the store's revision. */
-export const raisedRevisionsVersion = 6;
-/** The first version whose leaders keep the leadership while a preferred standby needs the vote of the best voter. */
-export const interimLeadersVersion = 6;
+/** The protocol versions that this release supports. Release 0.6.0 speaks version 6. See "Versions" in the README. */
+export const protocolVersions: VersionRange = { min: 6, max: 7 };
 
 /** The dialer introduces itself. */
 export type Hello = {
@@ -70,7 +56,7 @@ export type Refused = {
   /** A `RefusalCause`, or a number of a later version. */
   readonly cause: number;
   readonly detail: string;
-  /** What programs read instead of `detail`; see "Admission" in the README. Earlier releases neither send nor read it. */
+  /** What programs read instead of `detail`; see "Admission" in the README. */
   readonly code?: string | undefined;
 };
 

@@ -9,7 +9,6 @@ import { type Clock, pause } from "@quorate/foundation";
 import type { Member, PeerStatus, ReplicaRole, SourcedEvent } from "@quorate/member";
 import type { RunRecord } from "@quorate/member/data-fate";
 import type { Server, ServerOptions } from "@quorate/server";
-import { departuresVersion } from "@quorate/transport";
 import type { Note, Report } from "../calls/call-link.ts";
 import type { CallRouter } from "../calls/call-router.ts";
 import { LocalCalls } from "../calls/local-calls.ts";
@@ -28,8 +27,6 @@ export type ReplicaDeps = Pick<ReplicaRole, "isTemporary" | "asClient"> & {
   readonly router: CallRouter;
   /** The replica keeps it up to date. */
   readonly record: RunRecord;
-  /** The autopilot's stable time, in milliseconds. */
-  readonly stableMs: number;
   /** Starts a server that does not exit on failure. */
   readonly start: (
     options: Required<Pick<ServerOptions, "signal" | "onEvent" | "onMember" | "replica">>,
@@ -43,8 +40,6 @@ export type ReplicaDeps = Pick<ReplicaRole, "isTemporary" | "asClient"> & {
 };
 
 const refreshEveryMs = 1000;
-/** What a leader may take beyond the stable time to notice that a standby is stable. */
-const noticeMs = 2000;
 /** How long a start waits for holds to be freed, and a stop for the remaining times of the leases to be recorded. */
 const leasesWaitMs = 1000;
 /** How long an exit waits for that, and for the calls of other processes. */
@@ -256,9 +251,7 @@ export class Replica {
       this.readTokenFloor = followTokenFloor(storeMember.store);
       this.freeHolds = (ended) => freeHolds(storeMember, ended, clock, stopped.signal);
       this.refresh();
-      const prepared = this.waitFor(this.freeEnded(), leasesWaitMs).then(() =>
-        this.untilEligible(member, over.signal),
-      );
+      const prepared = this.waitFor(this.freeEnded(), leasesWaitMs);
       if ((await Promise.race([ending, prepared])) === undefined) this.reportReady(server.urls);
     }
     await ending;
@@ -306,24 +299,6 @@ export class Replica {
     const done = new AbortController();
     void work.then(() => done.abort());
     await pause(this.deps.clock, timeoutMs, done.signal);
-  }
-
-  /** A ready replica must be able to take a vote, and a leader of an earlier release gives one only to a stable standby. */
-  private async untilEligible(member: Member<unknown>, signal: AbortSignal): Promise<void> {
-    const { clock, stableMs } = this.deps;
-    const mustWait = (): boolean => {
-      const voters = member.status().peers.filter(({ role }) => role === "voter");
-      // A member that was rolled back keeps the placement that it recorded.
-      const isOld = ({ placement, protocolVersion }: PeerStatus): boolean =>
-        placement !== undefined &&
-        (placement.expect === undefined || (protocolVersion ?? departuresVersion) < departuresVersion);
-      return voters.some(isOld) && voters.every(({ id }) => id !== member.id);
-    };
-    for (
-      const endMs = clock.now() + stableMs + noticeMs;
-      !signal.aborted && clock.now() < endMs && mustWait();
-    )
-      await pause(clock, 100, signal);
   }
 
   private followMember(status: ClusterStatus): void {

@@ -17,7 +17,7 @@ import {
 import type { Clock } from "@quorate/foundation";
 import type { FailureReason } from "@quorate/foundation/log-events";
 import { systemClock } from "@quorate/foundation/system-clock";
-import { autopilotTimingDefault, clusterIdOf, memberLimitsDefault } from "@quorate/member";
+import { clusterIdOf, memberLimitsDefault } from "@quorate/member";
 import { decideFate, guessProgram } from "@quorate/member/data-fate";
 import { makeNodeHost, readMemberIdentityOn, storedRoster } from "@quorate/member/node";
 import { useJoinTerms } from "@quorate/member/terms";
@@ -150,7 +150,6 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
     ...{ name: settings.name, isTemporary, clock: systemClock, router, record: run },
     // Only a member can serve a client port.
     asClient: isTemporary && settings.listenClientUrls?.length === 0 ? "enough" : "full",
-    stableMs: settings.autopilot?.stableMs ?? autopilotTimingDefault.stableMs,
     start: (options) => startServer(context, log, options),
     async findEnded() {
       const earlier = resumable === null ? [] : await findRecordsOfFormat1(dataDir);

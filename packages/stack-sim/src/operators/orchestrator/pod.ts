@@ -7,7 +7,7 @@ import { applyHoldNotice, createEmbeddedClient } from "@quorate/client/embedded"
 import { startSimulatedServer } from "@quorate/daemon/assembly";
 import { completeSettings } from "@quorate/daemon/embedded";
 import { pause } from "@quorate/foundation";
-import { autopilotTimingDefault, clusterIdOf, type Member } from "@quorate/member";
+import { clusterIdOf, type Member } from "@quorate/member";
 import { decideFate, type Fate, guessProgram, type Program } from "@quorate/member/data-fate";
 import { openDiscovery } from "@quorate/member/node";
 import {
@@ -151,7 +151,6 @@ export class Pod {
         record: this.record,
         isTemporary,
         asClient: isTemporary ? "enough" : "full",
-        stableMs: autopilotTimingDefault.stableMs,
       },
       start: async (own) => {
         const onEvent: typeof own.onEvent = (sourced) => {
