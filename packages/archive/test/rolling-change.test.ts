@@ -1,7 +1,6 @@
 /** Rolling changes of the settings: a wrong one stops at its first member, and a right one takes effect. */
 
 import assert from "node:assert/strict";
-import { decodeText, encodeText } from "@quorate/bytes";
 import { untilCurrent } from "@quorate/daemon";
 import { type BucketLink, MemoryBucket } from "@quorate/testkit/memory-bucket";
 import { ArchiveError, type ArchiveErrorCode } from "../src/archive-error.ts";
@@ -236,16 +235,6 @@ async function keepsHistory(site: Site, machine: Machine): Promise<boolean> {
   return (await site.open()).status().spans.some(({ from }) => from.revision <= revision);
 }
 
-/** Makes a running member's requests those of release 0.5. */
-function dropRetention({ running: { storeMember } }: Machine): void {
-  const ask = storeMember.askNeighbour.bind(storeMember);
-  storeMember.askNeighbour = (peer, bytes, timeoutMs, who) => {
-    if (who !== "archive") return ask(peer, bytes, timeoutMs, who);
-    const { retentionMs: _, ...request } = JSON.parse(decodeText(bytes) ?? "") as Record<string, unknown>;
-    return ask(peer, encodeText(JSON.stringify(request)), timeoutMs, who);
-  };
-}
-
 scenario("retention: a leader's shorter one deletes nothing, and is logged", async (site) => {
   site.archive = long;
   const [leader, odd] = await site.startThree();
@@ -299,20 +288,16 @@ scenario("retention: a new leader deletes nothing before the running members hav
   assert.deepEqual(site.records("snapshot").slice(0, snapshots.length), snapshots);
 });
 
-for (const isRecorded of [true, false])
-  scenario(
-    `retention: members of release 0.5 ${isRecorded ? "count with the one in the head" : "prevent deletions if the head has none"}`,
-    async (site) => {
-      site.archive = short;
-      const [leader, ...old] = await site.startThree();
-      await site.sleep(2000);
-      for (const machine of old) dropRetention(machine);
-      await site.sleep(2000);
-      if (!isRecorded) {
-        const { retentionMs: _, ...head } = site.head;
-        await site.objects.write("head", [encodeText(JSON.stringify(head))]);
-      }
-      assert.equal(await keepsHistory(site, leader), !isRecorded);
-      assert.equal(site.logged(/nothing is deleted from the archive until/) > 0, !isRecorded);
-    },
-  );
+scenario(
+  "retention: a running member without an archive prevents deletions, which is logged",
+  async (site) => {
+    site.archive = short;
+    const machines = await site.startThree();
+    const [leader, odd] = machines;
+    await restart(odd, { archive: null });
+    // Reports count for one term.
+    await leadAt(leader, machines[2]);
+    assert.ok(await keepsHistory(site, machines[2]));
+    assert.ok(site.logged(/nothing is deleted from the archive until/) > 0);
+  },
+);

@@ -29,7 +29,7 @@ export type Tail = LogStart & {
   readonly hasLed: boolean;
   /** The number of voters in its configuration, both halves of a joint one added; 0 if unknown. */
   readonly voters: number;
-  /** Its commit index, which may lag after a restart. Earlier releases omit this field and the next. */
+  /** Its commit index, which may lag after a restart. */
   readonly commit: number;
   /** The process has committed entries as the leader of the last entry's term, and has stepped down, so it commits no more of them. */
   readonly isCommitFinal: boolean;
@@ -54,14 +54,14 @@ export function encodeTail(tail: Tail, incarnation: number | null): Uint8Array {
 function decodeTail(bytes: Uint8Array, incarnation: number | null): Tail {
   const reader = new ByteReader(bytes);
   if (reader.varint() !== incarnation) return noTail;
-  const tail = {
+  return {
     index: reader.varint(),
     term: reader.varint(),
     hasLed: reader.flag(),
     voters: reader.varint(),
+    commit: reader.varint(),
+    isCommitFinal: reader.flag(),
   };
-  if (reader.remaining === 0) return { ...noTail, ...tail };
-  return { ...tail, commit: reader.varint(), isCommitFinal: reader.flag() };
 }
 
 /** Whether a log that ends at `one` is less up to date than one that ends at `other` (Raft §5.4.1). */
@@ -114,7 +114,7 @@ export class TailSurvey {
     }
   }
 
-  /** Takes the tail from a vote request, and returns it. Members of earlier releases report it in no other way. */
+  /** Takes the tail from a vote request, and returns it. The request may arrive before the response to a query. */
   noteCandidate({ from, index, logTerm: term }: Message): LogStart {
     // From then on it must respond to queries: one that receives nothing campaigns for ever, and cannot win.
     if (this.isNews(from, { index, term })) {
@@ -170,7 +170,7 @@ export class TailSurvey {
       // A lapsed peer must respond twice in a row, because one that receives only now and then cannot win.
       if (!this.lapsed.delete(peer)) this.hear(peer);
     } catch (error) {
-      // A peer that is starting, or runs an earlier release, rejects the request.
+      // A peer that is starting rejects the request.
       if (error instanceof FormatError || (error instanceof TransportError && error.code === "refused"))
         this.hear(peer);
       else if (error instanceof TransportError && error.code === "timeout" && this.tails.has(peer))

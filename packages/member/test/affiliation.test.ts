@@ -64,7 +64,7 @@ test("a new node joins a member at a minority of its addresses, unless their lis
   assert.match(chooseCluster(self, [memberOf("mxyz")]) as string, /may belong to another cluster/);
 });
 
-test("a new node joins an unlisted member of an earlier release only if that one knows most of its list", () => {
+test("a new node joins an unlisted static member only if that one knows most of its list", () => {
   const joins = (own: string, contacts: string): boolean => {
     const member: FoundMember = {
       ...{ stage: "member", address: "m", node: { id: 1, addresses: ["m"] } },

@@ -1,10 +1,10 @@
-/** How a member with an empty disk handles bootstrap responses that are malformed or from older versions. */
+/** How a member with an empty disk handles bootstrap responses that are malformed, or give no cluster incarnation. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { text } from "@quorate/testkit/fixtures/member/tally";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
-import { encodeBootstrapResponse } from "../src/cluster/bootstrap.ts";
+import { decodeBootstrapResponse, encodeBootstrapResponse } from "../src/cluster/bootstrap.ts";
 import { decodeLookUpAnswer } from "../src/cluster/look-up.ts";
 import { FormatError } from "../src/index.ts";
 
@@ -32,8 +32,20 @@ async function beginsAmong(answer: Uint8Array, join: boolean): Promise<boolean> 
   return cluster.clock.until(() => host.member !== null, 2000);
 }
 
-test("a cluster bootstraps with members of a version without cluster incarnations", async () => {
-  assert.ok(await beginsAmong(Uint8Array.of(0), false));
+test("a bootstrap response has the bytes that release 0.6.0 reads, and a shorter one is malformed", () => {
+  const response = {
+    isKnown: false,
+    stage: "born",
+    incarnation: 7,
+    follows: 9,
+    isOtherList: true,
+    isRemoved: false,
+  } as const;
+  const bytes = Uint8Array.of(0, 2, 7, 9, 1, 0);
+  assert.deepEqual(encodeBootstrapResponse(response), bytes);
+  assert.deepEqual(decodeBootstrapResponse(bytes), response);
+  for (const malformed of [bytes.subarray(0, 1), bytes.subarray(0, 5), bytes.with(1, 0)])
+    assert.throws(() => decodeBootstrapResponse(malformed), FormatError);
 });
 
 test("a joining member does not wait for a cluster incarnation that no peer can provide", async () => {

@@ -189,7 +189,7 @@ test("a custom transport that predates the field clusterIncarnation still carrie
   assert.deepEqual(await cluster.converged(), ["one"]);
 });
 
-/** Delivers only the fields that messages had in earlier releases. */
+/** A custom transport that delivers `vote`, and does not know `clusterIncarnation`. */
 function olderTransport(inner: Transport): Transport {
   return {
     start: (handlers) =>

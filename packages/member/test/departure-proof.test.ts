@@ -1,4 +1,4 @@
-/** The proof that a data directory is from a member's last run, with peers of this release and of earlier ones. */
+/** The proof that a data directory is from a member's last run. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -30,9 +30,9 @@ function stateAfter(changes: readonly Change[]) {
   return { roster, applied: 10 * changes.length + 5 };
 }
 
-function responseOf(id: number, changes: readonly Change[], isReleased: boolean): MemberStatusResponse {
+function responseOf(id: number, changes: readonly Change[]): MemberStatusResponse {
   const { roster, applied } = stateAfter(changes);
-  const departedAt = isReleased ? undefined : departureIndex(roster, self.id);
+  const departedAt = departureIndex(roster, self.id);
   return {
     ...{ stage: "member", node: { id, addresses: [] }, founding: null, isRemoved: false, contacts: [] },
     lineage: lineageAt(applied, roster),
@@ -40,29 +40,25 @@ function responseOf(id: number, changes: readonly Change[], isReleased: boolean)
   };
 }
 
-const cases: readonly [own: Change[], theirs: Change[], withCurrent: boolean, withReleased: boolean][] = [
-  [["stops"], ["stops"], true, true],
-  [["stops", "other"], ["stops"], true, true],
-  [["stops"], ["stops", "other"], true, false],
-  [["stops"], ["stops", "returns"], false, false],
-  [["stops"], ["stops", "returns", "stops"], false, false],
-  [["stops", "returns"], ["stops", "returns"], false, false],
-  [[], ["stops"], false, false],
+const cases: readonly [own: Change[], theirs: Change[], isProven: boolean][] = [
+  [["stops"], ["stops"], true],
+  [["other", "stops"], ["other"], true],
+  [["stops", "other"], ["stops"], true],
+  [["stops"], ["stops", "other"], true],
+  [["stops"], ["stops", "returns"], false],
+  [["stops"], ["stops", "returns", "stops"], false],
+  [["stops", "returns"], ["stops", "returns"], false],
+  [[], ["stops"], false],
 ];
 
-for (const [own, theirs, ...expected] of cases)
+for (const [own, theirs, expected] of cases)
   test(`departure proof: data with [${own.join()}] beside peers with [${theirs.join()}]`, () => {
-    const isProven = (isReleased: boolean): boolean =>
-      isDepartureProven(
-        self,
-        stateAfter(own),
-        [2, 3].map((id) => responseOf(id, theirs, isReleased)),
-      );
-    assert.deepEqual([isProven(false), isProven(true)], expected);
+    const responses = [2, 3].map((id) => responseOf(id, theirs));
+    assert.equal(isDepartureProven(self, stateAfter(own), responses), expected);
   });
 
 test("departure proof: fails under another name, and while the silent voters are a majority", () => {
-  const responses = [2, 3].map((id) => responseOf(id, ["stops"], false));
+  const responses = [2, 3].map((id) => responseOf(id, ["stops"]));
   assert.equal(isDepartureProven({ ...self, name: "clone" }, stateAfter(["stops"]), responses), false);
   assert.equal(isDepartureProven(self, stateAfter(["stops"]), responses.slice(1)), false);
 });

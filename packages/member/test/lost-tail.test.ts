@@ -35,7 +35,7 @@ async function afterLoss(seed: number, isCopyClean = false) {
   return { cluster, intact, damaged, behind };
 }
 
-/** Makes a host reject requests for its tail, as a member does that is starting or runs an earlier release. */
+/** Makes a host reject requests for its tail, as a member does that is starting. */
 function rejectTailRequests(host: VirtualHost): void {
   interceptTailRequests(host, () => Promise.reject(new TransportError("refused", "unknown request", false)));
 }

@@ -109,7 +109,7 @@ test("a member reports a second cluster under its name, unless the archive decid
       autoRecover ? ({ isAutomatic: true } as Recovery) : null,
     );
     const { life, discovery } = node;
-    const watch = new RivalWatch({ ...node, id: self.id, transport: { peers: () => [], stats: () => null } });
+    const watch = new RivalWatch({ ...node, id: self.id });
     const poll = await discovery.poll({ incarnation: 7, isForeign: () => true });
     await watch.observe(() => ({ roster: new Roster(), incarnation: 7 }), poll);
     assert.equal(life.peers, autoRecover ? "no-cluster" : "second-cluster");
@@ -124,7 +124,7 @@ const rival: MemberStatusResponse = {
 
 /** Returns the function with which a member of another cluster than the rival's polls once. */
 function watchRivals(node: ReturnType<typeof nodeAmong>): () => Promise<boolean> {
-  const watch = new RivalWatch({ ...node, id: self.id, transport: { peers: () => [], stats: () => null } });
+  const watch = new RivalWatch({ ...node, id: self.id });
   return async () =>
     watch.observe(
       () => ({ roster: new Roster(), incarnation: 7 }),
@@ -293,7 +293,7 @@ test("a member gives way to an older cluster only if that one's name lists nodes
     ]);
     const node = nodeAmong([1, 2, 3, 5].map(addressOf), (address) => statuses.get(address) ?? null);
     node.life.useTokens({ latest: () => 1, raise: () => Promise.resolve() });
-    const watch = new RivalWatch({ ...node, id: self.id, transport: { peers: () => [], stats: () => null } });
+    const watch = new RivalWatch({ ...node, id: self.id });
     const poll = await node.discovery.poll({ incarnation, isForeign: (_, status) => status.node.id === 2 });
     await watch.observe(() => ({ roster, incarnation }), poll);
     assert.equal(node.life.peers, finding);
@@ -406,12 +406,10 @@ async function resumedOn(context: TestContext, node: ReturnType<typeof nodeAmong
   return { guard, recovery };
 }
 
-test("a resumed directory rejects only the polls of empty nodes of earlier releases", async (context) => {
+test("a resumed directory reports that it may be abandoned", async (context) => {
   const { guard } = await resumedOn(context, nodeBeside(null), false);
-  const question = { ask: "status", id: 2, at: [other] } as const;
-  assert.throws(() => guard.answer(question, rival), { code: "refused" });
-  for (const difference of [{ hasLeader: false }, { incarnation: 8 }, { at: [] }])
-    assert.equal(guard.answer({ ...question, ...difference }, rival).isLeftover, true);
+  const question = { ask: "status", id: 2, at: [other], hasLeader: false } as const;
+  assert.equal(guard.answer(question, rival).isLeftover, true);
 });
 
 test("a resumed directory may lead if most addresses refuse connections, but not if they are silent", async (context) => {

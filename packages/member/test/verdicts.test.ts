@@ -63,10 +63,10 @@ test("a process takes its ID only when no other has it, and becomes a copy only 
 test("only proof removes a member that found its cluster by name, and nobody holds back a working cluster", () => {
   const inputs = product<RemovalEvidence>({
     ...{ isProven: both, isWorking: both, hasOutlivedAccuser: both, isStatic: both },
-    accuser: ["none", "own-cluster", "earlier-release", "other-cluster"],
+    accuser: ["none", "own-cluster", "other-cluster"],
   });
   check(inputs, (one) => judgeRemoval(one).membership, {
-    removed: (one) => one.isProven || (one.isStatic && (!one.isWorking || one.accuser === "earlier-release")),
+    removed: (one) => one.isProven || (one.isStatic && !one.isWorking),
     accused: (one) => !one.isProven && !one.isWorking && !one.isStatic && one.accuser !== "none",
     member: (one) => !one.isProven && (one.isWorking || one.accuser === "none"),
   });

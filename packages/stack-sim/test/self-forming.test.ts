@@ -472,7 +472,10 @@ scenario("a standby whose departure arrives after its restart can take a vote ag
   const { leader } = cluster;
   const standby = cluster.running.find(({ name }) => name === "d");
   assert.ok(leader !== undefined && standby !== undefined);
-  await leader["deps"].server.admin({ kind: "hand-over", id: standby.id, departure: "restart" }, 1000);
+  await leader["deps"].server.admin(
+    { kind: "hand-over", id: standby.id, departure: "restart", stop: "close" },
+    1000,
+  );
   await cluster.until(() => cluster.logged(/autopilot: d is back/));
   await cluster.stop(followerOf(cluster));
   await cluster.until(() => cluster.voters.includes("d"));

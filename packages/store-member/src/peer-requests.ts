@@ -112,11 +112,11 @@ export function decodeStoreRequest(bytes: Uint8Array): StoreRequest | null {
 export type EncryptionResponse = {
   readonly hasKey: boolean;
   readonly agreed: EncryptionAgreement | null;
-  /** The earlier keys that it can restart and read all of its data without. Older members do not send this, and ignore it. */
-  readonly spare?: readonly string[];
+  /** The earlier keys that it can restart and read all of its data without. */
+  readonly spare: readonly string[];
 };
 
-export function encodeEncryptionAnswer({ hasKey, agreed, spare = [] }: EncryptionResponse): Uint8Array {
+export function encodeEncryptionAnswer({ hasKey, agreed, spare }: EncryptionResponse): Uint8Array {
   const writer = new ByteWriter().flag(hasKey).flag(agreed !== null);
   if (agreed !== null) writeAgreement(writer, agreed);
   writer.varint(spare.length);
@@ -128,7 +128,6 @@ export function encodeEncryptionAnswer({ hasKey, agreed, spare = [] }: Encryptio
 export function decodeEncryptionAnswer(bytes: Uint8Array): EncryptionResponse {
   const reader = new ByteReader(bytes);
   const answer = { hasKey: reader.flag(), agreed: reader.flag() ? readAgreement(reader) : null };
-  if (reader.remaining === 0) return answer;
   const spare: string[] = [];
   for (let left = reader.varint(); left > 0; left--) spare.push(reader.exactText());
   return { ...answer, spare };
@@ -190,8 +189,7 @@ export function decodeKvHash(bytes: Uint8Array): KvHash | null {
     hash: reader.varint(),
     compactRevision: reader.varint() - 1,
     hashRevision: reader.varint(),
-    // Members without support for encryption omit this field.
-    resealings: reader.remaining === 0 ? 0 : reader.varint(),
+    resealings: reader.varint(),
   };
 }
 

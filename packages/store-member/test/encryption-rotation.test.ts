@@ -158,28 +158,32 @@ test("the first encryption leaves no plaintext during ignore_value puts", option
   assert.deepEqual(rotation.storedKeys(host), ["k1"]);
 });
 
-test("an encryption key stays required while an older member keeps copying its values", options, async () => {
-  const rotation = await Rotation.started();
-  const { all, hosts } = rotation;
-  const leader = await all.leader();
-  rotation.give(["k2", "k1"]);
-  // Straight into the log: an older member does not re-encrypt first. Every re-encryption finds its version superseded.
-  let isOver = false;
-  const copy = encodeCommand(putRequest({ key: bytesOf("s/1"), ignoreValue: true }));
-  const copying = Promise.all(
-    [0, 1, 2].map(async () => {
-      while (!isOver) await leader.member.propose(copy);
-    }),
-  );
-  await rotation.reach(() => leader.encryption.status()?.resealed !== 0);
-  await all.cluster.advance(1500);
-  for (const host of hosts)
-    assert.equal(rotation.isRetired(host, "k1"), !rotation.storedKeys(host).includes("k1"));
-  isOver = true;
-  await all.run(copying);
-  await rotation.reach(() => hosts.every((host) => rotation.isRetired(host, "k1")));
-  for (const host of hosts) assert.deepEqual(rotation.storedKeys(host), ["k2"]);
-});
+test(
+  "an encryption key stays required while entries in the log keep copying its values",
+  options,
+  async () => {
+    const rotation = await Rotation.started();
+    const { all, hosts } = rotation;
+    const leader = await all.leader();
+    rotation.give(["k2", "k1"]);
+    // Straight into the log: the value is not re-encrypted first. Every re-encryption finds its version superseded.
+    let isOver = false;
+    const copy = encodeCommand(putRequest({ key: bytesOf("s/1"), ignoreValue: true }));
+    const copying = Promise.all(
+      [0, 1, 2].map(async () => {
+        while (!isOver) await leader.member.propose(copy);
+      }),
+    );
+    await rotation.reach(() => leader.encryption.status()?.resealed !== 0);
+    await all.cluster.advance(1500);
+    for (const host of hosts)
+      assert.equal(rotation.isRetired(host, "k1"), !rotation.storedKeys(host).includes("k1"));
+    isOver = true;
+    await all.run(copying);
+    await rotation.reach(() => hosts.every((host) => rotation.isRetired(host, "k1")));
+    for (const host of hosts) assert.deepEqual(rotation.storedKeys(host), ["k2"]);
+  },
+);
 
 test("a new key is not used while a member does not respond", options, async () => {
   const rotation = await Rotation.started();
@@ -325,12 +329,10 @@ test("a member that joins without the key does not become a voter", options, asy
   await rotation.assertReadable();
 });
 
-test("the encryption key response decodes with and without the list of spare keys", () => {
+test("the encryption key response decodes with the list of spare keys", () => {
   const agreed = { prefixes, keys: [{ ...toyName("k1"), isNeeded: false }], isSwept: true };
   const answer = { hasKey: true, agreed, spare: ["k1"] };
   assert.deepEqual(decodeEncryptionAnswer(encodeEncryptionAnswer(answer)), answer);
-  const older = encodeEncryptionAnswer({ hasKey: true, agreed }).subarray(0, -1);
-  assert.deepEqual(decodeEncryptionAnswer(older), { hasKey: true, agreed });
 });
 
 test("followers leave re-encryption to the leader, also after an earlier rotation", options, async () => {

@@ -25,7 +25,7 @@ export type Head = {
   readonly leaseMs: number;
   /** The longest time between a write of the owner and its upload. Absent: the default. */
   readonly lagMs?: number;
-  /** The longest retention of the owner's members, when a leader last knew it. Absent: unknown. */
+  /** The longest retention of the owner's members, when a leader last knew it. Absent: unknown. Migration: releases up to 0.5.0 stored none. */
   readonly retentionMs?: number;
   /** The owner has stopped in order, and will not serve again before it has written the head. */
   readonly isReleased: boolean;

@@ -24,7 +24,7 @@ type StatusRequest = {
   readonly hasLoss?: boolean;
   /** As the leader, the member would serve without a lease on this archive. */
   readonly isExempt?: boolean;
-  /** The member's own setting. Releases up to 0.5 send none of the following fields. */
+  /** The member's own setting. A leader's query of a quiet voter has none of the following fields. */
   readonly retentionMs?: number;
   readonly access?: MemberAccess;
   /** The member cannot use the archive, and asks the leader to test whether it can. */
@@ -41,7 +41,7 @@ type StatusResponse = {
   readonly leaseMs: number | null;
   readonly problem: string | null;
   /** The name of the leader's bucket. */
-  readonly name?: string;
+  readonly name: string;
   /** The result of the test, if the request needs one. */
   readonly access?: LeaderAccess;
 };
@@ -140,8 +140,7 @@ export class LeaderStatus {
     if (this.deps.storeMember.member.isLeader) return "unknown";
     const response = await this.request({ isStopping: false, needsTest: true });
     if (response === null) return "unknown";
-    // A leader of an earlier release makes no test, but reports the failure of its own uploads.
-    const { archived, name, problem, access = problem === null ? "unknown" : "unreachable" } = response;
+    const { archived, name, access = "unknown" } = response;
     // The leader's failure says nothing about settings that are known to differ.
     return access === "works" || this.findMismatch(archived, name) === null ? access : "unknown";
   }
@@ -214,11 +213,10 @@ export class LeaderStatus {
   }
 
   /** Why this member could not restore what the leader has archived. A directory may have another path on each machine. */
-  private findMismatch({ secretIds }: Archived, name: string | undefined): string | null {
+  private findMismatch({ secretIds }: Archived, name: string): string | null {
     const { objects } = this.deps.context;
     const own = objects.bucket.name;
-    this.hasOtherBucket =
-      name !== undefined && name !== own && [name, own].some((one) => one.startsWith("s3:"));
+    this.hasOtherBucket = name !== own && [name, own].some((one) => one.startsWith("s3:"));
     if (this.hasOtherBucket)
       return `the leader archives to ${name}, and not to ${own}; give every member the same settings`;
     return objects.hasSecrets(secretIds)
@@ -237,12 +235,12 @@ export class LeaderStatus {
       hasLease,
       hasLoss,
       isExempt = false,
-      retentionMs = null,
+      retentionMs,
       access = "unknown",
       needsTest = false,
     } = JSON.parse(decodeText(bytes) ?? "") as StatusRequest;
     this.noteFollower(peer, isExempt);
-    this.deps.retention.note(peer, retentionMs);
+    if (retentionMs !== undefined) this.deps.retention.note(peer, retentionMs);
     this.accesses.set(peer, { access, term: member.term });
     if (hasLoss === true) this.deps.onLoss();
     if (hasLease) {

@@ -1,6 +1,6 @@
 /**
  * The retention by which the leader deletes: the longest of any member. A deletion cannot be undone, so one member's shorter setting must
- * have no effect. The head records the result, which stands in for the members that are down or of an earlier release.
+ * have no effect. The head records the result, which stands in for the members that are down.
  */
 
 import { formatDuration } from "@quorate/foundation";
@@ -11,8 +11,7 @@ import type { Head } from "../format/head.ts";
 export class RetentionReports {
   private readonly context: ArchiveContext;
   private readonly member: StoreMember["member"];
-  /** Null for a member of an earlier release. */
-  private readonly reports = new Map<number, number | null>();
+  private readonly reports = new Map<number, number>();
   /** The members whose missing report has been logged. */
   private readonly logged = new Set<number>();
   /** The term of both, and when this member first acted as its leader. */
@@ -24,12 +23,12 @@ export class RetentionReports {
   }
 
   /** Takes the retention from a follower's request. */
-  note(id: number, retentionMs: number | null): void {
+  note(id: number, retentionMs: number): void {
     const { settings, log } = this.context;
     this.forgetOutdated();
     const isNews = this.reports.get(id) !== retentionMs;
     this.reports.set(id, retentionMs);
-    if (!isNews || retentionMs === null || retentionMs === settings.retentionMs) return;
+    if (!isNews || retentionMs === settings.retentionMs) return;
     const name = this.member.members().find((one) => one.id === id)?.name ?? "a new member";
     const [theirs, own] = [retentionMs, settings.retentionMs].map((ms) => formatDuration(ms * 1e6));
     log(
@@ -48,8 +47,7 @@ export class RetentionReports {
     for (const { id, name } of member.members()) {
       if (id === member.id) continue;
       const report = this.reports.get(id);
-      const isUnknown = report === undefined ? this.isRunning(id) : (report ?? recordedMs) === undefined;
-      if (isUnknown) {
+      if (report === undefined && this.isRunning(id)) {
         this.logUnknown(id, name);
         return null;
       }
@@ -80,7 +78,7 @@ export class RetentionReports {
     this.logged.add(id);
     log(
       "configuration-note",
-      `nothing is deleted from the archive until ${name} reports its retention; give every member this release and the same archive settings`,
+      `nothing is deleted from the archive until ${name} reports its retention; give every member the same archive settings`,
     );
   }
 }

@@ -9,7 +9,6 @@ import type { MembershipChanger, Said } from "../cluster/membership-change.ts";
 import type { MembershipChecks } from "../cluster/membership-checks.ts";
 import type { AutopilotRequest } from "../cluster/peer-server.ts";
 import { stepDown } from "../cluster/step-down.ts";
-import { waitFor } from "../cluster/waiting.ts";
 import { type Admitted, membersMax, votersMax } from "../discovery/messages.ts";
 import type { AutopilotTiming } from "../discovery/settings.ts";
 import { addressKey } from "../loop/address-book.ts";
@@ -17,7 +16,6 @@ import type { Engine } from "../loop/engine.ts";
 import { definiteError, MemberError } from "../member-error.ts";
 import { hasChosenVoters } from "../migrations.ts";
 import { requestKind } from "../peer-requests.ts";
-import { autopilotStartedText, namesakeText, votersSetText } from "../released-texts.ts";
 import type {
   AutopilotState,
   Candidate,
@@ -61,8 +59,6 @@ export type AutopilotDeps = {
 export const autopilotRequester = "autopilot: ";
 
 const observeEveryMs = 500;
-/** Members of earlier releases ask once for their handover, and stop when they get the response. */
-const handoverMs = 2000;
 /** When no client has taken a free place for this long, there are none. */
 const clientsGoneMs = 10_000;
 /** For this long after it finds itself in the member list, a member may still be applying old records. */
@@ -121,17 +117,12 @@ export class Autopilot {
     if (state === null) throw definiteError("refused", "the autopilot has not started yet; try again");
     if (request.kind === "register") return this.register(request.candidate, state, request.asClient);
     if (request.kind === "set-autopilot") return this.set(request.change, state, request.by);
-    await this.recordDeparture(request.id, request.departure ?? "restart");
+    await this.recordDeparture(request.id, request.departure);
     this.act();
-    if (request.stop !== undefined)
-      return decideHandover(this.observe(), request.id, {
-        isExiting: request.stop === "exit",
-        isPaused: state.isPaused,
-      });
-    if (request.departure === undefined && !state.isPaused)
-      await waitFor(engine, () => (!this.isActing && decide(this.observe()) === null) || null, handoverMs);
-    // Released members ask for no verdict, and compare the response with `true`.
-    return true;
+    return decideHandover(this.observe(), request.id, {
+      isExiting: request.stop === "exit",
+      isPaused: state.isPaused,
+    });
   }
 
   /** Observes, and on the leader starts the next action unless one is in progress. */
@@ -183,7 +174,7 @@ export class Autopilot {
     if (voters !== state.voters && !this.isPinned(state))
       return this.update(
         { ...state, voters, isPinned: false },
-        `${votersSetText(voters)}, as all running members expect`,
+        `set to ${voters} voters, as all running members expect`,
       );
     // The history is limited, so what only it records must move to the state.
     if (state.isPinned === undefined && this.isPinned(state))
@@ -258,7 +249,7 @@ export class Autopilot {
     );
   }
 
-  /** The leader does this, because a member that returns with an earlier release would not. */
+  /** Clears the departure of a member that has returned. */
   private async endDeparture(member: MemberInfo): Promise<void> {
     const { id, addresses } = member;
     const { departure: _, ...placement } = member.placement as Placement;
@@ -403,7 +394,7 @@ export class Autopilot {
     const voters = Math.max(this.deps.voters, node.config.voters.length);
     await this.update(
       { voters, isPaused: false, isPinned: voters > this.deps.voters },
-      autopilotStartedText(voters),
+      `started, with ${voters} voters`,
     );
   }
 
@@ -412,7 +403,7 @@ export class Autopilot {
     if (voters !== before.voters && !(Number.isInteger(voters) && voters >= 1 && voters <= votersMax))
       throw definiteError("invalid", `the number of voters must be a whole number from 1 to ${votersMax}`);
     const changes = [
-      ...(voters === before.voters ? [] : [votersSetText(voters)]),
+      ...(voters === before.voters ? [] : [`set to ${voters} voters`]),
       ...(isPaused === before.isPaused ? [] : [isPaused ? "paused" : "resumed"]),
     ];
     if (changes.length === 0) return;
@@ -500,7 +491,12 @@ export class Autopilot {
     const isTaken = (address: string): boolean => keys.has(addressKey(address));
     const isRunning = other.id === self || conditions.health(other.id) === "alive";
     const actual = (other.id === self ? advertised : transport.addressesOf?.(other.id)) ?? other.addresses;
-    if (isRunning && other.name === name) throw definiteError("name-exists", namesakeText(actual, name));
+    // Release 0.6.0 compares this wording when no member's status has the name.
+    if (isRunning && other.name === name)
+      throw definiteError(
+        "name-exists",
+        `the member at ${actual.join(", ")} is running under the name ${name}; give each its own`,
+      );
     if (isRunning && actual.some(isTaken))
       throw definiteError(
         "address-exists",

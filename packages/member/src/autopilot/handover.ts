@@ -3,16 +3,14 @@
  * "Departures" in the README.
  */
 
-import { errorMessage, pause } from "@quorate/foundation";
+import { pause } from "@quorate/foundation";
 import { majoritySize, type NodeId, none, Role } from "@quorate/raft";
-import { TransportError } from "@quorate/transport";
 import type { ManagementDeps } from "../cluster/peer-server.ts";
 import { waitFor } from "../cluster/waiting.ts";
 import type { ReplicaRole } from "../discovery/settings.ts";
 import { decodeText } from "../format.ts";
 import { definiteError, MemberError } from "../member-error.ts";
 import { type Drain, requestKind } from "../peer-requests.ts";
-import { stoppingTexts } from "../released-texts.ts";
 import type { Candidate, ConfigVersion, Departure, MemberInfo } from "../replica/roster.ts";
 import type { HandoverVerdict } from "./decide.ts";
 
@@ -44,9 +42,7 @@ export class Handover {
   private isAsking = false;
   /** Whether the leader may record a permanent departure, or has done so, and has not confirmed a restart since. */
   private hasAskedToLeave = false;
-  /** The leader, if it has responded without recording the departure, as the first release does. */
-  private oldLeader: NodeId = none;
-  /** The leader's latest verdict, `none` from a released one, and the configuration that this member had when it arrived. */
+  /** The leader's latest verdict, `none` before the first, and the configuration that this member had when it arrived. */
   private response: { verdict: HandoverVerdict | "none"; version?: ConfigVersion | undefined } = {
     verdict: "none",
   };
@@ -152,9 +148,7 @@ export class Handover {
     admin({ kind: "hand-over", id, departure, stop: this.exitAtMs === null ? "close" : "exit" }, stepMs)
       .then((value) => {
         this.hasAskedToLeave = departure === "permanent";
-        const verdict = typeof value === "string" ? (value as HandoverVerdict) : "none";
-        this.response = { verdict, version: replica.roster.history().at(-1) };
-        this.oldLeader = (value ?? null) === null ? lead : none;
+        this.response = { verdict: value as HandoverVerdict, version: replica.roster.history().at(-1) };
       })
       .catch((error: unknown) => {
         if (!(error instanceof MemberError))
@@ -259,17 +253,15 @@ export class Handover {
     return hasWaited;
   }
 
-  /** Whether another member serves work for which this one stays. A released member shows that only in its rejection of a probe. */
+  /** Whether another member serves work for which this one stays. One that is down or starting has none. */
   private async hasLastWork(id: NodeId): Promise<boolean> {
-    const request = (kind: number): Promise<Uint8Array> =>
-      this.deps.engine.transport.request(id, kind, new Uint8Array(0), { timeoutMs: 1000 });
+    const { transport } = this.deps.engine;
     const drains: readonly Drain[] = this.isVoter ? ["clients", "own"] : ["clients"];
     try {
-      return drains.includes(decodeText(await request(requestKind.drain)) as Drain);
-    } catch (error) {
-      if (!(error instanceof TransportError) || error.code !== "refused") return false;
-      const text = await request(requestKind.probe).catch(errorMessage);
-      return drains.some((drain) => stoppingTexts[drain] === text);
+      const response = await transport.request(id, requestKind.drain, new Uint8Array(0), { timeoutMs: 1000 });
+      return drains.includes(decodeText(response) as Drain);
+    } catch {
+      return false;
     }
   }
 
@@ -279,13 +271,7 @@ export class Handover {
    */
   private reviseDeparture(): void {
     const hasWaited = this.deps.engine.clock.now() - this.beganAtMs >= exitTiming.togetherMs;
-    const { verdict } = this.response;
-    // A released leader gives no verdict, and would shrink the voters even if all of them exit.
-    const isNeeded =
-      verdict === "none"
-        ? this.others.some(({ id, placement }) => placement?.departure === undefined && this.isRunning(id))
-        : verdict !== "keep-vote";
-    const mustPassVote = this.isVoter && hasWaited && isNeeded;
+    const mustPassVote = this.isVoter && hasWaited && this.response.verdict !== "keep-vote";
     this.departure = mustPassVote ? "permanent" : "restart";
   }
 
@@ -302,8 +288,8 @@ export class Handover {
       replica.roster.autopilot === null || (own !== undefined && own.placement === undefined);
     // Give up if no autopilot manages this member, or if it may keep its vote and has no majority to move it.
     if (isUnmanaged || (!mustPassVote && !this.hasMajority())) return false;
-    // Wait until the leader has recorded the departure, unless it runs a release that does not.
-    if (!this.isRecorded && (this.oldLeader === none || this.oldLeader !== node.lead)) return true;
+    // Wait until the leader has recorded the departure.
+    if (!this.isRecorded) return true;
     if (!this.isVoter || this.isPaused) return false;
     const { verdict } = this.response;
     if (verdict === "wait" || verdict === "none" || node.config.votersOutgoing.length > 0) return true;
@@ -333,8 +319,7 @@ export class Handover {
     if (conditions.isIsolated) return "an operator has isolated it";
     if (replica.roster.autopilot?.isPaused === true) return "the autopilot is paused";
     if (!this.hasMajority()) return "it cannot reach a majority of the voters";
-    if (!this.isRecorded)
-      return this.oldLeader === none ? "the leader has not responded" : "the leader runs an earlier release";
+    if (!this.isRecorded) return "the leader has not responded";
     return "no other member has caught up in time";
   }
 }

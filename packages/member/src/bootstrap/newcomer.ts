@@ -31,7 +31,6 @@ import type { Decision, LifeCycle } from "../life-cycle/life-cycle.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { ClusterExpiry, Sighting } from "../lost-majority-plug-in.ts";
 import { definiteError } from "../member-error.ts";
-import { findNamesake, otherClusterOf } from "../released-texts.ts";
 import type { Candidate } from "../replica/roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
 import { settingName } from "../terms.ts";
@@ -397,9 +396,9 @@ export class Newcomer {
     const asked = leading.length === 0 ? members : leading;
     const outcome = await this.askToJoin((asked[random.below(asked.length)] as FoundMember).address);
     if (typeof outcome === "string" || !("cause" in outcome)) return outcome;
-    const namesake = findNamesake(outcome, self.name, members);
+    const namesake = members.find(({ name }) => outcome.code === "name-exists" && name === self.name);
     if (namesake !== undefined && (await life.directory.hasSetAside()))
-      this.replacement = { id: namesake, heardAtMs: clock.now() };
+      this.replacement = { id: namesake.node.id, heardAtMs: clock.now() };
     return `the member at ${outcome.address} cannot add this node: ${outcome.text}`;
   }
 
@@ -469,15 +468,9 @@ export class Newcomer {
       propose: (ids) => {
         if (objection !== null) return null;
         const founders = this.chooseFounders(this.foundersAmong(ids, peers), poll);
-        // A founder of an earlier release, which records no `expect`, would start at another revision.
-        const isDated =
-          founders.some(({ placement }) => placement.isTemporary) &&
-          founders.every(({ placement }) => placement.expect !== undefined);
+        const isDated = founders.some(({ placement }) => placement.isTemporary);
         return {
-          // Earlier releases drop the fields that they do not know, and all founders must make the same first state.
-          founders: [...peers.values()].every(({ node }) => node.placement.names !== undefined)
-            ? founders.map((one) => ({ ...one }))
-            : founders.map(withReleasedFields),
+          founders: founders.map((one) => ({ ...one })),
           incarnation: isDated ? datedIncarnation(random, wallNow()) : randomIncarnation(random),
         };
       },
@@ -566,30 +559,14 @@ export class Newcomer {
   }
 }
 
-function withReleasedFields({
-  placement: { zone, leaderPriority, expect, isTemporary },
-  ...node
-}: Candidate): Candidate {
-  return {
-    ...node,
-    placement: {
-      zone,
-      leaderPriority,
-      ...(expect !== undefined && { expect }),
-      ...(isTemporary && { isTemporary }),
-    },
-  };
-}
-
 function newcomersIn({ statuses }: Poll): ReadonlyMap<NodeId, NewcomerStatus> {
   return new Map(
     [...statuses.values()].flatMap((one) => (one.stage === "newcomer" ? [[one.node.id, one]] : [])),
   );
 }
 
-function describeRefusal(failure: Failure): string {
-  const { address, text } = failure;
-  const otherCluster = otherClusterOf(failure);
+function describeRefusal({ address, cause, code, text }: Failure): string {
+  const otherCluster = cause === "wrongCluster" ? code : undefined;
   return otherCluster === undefined
     ? `${address} accepts connections, and may belong to a cluster: ${text}`
     : `${address} has another cluster token; to join its cluster, use the same token or ${settingName("--initial-cluster-id")} ${otherCluster}`;

@@ -24,7 +24,7 @@ import { pause } from "@quorate/foundation";
 import { majoritySize, type NodeId, none, type Random } from "@quorate/raft";
 import { type Transport, TransportError } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
-import { ByteReader } from "../format.ts";
+import { ByteReader, FormatError } from "../format.ts";
 import { voterListId } from "../ids.ts";
 import { definiteError, type MemberError } from "../member-error.ts";
 import { requestKind } from "../peer-requests.ts";
@@ -66,7 +66,7 @@ export const unnumbered = 0;
 /** The request of a member with an empty disk: whether it is known, and whether it may choose the incarnation. */
 export type BootstrapRequest = {
   readonly chooses: boolean;
-  /** The {@link voterListId} of its configured voters; 0 if it joins or runs an earlier version. */
+  /** The {@link voterListId} of its configured voters; 0 if it joins. */
   readonly list: number;
 };
 
@@ -74,8 +74,7 @@ export type BootstrapRequest = {
 export type BootstrapResponse = {
   /** The requester has participated before, so it has lost its data. */
   readonly isKnown: boolean;
-  /** `unsaid`: the responder runs an earlier version. */
-  readonly stage: "unsaid" | "unborn" | "born";
+  readonly stage: "unborn" | "born";
   /** The incarnation of the responder's cluster or, before bootstrap, the one that it would choose. */
   readonly incarnation: number;
   /** The member that the responder has promised to bootstrap with; 0 if none yet. */
@@ -86,9 +85,9 @@ export type BootstrapResponse = {
   readonly isRemoved?: boolean;
 };
 
-const stages = ["unsaid", "unborn", "born"] as const;
+/** On the wire, the stages count from 1. */
+const stages = ["unborn", "born"] as const;
 
-/** Members of earlier versions read the first field only. */
 export function encodeBootstrapRequest({ chooses, list }: BootstrapRequest): Uint8Array {
   return new ByteWriter()
     .varint(chooses ? 1 : 0)
@@ -96,19 +95,17 @@ export function encodeBootstrapRequest({ chooses, list }: BootstrapRequest): Uin
     .copy();
 }
 
-/** Members of earlier versions send an empty request. @throws FormatError */
+/** @throws FormatError */
 export function decodeBootstrapRequest(bytes: Uint8Array): BootstrapRequest {
   const reader = new ByteReader(bytes);
-  const chooses = reader.remaining > 0 && reader.varint() === 1;
-  return { chooses, list: reader.remaining > 0 ? reader.varint() : 0 };
+  return { chooses: reader.varint() === 1, list: reader.varint() };
 }
 
-/** Members of earlier versions read the first field only. */
 export function encodeBootstrapResponse(answer: BootstrapResponse): Uint8Array {
   const { isKnown, stage, incarnation, follows, isOtherList, isRemoved } = answer;
   return new ByteWriter()
     .varint(isKnown ? 1 : 0)
-    .varint(stages.indexOf(stage))
+    .varint(stages.indexOf(stage) + 1)
     .varint(incarnation)
     .varint(follows)
     .varint(isOtherList ? 1 : 0)
@@ -120,12 +117,11 @@ export function encodeBootstrapResponse(answer: BootstrapResponse): Uint8Array {
 export function decodeBootstrapResponse(bytes: Uint8Array): BootstrapResponse {
   const reader = new ByteReader(bytes);
   const isKnown = reader.varint() === 1;
-  const stage = reader.remaining === 0 ? "unsaid" : (stages[reader.varint()] ?? "unsaid");
-  if (stage === "unsaid")
-    return { isKnown, stage, incarnation: unnumbered, follows: none, isOtherList: false };
+  const stage = stages[reader.varint() - 1];
+  if (stage === undefined) throw new FormatError("the bootstrap response has an unknown stage");
   const incarnation = reader.varint();
   const follows = reader.varint();
-  const flag = (): boolean => reader.remaining > 0 && reader.varint() === 1;
+  const flag = (): boolean => reader.varint() === 1;
   return { isKnown, stage, incarnation, follows, isOtherList: flag(), isRemoved: flag() };
 }
 
@@ -250,7 +246,6 @@ export class Bootstrap {
     const isNew = this.strangers.size >= Math.min(others.size, majoritySize(others.size));
     if (isNew && born.length > 0) return mostFrequent(born);
     if (isNew && isJoining) return null;
-    if (isNew && all.some(({ stage }) => stage === "unsaid")) return unnumbered;
     // A learner takes no part in choosing the incarnation, and waits for the voters.
     if (!this.deps.voters.includes(this.deps.self)) return undefined;
     return this.beginTogether(all) ?? this.choose(answers);

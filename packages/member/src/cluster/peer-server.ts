@@ -10,7 +10,6 @@ import { decodeText } from "../format.ts";
 import type { Engine } from "../loop/engine.ts";
 import { definiteError, indeterminateError, MemberError, type MemberErrorCode } from "../member-error.ts";
 import { type Drain, decodeProposals, encodePlacement, requestKind } from "../peer-requests.ts";
-import { stoppingTexts } from "../released-texts.ts";
 import type { AutopilotState, Candidate, ClientWhen, Departure } from "../replica/roster.ts";
 import { encodeTail } from "../tail-survey.ts";
 import { tickMs } from "../timing.ts";
@@ -42,7 +41,7 @@ export type AdminRequest =
     }
   | { readonly kind: "step-down"; readonly options: StepDownOptions }
   | { readonly kind: "plan-step-down"; readonly to?: NodeId }
-  /** Queries how many entries each other member lags behind. Fails if `learner` is not ready to vote; 0.4.0 ignores that field. */
+  /** Queries how many entries each other member lags behind. Fails if `learner` is not ready to vote. */
   | { readonly kind: "lags"; readonly learner?: NodeId }
   | AutopilotRequest
   | IsolateRequest
@@ -53,12 +52,12 @@ export type AdminRequest =
 export type AutopilotRequest =
   /** Adds a node as a standby, or updates a member's entry. */
   | { readonly kind: "register"; readonly candidate: Candidate; readonly asClient?: ClientWhen | undefined }
-  /** A member is about to stop. With `stop`, which released members omit, it asks for a `HandoverVerdict`. The first release omits `departure` too. */
+  /** A member is about to stop, and asks for a `HandoverVerdict`. */
   | {
       readonly kind: "hand-over";
       readonly id: NodeId;
-      readonly departure?: Departure;
-      readonly stop?: "close" | "exit";
+      readonly departure: Departure;
+      readonly stop: "close" | "exit";
     }
   | { readonly kind: "set-autopilot"; readonly change: Partial<AutopilotState>; readonly by: string };
 
@@ -198,11 +197,7 @@ export class PeerServer {
         if (this.isolation.isLeaving)
           throw new TransportError("refused", "this member is being isolated", false);
         if (!this.engine.isRunning || this.management.isStopping)
-          throw new TransportError(
-            "refused",
-            stoppingTexts[this.management.handover?.drain ?? "none"],
-            false,
-          );
+          throw new TransportError("refused", "this member is stopping", false);
         return new Uint8Array(0);
       case requestKind.drain:
         return encodeText(this.management.handover?.drain ?? "none");

@@ -15,7 +15,7 @@ import { requestKind } from "../peer-requests.ts";
 
 const timeoutMs = 500;
 
-/** Resolves when the voters have responded, or after half a second. Earlier releases reject the notice. */
+/** Resolves when the voters have responded, or after half a second. */
 export async function sendRemovalNotice({ id, node, replica, transport }: Engine): Promise<void> {
   const { roster } = replica;
   const [before, removal] = roster.history().slice(-2);

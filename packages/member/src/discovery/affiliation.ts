@@ -100,7 +100,7 @@ export function chooseCluster(
 ): readonly FoundMember[] | string {
   const founders = found.filter(({ founding }) => founding !== null);
   if (founders.length > 0) return founders;
-  // Members of earlier releases do not report their incarnation.
+  // A member that has just been added, or is still starting, reports no incarnation.
   const reported = found.find(({ incarnation }) => incarnation !== undefined)?.incarnation;
   const clusters = [...Map.groupBy(found, ({ incarnation = reported }) => incarnation).values()];
   const related = clusters.filter((members) => isOwnCluster(self, members));

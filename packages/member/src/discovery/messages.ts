@@ -14,7 +14,7 @@ export const membersMax = 32;
 export const addressesPolledMax = 128;
 export const votersMax = 9;
 
-/** Earlier releases take an inquiry with a field `addresses` for a look-up, and reject all others. */
+/** The field `ask` distinguishes these from the other kinds of inquiry, such as a look-up. */
 export type Question =
   | StatusQuestion
   | { readonly ask: "join"; readonly candidate: Candidate; readonly asClient?: ClientWhen };
@@ -43,7 +43,7 @@ export type Heard = readonly { readonly id: NodeId; readonly ageMs: number }[];
 /** In {@link Heard}, the ID that stands for any member that has a leader. */
 export const anyLeader = 0;
 
-/** Here and in the statuses, earlier releases omit the optional fields. */
+/** A request for a node's status. */
 export type StatusQuestion = {
   readonly ask: "status";
   readonly id: NodeId;

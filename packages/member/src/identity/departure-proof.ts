@@ -31,7 +31,7 @@ export function isDepartureProven(
   // A cloned machine gets another host name, and so another member name. A replaced pod keeps both.
   if (config === undefined || own?.placement?.departure === undefined || own.name !== self.name) return false;
   const others = responses.filter(({ node }) => node.id !== self.id);
-  // Earlier releases report no departure, so they must know of no later configuration at all.
+  // A member that reports no departure has not applied it yet, or has seen a return. So it must know of no later configuration at all.
   const knowsNoLaterRun = ({ requester, lineage }: MemberStatusResponse): boolean =>
     (requester?.departedAt ?? lineage?.changes.at(-1)?.index ?? Number.POSITIVE_INFINITY) <= applied;
   // The silent voters must be no majority, even with an original among them that has returned beyond a partition.

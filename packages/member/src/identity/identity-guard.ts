@@ -19,7 +19,6 @@ import { exclusion } from "../life-cycle/decide.ts";
 import { admissible, judgeEmptyMember } from "../life-cycle/identity-verdicts.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { Haste, MemberRecovery } from "../lost-majority-plug-in.ts";
-import { isUninformed, uninformedText } from "../released-texts.ts";
 import { settingName } from "../terms.ts";
 import { ClaimWatch } from "./claim-watch.ts";
 import {
@@ -44,17 +43,6 @@ export const seedSearchMs = 1500;
 /** A link that closes this soon after a message was working. It is longer than the pause between two pings. */
 const suddenMs = 2000;
 
-/** These names are in the released types. */
-type ReleasedMajority = Record<
-  "answer" | "check" | "describeOutlook" | "isNamed" | "isRecovering" | "noteStatus",
-  never
-> &
-  Record<"observe" | "pollEveryMs" | "settles" | "tenureMs" | "waits" | "wantsPoll", never>;
-type ReleasedLeftover = Record<
-  "beforeServing" | "hadFullStop" | "isInTheWay" | "isStarting" | "noteFullStop" | "resumedAtMs",
-  never
->;
-
 export class IdentityGuard {
   /** The other members of this cluster that responded to the last search. */
   members: readonly FoundMember[] = [];
@@ -65,10 +53,6 @@ export class IdentityGuard {
   readonly isNew: boolean;
   /** Whether the recovery of a lost majority needs continuous polls. */
   isWatching = false;
-  /** @deprecated Always null: the plug-in has this state. */
-  readonly majority: ReleasedMajority | null = null;
-  /** @deprecated Always null: the plug-in has this state. */
-  readonly leftover: ReleasedLeftover | null = null;
   private readonly deps: IdentityDeps;
   private readonly log: ConflictLog;
   private readonly claims: ClaimWatch;
@@ -178,7 +162,9 @@ export class IdentityGuard {
       discovery.mention(addresses.filter(isAddress));
       this.claims.noteDial();
     }
-    return isNew && state?.roster.get(id) === undefined && uninformedText;
+    return (
+      isNew && state?.roster.get(id) === undefined && "a new member has not received the member list yet"
+    );
   }
 
   /** Completes this member's response to a poll. @throws MemberError */
@@ -210,7 +196,7 @@ export class IdentityGuard {
       ...(state && { name: state.roster.get(id)?.name }),
       ...(state && { lineage: lineageAt(state.applied, state.roster) }),
       ...(!isStatic && { scope: withoutLeavers(discovery.refreshedScope(), state?.roster, question.at) }),
-      // Peers of any release dial the addresses in a status.
+      // Peers dial the addresses in a status.
       node: claim === "held" ? status.node : { id, addresses: [] },
     };
   }
@@ -238,7 +224,8 @@ export class IdentityGuard {
       this.removal.noteRejection(event, this.hasHadLeader);
       if (this.readState !== null) clock.defer(() => this.updateLinks());
     }
-    if (cause === "identity" && !isUninformed(event)) {
+    // A new member that cannot check a dialer yet is no evidence of a conflict.
+    if (cause === "identity" && event.code !== "undecided") {
       const who = isDialer
         ? `${event.address} rejects this process`
         : `a process at ${event.advertised?.join(", ")} is kept out`;

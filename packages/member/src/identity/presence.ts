@@ -82,7 +82,7 @@ export class Presence {
       ? `an operator has set that; change it with: quorate autopilot voters ${expect}`
       : isPaused
         ? "the autopilot is paused"
-        : "other running members expect another number, or run an earlier release";
+        : "other running members expect another number";
     const message = `${settingName("--bootstrap-expect")} is ${expect}, but the number of voters stays ${voters}, because ${cause}`;
     engine.emit({ kind: "membership", step: "voters-differ", message });
   }

@@ -55,12 +55,7 @@ export class RemovalWatch {
       ) ?? [];
     const witness = members.find(({ isRemoved }) => isRemoved);
     const stranger = address === undefined ? "none" : "other-cluster";
-    const accuser =
-      witness === undefined
-        ? stranger
-        : witness.incarnation === undefined
-          ? "earlier-release"
-          : "own-cluster";
+    const accuser = witness === undefined ? stranger : "own-cluster";
     const isWorking =
       (state.hasHadLeader && !state.hasLostQuorum) || members.some((one) => one.hasLeader && !one.isRemoved);
     const isProven = state.roster.isRemoved(id) || isRemovalProven(state.incarnation, related);
@@ -81,7 +76,7 @@ export class RemovalWatch {
         0,
         "replaced",
       );
-    else if (!isProven && accuser !== "none" && !(isStatic && accuser === "earlier-release"))
+    else if (!isProven && accuser !== "none")
       this.log.report(
         `the member at ${address} reports that this one was removed, but is not known to belong to the same cluster incarnation: it may have been rescued, or forced to be a new cluster. This member keeps its data${isWorking ? "" : isStatic ? " and stops" : " and waits"}. ${replacedRemedy}`,
         // Some members apply a removal a moment later than others.

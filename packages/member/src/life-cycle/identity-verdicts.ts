@@ -102,8 +102,8 @@ export function isRemovalProven(
 
 export type RemovalEvidence = {
   readonly isProven: boolean;
-  /** Who reports the removal: a member of this cluster incarnation, one of a release that names none, or one of another. */
-  readonly accuser: "none" | "own-cluster" | "earlier-release" | "other-cluster";
+  /** Who reports the removal: a member of this cluster incarnation, or one of another. */
+  readonly accuser: "none" | "own-cluster" | "other-cluster";
   /** Whether this member's cluster has a leader, here or at another member. */
   readonly isWorking: boolean;
   /** Whether this member has had a leader while another cluster reported its removal. */
@@ -128,8 +128,7 @@ export function judgeRemoval({
   const isReplaced = !isProven && accuser === "other-cluster" && !hasOutlivedAccuser;
   const replacement = isWorking ? "revoke" : isReplaced ? "record" : "keep";
   // A static member keeps its data when it stops, so it needs no proof.
-  if (isProven || (isStatic && (!isWorking || accuser === "earlier-release")))
-    return { membership: "removed", replacement };
+  if (isProven || (isStatic && !isWorking)) return { membership: "removed", replacement };
   return { membership: accuser === "none" || isWorking ? "member" : "accused", replacement };
 }
 

@@ -146,9 +146,7 @@ export class Engine implements LoopContext {
 
     const { replica, log, clock } = deps;
     const incarnation = replica.applied > 0 ? replica.roster.incarnation : deps.incarnation;
-    this.incarnationGuard = new IncarnationGuard(incarnation, (peer, other) =>
-      this.noteOtherIncarnation(peer, other),
-    );
+    this.incarnationGuard = new IncarnationGuard(incarnation, (peer) => this.noteOtherIncarnation(peer));
     this.snapshotter = new Snapshotter(this, {
       healthOf: (peer) => this.conditions.health(peer),
       waitsForRoom: (peer) => this.room.levelOf(peer) === "full" && this.progress.stalled().includes(peer),
@@ -391,13 +389,12 @@ export class Engine implements LoopContext {
    * A member appeared with data of another incarnation: either it or this member was down when the others bootstrapped
    * again.
    */
-  private noteOtherIncarnation(peer: NodeId, incarnation: number): void {
+  private noteOtherIncarnation(peer: NodeId): void {
     const { replica } = this;
     const nameOf = (id: NodeId): string => describeMember(replica.roster.get(id) ?? { id, name: "" });
     const majority = this.incarnationGuard.majorityElsewhere(this.node.config);
     if (majority.length === 0) {
-      const version = incarnation === 0 ? "; if it runs an earlier version, upgrade it first" : "";
-      const message = `${nameOf(peer)} has data from another bootstrap of this cluster and is ignored; if the cluster does not need that data, move its data directory away and start it again${version}`;
+      const message = `${nameOf(peer)} has data from another bootstrap of this cluster and is ignored; if the cluster does not need that data, move its data directory away and start it again`;
       this.emit({ kind: "membership", step: "other-birth", message, peer });
       return;
     }

@@ -13,9 +13,9 @@ export class IncarnationGuard {
   /** Members whose last message carried another incarnation. */
   private readonly others = new Map<NodeId, number>();
   /** Called once for a member that appears with another incarnation. */
-  private readonly onOther: (peer: NodeId, incarnation: number) => void;
+  private readonly onOther: (peer: NodeId) => void;
 
-  constructor(own: number | null, onOther: (peer: NodeId, incarnation: number) => void) {
+  constructor(own: number | null, onOther: (peer: NodeId) => void) {
     this.own = own;
     this.onOther = onOther;
   }
@@ -43,7 +43,7 @@ export class IncarnationGuard {
     }
     if (this.others.get(from) !== clusterIncarnation) {
       this.others.set(from, clusterIncarnation);
-      this.onOther(from, clusterIncarnation);
+      this.onOther(from);
     }
     return false;
   }

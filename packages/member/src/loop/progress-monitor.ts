@@ -2,8 +2,7 @@
  * The definition of a healthy member: it is reachable, responds to the leader's Raft messages, and has stored what the leader had
  * in its log a moment ago. A link alone proves little, because a member keeps it under repair, with a stalled disk, and between crashes.
  *
- * Only the leader sees progress. While any member makes none, the leader reports that to the others in the body of a probe, which
- * earlier releases ignore.
+ * Only the leader sees progress. While any member makes none, the leader reports that to the others in the body of a probe.
  */
 
 import { ByteWriter } from "@quorate/bytes";

@@ -260,7 +260,7 @@ export class Room {
     this.report();
   }
 
-  /** A lost report is repeated, and an outdated one expires. Earlier releases reject it. */
+  /** A lost report is repeated, and an outdated one expires. */
   private report(): void {
     const { transport, isRunning } = this.loop;
     const bytes = Uint8Array.of(levels.indexOf(this.level));

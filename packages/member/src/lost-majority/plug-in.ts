@@ -54,7 +54,7 @@ function forMember(deps: RecoveryDeps): MemberRecovery | null {
     save: () => life.noteWaits(watch?.waits ?? null),
     answer: (question, status) => ({
       ...status,
-      ...directory?.answer(question, mayBeAbandoned()),
+      ...directory?.answer(mayBeAbandoned()),
       ...watch?.answer(question),
       ...(status.shortage && { shortage: { ...status.shortage, outlook: watch?.describeOutlook() } }),
     }),

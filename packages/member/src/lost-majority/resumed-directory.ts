@@ -8,12 +8,11 @@ import { foundingTimeOf } from "../cluster/bootstrap.ts";
 import { waitFor } from "../cluster/waiting.ts";
 import type { FoundMember } from "../discovery/affiliation.ts";
 import { membersAmong, type Poll } from "../discovery/discovery.ts";
-import type { MemberStatusResponse, StatusQuestion } from "../discovery/messages.ts";
+import type { MemberStatusResponse } from "../discovery/messages.ts";
 import { isSeedOfTest } from "../life-cycle/data-fate.ts";
 import type { Judgement } from "../life-cycle/identity-verdicts.ts";
 import { judgeResumption } from "../life-cycle/majority-verdicts.ts";
 import type { Haste, RecoveryDeps } from "../lost-majority-plug-in.ts";
-import { definiteError } from "../member-error.ts";
 
 /** How long a start waits to learn whether any member has kept running. */
 const pollWaitMs = 5000;
@@ -81,14 +80,7 @@ export class ResumedDirectory {
     if (this.isResuming) this.phase = 2 * silent.length < scope.addresses.length ? "connected" : "isolated";
   }
 
-  /** @throws MemberError */
-  answer(
-    { at, incarnation, hasLeader }: StatusQuestion,
-    mayBeAbandoned: boolean,
-  ): Partial<MemberStatusResponse> {
-    // An empty node of an earlier release, which does not say whether it has a leader, would never forget this cluster.
-    if (mayBeAbandoned && at.length > 0 && incarnation === undefined && hasLeader === undefined)
-      throw definiteError("refused", "this replica is resuming its temporary directory");
+  answer(mayBeAbandoned: boolean): Partial<MemberStatusResponse> {
     return { ...(this.isStarting && { isStarting: true }), ...(mayBeAbandoned && { isLeftover: true }) };
   }
 
@@ -98,10 +90,7 @@ export class ResumedDirectory {
     const { roster } = engine.replica;
     await waitFor(engine, () => this.stop !== "unknown" || null, pollWaitMs);
     this.noteStop("partial");
-    // Earlier releases, which record no names, fail at a raise.
-    const canRaise =
-      foundingTimeOf(roster.incarnation) !== null &&
-      roster.list().every(({ placement }) => placement?.names !== undefined);
+    const canRaise = foundingTimeOf(roster.incarnation) !== null;
     if (this.stop === "full" && canRaise && life.tokens !== null && life.tokens.latest() < this.startedAtUs)
       await life.tokens.raise(Math.floor(wallNow()) * 1000, "keep");
     this.isStarting = false;

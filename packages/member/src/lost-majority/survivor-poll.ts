@@ -134,7 +134,7 @@ export class SurvivorPoll {
     for (const [address, status] of responses) {
       if (!("stage" in status)) continue;
       if (status.heard === undefined && (status.stage === "member" || status.isClient === true))
-        return `the replica at ${address} runs an earlier release, or does not allow this`;
+        return `the replica at ${address} does not allow a recovery from a lost majority`;
       if (status.stage === "member" && status.hasLeader === true)
         return `the member at ${address} has a leader`;
     }

@@ -37,7 +37,7 @@ const askTimeoutMs = 2000;
 /** For a request that is about no key in particular. */
 export const noKey: EncryptionKeyName = { id: "", check: new Uint8Array(0) };
 
-/** A member's response. `unsupported`: it is of an older version, or still starting. */
+/** A member's response. `unsupported`: it is still starting. */
 type PollResponse = {
   readonly peer: MemberInfo;
   readonly answer: EncryptionResponse | "silent" | "unsupported";
@@ -80,7 +80,7 @@ export class EncryptionNegotiator {
   }
 
   /** This member's response to a peer's query about a key. */
-  answer({ id, check }: EncryptionKeyName): EncryptionResponse {
+  answer({ id, check }: EncryptionKeyName): Omit<EncryptionResponse, "spare"> {
     const { store, keys } = this.deps;
     const asked = [{ id, check, isNeeded: true }];
     const hasKey = missingKey({ ...nothing, keys: asked }, keys.names) === null;
@@ -194,7 +194,7 @@ export class EncryptionNegotiator {
       lacking && `${lacking} must have it, too`,
       silent &&
         `no response from ${silent} (every member must confirm the key: start it, or remove it from the cluster)`,
-      unsupported && `${unsupported} is still starting, or runs a version without encryption`,
+      unsupported && `${unsupported} is still starting`,
     ];
     return reasons.filter((reason) => reason !== "").join("; ") || null;
   }

@@ -62,9 +62,5 @@ export class KeyRetirement {
 }
 
 function canSpare(answer: EncryptionResponse | string, id: string): boolean {
-  if (typeof answer === "string") return false;
-  // An older member reports only its state. Its versions are the same as this member's, which were counted.
-  return (
-    answer.spare?.includes(id) ?? answer.agreed?.keys.some((key) => key.id === id && !key.isNeeded) ?? false
-  );
+  return typeof answer !== "string" && answer.spare.includes(id);
 }

@@ -9,7 +9,7 @@ import type { Socket } from "node:net";
 import { type Clock, pause } from "@quorate/foundation";
 import { CallLink } from "../calls/call-link.ts";
 
-/** One is enough, but it may be stopping too, or run an earlier release. */
+/** One is enough, but it may be stopping too. */
 const receiversMax = 2;
 /** How long the notice may delay the exit. Without it, the holds wait for a restart or their TTL. */
 const waitMs = 500;
