@@ -147,7 +147,7 @@ describe("admission", () => {
   const policy: AdmissionPolicy = {
     clusterId,
     self: 1,
-    versions: { min: 1, max: 2 },
+    versions: { min: 6, max: 7 },
     isolated: false,
     isFormer: (id) => id === 7n,
     isRemoved: (id) => id === 66,
@@ -156,10 +156,10 @@ describe("admission", () => {
   };
 
   it("admits a member of the cluster, known or not", () => {
-    assert.deepEqual(admit(helloOf(), policy), { admitted: true, version: 1 });
-    assert.deepEqual(admit(helloOf({ versions: { min: 2, max: 7 } }), policy), {
+    assert.deepEqual(admit(helloOf(), policy), { admitted: true, version: 7 });
+    assert.deepEqual(admit(helloOf({ versions: { min: 1, max: 6 } }), policy), {
       admitted: true,
-      version: 2,
+      version: 6,
     });
   });
 
@@ -171,7 +171,7 @@ describe("admission", () => {
       ["ownId", [helloOf({ from: 1 }), policy]],
       ["ownId", [helloOf({ from: 0 }), policy]],
       ["removed", [helloOf({ from: 66 }), policy]],
-      ["noCommonVersion", [helloOf({ versions: { min: 3, max: 9 } }), policy]],
+      ["noCommonVersion", [helloOf({ versions: { min: 1, max: 5 } }), policy]],
       ["isolated", [helloOf(), { ...policy, isolated: true }]],
       ["crowded", [helloOf(), { ...policy, hasRoomFor: () => false }]],
       ["certificateName", [helloOf(), { ...policy, isNameAllowed: () => false }]],
