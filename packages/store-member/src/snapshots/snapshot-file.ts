@@ -7,7 +7,7 @@
  * └─────────────────────── a multiple of 512 bytes ──────────────────┘
  * ```
  *
- * The registry section (`registry-backup.ts`) is text without a zero byte, and may be empty. Earlier releases skip it as padding.
+ * The registry section (`registry-backup.ts`) is text without a zero byte, and may be empty. A reader that does not know it skips it as padding.
  * The state begins with its own magic number, `QSNP`, and carries its own checksums. A snapshot of etcd is a bbolt file with
  * the same SHA-256 behind it, or without, if it was copied from a data directory.
  */
