@@ -34,12 +34,13 @@ async function makeMembers(context: TestContext, isSelfForming: boolean, flags: 
     const client = createClient({ endpoints: [url], requestTimeoutMs: 5000 });
     context.after(() => client.close());
     let running: Subprocess | null = null;
+    const launch = (launcher: string): Subprocess => (running = quorate(context, args, {}, "", launcher));
     return {
       ...{ name, url, client, acknowledged: new Map<string, number>() },
       wipe: () => rmSync(join(dir, name), { recursive: true, force: true }),
+      launch,
       async start(launcher: string): Promise<void> {
-        running = quorate(context, args, {}, "", launcher);
-        await running.line(/"event":"ready"/);
+        await launch(launcher).line(/"event":"ready"/);
       },
       async stop(signal: "SIGTERM" | "SIGKILL"): Promise<void> {
         running?.signal(signal);
@@ -201,4 +202,19 @@ test("a cluster of 0.3.0 upgrades with all members stopped, keeps its data, and 
     await context.test(`with ${bootstrap}`, { timeout: 300_000 }, (inner) =>
       upgradeStopped(inner, previous, isSelfForming),
     );
+});
+
+test("a member of 0.4.0 and a new one reject each other, and the new one's log names the upgrade through 0.6.0", {
+  timeout: 300_000,
+}, async (context) => {
+  const previous = launcherOf(context, "0e20403");
+  const [old = assert.fail(), upgraded = assert.fail()] = await makeMembers(context, false, []);
+  // Two of the three members would be a majority.
+  const [oldProcess, newProcess] = [old.launch(previous), upgraded.launch(program)];
+  const rejection = '"cause":"noCommonVersion"';
+  await oldProcess.line(rejection);
+  // The first line of the log has the member's own version, so only the message of a rejection counts.
+  await newProcess.line(new RegExp(`${rejection}.*"msg":".*0\\.6\\.0`));
+  for (const { client } of [old, upgraded])
+    await assert.rejects(client.put("key", "", { timeoutMs: 2000 }), { name: "ClientError" });
 });
