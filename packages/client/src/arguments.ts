@@ -1,6 +1,6 @@
 /**
  * Checks of arguments, for callers without a type checker. A value that would be misread is rejected. One that is outside the
- * types but has the intended effect causes a warning, because released programs pass such values.
+ * types but has the intended effect causes a warning.
  */
 
 import { isTypedArray, isUint8Array } from "node:util/types";

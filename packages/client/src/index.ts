@@ -30,7 +30,6 @@ export {
   type ClientErrorDetails,
   type Outcome,
 } from "./client-error.ts";
-// oxlint-disable-next-line typescript/no-deprecated -- released names stay importable
 export { type FormerClock, toClock } from "./clock-option.ts";
 export { connect, createClient } from "./connect.ts";
 export type { Counter, NextOptions } from "./coordination/counter.ts";

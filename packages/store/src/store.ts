@@ -145,8 +145,8 @@ export type Flusher = {
 
 /** Statistics of a store: operation counts since it was opened, and its current state. */
 export type StoreStatistics = Readonly<OperationCounts> & {
-  /** Live keys. Never null; earlier releases returned null while they counted after a start. */
-  readonly keys: number | null;
+  /** Live keys. */
+  readonly keys: number;
   /** Views of a former state that reads, snapshots and hashes hold open. */
   readonly openReads: number;
   readonly isDefragmenting: boolean;

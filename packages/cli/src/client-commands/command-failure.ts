@@ -29,8 +29,6 @@ export const clientExitCode = {
   badArguments: 128,
 } as const;
 
-export type ClientExitCode = (typeof clientExitCode)[keyof typeof clientExitCode];
-
 /** Ends a command. The message is one line that names the input and the remedy; empty if the error has been printed. */
 export class CommandFailure extends Error {
   readonly exitCode: number;

@@ -3385,7 +3385,7 @@ export type SetNamespaceRequest = {
   readonly name: string;
   /** ap or cp. Empty, if ids is given: unchanged. */
   readonly mode: string;
-  /** per-host or unique. Empty: unchanged. Send it without a mode: release 0.5.0 then rejects the request instead of ignoring the field. */
+  /** per-host or unique. Empty: unchanged. */
   readonly ids: string;
 };
 

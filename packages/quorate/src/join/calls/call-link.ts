@@ -74,8 +74,6 @@ const lengthBytes = 4;
 const copiedBytesMax = 1024 * 1024;
 /** Above the largest response that any memory budget allows. */
 const messageBytesMax = 2 ** 31;
-/** Follows a replica's name in a refusal. */
-export const earlierRelease = "runs an earlier release of Quorate; deploy this one";
 /** Longer than two relays take to give up on a member. */
 const replyWaitMs = 4000;
 
@@ -169,12 +167,11 @@ export async function requestConnection(
   const link = new CallLink(socket, (message) => resolve(message.kind === "note" ? message.note : null));
   const cancelTimer = setDeadline(systemClock, () => resolve(null), replyWaitMs);
   void link.closed.then(() => resolve(null));
-  // An earlier release takes the caller for a client, and greets it.
-  link.note({ connectTo, declinesInvitations: true });
+  link.note({ connectTo });
   const reply = await promise;
   cancelTimer();
   link.detach();
-  return reply && { refusal: `${reply.name} ${earlierRelease}`, ...reply };
+  return reply && { ...reply, refusal: reply.refusal ?? "it serves no commands" };
 }
 
 /** Encodes all of a message but its frame, which comes last. */

@@ -5,7 +5,7 @@
 import { SharedDirectory } from "../directory/shared-directory.ts";
 import { requestConnection } from "./call-link.ts";
 
-export { earlierRelease, requestConnection } from "./call-link.ts";
+export { requestConnection } from "./call-link.ts";
 export { splice } from "./operator-relay.ts";
 
 /** A running replica that this user may reach. */
@@ -15,7 +15,7 @@ export type LocalReplica = {
   readonly name: string;
   /** The working directory of its process. */
   readonly folder: string;
-  /** Its `coordination.prefix`; absent for an earlier release. */
+  /** Its `coordination.prefix`. */
   readonly prefix: string | undefined;
   /** Equal for the replicas of one cluster. */
   readonly deployment: string;
