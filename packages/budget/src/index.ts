@@ -4,13 +4,7 @@
 
 export type { ClientUsage, HeavyClient } from "./clients.ts";
 export { FairQueue } from "./fair-queue.ts";
-export {
-  type BudgetStatistics,
-  type CallAccount,
-  callEnded,
-  MemoryBudget,
-  type WorkClass,
-} from "./memory-budget.ts";
+export { type CallAccount, callEnded, MemoryBudget } from "./memory-budget.ts";
 export type { ResidentShare } from "./memory-pool.ts";
 export { type MemoryShares, memoryBudgetBytesMin, memoryShares } from "./memory-shares.ts";
 export { restartResponse, smallResponseBytes } from "./response-memory.ts";

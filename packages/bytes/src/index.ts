@@ -2,7 +2,7 @@
  * The public interface of `@quorate/bytes`. See README.md.
  */
 
-export { formatDuration, parseDurationMs } from "@quorate/foundation";
+export { parseDurationMs } from "@quorate/foundation";
 export { ByteReader, type CorruptError } from "./byte-reader.ts";
 export {
   compareBytes,
@@ -16,7 +16,7 @@ export {
   successorOf,
   viewOf,
 } from "./byte-string.ts";
-export { ByteWriter, type ByteWriterOptions, lentBytesMin } from "./byte-writer.ts";
+export { ByteWriter, lentBytesMin } from "./byte-writer.ts";
 export { crc32, crc32c } from "./checksum.ts";
 export { putBefore, withHeadRoom } from "./head-room.ts";
 export {

@@ -7,14 +7,7 @@ export type { Cluster } from "./administration/cluster.ts";
 export type { EndpointStatus, Maintenance } from "./administration/maintenance.ts";
 export { backOffMs, type Random } from "./backoff.ts";
 export type { CallOptions } from "./calls/caller.ts";
-export type {
-  CallLimits,
-  CallMetadata,
-  Connection,
-  DuplexStream,
-  OpenStream,
-  StreamListener,
-} from "./calls/connection.ts";
+export type { CallLimits, Connection, DuplexStream, OpenStream, StreamListener } from "./calls/connection.ts";
 export { statusError } from "./calls/status.ts";
 export type {
   SessionListener,

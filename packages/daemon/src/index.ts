@@ -7,7 +7,7 @@ export { EventLog } from "./log/event-log.ts";
 export { type Log, type LogFields, makeLogger, writerFor } from "./log/log.ts";
 export { RecentLines } from "./log/recent-lines.ts";
 export { untilCurrent } from "./readiness.ts";
-export { type DaemonHost, type DaemonOutcome, runDaemon } from "./run-daemon.ts";
+export { runDaemon } from "./run-daemon.ts";
 export { hasData, prepareDirectories } from "./settings/data-directory.ts";
 export { readSettings } from "./settings/settings.ts";
 export { startFailure } from "./start-failure.ts";

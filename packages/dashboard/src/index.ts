@@ -14,9 +14,7 @@ export type {
   LimitView,
   LinkView,
   LockKeysView,
-  LossReason,
   LostLeaderView,
   MemberView,
   PageName,
-  SamplesView,
 } from "./view.ts";

@@ -3,8 +3,8 @@
  */
 
 export { type Diagnosis, diagnose, type Stretch, type TermRow } from "./diagnosis.ts";
-export type { EventKind, Level, LogEvent, Place, Product } from "./event.ts";
-export type { Confidence, Evidence, Finding, Severity } from "./finding.ts";
+export type { Level, LogEvent } from "./event.ts";
+export type { Evidence, Finding, Severity } from "./finding.ts";
 export type { Judgement, Outcome } from "./judgement.ts";
 export { isArchiveLate } from "./live/archive.ts";
 export { isSameAddress } from "./live/availability.ts";

@@ -7,7 +7,7 @@ export { aborted, type CancelTimer, type Clock, pause, timerMsMax, type WallCloc
 export { type ConnectionError, connectionErrorOf } from "./connection-error.ts";
 export { Deadline, deadlineClock, setDeadline, withDeadline } from "./deadline.ts";
 export { formatDuration, parseDaysMs, parseDurationMs } from "./duration.ts";
-export { compareHashes, type HashComparison, type MemberHash } from "./hash-comparison.ts";
+export { compareHashes, type HashComparison } from "./hash-comparison.ts";
 export { bytesText, median } from "./measurements.ts";
 export { nearest } from "./nearest.ts";
 export { nodeVersionProblem } from "./node-version.ts";

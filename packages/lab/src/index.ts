@@ -5,8 +5,8 @@
 export { beginDiskFault } from "./faults/disk.ts";
 export { checkRunnable, remarksOn } from "./faults/reach.ts";
 export { LabError } from "./lab-error.ts";
-export { type LiveOptions, type LiveRun, runLive } from "./live-run.ts";
+export { type LiveRun, runLive } from "./live-run.ts";
 export { orNull } from "./members/live-member.ts";
-export type { LocalTarget, RemoteTarget, Target } from "./members/target.ts";
+export type { LocalTarget, Target } from "./members/target.ts";
 export { findFaketime, WallClock } from "./members/wall-clock.ts";
 export { Namespaces } from "./network/namespaces.ts";

@@ -2,7 +2,6 @@
  * The public interface of `@quorate/member`. See README.md.
  */
 
-export { RisingMap } from "@quorate/foundation";
 export {
   assembleMember,
   closeLinks,
@@ -16,13 +15,7 @@ export { type MemberClock, nextIteration } from "./clock.ts";
 export type { ApplicationHandler } from "./cluster/application-requests.ts";
 export { randomIncarnation } from "./cluster/bootstrap.ts";
 export type { Leadership } from "./cluster/leadership.ts";
-export {
-  type FoundMember,
-  type Inquired,
-  type LookedUp,
-  type LookUpQuestion,
-  lookUp,
-} from "./cluster/look-up.ts";
+export { type Inquired, type LookedUp, lookUp } from "./cluster/look-up.ts";
 export {
   failureTolerance,
   type LinkStatus,
@@ -42,7 +35,6 @@ export {
 } from "./cluster/rescue.ts";
 export { Session } from "./cluster/session.ts";
 export type { StepDownOptions, StepDownPlan } from "./cluster/step-down.ts";
-export type { BootstrapGuard } from "./discovery/settings.ts";
 export {
   type AutopilotTiming,
   autopilotTimingDefault,

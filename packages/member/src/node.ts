@@ -42,23 +42,15 @@ import { ownId, readIntactIdentity, readMemberIdentity, readMemberIdentityOn } f
 import { resolveTiming, tickMs } from "./timing.ts";
 
 /** The check of Node's version, and durable operations on files that are kept beside a member's log. */
-export { checkNodeVersion, NodeDisk, renameFile, replaceFile, syncDirectory, Volume } from "@quorate/storage";
+export { NodeDisk, renameFile, syncDirectory, Volume } from "@quorate/storage";
 /** Node's clock and random source, and certificate handling, for servers that apply the same rules to clients. */
 export {
   type CertificateEnd,
-  type CertificateRejection,
-  CredentialFiles,
   type Credentials,
-  isForHost,
   isWildcard,
   makeNodeClock,
   nodeRandom,
-  nodeSockets,
-  peerCertificate,
-  rejectedByAlert,
-  rejectedCertificate,
   type Sockets,
-  subjectOf,
 } from "@quorate/transport";
 export { findRunningMember, openDiscovery } from "./discovery/node-discovery.ts";
 export { followOwnHost, waitForOwnHost } from "./discovery/own-host.ts";

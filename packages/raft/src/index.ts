@@ -5,7 +5,6 @@
 export {
   asV2,
   type ConfChange,
-  type ConfChangeKind,
   type ConfChangeSingle,
   ConfChangeTransition,
   ConfChangeType,
@@ -39,7 +38,6 @@ export {
   isJoint,
   leaveJoint,
   type Membership,
-  type MembershipContext,
   restoreMembership,
 } from "./membership.ts";
 export { MemoryStorage } from "./memory-storage.ts";
@@ -55,7 +53,6 @@ export {
   makeMessage,
   messageName,
   noMessages,
-  transferContext,
   VoteRefusal,
 } from "./message.ts";
 export { accepted, type Outcome, RaftError, type Refusal, type RefusalCode, refuse } from "./outcome.ts";

@@ -2,7 +2,7 @@
  * The public interface of `@quorate/registry`. See README.md.
  */
 
-export { Directory, type DirectoryListener, type Follower, type Following } from "./directory.ts";
+export { Directory, type Following } from "./directory.ts";
 export type { RegistryEvent, RegistryEventSink } from "./event.ts";
 export {
   keepDisplacedInstances,
@@ -13,13 +13,11 @@ export { IndexTable, topicCharsMax } from "./index-table.ts";
 export {
   encodeEndpoint,
   instanceKey,
-  type KeyVersion,
   namespacePrefix,
   namespacesPrefix,
   outOfServiceKey,
   readEndpoint,
   removalKey,
-  removalsPrefix,
   roleHeldText,
   roleKey,
   rolesPrefix,
@@ -48,7 +46,6 @@ export {
   type Check,
   type CheckDefinition,
   type Endpoint,
-  type Flapping,
   type Health,
   healthOf,
   type Instance,
@@ -64,8 +61,6 @@ export {
   type RemovalReason,
   reportedHealthOf,
   reportedStatusOf,
-  type Stamps,
-  type Version,
   withoutSecrets,
   worstOf,
 } from "./records/instance.ts";
@@ -87,10 +82,4 @@ export {
   type Staleness,
 } from "./registry-node.ts";
 export type { ProbeResult, Prober, RegistryJournal, RegistryLinks, RegistrySeams } from "./seams.ts";
-export {
-  type RegistryLimits,
-  type RegistrySettings,
-  type RegistryTiming,
-  registryLimitsDefault,
-  registryTimingDefault,
-} from "./settings.ts";
+export { type RegistrySettings, registryLimitsDefault } from "./settings.ts";

@@ -4,13 +4,7 @@
 
 export type { Rate } from "@quorate/foundation";
 export { acceptCall, type CallHead } from "./calls/accept-call.ts";
-export type {
-  CallContext,
-  DuplexHandler,
-  ResponseSink,
-  ServerStreamHandler,
-  UnaryHandler,
-} from "./calls/call.ts";
+export type { CallContext, ResponseSink } from "./calls/call.ts";
 export { type CallEnvironment, type CallObserver, makeCallEnvironment } from "./calls/call-environment.ts";
 export type { CallTracer, TracedCall } from "./calls/call-tracer.ts";
 export type { CallReceiver, CallWire } from "./calls/call-wire.ts";
@@ -53,4 +47,4 @@ export {
 } from "./listen/rpc-server.ts";
 export type { TlsSettings } from "./listen/tls-settings.ts";
 export { hostOf, type Now, RateLimit } from "./rate-limit.ts";
-export { type RpcLimits, rpcLimitsDefault } from "./rpc-limits.ts";
+export { rpcLimitsDefault } from "./rpc-limits.ts";

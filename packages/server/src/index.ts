@@ -3,12 +3,8 @@
  */
 
 export {
-  type DeregisterOptions,
-  defaultNamespace,
   type IdMode,
-  type NamedBeat,
   type QueryMetadata,
-  type RegistrationOptions,
   RegistryApi,
   type RegistryCaller,
   registeredFrom,
@@ -16,18 +12,11 @@ export {
 export type {
   CallContext,
   CallTracer,
-  DuplexHandler,
   HttpHandler,
   HttpRequest,
   HttpResponse,
-  Identity,
-  IdentityProof,
-  ResponseSink,
-  RpcEvent,
   RpcSeams,
-  ServerStreamHandler,
   TracedCall,
-  UnaryHandler,
 } from "@quorate/rpc";
 export {
   admitConnection,
@@ -36,12 +25,10 @@ export {
   Router,
   RpcCode,
   RpcError,
-  type RpcLimits,
   RpcServer,
-  type RpcServerOptions,
   rpcLimitsDefault,
 } from "@quorate/rpc";
-export { type AuditRecord, type AuditSink, auditLine } from "./auth/audit.ts";
+export { type AuditRecord, auditLine } from "./auth/audit.ts";
 export {
   type AuthSettings,
   authSettingsDefault,
@@ -56,9 +43,8 @@ export { type PasswordThread, WorkerThread } from "./auth/password-thread.ts";
 export { type BackupFiles, nodeBackupFiles } from "./backups/backup-files.ts";
 export { type BackupEvent, Backups } from "./backups/backups.ts";
 export { type KeySource, parseKeys, readKeyFileText } from "./encryption/key-file.ts";
-export type { ServerEncryption } from "./encryption/keyring.ts";
 export { Keyring, type KeyStore, nodeKeyStore } from "./encryption/keyring.ts";
-export { type EncryptionKey, type FillRandom, ValueCipher } from "./encryption/value-cipher.ts";
+export { type FillRandom } from "./encryption/value-cipher.ts";
 export { MemberHealth } from "./health/member-health.ts";
 export { ServerHttp } from "./http/server-http.ts";
 export { defaultMemoryBudgetBytes } from "./memory-limit.ts";
@@ -85,7 +71,7 @@ export {
   withFields,
 } from "./server-log.ts";
 export { makeAdmissionCheck, outlivesIsolation } from "./services/admission.ts";
-export { type AdmittedCaller, type Caller, Callers, type OutsideRequest } from "./services/callers.ts";
+export { type Caller, Callers, type OutsideRequest } from "./services/callers.ts";
 export { ServerCore } from "./services/core.ts";
 export { registerAudited, registerServices } from "./services/register.ts";
 export { registerRegistry } from "./services/registry.ts";

@@ -11,7 +11,7 @@ export type { VirtualTime } from "@quorate/testkit/virtual-time";
 export { Priority } from "@quorate/testkit/virtual-time";
 export { type CampaignOptions, type CampaignRun, runPlan, runSeed } from "./campaign/campaign.ts";
 export { compareWithExpected } from "./campaign/expectation.ts";
-export { type Experiment, type ExperimentOptions, makeExperiment } from "./campaign/experiment.ts";
+export { type Experiment, makeExperiment } from "./campaign/experiment.ts";
 export { PairMemory, unreportedRunsMax } from "./campaign/pair-memory.ts";
 export {
   failureOf,
@@ -29,7 +29,7 @@ export type { CustomFault, CustomFaults } from "./faults/fault-driver.ts";
 export { FaultDriver } from "./faults/fault-driver.ts";
 export { faultyLinks } from "./faults/network-faults.ts";
 export { type Selectable, select } from "./faults/selection.ts";
-export { allCheckers, checkerTitles, machineCheckers } from "./invariants/all-checkers.ts";
+export { allCheckers, checkerTitles } from "./invariants/all-checkers.ts";
 export type { Checker, MakeChecker } from "./invariants/checker.ts";
 export { describeVerdict, exitCodes, type Verdict as RunVerdict } from "./invariants/verdict.ts";
 export { type CheckOptions, checkHistory, type HistoryReport } from "./linearizability/check-history.ts";
@@ -57,7 +57,7 @@ export {
 export { type CoverageCounts, expectedMarks, registryMarks } from "./observe/coverage.ts";
 export type { Ghost } from "./observe/ghost.ts";
 export type { Observation, Seen } from "./observe/observation.ts";
-export { allFlavours, flavourNames } from "./plan/flavours/all-flavours.ts";
+export { flavourNames } from "./plan/flavours/all-flavours.ts";
 export { isPairMark, type Pair, pairMark, pairNamed } from "./plan/pairs.ts";
 export { type Fault, type FaultKind, memberName, type Plan, type Selector } from "./plan/plan.ts";
 export { pickInRotation } from "./plan/rotation.ts";
@@ -82,9 +82,9 @@ export {
 } from "./plugin/simulated-machine.ts";
 export { defineMachineWorkload, type MachineCall } from "./plugin/typed-machine.ts";
 export { historyPage } from "./report/history-page.ts";
-export { junitText, reportFormat, reportJson } from "./report/report-data.ts";
+export { junitText, reportJson } from "./report/report-data.ts";
 export { framePage, reportPage } from "./report/report-page.ts";
-export { type GroupCount, type ReportSummary, summarize } from "./report/report-summary.ts";
+export { summarize } from "./report/report-summary.ts";
 export {
   pairFlavourOf,
   type ReportInput,
@@ -103,13 +103,7 @@ export {
   scenarioOfFailure,
   writeScenario,
 } from "./scenario/scenario.ts";
-export {
-  type ElectionStudy,
-  type ElectionStudyOptions,
-  electionPlan,
-  studyElections,
-  studyLines,
-} from "./study/election-study.ts";
+export { studyElections, studyLines } from "./study/election-study.ts";
 export { attachHostDisk } from "./world/host-disk.ts";
 export { JournalBackend, type RecordDamage } from "./world/journal-backend.ts";
 export type { BegunProcess, ListenToProcess, Machine, ProcessListener } from "./world/machine.ts";

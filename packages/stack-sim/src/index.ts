@@ -5,7 +5,7 @@
 export { allWorkloads, stackInvariants } from "./all-workloads.ts";
 export { withWholeStack } from "./experiment.ts";
 export { coordinationPlan, stackPlan } from "./plan.ts";
-export { ClusterRun, RunAborted } from "./run/cluster-run.ts";
-export { type FeatureMode, type Features, type Recorder, users, type Workload } from "./run/round.ts";
+export { ClusterRun } from "./run/cluster-run.ts";
+export { type Features, type Recorder, users, type Workload } from "./run/round.ts";
 export { SimulatedTestbed } from "./simulated/simulated-testbed.ts";
-export { StackSimulation, type Trace } from "./simulated/stack-simulation.ts";
+export { StackSimulation } from "./simulated/stack-simulation.ts";

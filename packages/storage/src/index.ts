@@ -6,7 +6,6 @@ export { crc32 } from "./checksum.ts";
 export {
   DataDirectory,
   DataPaths,
-  type DataPlace,
   type RecoveryNote,
   type Verdict,
   type Waits,
@@ -15,7 +14,7 @@ export { type IsolationMark, isolationMark } from "./directory/mark.ts";
 export { joinRecord, type RecordFile } from "./directory/record-file.ts";
 /** @internal */
 export { trackSetAside } from "./directory/set-aside-usage.ts";
-export { type AddressSpace, addressSpaceFor } from "./disk/address-space.ts";
+export { addressSpaceFor } from "./disk/address-space.ts";
 export {
   type Disk,
   DiskError,
@@ -26,43 +25,28 @@ export {
   isUnreadable,
   joinPath,
   lockName,
-  type OpenMode,
 } from "./disk/disk.ts";
 export { confirmLocks, holdLock } from "./disk/lock-holder.ts";
 export { MemoryDisk } from "./disk/memory-disk.ts";
-export type { CrashOptions, DiskOperation, InjectedFault, MemoryDiskOptions } from "./disk/memory-faults.ts";
+export type { CrashOptions, DiskOperation, InjectedFault } from "./disk/memory-faults.ts";
 export type { Kept, UnsyncedChange } from "./disk/memory-inode.ts";
-export {
-  checkNodeVersion,
-  isSystemName,
-  NodeDisk,
-  renameFile,
-  startWriteThread,
-  syncDirectory,
-} from "./disk/node-disk.ts";
-export { nodeSha256, type Sha256 } from "./disk/node-sha256.ts";
-export { type ReplaceFileOptions, replaceFile } from "./disk/replace-file.ts";
+export { isSystemName, NodeDisk, renameFile, startWriteThread, syncDirectory } from "./disk/node-disk.ts";
+export { nodeSha256 } from "./disk/node-sha256.ts";
+export { replaceFile } from "./disk/replace-file.ts";
 export { openScratchFile } from "./disk/scratch-file.ts";
 export { shortenFile } from "./disk/shorten-file.ts";
-export type { RecoveryWarning, StorageEvent, StorageEventSink } from "./event.ts";
-export type { Identity, IdentityFile } from "./identity.ts";
+export type { RecoveryWarning, StorageEvent } from "./event.ts";
+export type { Identity } from "./identity.ts";
 export type { LogStart } from "./log/batch-format.ts";
-export { LogStore, type LogStoreOptions, type LogWrite } from "./log-store.ts";
+export { LogStore, type LogStoreOptions } from "./log-store.ts";
 export { readIdentity } from "./recovery/initialization.ts";
-export { type InspectedState, type Inspection, inspect } from "./recovery/inspect.ts";
-export type { SegmentSurvey } from "./recovery/recovery.ts";
+export { inspect } from "./recovery/inspect.ts";
 export { DamagedLog } from "./repair/damaged-log.ts";
 export { type EntryRun, endOfFragment, type StoredFragment } from "./repair/entry-runs.ts";
 export { keepDamaged } from "./repair/kept-files.ts";
 /** @internal */
 export { ContentChecksum } from "./snapshots/content-checksum.ts";
-export {
-  type SnapshotDraft,
-  type SnapshotOffer,
-  type SnapshotReader,
-  type SnapshotReceiver,
-  SnapshotStore,
-} from "./snapshots/snapshot-store.ts";
+export { type SnapshotDraft, type SnapshotOffer, type SnapshotReader } from "./snapshots/snapshot-store.ts";
 export { asStorageError, StorageError, type StorageErrorCode } from "./storage-error.ts";
 /** @internal */
-export { Volume, type VolumeClaim, type VolumeUse } from "./volume.ts";
+export { Volume, type VolumeClaim } from "./volume.ts";

@@ -36,7 +36,6 @@ export { writeRegistryBackup } from "./registry-backup.ts";
 export {
   allowNewCluster,
   allowNewClusterOn,
-  answeringMembers,
   answeringMembersOn,
   continueAlone,
   type FoundSurvivor,
@@ -44,8 +43,6 @@ export {
   forceNewCluster,
   forceNewClusterOn,
   type NewClusterSettings,
-  type RescueStoreSettings,
-  type RescueSurvivorsSettings,
   rescueStoreMember,
   rescueStoreMemberOn,
   rescueSurvivors,
@@ -56,25 +53,10 @@ export {
   surveyStoreMember,
   surveyStoreMemberOn,
 } from "./rescue.ts";
-export { type ConvertSettings, convertToEtcd, writeEtcdSnapshotOn } from "./snapshots/convert.ts";
-export {
-  type RestoreReport,
-  type RestoreSettings,
-  restoreSnapshot,
-  restoreSnapshotOn,
-} from "./snapshots/restore.ts";
-export {
-  type RestoredSettings,
-  readRestored,
-  readRestoredOn,
-  restoredPath,
-} from "./snapshots/restored-member.ts";
-export {
-  type ReadProgress,
-  SnapshotFile,
-  type SnapshotSummary,
-  snapshotBlobs,
-} from "./snapshots/snapshot-file.ts";
+export { convertToEtcd, writeEtcdSnapshotOn } from "./snapshots/convert.ts";
+export { type RestoreReport, restoreSnapshot, restoreSnapshotOn } from "./snapshots/restore.ts";
+export { readRestoredOn } from "./snapshots/restored-member.ts";
+export { SnapshotFile, type SnapshotSummary, snapshotBlobs } from "./snapshots/snapshot-file.ts";
 
 export type { ProgressSettings } from "./snapshots/state-file.ts";
 

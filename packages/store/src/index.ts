@@ -3,14 +3,13 @@
  */
 
 export { compareBytes, crc32c, prefixEnd, successorOf } from "@quorate/bytes";
-export { type AuthMeta, type AuthRole, compareNames, rootName, type UserRecord } from "./auth/auth-state.ts";
-export type { Access, AuthorizedRequest, AuthStatus, AuthUser, AuthView } from "./auth/authorizer.ts";
+export { type AuthRole, rootName } from "./auth/auth-state.ts";
+export type { AuthorizedRequest, AuthStatus, AuthUser, AuthView } from "./auth/authorizer.ts";
 export type { Backend, BackendSizes, BackendView, Changes, Cursor, PinnedView } from "./backend/backend.ts";
-export { MemoryBackend, type MemoryBackendOptions } from "./backend/memory-backend.ts";
+export { MemoryBackend } from "./backend/memory-backend.ts";
 export { waitingBackend } from "./backend/waiting-backend.ts";
 export {
   type AttributedCommand,
-  commandFormat,
   decodeAttributed,
   decodeCommand,
   encodeCommand,
@@ -20,22 +19,13 @@ export {
 export type { Judgement } from "./commands/operation-executor.ts";
 export type {
   Alarm,
-  AlarmResponse,
   AuthRejectionCode,
-  AuthResponse,
-  AuthTokenResponse,
-  CompactionResponse,
   DeleteRangeResponse,
   EncryptionResponse,
-  LeaseCheckpointResponse,
-  LeaseGrantResponse,
-  LeaseRevokeResponse,
-  NoResponse,
   OperationResponse,
   Outcome,
   PutResponse,
   RangeResponse,
-  Rejected,
   RejectionCode,
   Response,
   Result,
@@ -47,7 +37,6 @@ export {
   AlarmAction,
   type AlarmRequest,
   AlarmType,
-  type AuthAuthenticateRequest,
   type AuthChangeCommand,
   type AuthCommand,
   type Command,
@@ -58,9 +47,6 @@ export {
   compare,
   type DeleteRangeRequest,
   deleteRangeRequest,
-  type EmptyOperation,
-  type EncryptionSetCommand,
-  type LeaseCheckpointRequest,
   type LeaseGrantRequest,
   type LeaseRevokeRequest,
   type Operation,
@@ -70,7 +56,6 @@ export {
   type PutRequest,
   putRequest,
   type RangeRequest,
-  type ReencryptCommand,
   rangeRequest,
   SortOrder,
   SortTarget,
@@ -100,10 +85,9 @@ export {
   readAgreement,
   writeAgreement,
 } from "./encryption/encryption-state.ts";
-export type { SweepPortion } from "./encryption/sweep.ts";
 export { EventType, type RevisionChanges, type WatchEvent } from "./keys/change.ts";
 export type { KeyValue } from "./keys/key-value.ts";
-export { clampLeaseTtl, type Lease, type LessorView } from "./keys/lessor.ts";
+export { clampLeaseTtl, type Lease } from "./keys/lessor.ts";
 export type { StorageTuning } from "./keys/storage-tuning.ts";
 /** @internal */
 export { DamagedCopy, type DamagedView } from "./reconstruction/damaged-copy.ts";
@@ -111,34 +95,19 @@ export { DamagedCopy, type DamagedView } from "./reconstruction/damaged-copy.ts"
 export { Rebuilder, type RebuildResult } from "./reconstruction/rebuilder.ts";
 export type { KvHash } from "./state/digest.ts";
 export { type ExportedVersion, HistoryExport } from "./state/history-export.ts";
-export { HistoryImport, type ImportedPlace } from "./state/history-import.ts";
+export { HistoryImport } from "./state/history-import.ts";
 /** @internal */
 export { writeEarlierFormat } from "./state/migration-input.ts";
 export { type Hasher, sha256 } from "./state/sha256.ts";
 export type { SnapshotReader } from "./state/snapshot.ts";
-export { type SnapshotStatistics, SnapshotSurvey, snapshotMagic } from "./state/snapshot-parser.ts";
-export type { Sidecars, SnapshotRestore } from "./state/snapshot-restore.ts";
+export { SnapshotSurvey, snapshotMagic } from "./state/snapshot-parser.ts";
+export type { SnapshotRestore } from "./state/snapshot-restore.ts";
 /** @internal */
 export { migrateState, migrateTuned } from "./state/state.ts";
 export { type DigestJob, type ResponseMeter, rowBytes, runJob } from "./steps.ts";
 export type { ResponseTo } from "./store.ts";
-export {
-  type Flusher,
-  type ReadJob,
-  type SnapshotOptions,
-  Store,
-  type StoreEntry,
-  type StoreOptions,
-  type StoreStatistics,
-} from "./store.ts";
-export { StoreError, type StoreErrorCode } from "./store-error.ts";
+export { type ReadJob, Store, type StoreEntry } from "./store.ts";
+export { StoreError } from "./store-error.ts";
 export type { AuthEvent, StoreEvent } from "./store-event.ts";
-export { type DurableStore, type EncodedEntry, StoreMachine, type StoreTimer } from "./store-machine.ts";
-export type { WatchHub, WatchRejection } from "./watch/watch-hub.ts";
-export {
-  defaultWatchLimits,
-  type WatchBatch,
-  type Watcher,
-  type WatchLimits,
-  type WatchRequest,
-} from "./watch/watcher.ts";
+export { StoreMachine } from "./store-machine.ts";
+export { type WatchBatch, type Watcher, type WatchLimits, type WatchRequest } from "./watch/watcher.ts";

@@ -2,10 +2,4 @@
  * The public interface of `@quorate/tracing`: OpenTelemetry tracing for a server or a member.
  */
 
-export {
-  type DeliveryListener,
-  type OpenTracing,
-  openTracing,
-  type TracingSettings,
-  tracingWith,
-} from "./tracing.ts";
+export { type OpenTracing, openTracing, type TracingSettings, tracingWith } from "./tracing.ts";

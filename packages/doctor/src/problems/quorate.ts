@@ -125,7 +125,10 @@ export const quorateProblems: Problems = {
     severity: "critical",
     title: "has no protocol version in common with a peer",
     cause: "their releases are too far apart",
-    remedy: () => ["quorate version   # on both machines", "upgrade all members to 0.6.0 first, or stop all members and upgrade them together"],
+    remedy: () => [
+      "quorate version   # on both machines",
+      "upgrade all members to 0.6.0 first, or stop all members and upgrade them together",
+    ],
   },
   "bad-settings": {
     rule: "configuration",

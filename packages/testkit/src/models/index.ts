@@ -19,5 +19,5 @@ export {
   spanOf,
   type UsersQuery,
 } from "./permission-model.ts";
-export { faultOf, operationsMaxDefault } from "./request-rules.ts";
-export { type Due, type ModelLease, type ModelResult, StoreModel } from "./store-model.ts";
+export { faultOf } from "./request-rules.ts";
+export { type Due, type ModelLease, StoreModel } from "./store-model.ts";
