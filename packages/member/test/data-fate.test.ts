@@ -2,25 +2,17 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import {
-  decideFate,
-  guessProgram,
-  isSeedOfTest,
-  type Situation,
-  type Stop,
-} from "../src/life-cycle/data-fate.ts";
+import { decideFate, type Situation, type Stop } from "../src/life-cycle/data-fate.ts";
 import { both, product } from "./inputs.ts";
 
 type Of<Kind> = Extract<Situation, { kind: Kind }>;
 
-const programs = ["deployed", "local", "test"] as const;
 const hourMs = 3_600_000;
 const stops = product<Stop>({
   ...{ kind: ["stop"], directory: ["data-dir", "random", "resumable"], ending: ["close", "exit", "failure"] },
   ...{
     contents: ["data", "none", "unreadable"],
     cluster: ["has-disks", "recovers", "waits"],
-    program: programs,
   },
   ...{ wasReady: both, hasVote: both, hadGuests: both, isStranded: both },
   ...{ isUnarchived: both, isResumed: both, isBorrowed: both, hasLeftCopy: both },
@@ -48,8 +40,7 @@ const neverDeleted: Readonly<Record<string, (one: Stop) => boolean>> = {
   "resumed data after a failed start": (one) => one.contents === "data" && one.isResumed && !one.wasReady,
   "data that cannot be read": (one) => one.contents === "unreadable",
   "a voter's data that another process has used": (one) => isVoter(one) && (one.hadGuests || one.isBorrowed),
-  "a voter's data beside a member with a disk": (one) =>
-    isVoter(one) && one.cluster === "has-disks" && one.program !== "test",
+  "a voter's data beside a member with a disk": (one) => isVoter(one) && one.cluster === "has-disks",
   "data that an unavailable cluster can recover from": (one) =>
     hasServed(one) && one.isStranded && one.cluster === "recovers",
   "marks of a handover, until a replica is ready,": (one) => one.hasLeftCopy && !one.wasReady,
@@ -59,7 +50,7 @@ for (const [title, applies] of Object.entries(neverDeleted))
   test(`data fate: ${title} outlast a stop`, () =>
     assertActions(stops.filter(applies), "keep", "keep-unsaved"));
 
-test("data fate: a stop leaves nothing else for a later process, and only a test loses its last copy at once", () => {
+test("data fate: a stop leaves nothing else for a later process", () => {
   const rest = stops.filter(
     (one) =>
       one.directory === "resumable" &&
@@ -68,20 +59,16 @@ test("data fate: a stop leaves nothing else for a later process, and only a test
   );
   const served = rest.filter(hasServed);
   assertActions(
-    rest.filter((one) => !hasServed(one) || one.program === "test"),
+    rest.filter((one) => !hasServed(one)),
     "delete",
   );
   assertActions(
-    served.filter((one) => one.hasVote && one.program !== "test"),
+    served.filter((one) => one.hasVote),
     "keep-until-exit",
   );
   assertActions(
-    served.filter((one) => !one.hasVote && one.program === "deployed"),
+    served.filter((one) => !one.hasVote),
     "mark-until-exit",
-  );
-  assertActions(
-    served.filter((one) => !one.hasVote && one.program === "local"),
-    "delete",
   );
 });
 
@@ -103,13 +90,10 @@ test("data fate: a random directory outlasts its thread only with unarchived wri
   assertActions([{ kind: "random", isUnarchived: false }], "delete");
 });
 
-test("data fate: the last copy returns after a crash, and an idle process keeps it unless its peers are local", () => {
-  const events = ["idle", "success", "failure", "timeout", "superseded"] as const;
-  for (const one of product<Of<"closed">>({ kind: ["closed"], event: events, program: programs }))
-    assertActions(
-      [one],
-      one.event === "failure" || (one.event === "idle" && one.program === "deployed") ? "keep" : "delete",
-    );
+test("data fate: the last copy returns after a crash, and only then", () => {
+  const events = ["success", "failure", "timeout", "superseded"] as const;
+  for (const one of product<Of<"closed">>({ kind: ["closed"], event: events }))
+    assertActions([one], one.event === "failure" ? "keep" : "delete");
 });
 
 test("data fate: a new owner deletes a log only if it is damaged or keeps failing, and reports that", () => {
@@ -139,15 +123,4 @@ test("data fate: a clean-up waits an hour, except for a random directory that ha
   }
   for (const wasOwned of both)
     assertActions([{ kind: "vacant-random", wasOwned }], wasOwned ? "delete" : "keep");
-});
-
-test("data fate: no program with a peer beyond loopback is taken for a test", () => {
-  assert.equal(guessProgram({ join: "localhost:1,127.0.0.1:2" }), "test");
-  assert.equal(guessProgram({ join: ["[::1]:1"], autopilot: { recoverAfterMs: 1 } }), "local");
-  assert.equal(guessProgram({ join: ["127.0.0.1:1", "localhost.example"] }), "deployed");
-  const inputs = product({ expect: [0, 1, 3], trustsName: both, isAlone: both });
-  assert.deepEqual(
-    inputs.filter((one) => isSeedOfTest(one, one.isAlone)),
-    [{ expect: 1, trustsName: false, isAlone: true }],
-  );
 });

@@ -7,7 +7,6 @@ import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { basename, join } from "node:path";
 import { test } from "node:test";
-import { guessProgram } from "@quorate/member/data-fate";
 import { NodeDisk } from "@quorate/storage";
 import { scratch } from "@quorate/testkit";
 import { removeAbandoned, removeSetAside, touchData } from "../src/join/directory/clean-up.ts";
@@ -176,14 +175,6 @@ test("data are kept however often their volume is full, whatever an earlier rele
     assert.ok(!("fullStops" in record));
     fs.writeFileSync(file, JSON.stringify({ ...record, fullStops: 3 }));
   }
-});
-
-test("only replicas on loopback without recoverAfterMs count as a test, whose last copy close() removes at once", () => {
-  const isTest = (options: JoinOptions) =>
-    guessProgram(serverSettingsOf({ ...common, ...options })) === "test";
-  assert.equal(isTest({ peers: ["127.0.0.1:7001", "localhost:7002", "[::1]:7003"] }), true);
-  assert.equal(isTest({ peers: ["127.0.0.1:7001"], recoverAfterMs: 42_000 }), false);
-  assert.equal(isTest({ peers: "app.internal" }), false);
 });
 
 test("the mark of a replica that has handed its data over lasts until a later one is ready", async (context) => {

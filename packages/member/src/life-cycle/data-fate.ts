@@ -11,7 +11,7 @@ export type Fate =
   | { readonly action: "keep-until-exit"; readonly reason: "last-copy" }
   /** The same, but a mark that the others have the data replaces the contents. */
   | { readonly action: "mark-until-exit"; readonly reason: "handed-over" }
-  | { readonly action: "delete"; readonly reason: "empty" | "test" | "ended" | "useless" | "abandoned" };
+  | { readonly action: "delete"; readonly reason: "empty" | "ended" | "useless" | "abandoned" };
 
 /** Why a later process should find the directory. */
 type Need = "unarchived" | "restart" | "shared" | "awaited" | "stranded" | "marked";
@@ -34,7 +34,6 @@ export type Stop = Readonly<RunRecord> & {
   readonly directory: "data-dir" | "random" | "resumable";
   readonly ending: "close" | "exit" | "failure";
   readonly contents: "data" | "none" | "unreadable";
-  readonly program: Program;
   /** Whether it may have the only copy of writes that belong in the archive. */
   readonly isUnarchived: boolean;
   /** Whether the directory had data at the start, and whether those are another program's. */
@@ -48,12 +47,8 @@ export type Situation =
   | Stop
   /** The thread that used a random directory has ended, or the process exits. */
   | { readonly kind: "random"; readonly isUnarchived: boolean }
-  /** Follows a fate that lasts until the exit. A process is `idle` when it runs out of work. A copy is `superseded` by a later replica. */
-  | {
-      readonly kind: "closed";
-      readonly event: "idle" | "success" | "failure" | "timeout" | "superseded";
-      readonly program: Program;
-    }
+  /** Follows a fate that lasts until the exit. A copy is `superseded` by a later replica. */
+  | { readonly kind: "closed"; readonly event: "success" | "failure" | "timeout" | "superseded" }
   /** A new owner has read a resumable directory, and the count of failures that its data may have caused. */
   | {
       readonly kind: "adoption";
@@ -80,10 +75,7 @@ export function decideFate(found: Situation): Fate {
     case "random":
       return found.isUnarchived ? { action: "keep-unsaved", reason: "unarchived" } : remove("ended");
     case "closed":
-      if (found.event === "failure") return keep("restart");
-      if (found.event !== "idle") return remove("ended");
-      // A test runner sets the exit code after any failure.
-      return found.program === "deployed" ? keep("in-use") : remove("test");
+      return found.event === "failure" ? keep("restart") : remove("ended");
     case "adoption":
       if (found.contents === "damaged" || found.failures >= failuresMax) return remove("useless");
       // A join record alone could bind this replica to founders that are gone.
@@ -108,7 +100,6 @@ function afterStop(stop: Stop): Fate {
   if (need !== null) return keep(need);
   if (!stop.wasReady && stop.hasLeftCopy) return keep("marked");
   if (!stop.wasReady || stop.contents === "none") return remove("empty");
-  if (stop.program === "test" || (stop.program === "local" && !stop.hasVote)) return remove("test");
   return stop.hasVote
     ? { action: "keep-until-exit", reason: "last-copy" }
     : { action: "mark-until-exit", reason: "handed-over" };
@@ -120,32 +111,9 @@ function findNeed(stop: Stop): Need | null {
   if (!stop.wasReady) return stop.isResumed ? "restart" : null;
   if (stop.ending === "failure") return "restart";
   if (stop.hasVote && (stop.hadGuests || stop.isBorrowed)) return "shared";
-  if (stop.hasVote && stop.cluster === "has-disks" && stop.program !== "test") return "awaited";
+  if (stop.hasVote && stop.cluster === "has-disks") return "awaited";
   // Where no survivor continues by itself, its data would keep the next replicas from starting.
   return stop.isStranded && stop.cluster === "recovers" ? "stranded" : null;
-}
-
-/** A program is `local` if all its peers are on loopback, and a `test` if it also asks for no recovery. */
-export type Program = "deployed" | "local" | "test";
-
-/** A test that has failed expects an empty store in its next run. */
-export function guessProgram(settings: {
-  readonly join?: string | readonly string[] | undefined;
-  readonly autopilot?: { readonly recoverAfterMs?: number | undefined } | undefined;
-}): Program {
-  const names = [settings.join ?? []].flat().flatMap((name) => name.split(","));
-  const isLocal = (name: string): boolean =>
-    /^\s*(?:\w+:\/\/)?(?:(?:[\w.-]+\.)?localhost|127\.[\d.]+|\[?::1\]?)(?::\d+)?\/?\s*$/i.test(name);
-  if (!names.every(isLocal)) return "deployed";
-  return settings.autopilot?.recoverAfterMs === undefined ? "test" : "local";
-}
-
-/** The next run of a test begins with its seed, which gives up resumed data instead of waiting for the other replicas of the last run. */
-export function isSeedOfTest(
-  { expect, trustsName }: { readonly expect?: number | undefined; readonly trustsName?: boolean | undefined },
-  isAloneOnLoopback: boolean,
-): boolean {
-  return expect === 1 && trustsName !== true && isAloneOnLoopback;
 }
 
 function keep(reason: (Fate & { action: "keep" })["reason"]): Fate {

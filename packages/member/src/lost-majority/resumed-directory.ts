@@ -3,13 +3,11 @@
  * new replicas from founding a cluster for ever. And another cluster may have issued higher tokens since it was last used.
  */
 
-import { isLoopback, parseAddress } from "@quorate/transport";
 import { foundingTimeOf } from "../cluster/bootstrap.ts";
 import { waitFor } from "../cluster/waiting.ts";
 import type { FoundMember } from "../discovery/affiliation.ts";
 import { membersAmong, type Poll } from "../discovery/discovery.ts";
 import type { MemberStatusResponse } from "../discovery/messages.ts";
-import { isSeedOfTest } from "../life-cycle/data-fate.ts";
 import type { Judgement } from "../life-cycle/identity-verdicts.ts";
 import { judgeResumption } from "../life-cycle/majority-verdicts.ts";
 import type { Haste, RecoveryDeps } from "../lost-majority-plug-in.ts";
@@ -119,16 +117,11 @@ export class ResumedDirectory {
   }
 
   /** Whether the responding nodes would found a cluster if no directory had been resumed. */
-  private blocksFounders({ statuses, named, scope }: Poll, isRecovering: boolean): boolean {
-    const { placement } = this.deps.forming;
-    const { expect = 0 } = placement;
+  private blocksFounders({ statuses, named }: Poll, isRecovering: boolean): boolean {
+    const { expect = 0 } = this.deps.forming.placement;
     const nodes = [...statuses.values()];
-    const isAloneOnLoopback =
-      nodes.length === 0 &&
-      !named.includes(null) &&
-      scope.addresses.every((address) => isLoopback(parseAddress(address).host));
     return (
-      (!isRecovering || isSeedOfTest(placement, isAloneOnLoopback)) &&
+      !isRecovering &&
       expect > 0 &&
       nodes.every((one) => (one.stage === "member" ? one.isLeftover === true : !one.hasSeenCluster)) &&
       new Set(nodes.map(({ node }) => node.id)).size + 1 >= expect &&

@@ -92,8 +92,7 @@ export class MemberHandle {
         else if (message.kind === "health") this.noteStatus(message.status);
         else if (message.kind === "kept-vote") this.handoverFailure = message.message;
         else if (message.kind === "unsaved") this.unsaved = message;
-        else if (message.kind === "closed")
-          keepUntilExit(message.dataDir, message.closedDir, message.program);
+        else if (message.kind === "closed") keepUntilExit(message.dataDir, message.closedDir);
         else this.channel.receive(message);
       }
     });

@@ -6,7 +6,7 @@
 
 import { renameSync } from "node:fs";
 import { createSystemClock } from "@quorate/foundation/system-clock";
-import { decideFate, type Fate, type Program, type Situation } from "@quorate/member/data-fate";
+import { decideFate, type Fate, type Situation } from "@quorate/member/data-fate";
 import { deleteDataSync } from "./deletion.ts";
 import { atExit } from "./process-exit.ts";
 
@@ -17,22 +17,20 @@ const clock = createSystemClock({ keepsAlive: false });
 const discarders = new Map<string, () => void>();
 
 /** `closedDir` has what remains of `dataDir`. */
-export function keepUntilExit(dataDir: string, closedDir: string, program: Program): void {
+export function keepUntilExit(dataDir: string, closedDir: string): void {
   const fateAt = (event: (Situation & { kind: "closed" })["event"]): Fate =>
-    decideFate({ kind: "closed", event, program });
+    decideFate({ kind: "closed", event });
   discarders.get(dataDir)?.();
   const settle = (fate: Fate): void => {
     discarders.delete(dataDir);
     cancelTimer();
     cancelExit();
-    process.off("beforeExit", onIdle);
     try {
       deleteDataSync(fate, closedDir);
     } catch {
       // A neighbor removes what is left.
     }
   };
-  const onIdle = (): void => settle(fateAt("idle"));
   const cancelTimer = clock.setTimer(() => settle(fateAt("timeout")), keptMs);
   const cancelExit = atExit({
     begin: () => undefined,
@@ -47,6 +45,5 @@ export function keepUntilExit(dataDir: string, closedDir: string, program: Progr
       }
     },
   });
-  if (fateAt("idle").action === "delete") process.once("beforeExit", onIdle);
   discarders.set(dataDir, () => settle(fateAt("superseded")));
 }

@@ -5,7 +5,6 @@
 import type { MessagePort, Worker } from "node:worker_threads";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
 import { systemClock } from "@quorate/foundation/system-clock";
-import type { Program } from "@quorate/member/data-fate";
 import type { LogLevel, Server } from "@quorate/server";
 import type { ClusterStatus } from "./cluster-status.ts";
 import type { JoinErrorCode } from "./join-error.ts";
@@ -84,12 +83,7 @@ export type FromThread =
   | ({ readonly kind: "ready" } & Ready)
   | { readonly kind: "health"; readonly status: ClusterStatus }
   | { readonly kind: "unsaved"; readonly dataDir: string; readonly message: string }
-  | {
-      readonly kind: "closed";
-      readonly dataDir: string;
-      readonly closedDir: string;
-      readonly program: Program;
-    }
+  | { readonly kind: "closed"; readonly dataDir: string; readonly closedDir: string }
   | { readonly kind: "kept-vote"; readonly message: string }
   | { readonly kind: "failed"; readonly reason: JoinErrorCode; readonly message: string };
 

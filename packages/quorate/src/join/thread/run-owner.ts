@@ -18,7 +18,7 @@ import type { Clock } from "@quorate/foundation";
 import type { FailureReason } from "@quorate/foundation/log-events";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { clusterIdOf, memberLimitsDefault } from "@quorate/member";
-import { decideFate, guessProgram } from "@quorate/member/data-fate";
+import { decideFate } from "@quorate/member/data-fate";
 import { makeNodeHost, readMemberIdentityOn, storedRoster } from "@quorate/member/node";
 import { useJoinTerms } from "@quorate/member/terms";
 import { defaultMemoryBudgetBytes, loggerFor, type ServerLog } from "@quorate/server";
@@ -109,16 +109,15 @@ export async function runOwner(context: OwnerContext, directory: SharedDirectory
 
 /** The application's thread renames unsaved data, and deletes what is kept until the exit. */
 async function settleData(
-  { settings, isTemporary, resumable, exit, outbox }: OwnerContext,
+  { isTemporary, resumable, exit, outbox }: OwnerContext,
   directory: SharedDirectory,
   ending: "close" | "failure",
 ): Promise<void> {
   const { dataDir } = directory;
   const { isResumed = false, isBorrowed = false, hasLeftCopy = false } = resumable ?? {};
   const contents = (await resumable?.contents()) ?? "data";
-  const program = guessProgram(settings);
   const fate = decideFate({
-    ...{ ...run, contents, program, isResumed, isBorrowed, hasLeftCopy },
+    ...{ ...run, contents, isResumed, isBorrowed, hasLeftCopy },
     kind: "stop",
     directory: resumable !== null ? "resumable" : isTemporary ? "random" : "data-dir",
     ending: exit.aborted ? "exit" : ending,
@@ -126,7 +125,7 @@ async function settleData(
   });
   if (fate.action === "keep-unsaved") outbox.send({ kind: "unsaved", dataDir, message: uploadFailure ?? "" });
   const closedDir = await leaveDirectory(fate, new NodeDisk(), directory);
-  if (closedDir !== null) outbox.send({ kind: "closed", dataDir, closedDir, program });
+  if (closedDir !== null) outbox.send({ kind: "closed", dataDir, closedDir });
 }
 
 async function runReplica(context: OwnerContext, directory: SharedDirectory): Promise<void> {

@@ -8,7 +8,7 @@ import { startSimulatedServer } from "@quorate/daemon/assembly";
 import { completeSettings } from "@quorate/daemon/embedded";
 import { pause } from "@quorate/foundation";
 import { clusterIdOf, type Member } from "@quorate/member";
-import { decideFate, type Fate, guessProgram, type Program } from "@quorate/member/data-fate";
+import { decideFate, type Fate } from "@quorate/member/data-fate";
 import { openDiscovery } from "@quorate/member/node";
 import {
   announceExit,
@@ -72,7 +72,6 @@ export class Pod {
   settled: Promise<unknown> = Promise.resolve();
   private readonly round: Round;
   private readonly record = newRunRecord();
-  private readonly program: Program;
   private readonly isResumed: boolean;
   private isUnarchived = false;
   private readonly replica: Replica;
@@ -112,7 +111,6 @@ export class Pod {
     });
     const bucket = infrastructureOf(round.testbed).bucketFor(host, podArchive.url);
     const settings = completeSettings({ ...given, dataDir: application.directory });
-    this.program = guessProgram(given);
     const log = {
       write: (level: string, text: string, fields: Readonly<Record<string, unknown>> = {}): void => {
         if (fields["event"] === "archive-failed" && fields["lastCopy"] === true) this.isUnarchived = true;
@@ -201,7 +199,7 @@ export class Pod {
    * not wait for the disk. `status` is that with which it exits after `close()`.
    */
   settleData(ending: "close" | "exit", status: "success" | "failure" = "success"): void {
-    const { round, application, program, isResumed, isUnarchived } = this;
+    const { round, application, isResumed, isUnarchived } = this;
     const mark = (fate: Fate): Fate => {
       round.mark(`data: ${fate.action} (${fate.reason})`);
       return fate;
@@ -211,7 +209,6 @@ export class Pod {
         ...{
           ...this.record,
           ending,
-          program,
           isResumed,
           isUnarchived,
           isBorrowed: false,
@@ -232,7 +229,7 @@ export class Pod {
     this.settled = leaveDirectory(fate, disk, { moveAway })
       .then((closedDir) => {
         if (closedDir === null) return;
-        const last = mark(decideFate({ kind: "closed", event: status, program }));
+        const last = mark(decideFate({ kind: "closed", event: status }));
         return last.action === "keep"
           ? disk.rename(closedDir, application.directory)
           : deleteData(last, disk, closedDir);
