@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { lifeCycleReasons } from "@quorate/foundation/log-events";
 import { DataDirectory, NodeDisk } from "@quorate/storage";
+import { both, product } from "@quorate/testkit/fixtures/inputs";
 import { decide, type Evidence, type Step } from "../src/life-cycle/decide.ts";
 import { LifeCycle, type Recovery } from "../src/life-cycle/life-cycle.ts";
-import { both, product } from "./inputs.ts";
 
 const directories = product<Evidence["directory"]>({
   data: ["none", "member", "unfinished-restore", "unfinished-download", "unfinished-set-aside"],

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { both, product } from "@quorate/testkit/fixtures/inputs";
 import {
   admissible,
   type Claim,
@@ -22,7 +23,6 @@ import {
   type SuccessionEvidence,
   type SurvivalEvidence,
 } from "../src/life-cycle/majority-verdicts.ts";
-import { both, product } from "./inputs.ts";
 
 /** Fails if an input breaks the invariant of its outcome, or if an outcome never occurs. */
 function check<Input>(

@@ -4,8 +4,8 @@
 
 import * as fs from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { decideFate, type Fate } from "@quorate/member/data-fate";
 import { DataPaths, NodeDisk, Volume } from "@quorate/storage";
+import { decideFate, type Fate } from "./data-fate.ts";
 import { deleteData, leaveDirectory } from "./deletion.ts";
 import { namesIn, randomPrefix, resumablePrefix } from "./replica-directories.ts";
 import { closedPrefix, isPrivate, vacantName } from "./resumable-directory.ts";

@@ -6,7 +6,7 @@
 
 import { renameSync } from "node:fs";
 import { createSystemClock } from "@quorate/foundation/system-clock";
-import { decideFate, type Fate, type Situation } from "@quorate/member/data-fate";
+import { decideFate, type Fate, type Situation } from "./data-fate.ts";
 import { deleteDataSync } from "./deletion.ts";
 import { atExit } from "./process-exit.ts";
 

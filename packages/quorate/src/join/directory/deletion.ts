@@ -3,8 +3,8 @@
  */
 
 import { rmSync } from "node:fs";
-import type { Fate } from "@quorate/member/data-fate";
 import type { HostDisk } from "@quorate/storage";
+import type { Fate } from "./data-fate.ts";
 
 /** An empty file, which is all that remains of a replica that has handed its data over. */
 export const leftName = "left";

@@ -9,10 +9,10 @@
 import { pbkdf2Sync } from "node:crypto";
 import * as fs from "node:fs";
 import { basename, join } from "node:path";
-import { decideFate, failuresMax, type Stop } from "@quorate/member/data-fate";
 import { DataDirectory, DataPaths, NodeDisk } from "@quorate/storage";
 import type { JoinErrorCode } from "../protocol/join-error.ts";
 import type { Place } from "../protocol/messages.ts";
+import { decideFate, failuresMax, type Stop } from "./data-fate.ts";
 import { deleteData, leftName } from "./deletion.ts";
 import { namesIn, resumablePrefix } from "./replica-directories.ts";
 import { unusableFolder, uselessDataCodes } from "./temporary-directory.ts";

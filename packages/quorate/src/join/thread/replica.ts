@@ -7,13 +7,13 @@
 import { type Ending, supervise, untilCurrent } from "@quorate/daemon/embedded";
 import { type Clock, pause } from "@quorate/foundation";
 import type { Member, PeerStatus, ReplicaRole, SourcedEvent } from "@quorate/member";
-import type { RunRecord } from "@quorate/member/data-fate";
 import type { Server, ServerOptions } from "@quorate/server";
 import type { Note, Report } from "../calls/call-link.ts";
 import type { CallRouter } from "../calls/call-router.ts";
 import { LocalCalls } from "../calls/local-calls.ts";
 import { findRoute, type RelayDeps } from "../calls/operator-relay.ts";
 import { ServedLinks } from "../calls/served-links.ts";
+import type { RunRecord } from "../directory/data-fate.ts";
 import { type EndedProcess, freeHolds } from "../holds/free-holds.ts";
 import { HoldTimeout } from "../holds/hold-timeout.ts";
 import { isTag } from "../holds/process-leases.ts";

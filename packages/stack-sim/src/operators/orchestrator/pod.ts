@@ -8,13 +8,14 @@ import { startSimulatedServer } from "@quorate/daemon/assembly";
 import { completeSettings } from "@quorate/daemon/embedded";
 import { pause } from "@quorate/foundation";
 import { clusterIdOf, type Member } from "@quorate/member";
-import { decideFate, type Fate } from "@quorate/member/data-fate";
 import { openDiscovery } from "@quorate/member/node";
 import {
   announceExit,
   CallRouter,
   type ClusterStatus,
+  decideFate,
   deleteData,
+  type Fate,
   leaveDirectory,
   newRunRecord,
   ProcessLeases,

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { decideFate, type Situation, type Stop } from "../src/life-cycle/data-fate.ts";
-import { both, product } from "./inputs.ts";
+import { both, product } from "@quorate/testkit/fixtures/inputs";
+import { decideFate, type Situation, type Stop } from "../src/join/directory/data-fate.ts";
 
 type Of<Kind> = Extract<Situation, { kind: Kind }>;
 
