@@ -14,10 +14,15 @@ import { leaveDirectory } from "../src/join/directory/deletion.ts";
 import { ResumableDirectory } from "../src/join/directory/resumable-directory.ts";
 import { SharedDirectory } from "../src/join/directory/shared-directory.ts";
 import { findRecordsOfFormat1 } from "../src/join/holds/record-migration.ts";
-import { type JoinOptions, placeOf, serverSettingsOf } from "../src/join/join-options.ts";
+import type { JoinOptions } from "../src/join/join-options.ts";
+import { planJoin } from "../src/join/join-plan.ts";
 
 const common = { peers: "a.test,b.test", expect: 3, secret: "a secret of some length" };
-const placeFor = (options: JoinOptions) => placeOf(options, serverSettingsOf(options));
+
+function placeFor(options: JoinOptions) {
+  const { storage } = planJoin(options);
+  return storage.kind === "resumable" ? storage.place : null;
+}
 
 function choose(folder: string, options: JoinOptions = {}, program = "app.js"): ResumableDirectory {
   const place = placeFor({ ...common, ...options }) ?? assert.fail();

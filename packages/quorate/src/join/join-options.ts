@@ -1,19 +1,15 @@
 /**
- * The options of `join`, and the server settings that they stand for.
+ * The options of `join`, and the checks of their names and types.
  */
 
-import { hash, randomBytes } from "node:crypto";
-import { hostname, tmpdir } from "node:os";
-import { basename, resolve } from "node:path";
 import type { ClientOptions } from "@quorate/client";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
 import { describeUnknownOptions, type OptionNames } from "@quorate/foundation/options";
 import type { ServerLog } from "@quorate/server";
-import { readClusterSecrets, secretLengthMin } from "@quorate/transport/secrets";
+import { secretLengthMin } from "@quorate/transport/secrets";
 import { type LevelLog, toServerLog } from "./application-log.ts";
 import type { ClusterStatus } from "./protocol/cluster-status.ts";
 import { JoinError } from "./protocol/join-error.ts";
-import type { Place } from "./protocol/messages.ts";
 
 type GivenClientOptions = Pick<
   ClientOptions,
@@ -141,129 +137,11 @@ const optionNames: OptionNames<JoinOptions> = {
   ...{ coordination: true, credentials: true, requestTimeoutMs: true, onEvent: true },
 };
 
-/** The history that a member keeps by default. */
-export const keptRevisions = 10_000;
-
-/** The member's settings. `dataDir` is missing if it should be temporary. Throws JoinError `bad-configuration`. */
-export function serverSettingsOf(options: JoinOptions): StartServerSettings & { readonly name: string } {
+/** Throws JoinError `bad-configuration`. */
+export function checkOptions(options: JoinOptions): void {
   checkNames(options);
   checkTypes(options);
   checkObjects(options);
-  const { expect, dataDir, secret, port, zone, clientPort, clientHost = "127.0.0.1", server = {} } = options;
-  const { recoverAfterMs, startTimeoutMs } = options;
-  const times = { ...(recoverAfterMs && { recoverAfterMs }), ...(startTimeoutMs && { startTimeoutMs }) };
-  const peers = readPeers(options);
-  const hasTls = (server.peerTls ?? null) !== null;
-  const isProtected = secret !== undefined || hasTls;
-  const { host = peers !== null && isProtected ? "0.0.0.0" : "127.0.0.1" } = options;
-  if (!isProtected && ![host, ...(peers ?? [])].every(isLoopback))
-    reject(
-      "secret is missing: replicas beyond this machine need a shared one. Create it with: openssl rand -hex 32",
-    );
-  const peerUrls = [urlOf(hasTls, host, port ?? (peers === null ? 0 : 2380))];
-  const clientUrls =
-    clientPort === undefined ? [] : [urlOf((server.clientTls ?? null) !== null, clientHost, clientPort)];
-  const parts = [hostname(), port, dataDir === undefined ? randomBytes(3).toString("hex") : undefined];
-  const ownName = peers === null ? "local" : parts.filter((part) => part !== undefined).join("-");
-  return {
-    ...(dataDir === undefined ? {} : { dataDir: resolve(dataDir) }),
-    ...(peers === null ? {} : { join: peers, bootstrapExpect: expect ?? 0, zone: zone ?? "" }),
-    ...(secret === undefined
-      ? {}
-      : { peerSecret: typeof secret === "string" ? secret.trim() : secret.map((one) => one.trim()) }),
-    ...(options.archive === undefined ? {} : { archive: options.archive }),
-    listenPeerUrls: peerUrls,
-    advertisePeerUrls: peerUrls,
-    listenClientUrls: clientUrls,
-    autoCompaction: { mode: "revision", retention: keptRevisions, onQuota: true },
-    promptLeaseExpiry: true,
-    ...server,
-    restWhenIdle:
-      server.restWhenIdle ??
-      (server.heartbeatMs ?? server.electionMinMs ?? server.electionMaxMs) === undefined,
-    ...(peers !== null && { autopilot: { ...times, ...server.autopilot } }),
-    name: server.name ?? options.name ?? ownName,
-    corsOrigins: server.corsOrigins ?? [],
-    hostWhitelist: server.hostWhitelist ?? acceptedHosts(clientHost, server),
-  };
-}
-
-/** Null for a temporary replica that has no fixed place in a deployment, and so nothing to resume. */
-export function placeOf(options: JoinOptions, settings: StartServerSettings): Place | null {
-  const { join, listenPeerUrls = [], archive, walDir = null } = settings;
-  if (join === undefined || walDir !== null || /:0+\/?$/.test(String(listenPeerUrls))) return null;
-  const keyOf = (secret: string | undefined): string =>
-    JSON.stringify([
-      [[join].flat().toSorted(), secret, settings.peerTls?.caFile],
-      [
-        settings.clusterToken,
-        settings.joinClusterId?.toString(),
-        typeof archive === "string" ? archive : archive?.url,
-      ],
-      [hostname(), listenPeerUrls, settings.advertisePeerUrls, options.server?.name ?? options.name],
-    ]);
-  const [first, ...others] = readClusterSecrets(settings.peerSecret ?? []);
-  // One file may be both the server and its migration. The arguments may hold secrets, so only their hash is stored.
-  const [, file = "", ...args] = process.argv;
-  const program = basename(file) + (args.length === 0 ? "" : ` ${hash("sha256", JSON.stringify(args))}`);
-  const folder = resolve(tmpdir());
-  return {
-    folder,
-    key: keyOf(first),
-    otherKeys: others.map(keyOf),
-    program,
-  };
-}
-
-/**
- * A page whose name is rebound to loopback sends no `Origin` with a GET, so only its host name gives it away. Beyond loopback the
- * port's names are unknown, and with TLS the browser checks the name itself.
- */
-function acceptedHosts(clientHost: string, server: NonNullable<JoinOptions["server"]>): readonly string[] {
-  const {
-    corsOrigins = [],
-    advertiseClientUrls = [],
-    listenClientUrls,
-    listenClientHttpUrls,
-    clientTls,
-  } = server;
-  const named = [corsOrigins, advertiseClientUrls].flat();
-  const hasOwnListeners = (listenClientUrls ?? listenClientHttpUrls ?? clientTls ?? null) !== null;
-  if (!isLoopback(clientHost) || hasOwnListeners || named.includes("*")) return ["*"];
-  // Containers reach their host's loopback under the last name, which no public DNS zone has.
-  return [...named.flatMap((url) => URL.parse(url)?.hostname ?? []), clientHost, "host.docker.internal"];
-}
-
-function isLoopback(place: string): boolean {
-  return /^(?:127\.|localhost\b|\[?::1\b)/.test(place);
-}
-
-function readPeers({ peers, expect, secret, clientOnly }: JoinOptions): readonly string[] | null {
-  if (peers === undefined) {
-    if (clientOnly === true)
-      reject("clientOnly is set, but peers is missing; give the replicas' DNS name or addresses");
-    // An unset environment variable must not turn every replica into a cluster of its own.
-    if (expect !== undefined && expect > 1)
-      reject(`expect is ${expect}, but peers is missing; give the replicas' DNS name or addresses`);
-    if (expect === undefined && secret !== undefined)
-      reject(
-        "secret is set, but peers is missing; give the replicas' DNS name or addresses, or expect: 1 to run alone",
-      );
-    return null;
-  }
-  const list: readonly unknown[] =
-    typeof peers === "string" ? peers.split(",") : Array.isArray(peers) ? peers : [];
-  const names = list.map((name) => (typeof name === "string" ? name.trim() : ""));
-  if (names.length === 0 || names.some((name) => name === "" || name.includes("/")))
-    reject(
-      `peers must be HOST or HOST:PORT without a scheme, such as "app.internal", not ${JSON.stringify(peers)}`,
-    );
-  for (const name of names) {
-    const port = /^(?:[^:]+|\[.*\]):([^:]*)$/.exec(name)?.[1];
-    if (port !== undefined && !(/^\d+$/.test(port) && Number(port) >= 1 && Number(port) <= 65_535))
-      reject(`the port of ${JSON.stringify(name)} in peers must be an integer from 1 to 65535`);
-  }
-  return names;
 }
 
 /** A warning is not enough: with a misspelled `peers`, every replica would run every job. */
@@ -337,10 +215,6 @@ function isRecord(value: unknown): boolean {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-function urlOf(isTls: boolean, host: string, port: number): string {
-  return `${isTls ? "https" : "http"}://${host.includes(":") && !host.startsWith("[") ? `[${host}]` : host}:${port}`;
-}
-
-function reject(text: string): never {
+export function reject(text: string): never {
   throw new JoinError("bad-configuration", text);
 }

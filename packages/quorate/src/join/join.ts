@@ -6,18 +6,17 @@ import nodeCluster from "node:cluster";
 import { randomInt } from "node:crypto";
 import { writeSync } from "node:fs";
 import type { Client, Schedule, ScheduleRun } from "@quorate/client";
-import { completePrefix, defaultPrefix } from "@quorate/client/key-layout";
 import { nodeVersionProblem, setDeadline } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { setFakeTimer, systemClock } from "@quorate/foundation/system-clock";
-import { toServerLog } from "./application-log.ts";
 import { decideFate } from "./directory/data-fate.ts";
 import { deleteDataSync } from "./directory/deletion.ts";
 import { atExit } from "./directory/process-exit.ts";
 import { keepUnsaved, makeRandomDirectory, uselessDataCodes } from "./directory/temporary-directory.ts";
 import { ProcessLeases, tagsMax } from "./holds/process-leases.ts";
 import { ProcessRecord } from "./holds/process-record.ts";
-import { type JoinOptions, keptRevisions, placeOf, serverSettingsOf } from "./join-options.ts";
+import type { JoinOptions } from "./join-options.ts";
+import { type JoinPlan, planJoin } from "./join-plan.ts";
 import { MemberHandle } from "./member-handle.ts";
 import type { ClusterStatus } from "./protocol/cluster-status.ts";
 import { JoinError } from "./protocol/join-error.ts";
@@ -45,29 +44,33 @@ export type JoinedCluster = Client & {
 };
 
 /** Implements `join` of the package's root entry, which documents it. */
-export async function joinCluster(options: JoinOptions, isRetry = false): Promise<JoinedCluster> {
+export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> {
   const problem = nodeVersionProblem();
   if (problem !== null) throw new JoinError("bad-configuration", problem);
-  const settings = serverSettingsOf(options);
-  if (options.signal?.aborted) throw abortedError(options.signal);
+  const plan = planJoin(options);
+  try {
+    return await start(plan);
+  } catch (error) {
+    const hasUselessData = error instanceof JoinError && uselessDataCodes.includes(error.code);
+    if (plan.storage.kind !== "resumable" || !hasUselessData) throw error;
+    // The next owner of the directory deletes such data. A new plan gives that owner a new name.
+    return start(planJoin(options));
+  }
+}
+
+async function start(plan: JoinPlan): Promise<JoinedCluster> {
+  const { server: settings, storage, reports } = plan;
+  if (plan.start.signal?.aborted) throw abortedError(plan.start.signal);
   const threadFile = findThreadFile();
-  const isClientOnly = options.clientOnly === true;
-  const isTemporary = isClientOnly || settings.dataDir === undefined;
+  const isClientOnly = storage.kind === "none";
+  const isTemporary = storage.kind !== "disk";
   if (isTemporary && settings.join === undefined) warnInClusterWorker();
-  const place = isTemporary && !isClientOnly ? placeOf(options, settings) : null;
-  const randomDir = isTemporary && !isClientOnly && place === null ? makeRandomDirectory() : null;
-  const prefix = options.coordination?.prefix;
+  const randomDir = storage.kind === "random" ? makeRandomDirectory() : null;
+  const dataDir = settings.dataDir ?? randomDir ?? "";
   const member = new MemberHandle(
     threadFile,
-    {
-      settings: { ...settings, dataDir: settings.dataDir ?? randomDir ?? "" },
-      isTemporary,
-      isClientOnly,
-      place,
-      // The client rejects an invalid one.
-      prefix: typeof prefix === "string" ? completePrefix(prefix) : defaultPrefix,
-    },
-    (options.log && toServerLog(options.log)) ?? undefined,
+    { settings: { ...settings, dataDir }, storage, prefix: plan.client.prefix },
+    reports.log,
   );
   const handsOver = !isClientOnly && (settings.join ?? settings.archive) !== undefined;
   const leases = new ProcessLeases(randomInt(tagsMax));
@@ -109,19 +112,16 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
   let ready: Ready;
   try {
     // The client's code loads while the member starts.
-    [client, ready] = await Promise.all([createClient(member, options, leases), untilReady(member, options)]);
+    [client, ready] = await Promise.all([createClient(member, plan, leases), untilReady(member, plan.start)]);
     await client.ready();
   } catch (error) {
     await member.giveUp();
     cleanUp();
-    // The next owner of the directory deletes such data.
-    if (place !== null && !isRetry && error instanceof JoinError && uselessDataCodes.includes(error.code))
-      return joinCluster(options, true);
     throw error;
   }
   const { urls, shareDir } = ready;
   if (shareDir !== null) await record.open(shareDir);
-  if (isTemporary && options.credentials !== undefined && urls.length > 0)
+  if (isTemporary && plan.client.options.credentials !== undefined && urls.length > 0)
     void warnOfOpenPort(client, member, urls);
   const destroy = client.destroy.bind(client);
   const close = client.close.bind(client);
@@ -129,11 +129,11 @@ export async function joinCluster(options: JoinOptions, isRetry = false): Promis
   void member.failed.then(async (error) => {
     destroy(error);
     await stopMember();
-    systemClock.afterTask(() => (options.onError ?? rethrow)(error));
+    systemClock.afterTask(() => (reports.onError ?? rethrow)(error));
   });
   let isLeaving: boolean | undefined;
   let isDestroyed = false;
-  member.onStatus = () => options.onStatus?.(member.status);
+  member.onStatus = () => reports.onStatus?.(member.status);
   return Object.assign(client, {
     urls,
     status: () => member.status,
@@ -202,16 +202,14 @@ function warnInClusterWorker(): void {
 
 async function createClient(
   member: MemberHandle,
-  options: JoinOptions,
+  { client: { options, mayCompact }, reports }: JoinPlan,
   leases: ProcessLeases,
 ): Promise<Client> {
   const { applyHoldNotice, createEmbeddedClient, isFailure, observe } = await import(
     "@quorate/client/embedded"
   );
   const { checkFunction } = await import("@quorate/client/arguments");
-  const { coordination, credentials, requestTimeoutMs, onEvent, name, server } = options;
-  // The member compacts every five minutes, which under load is too late for a small quota.
-  const mayCompact = server?.autoCompaction === undefined && credentials === undefined;
+  const { coordination } = options;
   if (coordination?.onRun !== undefined) checkFunction("coordination.onRun", coordination.onRun);
   const onRun = (schedule: string, run: ScheduleRun): unknown => {
     const { status, attempt, startedAt, slot } = run;
@@ -234,24 +232,14 @@ async function createClient(
   };
   const client = createEmbeddedClient(
     member.channel,
-    {
-      ...(credentials === undefined ? {} : { credentials }),
-      ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs }),
-      ...(onEvent === undefined ? {} : { onEvent }),
-      coordination: {
-        ...(name === undefined ? {} : { replica: name }),
-        ...(mayCompact ? { keepRevisions: keptRevisions } : {}),
-        ...coordination,
-        onRun,
-      },
-    },
+    { ...options, coordination: { ...coordination, onRun } },
     () => (member.status.state === "unavailable" ? member.status.message : ""),
     { sparesIterators: mayCompact, nextLeaseId: (kind) => leases.next(kind) },
   );
   observe(client, {
     onUnhandled(text, stack) {
       // By default, Node prints the process warning to standard error.
-      if (options.log !== undefined || process.listenerCount("warning") === 0)
+      if (reports.log !== undefined || process.listenerCount("warning") === 0)
         member.log("error", text, {
           event: "job-failed",
           error: text,
@@ -265,7 +253,10 @@ async function createClient(
   return client;
 }
 
-async function untilReady(member: MemberHandle, { signal, startTimeoutMs }: JoinOptions): Promise<Ready> {
+async function untilReady(
+  member: MemberHandle,
+  { signal, startTimeoutMs }: JoinPlan["start"],
+): Promise<Ready> {
   const { promise, resolve, reject } = Promise.withResolvers<Ready>();
   const abort = (): void => reject(abortedError(signal));
   const late = (): void => {

@@ -8,6 +8,6 @@ export { decideFate, type Fate } from "../join/directory/data-fate.ts";
 export { deleteData, leaveDirectory } from "../join/directory/deletion.ts";
 export { announceExit } from "../join/holds/exit-notice.ts";
 export { ProcessLeases, tagsMax } from "../join/holds/process-leases.ts";
-export { serverSettingsOf } from "../join/join-options.ts";
+export { planJoin } from "../join/join-plan.ts";
 export type { ClusterStatus } from "../join/protocol/cluster-status.ts";
 export { newRunRecord, Replica } from "../join/thread/replica.ts";

@@ -20,13 +20,22 @@ export type Place = {
   readonly program: string;
 };
 
+/** Where a process keeps its data. */
+export type Storage =
+  /** In the `dataDir` of the application. */
+  | { readonly kind: "disk" }
+  /** In a temporary directory that a restart finds again. */
+  | { readonly kind: "resumable"; readonly place: Place }
+  /** In a temporary directory that ends with the process. */
+  | { readonly kind: "random" }
+  /** Nowhere: the process is only a client. */
+  | { readonly kind: "none" };
+
 /** What the thread is started with. */
 export type ThreadData = {
-  /** `dataDir` is empty for a client, and if it follows from `place`. */
+  /** `dataDir` is empty for the storages `none` and `resumable`. */
   readonly settings: StartServerSettings & { readonly dataDir: string; readonly name: string };
-  readonly isTemporary: boolean;
-  readonly isClientOnly: boolean;
-  readonly place: Place | null;
+  readonly storage: Storage;
   /** The application's `coordination.prefix`, with its final slash. */
   readonly prefix: string;
   /** Shared memory, in which the thread sets element 0 when it ends, and element 1 if its last upload has failed. */

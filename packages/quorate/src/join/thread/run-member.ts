@@ -35,7 +35,7 @@ const { name } = data.settings;
 const outbox = new Outbox<FromThread>(parentPort);
 const router = new CallRouter(systemClock);
 const application = router.connect((response) => outbox.send(response));
-const resumable = data.place && new ResumableDirectory(data.place);
+const resumable = data.storage.kind === "resumable" ? new ResumableDirectory(data.storage.place) : null;
 let directory = new SharedDirectory(data.settings.dataDir);
 const exiting = new AbortController();
 const stopping = new AbortController();
@@ -101,7 +101,7 @@ function exit(): void {
 /** Runs until the application stops the member, and then ends the thread. */
 export async function runMember(): Promise<void> {
   try {
-    if (data.isClientOnly)
+    if (data.storage.kind === "none")
       await (await import("./run-client.ts")).runClient(
         context,
         router,

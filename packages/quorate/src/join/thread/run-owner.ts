@@ -24,7 +24,7 @@ import { defaultMemoryBudgetBytes, loggerFor, type ServerLog } from "@quorate/se
 import { DataPaths, NodeDisk, startWriteThread } from "@quorate/storage";
 import type { CallRouter } from "../calls/call-router.ts";
 import { removeAbandoned, removeSetAside, touchData } from "../directory/clean-up.ts";
-import { decideFate, decideFate } from "../directory/data-fate.ts";
+import { decideFate } from "../directory/data-fate.ts";
 import { leaveDirectory } from "../directory/deletion.ts";
 import type { ResumableDirectory } from "../directory/resumable-directory.ts";
 import type { SharedDirectory } from "../directory/shared-directory.ts";
@@ -109,7 +109,7 @@ export async function runOwner(context: OwnerContext, directory: SharedDirectory
 
 /** The application's thread renames unsaved data, and deletes what is kept until the exit. */
 async function settleData(
-  { isTemporary, resumable, exit, outbox }: OwnerContext,
+  { storage, resumable, exit, outbox }: OwnerContext,
   directory: SharedDirectory,
   ending: "close" | "failure",
 ): Promise<void> {
@@ -119,7 +119,7 @@ async function settleData(
   const fate = decideFate({
     ...{ ...run, contents, isResumed, isBorrowed, hasLeftCopy },
     kind: "stop",
-    directory: resumable !== null ? "resumable" : isTemporary ? "random" : "data-dir",
+    directory: storage.kind === "resumable" || storage.kind === "random" ? storage.kind : "data-dir",
     ending: exit.aborted ? "exit" : ending,
     isUnarchived: uploadFailure !== null,
   });
@@ -129,7 +129,8 @@ async function settleData(
 }
 
 async function runReplica(context: OwnerContext, directory: SharedDirectory): Promise<void> {
-  const { settings, isTemporary, resumable, outbox, router, signal, prefix } = context;
+  const { settings, storage, resumable, outbox, router, signal, prefix } = context;
+  const isTemporary = storage.kind !== "disk";
   const { dataDir } = settings;
   useJoinTerms();
   const log = openLog(context);
@@ -163,7 +164,7 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
       outbox.send({
         kind: "ready",
         urls,
-        shareDir: isTemporary && resumable === null ? null : directory.folder,
+        shareDir: storage.kind === "random" ? null : directory.folder,
       });
       // After the message has left, so that the application does not wait for this.
       setImmediate(saveCodeCache);
@@ -205,7 +206,7 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
   const onGuest = (socket: Socket): void => replica.links.accept(socket, "guest");
   const error = await directory.listen(onGuest);
   directory.watch(() => endAsReplaced(context), onGuest);
-  if (error !== null && (!isTemporary || resumable !== null))
+  if (error !== null && storage.kind !== "random")
     write("configuration-note", `other processes cannot share this member: ${error.message}`);
   context.reports.send = (report) => replica.report(report);
   void context.departure.then((isPermanent) => replica.depart(isPermanent));

@@ -19,8 +19,8 @@ import {
   leaveDirectory,
   newRunRecord,
   ProcessLeases,
+  planJoin,
   Replica,
-  serverSettingsOf,
   ThreadChannel,
   tagsMax,
 } from "@quorate/quorate/simulation";
@@ -99,7 +99,7 @@ export class Pod {
     this.endedTags = new Set(more.endedTags);
     this.address = `${ip}:2380`;
     // Simulated links have no TLS.
-    const { peerSecret: _, ...given } = serverSettingsOf({
+    const { peerSecret: _, ...given } = planJoin({
       peers: peers ?? serviceName,
       expect,
       name,
@@ -109,7 +109,7 @@ export class Pod {
       ...(recoverAfterMs !== undefined && {
         server: { autopilot: { recoverAfterMs } },
       }),
-    });
+    }).server;
     const bucket = infrastructureOf(round.testbed).bucketFor(host, podArchive.url);
     const settings = completeSettings({ ...given, dataDir: application.directory });
     const log = {

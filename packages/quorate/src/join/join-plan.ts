@@ -1,0 +1,200 @@
+/**
+ * Parses the options of `join` into one part for each owner. No other code reads the options.
+ */
+
+import { hash, randomBytes } from "node:crypto";
+import { hostname, tmpdir } from "node:os";
+import { basename, resolve } from "node:path";
+import type { ClientOptions } from "@quorate/client";
+import { completePrefix, defaultPrefix } from "@quorate/client/key-layout";
+import type { StartServerSettings } from "@quorate/daemon/embedded";
+import type { ServerLog } from "@quorate/server";
+import { readClusterSecrets } from "@quorate/transport/secrets";
+import { toServerLog } from "./application-log.ts";
+import { checkOptions, type JoinOptions, reject } from "./join-options.ts";
+import type { Place, Storage } from "./protocol/messages.ts";
+
+export type JoinPlan = {
+  /** The member's settings. Only the storage `disk` has a `dataDir`. */
+  readonly server: StartServerSettings & { readonly name: string };
+  readonly storage: Storage;
+  readonly client: {
+    readonly options: Omit<ClientOptions, "endpoints">;
+    /** Whether the client compacts the history that its primitives leave. */
+    readonly mayCompact: boolean;
+    /** The `coordination.prefix`, with its final slash. */
+    readonly prefix: string;
+  };
+  /** What ends the wait for the member. */
+  readonly start: Pick<JoinOptions, "signal" | "startTimeoutMs">;
+  /** Where the member's log, failure and status go. */
+  readonly reports: Pick<JoinOptions, "onError" | "onStatus"> & { readonly log: ServerLog | undefined };
+};
+
+/** The history that a member keeps by default. */
+const keptRevisions = 10_000;
+
+/** Throws JoinError `bad-configuration`. The client checks its own part. */
+export function planJoin(options: JoinOptions): JoinPlan {
+  checkOptions(options);
+  const server = serverSettingsOf(options);
+  const { signal, startTimeoutMs, log, onError, onStatus } = options;
+  return {
+    server,
+    storage: storageOf(options, server),
+    client: clientPlanOf(options),
+    start: { signal, startTimeoutMs },
+    reports: { log: (log && toServerLog(log)) ?? undefined, onError, onStatus },
+  };
+}
+
+function storageOf(options: JoinOptions, server: StartServerSettings): Storage {
+  if (options.clientOnly === true) return { kind: "none" };
+  if (server.dataDir !== undefined) return { kind: "disk" };
+  const place = placeOf(options, server);
+  return place === null ? { kind: "random" } : { kind: "resumable", place };
+}
+
+function clientPlanOf(options: JoinOptions): JoinPlan["client"] {
+  const { coordination, credentials, requestTimeoutMs, onEvent, name, server } = options;
+  // The member compacts every five minutes, which under load is too late for a small quota.
+  const mayCompact = server?.autoCompaction === undefined && credentials === undefined;
+  const prefix = coordination?.prefix;
+  return {
+    options: {
+      ...(credentials === undefined ? {} : { credentials }),
+      ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs }),
+      ...(onEvent === undefined ? {} : { onEvent }),
+      coordination: {
+        ...(name === undefined ? {} : { replica: name }),
+        ...(mayCompact ? { keepRevisions: keptRevisions } : {}),
+        ...coordination,
+      },
+    },
+    mayCompact,
+    // The client rejects an invalid one.
+    prefix: typeof prefix === "string" ? completePrefix(prefix) : defaultPrefix,
+  };
+}
+
+function serverSettingsOf(options: JoinOptions): JoinPlan["server"] {
+  const { expect, dataDir, secret, port, zone, clientPort, clientHost = "127.0.0.1", server = {} } = options;
+  const { recoverAfterMs, startTimeoutMs } = options;
+  const times = { ...(recoverAfterMs && { recoverAfterMs }), ...(startTimeoutMs && { startTimeoutMs }) };
+  const peers = readPeers(options);
+  const hasTls = (server.peerTls ?? null) !== null;
+  const isProtected = secret !== undefined || hasTls;
+  const { host = peers !== null && isProtected ? "0.0.0.0" : "127.0.0.1" } = options;
+  if (!isProtected && ![host, ...(peers ?? [])].every(isLoopback))
+    reject(
+      "secret is missing: replicas beyond this machine need a shared one. Create it with: openssl rand -hex 32",
+    );
+  const peerUrls = [urlOf(hasTls, host, port ?? (peers === null ? 0 : 2380))];
+  const clientUrls =
+    clientPort === undefined ? [] : [urlOf((server.clientTls ?? null) !== null, clientHost, clientPort)];
+  const parts = [hostname(), port, dataDir === undefined ? randomBytes(3).toString("hex") : undefined];
+  const ownName = peers === null ? "local" : parts.filter((part) => part !== undefined).join("-");
+  return {
+    ...(dataDir === undefined ? {} : { dataDir: resolve(dataDir) }),
+    ...(peers === null ? {} : { join: peers, bootstrapExpect: expect ?? 0, zone: zone ?? "" }),
+    ...(secret === undefined
+      ? {}
+      : { peerSecret: typeof secret === "string" ? secret.trim() : secret.map((one) => one.trim()) }),
+    ...(options.archive === undefined ? {} : { archive: options.archive }),
+    listenPeerUrls: peerUrls,
+    advertisePeerUrls: peerUrls,
+    listenClientUrls: clientUrls,
+    autoCompaction: { mode: "revision", retention: keptRevisions, onQuota: true },
+    promptLeaseExpiry: true,
+    ...server,
+    restWhenIdle:
+      server.restWhenIdle ??
+      (server.heartbeatMs ?? server.electionMinMs ?? server.electionMaxMs) === undefined,
+    ...(peers !== null && { autopilot: { ...times, ...server.autopilot } }),
+    name: server.name ?? options.name ?? ownName,
+    corsOrigins: server.corsOrigins ?? [],
+    hostWhitelist: server.hostWhitelist ?? acceptedHosts(clientHost, server),
+  };
+}
+
+/** Null for a temporary replica that has no fixed place in a deployment, and so nothing to resume. */
+function placeOf(options: JoinOptions, settings: StartServerSettings): Place | null {
+  const { join, listenPeerUrls = [], archive, walDir = null } = settings;
+  if (join === undefined || walDir !== null || /:0+\/?$/.test(String(listenPeerUrls))) return null;
+  const keyOf = (secret: string | undefined): string =>
+    JSON.stringify([
+      [[join].flat().toSorted(), secret, settings.peerTls?.caFile],
+      [
+        settings.clusterToken,
+        settings.joinClusterId?.toString(),
+        typeof archive === "string" ? archive : archive?.url,
+      ],
+      [hostname(), listenPeerUrls, settings.advertisePeerUrls, options.server?.name ?? options.name],
+    ]);
+  const [first, ...others] = readClusterSecrets(settings.peerSecret ?? []);
+  // One file may be both the server and its migration. The arguments may hold secrets, so only their hash is stored.
+  const [, file = "", ...args] = process.argv;
+  const program = basename(file) + (args.length === 0 ? "" : ` ${hash("sha256", JSON.stringify(args))}`);
+  const folder = resolve(tmpdir());
+  return {
+    folder,
+    key: keyOf(first),
+    otherKeys: others.map(keyOf),
+    program,
+  };
+}
+
+/**
+ * A page whose name is rebound to loopback sends no `Origin` with a GET, so only its host name gives it away. Beyond loopback the
+ * port's names are unknown, and with TLS the browser checks the name itself.
+ */
+function acceptedHosts(clientHost: string, server: NonNullable<JoinOptions["server"]>): readonly string[] {
+  const {
+    corsOrigins = [],
+    advertiseClientUrls = [],
+    listenClientUrls,
+    listenClientHttpUrls,
+    clientTls,
+  } = server;
+  const named = [corsOrigins, advertiseClientUrls].flat();
+  const hasOwnListeners = (listenClientUrls ?? listenClientHttpUrls ?? clientTls ?? null) !== null;
+  if (!isLoopback(clientHost) || hasOwnListeners || named.includes("*")) return ["*"];
+  // Containers reach their host's loopback under the last name, which no public DNS zone has.
+  return [...named.flatMap((url) => URL.parse(url)?.hostname ?? []), clientHost, "host.docker.internal"];
+}
+
+function isLoopback(place: string): boolean {
+  return /^(?:127\.|localhost\b|\[?::1\b)/.test(place);
+}
+
+function readPeers({ peers, expect, secret, clientOnly }: JoinOptions): readonly string[] | null {
+  if (peers === undefined) {
+    if (clientOnly === true)
+      reject("clientOnly is set, but peers is missing; give the replicas' DNS name or addresses");
+    // An unset environment variable must not turn every replica into a cluster of its own.
+    if (expect !== undefined && expect > 1)
+      reject(`expect is ${expect}, but peers is missing; give the replicas' DNS name or addresses`);
+    if (expect === undefined && secret !== undefined)
+      reject(
+        "secret is set, but peers is missing; give the replicas' DNS name or addresses, or expect: 1 to run alone",
+      );
+    return null;
+  }
+  const list: readonly unknown[] =
+    typeof peers === "string" ? peers.split(",") : Array.isArray(peers) ? peers : [];
+  const names = list.map((name) => (typeof name === "string" ? name.trim() : ""));
+  if (names.length === 0 || names.some((name) => name === "" || name.includes("/")))
+    reject(
+      `peers must be HOST or HOST:PORT without a scheme, such as "app.internal", not ${JSON.stringify(peers)}`,
+    );
+  for (const name of names) {
+    const port = /^(?:[^:]+|\[.*\]):([^:]*)$/.exec(name)?.[1];
+    if (port !== undefined && !(/^\d+$/.test(port) && Number(port) >= 1 && Number(port) <= 65_535))
+      reject(`the port of ${JSON.stringify(name)} in peers must be an integer from 1 to 65535`);
+  }
+  return names;
+}
+
+function urlOf(isTls: boolean, host: string, port: number): string {
+  return `${isTls ? "https" : "http"}://${host.includes(":") && !host.startsWith("[") ? `[${host}]` : host}:${port}`;
+}
