@@ -75,6 +75,12 @@ export type HoldRecovery = {
   beforeServing(): Promise<void>;
 };
 
+/** An operator's order to found the cluster. It lasts only while its command waits for the result. @internal */
+export type FoundingOrder = {
+  /** Listed addresses that need not have said that they are empty. */
+  readonly without: readonly string[];
+};
+
 /** A member whose log is open. */
 type Running = {
   readonly isIsolated: () => boolean;
@@ -104,6 +110,8 @@ export class LifeCycle {
   private checking: Evidence["doubt"] = null;
   private doubtText = "";
   private revisions: Tokens | null = null;
+  private order: FoundingOrder | null = null;
+  private silent: readonly string[] = [];
   private leaseUntilMs = Number.NEGATIVE_INFINITY;
   private readonly clock: Pick<MemberClock, "now">;
   private peerReport = { finding: "peers-unknown" as PeerFinding, text: "", atMs: 0 };
@@ -146,6 +154,15 @@ export class LifeCycle {
 
   get doubt(): Evidence["doubt"] {
     return this.checking;
+  }
+
+  get foundingOrder(): FoundingOrder | null {
+    return this.order;
+  }
+
+  /** The listed addresses that have not said that they are empty, as of the last poll of a node without data. */
+  get silentAddresses(): readonly string[] {
+    return this.silent;
   }
 
   get isRemovalProven(): boolean {
@@ -211,6 +228,15 @@ export class LifeCycle {
 
   notePeers(finding: PeerFinding, text = ""): void {
     this.peerReport = { finding, text, atMs: this.clock.now() };
+  }
+
+  /** Null withdraws the order. */
+  noteFoundingOrder(order: FoundingOrder | null): void {
+    this.order = order;
+  }
+
+  noteSilent(addresses: readonly string[]): void {
+    this.silent = addresses;
   }
 
   noteLeader(incarnation: number): void {

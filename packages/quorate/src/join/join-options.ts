@@ -24,18 +24,27 @@ export type JoinOptions = {
    */
   readonly peers?: string | readonly string[] | undefined;
   /**
-   * How many replicas start the cluster and vote, from 1 to 9. Use 3 unless you have a reason. Further replicas do not vote, but
+   * How many replicas found the cluster and vote, from 1 to 9. Use 3 unless you have a reason. Further replicas do not vote, but
    * work the same for your code. A new value takes effect when all running replicas have it. Default: none; this replica only joins
    * a cluster that exists.
    */
   readonly expect?: number | undefined;
   /**
+   * Who founds a cluster that keeps data. With `"manual"`, empty replicas that find no cluster wait until somebody runs
+   * `npx quorate init` once. With `"auto"` they found one by themselves, so they also serve an empty store if all volumes are missing or
+   * the archive's URL is wrong. Temporary replicas, and a `dataDir` without `peers`, always found their own. Default: `"manual"`.
+   */
+  readonly bootstrap?: "manual" | "auto" | undefined;
+  /**
    * The directory for this replica's data, with which it stays a member across restarts. Processes that name the same directory
-   * share one member. Without this option the replica is temporary: `close()` takes it out of the cluster and removes its data.
-   * After a crash, a temporary replica finds its data again if it restarts with the same options, host name and `TMPDIR`. Default: a
-   * temporary directory.
+   * share one member. A replica with `peers` needs this option, `archive` or `temporary`. Default: a temporary directory.
    */
   readonly dataDir?: string | undefined;
+  /**
+   * Accepts that the store starts empty once all replicas have stopped. `close()` takes such a replica out of the cluster and removes
+   * its data. After a crash, it finds its data again if it restarts with the same options, host name and `TMPDIR`. Default: `false`.
+   */
+  readonly temporary?: boolean | undefined;
   /**
    * Where to keep a continuous backup: `s3://BUCKET/PREFIX`, a directory, or an object with the fields below. With `autoRecover`,
    * the data outlive even temporary replicas. See docs/archive.md. Default: no backup.
@@ -114,7 +123,9 @@ const optionNames: OptionNames<JoinOptions> = {
   ...{
     peers: true,
     expect: true,
+    bootstrap: true,
     dataDir: true,
+    temporary: true,
     archive: true,
     clientOnly: true,
     recoverAfterMs: true,
@@ -164,8 +175,11 @@ function checkTypes(options: JoinOptions): void {
     if (value !== undefined && (typeof value !== "string" || value === ""))
       reject(`${name} must be a string that is not empty`);
   }
-  if (options.clientOnly !== undefined && typeof options.clientOnly !== "boolean")
-    reject("clientOnly must be true or false");
+  for (const name of ["clientOnly", "temporary"] as const)
+    if (options[name] !== undefined && typeof options[name] !== "boolean")
+      reject(`${name} must be true or false`);
+  if (![undefined, "manual", "auto"].includes(options.bootstrap))
+    reject('bootstrap must be "manual" or "auto"');
   const ranges = {
     recoverAfterMs: [14_000, 2 ** 31 - 1],
     expect: [1, 9],

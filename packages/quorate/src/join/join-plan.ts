@@ -18,6 +18,8 @@ export type JoinPlan = {
   /** The member's settings. Only the storage `disk` has a `dataDir`. */
   readonly server: StartServerSettings & { readonly name: string };
   readonly storage: Storage;
+  /** Whether the replica founds a cluster only on the order of `quorate init`. */
+  readonly awaitsInit: boolean;
   readonly client: {
     readonly options: Omit<ClientOptions, "endpoints">;
     /** Whether the client compacts the history that its primitives leave. */
@@ -42,6 +44,7 @@ export function planJoin(options: JoinOptions): JoinPlan {
   return {
     server,
     storage: storageOf(options, server),
+    awaitsInit: awaitsInit(options, server),
     client: clientPlanOf(options),
     start: { signal, startTimeoutMs },
     reports: { log: (log && toServerLog(log)) ?? undefined, onError, onStatus },
@@ -53,6 +56,12 @@ function storageOf(options: JoinOptions, server: StartServerSettings): Storage {
   if (server.dataDir !== undefined) return { kind: "disk" };
   const place = placeOf(options, server);
   return place === null ? { kind: "random" } : { kind: "resumable", place };
+}
+
+/** An empty directory or archive may be a missing volume or a wrong URL. Only a lone `dataDir` is taken at its word, as in etcd. */
+function awaitsInit({ bootstrap }: JoinOptions, { join, dataDir, archive }: StartServerSettings): boolean {
+  if (bootstrap === "auto") return false;
+  return dataDir === undefined ? (archive ?? null) !== null : join !== undefined;
 }
 
 function clientPlanOf(options: JoinOptions): JoinPlan["client"] {

@@ -69,7 +69,7 @@ async function start(plan: JoinPlan): Promise<JoinedCluster> {
   const dataDir = settings.dataDir ?? randomDir ?? "";
   const member = new MemberHandle(
     threadFile,
-    { settings: { ...settings, dataDir }, storage, prefix: plan.client.prefix },
+    { settings: { ...settings, dataDir }, storage, awaitsInit: plan.awaitsInit, prefix: plan.client.prefix },
     reports.log,
   );
   const handsOver = !isClientOnly && (settings.join ?? settings.archive) !== undefined;

@@ -36,6 +36,7 @@ export type ThreadData = {
   /** `dataDir` is empty for the storages `none` and `resumable`. */
   readonly settings: StartServerSettings & { readonly dataDir: string; readonly name: string };
   readonly storage: Storage;
+  readonly awaitsInit: boolean;
   /** The application's `coordination.prefix`, with its final slash. */
   readonly prefix: string;
   /** Shared memory, in which the thread sets element 0 when it ends, and element 1 if its last upload has failed. */
