@@ -11,7 +11,8 @@ import { formatNumber } from "../table.ts";
 /** Plain JavaScript, because stripping types would add to the memory. */
 const program = `
   const { join } = await import(process.argv[1]);
-  const cluster = await join(JSON.parse(process.argv[2]));
+  // 0.6.0 rejects the option temporary, unless it is inherited.
+  const cluster = await join({ __proto__: { temporary: true }, ...JSON.parse(process.argv[2]) });
   let names = 0;
   const calls = {
     lock: (name) => cluster.withLock(name, () => {}),

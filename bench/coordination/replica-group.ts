@@ -20,7 +20,13 @@ export class ReplicaGroup {
   static async embedded(folder: string): Promise<ReplicaGroup> {
     const ports = await freePorts(3);
     const peers = ports.map((port) => `127.0.0.1:${port}`);
-    const shared = { peers, expect: 3, host: "127.0.0.1", secret: "the secret of this benchmark" };
+    const shared = {
+      peers,
+      expect: 3,
+      bootstrap: "auto" as const,
+      host: "127.0.0.1",
+      secret: "the secret of this benchmark",
+    };
     return ReplicaGroup.start(
       ports.map((port) => ({ join: { ...shared, port, dataDir: join(folder, `${port}`) } })),
     );

@@ -21,7 +21,8 @@ type Resources = {
 
 type Recipe = { readonly controller: Controller; options(resources: Resources): JoinOptions };
 
-const cluster = { expect: 3, secret: "0123456789abcdef".repeat(4) };
+/** The benchmark begins with a cluster that serves, so it needs no `quorate init`. */
+const cluster = { expect: 3, bootstrap: "auto", secret: "0123456789abcdef".repeat(4) } as const;
 
 export const recipes: Readonly<Record<RecipeName, Recipe>> = {
   /** docs/deploy-temporary.md */
@@ -31,6 +32,7 @@ export const recipes: Readonly<Record<RecipeName, Recipe>> = {
       ...cluster,
       peers: serviceName,
       zone: node,
+      temporary: true,
       recoverAfterMs: 42_000,
     }),
   },

@@ -7,13 +7,15 @@ import { join } from "quorate";
 import { bill, consumeQueue, sendHeartbeat } from "./jobs.ts";
 
 const { HOST: host = "127.0.0.1", PEERS: peers, SECRET: secret, DATA_DIR: dataDir } = process.env;
-const [httpPort = 3000, port, clientPort] = ["PORT", "PEER_PORT", "DASHBOARD_PORT"].map((name) =>
+const [httpPort = 3000, port = 2380, clientPort] = ["PORT", "PEER_PORT", "DASHBOARD_PORT"].map((name) =>
   process.env[name] === undefined ? undefined : Number(process.env[name]),
 );
+// Running alone is asked for by name, so that an unset variable is an error.
+const place = process.argv.includes("--alone") ? {} : { peers, expect: 3, secret, dataDir, host, port };
 const app = Fastify();
 
 // Coordination begins.
-const cluster = await join({ peers, expect: peers ? 3 : undefined, secret, dataDir, host, port, clientPort });
+const cluster = await join({ ...place, clientPort });
 cluster.schedule("heartbeat", "* * * * * *", sendHeartbeat);
 cluster.schedule("billing", "* * * * * *", bill, { delivery: "at-least-once" });
 cluster.singleton("queue-consumer", consumeQueue);

@@ -24,6 +24,7 @@ async function startFirst(context: TestContext) {
         secret: "a secret of some length",
       },
       archive: { url, autoRecover: true },
+      bootstrap: "auto",
       log: { write: (_level: string, message: string) => void lines.push(message) },
       ...{ signal: context.signal, ...options },
     });
@@ -74,7 +75,11 @@ suite("temporary replicas with an archive", { concurrency: 2, timeout: 120_000 }
 
   test("an application that gains or drops peers through its archive can restart", async (context) => {
     const [port = 0] = await freePorts(1);
-    const alone = { archive: { url: scratch(context), autoRecover: true }, log: { write: () => undefined } };
+    const alone = {
+      bootstrap: "auto" as const,
+      archive: { url: scratch(context), autoRecover: true },
+      log: { write: () => undefined },
+    };
     const first = await join(alone);
     await first.put("a", "1");
     await first.close();

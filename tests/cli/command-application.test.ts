@@ -8,7 +8,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join as joinPath, resolve } from "node:path";
 import { suite, type TestContext, test } from "node:test";
-import { join, startServer } from "@quorate/quorate";
+import { type JoinOptions, join, startServer } from "@quorate/quorate";
 import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
 import { runCommand, startCommand } from "../support/run-client-command.ts";
 
@@ -24,15 +24,25 @@ async function alone(context: TestContext, options = {}) {
 }
 
 /** Three members. `optionsOf` gets a replica's port. */
-async function three(context: TestContext, optionsOf = (_port: number): object => ({})) {
+async function three(context: TestContext, optionsOf = (_port: number): JoinOptions => ({})) {
   const ports = await freePorts(3);
   const dirs = ports.map(() => scratch(context));
   const names = ports.map((port) => `app-${port}`);
   const common = { peers: ports.map((port) => `127.0.0.1:${port}`), expect: 3, secret, host: "127.0.0.1" };
   const replicas = await Promise.all(
-    ports.map((port, at) =>
-      join({ ...common, port, name: names[at], dataDir: dirs[at], log: { write() {} }, ...optionsOf(port) }),
-    ),
+    ports.map((port, at) => {
+      const options = optionsOf(port);
+      const place = options.temporary ? {} : { dataDir: dirs[at] };
+      return join({
+        ...common,
+        ...place,
+        bootstrap: "auto",
+        port,
+        name: names[at],
+        log: { write() {} },
+        ...options,
+      });
+    }),
   );
   context.after(() => replicas.forEach((replica) => replica.destroy()));
   return { replicas, names, dirs, common };
@@ -358,10 +368,17 @@ suite("the private socket", { timeout: 300_000 }, () => {
   });
 
   test("of a replica without data leads to every member", async (context) => {
-    const { names, common } = await three(context, () => ({ expect: 1, dataDir: undefined }));
+    const { names, common } = await three(context, () => ({ expect: 1, temporary: true }));
     const [port] = await freePorts(1);
     const name = `client-${port}`;
-    await using client = await join({ ...common, expect: 1, port, name, log: { write() {} } });
+    await using client = await join({
+      ...common,
+      expect: 1,
+      temporary: true,
+      port,
+      name,
+      log: { write() {} },
+    });
     assert.equal(client.status().role, "client");
     const { stdout } = await runCommand(["endpoint", "health", "--cluster", `--endpoints=replica://${name}`]);
     assert.deepEqual(stdout.match(/app-\d+(?= is healthy)/g)?.toSorted(), names.toSorted());

@@ -77,6 +77,7 @@ test("holder() and peek() of join() work with a permission for the prefix, and n
     const replica = await join({
       peers,
       expect: 1,
+      temporary: true,
       secret: "a secret of some length",
       log: { write() {} },
       ...place,

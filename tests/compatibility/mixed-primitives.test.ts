@@ -2,14 +2,13 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import type { Client, ClientError, Hold } from "@quorate/client";
 import * as current from "@quorate/quorate";
 import { freePorts, scratch, until } from "@quorate/testkit";
 import { noEtcd, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { onlyInDrills } from "../support/drill.ts";
-import { previousRelease } from "../support/previous-release.ts";
+import { releasedLibrary } from "../support/previous-release.ts";
 
 const quota = { limit: 150, windowMs: 365 * 86_400_000, timeoutMs: 30_000 };
 /** What every replica must have done before the next one is replaced. */
@@ -94,16 +93,13 @@ async function startReplica(client: Client, replica: string, ledger: Ledger, isC
   return { counts, stop, [Symbol.asyncDispose]: stop };
 }
 
-async function load(context: TestContext): Promise<typeof current> {
-  return (await import(join(previousRelease(context), "packages/quorate/src/index.ts"))) as typeof current;
-}
-
 /** Forms one cluster that has a member of each version. */
 async function joinAll(context: TestContext, versions: readonly (typeof current)[]): Promise<Client[]> {
   const ports = await freePorts(versions.length);
   const options = {
     peers: ports.map((port) => `127.0.0.1:${port}`),
     expect: 3,
+    bootstrap: "auto" as const,
     host: "127.0.0.1",
     // A change of the leader would leave the outcome of some writes unknown.
     server: { heartbeatMs: 200, electionMinMs: 2_000, electionMaxMs: 3_000 },
@@ -116,7 +112,7 @@ async function joinAll(context: TestContext, versions: readonly (typeof current)
 }
 
 test("a replica of 0.6.0 waits for an owner's lock and for a list of names, and they wait for it", async (context) => {
-  const former = await load(context);
+  const former = await releasedLibrary(context);
   const members = await joinAll(context, [former, former, current]);
   await using stack = new AsyncDisposableStack();
   stack.defer(async () => void (await Promise.all(members.map((member) => member.close()))));
@@ -153,7 +149,7 @@ for (const [kind, skip] of kinds)
   test(`replicas of 0.6.0 and this checkout share every primitive on ${kind}`, {
     skip,
   }, async (context) => {
-    const former = await load(context);
+    const former = await releasedLibrary(context);
     const versions = [former, former, current];
     await using servers = new AsyncDisposableStack();
     const isEmbedded = kind === "join()";

@@ -71,7 +71,9 @@ async function threeReplicas(context: TestContext) {
   const dirs = ports.map(() => scratch(context));
   const peers = ports.map((port) => `127.0.0.1:${port}`);
   const replicas = await Promise.all(
-    ports.map((port, at) => join({ peers, expect: 3, port, dataDir: dirs[at], log: { write() {} } })),
+    ports.map((port, at) =>
+      join({ peers, expect: 3, bootstrap: "auto", port, dataDir: dirs[at], log: { write() {} } }),
+    ),
   );
   context.after(() => replicas.forEach((replica) => replica.destroy()));
   return { replicas, endpoints: `--endpoints=replica://${dirs[0]}` };

@@ -64,6 +64,7 @@ export class AppReplicas {
   /** Resolves when the replica listens. */
   async start(replica: Replica): Promise<void> {
     const args = [`--import=data:text/javascript,${encodeURIComponent(stallHook)}`, "app.ts"];
+    if (this.all.length === 1) args.push("--alone");
     const onLine = (line: string): void => this.record(replica, line);
     const child = new Subprocess([process.execPath, ...args], { cwd: this.folder, env: replica.env, onLine });
     replica.child = child;

@@ -21,7 +21,7 @@ const { verifyArchive } = require("quorate/operations");
 (async () => {
   require("node:fs").mkdirSync("embedded");
   const archive = { url: "embedded", autoRecover: true };
-  const cluster = await join({ archive });
+  const cluster = await join({ archive, bootstrap: "auto" });
   await cluster.put("by", "join");
   await cluster.close();
   const urls = ["http://127.0.0.1:0"];

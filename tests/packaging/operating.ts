@@ -22,7 +22,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { join } from "quorate";
 
 const { PEERS, PORT, NAME, CLUSTER_SECRET } = process.env;
-const cluster = await join({ peers: PEERS, expect: 3, secret: CLUSTER_SECRET, port: Number(PORT), host: "127.0.0.1", name: NAME });
+const cluster = await join({ peers: PEERS, expect: 3, temporary: true, secret: CLUSTER_SECRET, port: Number(PORT), host: "127.0.0.1", name: NAME });
 cluster.schedule("report", "*/2 * * * * *", () => {
   if (!existsSync("repaired")) throw new Error("cannot send the report", { cause: new Error("connect ECONNREFUSED") });
 });

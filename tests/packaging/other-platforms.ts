@@ -88,6 +88,7 @@ export function describeOtherPlatforms(
           peers: ports.map((port) => `127.0.0.1:${port}`),
           host: "127.0.0.1",
           expect: 3,
+          bootstrap: "auto",
           secret: "the secret of this test",
         };
 

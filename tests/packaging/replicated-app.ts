@@ -57,7 +57,7 @@ export function describeReplicatedApp(
       assert.doesNotMatch(head + tail, /\b(?:cluster|flags|limiter)\./);
     });
 
-    test("runs alone without settings, and exits cleanly", async (context) => {
+    test("runs alone, and exits cleanly", async (context) => {
       const replicas = await start(context, 1);
       await setFlag(replicas);
       for (const kind of ["heartbeat", "billing-finished", "consuming"])

@@ -24,7 +24,7 @@ async function makeDeployment(context: TestContext, expect: number) {
   process.env["TMPDIR"] = folder;
   const peers = ports.map((port) => `127.0.0.1:${port}`);
   const optionsOf = (at: number): JoinOptions => ({
-    ...{ peers, expect, secret: "a secret of some length" },
+    ...{ peers, expect, temporary: true, bootstrap: "auto" as const, secret: "a secret of some length" },
     ...{ host: "127.0.0.1", port: ports[at] },
     // No election on a busy machine: a write that meets one has an unknown outcome.
     server: { electionMinMs: 1000, electionMaxMs: 2000 },

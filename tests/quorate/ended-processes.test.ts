@@ -22,6 +22,7 @@ async function makeDeployment(context: TestContext, expect = 0) {
     ...(expect > 0 && {
       peers,
       expect,
+      bootstrap: "auto",
       secret: "a secret of some length",
       host: "127.0.0.1",
       port: ports[at],

@@ -29,6 +29,7 @@ suite("three replicas", { timeout: 240_000 }, () => {
       peers: ports.map((port) => `127.0.0.1:${port}`).join(","),
       ...{
         expect: 3,
+        bootstrap: "auto" as const,
         secret: "a secret of some length",
         host: "127.0.0.1",
         port: ports[index],
@@ -225,6 +226,7 @@ suite("one replica", () => {
     const options = {
       peers: [`127.0.0.1:${port}`, `127.0.0.1:${absent}`],
       expect: 2,
+      bootstrap: "auto" as const,
       port,
       dataDir: joinPath(root, "waits"),
     };
@@ -235,7 +237,19 @@ suite("one replica", () => {
   test("rejects options that would split or expose a cluster", async () => {
     const dataDir = joinPath(root, "never");
     const cases: [JoinOptions, RegExp][] = [
-      [{ expect: 3, peers: undefined }, /expect is 3, but peers is missing/],
+      [{ expect: 3 }, /expect is 3, but peers is missing/],
+      ...(["peers", "dataDir", "archive", "secret", "name", "host", "port"] as const).map(
+        (name): [JoinOptions, RegExp] => [
+          { [name]: undefined },
+          new RegExp(`^${name} is named but undefined`),
+        ],
+      ),
+      [{ server: { clusterToken: undefined } as never }, /server.clusterToken is named but undefined/],
+      [{ peers: "127.0.0.1:1", expect: 3 }, /give dataDir or archive .* or temporary: true/],
+      [{ peers: "127.0.0.1:1", temporary: false }, /give dataDir or archive .* or temporary: true/],
+      [{ dataDir, temporary: true }, /dataDir keeps the data, and temporary gives them up/],
+      [{ temporary: "false" as never }, /temporary must be true or false/],
+      [{ dataDir, bootstrap: true as never }, /bootstrap must be "manual" or "auto"/],
       [{ peers: "", dataDir }, /peers must be HOST/],
       [{ peers: "http://127.0.0.1:1", dataDir }, /without a scheme/],
       [{ peers: "127.0.0.1:1", dataDir, host: "0.0.0.0" }, /secret is missing/],
@@ -244,10 +258,7 @@ suite("one replica", () => {
       [{ endpoints: [] } as JoinOptions, /call connect/],
       ["127.0.0.1:1" as never, /takes an object/],
       [null as never, /takes an object/],
-      [
-        { peers: undefined, dataDir, secret: "a secret of some length" },
-        /secret is set, but peers is missing/,
-      ],
+      [{ dataDir, secret: "a secret of some length" }, /secret is set, but peers is missing/],
       [{ peers: "127.0.0.1:99999", dataDir }, /the port of "127.0.0.1:99999"/],
       [{ signal: new AbortController() as never }, /must be an AbortSignal/],
       [{ onError: "log" as never }, /onError must be a function/],

@@ -16,7 +16,10 @@ async function makePlace(context: TestContext): Promise<{ folder: string; option
     TMPDIR === undefined ? delete process.env["TMPDIR"] : (process.env["TMPDIR"] = TMPDIR),
   );
   process.env["TMPDIR"] = folder;
-  return { folder, options: { peers: `127.0.0.1:${port}`, expect: 1, host: "127.0.0.1", port, log } };
+  return {
+    folder,
+    options: { peers: `127.0.0.1:${port}`, expect: 1, temporary: true, host: "127.0.0.1", port, log },
+  };
 }
 
 test("the data of one replica outlast close() only with a dataDir", async (context) => {

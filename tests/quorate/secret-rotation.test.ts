@@ -12,7 +12,7 @@ import * as current from "@quorate/quorate";
 import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
 import { quorate } from "@quorate/testkit/fixtures/processes";
 import { onlyInDrills } from "../support/drill.ts";
-import { previousRelease } from "../support/previous-release.ts";
+import { releasedLibrary } from "../support/previous-release.ts";
 
 type JoinOptions = current.JoinOptions;
 
@@ -37,7 +37,8 @@ async function makeDeployment(context: TestContext, expect: number) {
     server: { electionMinMs: 1000, electionMaxMs: 2000, autopilot: { stableMs: 500 } },
   });
   const start = async (at: number, options: JoinOptions, { join } = current) => {
-    const cluster = await join({ ...optionsOf(at), log, signal: context.signal, ...options });
+    const place: JoinOptions = options.dataDir === undefined ? { temporary: true } : { bootstrap: "auto" };
+    const cluster = await join({ ...optionsOf(at), ...place, log, signal: context.signal, ...options });
     clusters.push(cluster);
     return cluster;
   };
@@ -62,7 +63,7 @@ async function makeDeployment(context: TestContext, expect: number) {
     /** Runs a replica that takes its secret from the environment, increments a counter, and is killed. Resolves to the count. */
     crash: async (secret: string): Promise<string> => {
       const program = `const { join } = await import(${JSON.stringify(import.meta.resolve("@quorate/quorate"))});
-        const cluster = await join({ ...${JSON.stringify(optionsOf(0))}, secret: process.env.CLUSTER_SECRET });
+        const cluster = await join({ ...${JSON.stringify(optionsOf(0))}, temporary: true, secret: process.env.CLUSTER_SECRET });
         const starts = Number((await cluster.get("starts"))?.text() ?? 0) + 1;
         await cluster.put("starts", String(starts));
         console.log("start", starts);`;
@@ -209,9 +210,7 @@ for (const [what, released, own] of [
   ["the same two lines", steps[0], steps[0]],
 ] as const)
   test(`secret rotation: a member of 0.6.0 works with a list if it has ${what}`, limit, async (context) => {
-    const release = (await import(
-      joinPath(previousRelease(context), "packages/quorate/src/index.ts")
-    )) as typeof current;
+    const release = await releasedLibrary(context);
     const { start } = await makeDeployment(context, 2);
     const [one, other] = await Promise.all([
       start(0, { secret: released }, release),

@@ -146,3 +146,17 @@ test("from JavaScript, nested settings may be partial, and a string in place of 
   closers.push(() => server.stop());
   assert.equal((await fetch(`${server.urls[0]}/health`)).status, 200);
 });
+
+test("startServer and connect reject an option of place that is named but undefined", async () => {
+  for (const name of ["peers", "join", "dataDir", "archive", "name", "clusterToken"])
+    await assert.rejects(startServer({ [name]: undefined }), {
+      message: new RegExp(`^the setting ${name} is named but undefined`),
+    });
+  await assert.rejects(
+    connect({ endpoints: ["127.0.0.1:1"], coordination: { prefix: undefined as never } }),
+    {
+      code: "invalid",
+      message: /coordination.prefix is named but undefined/,
+    },
+  );
+});

@@ -126,7 +126,23 @@ suite("one data directory", { timeout: 180_000 }, () => {
   });
 });
 
-test("a bare join() warns in a worker of node:cluster, and removes what killed predecessors left", {
+test("a bare join() is rejected in a worker of node:cluster", { timeout: 120_000 }, async (context) => {
+  const folder = scratch(context);
+  const script = joinPath(folder, "bare.mjs");
+  writeFileSync(
+    script,
+    `const { join } = await import("${pathToFileURL(entry).href}");
+    for (const options of [{}, { temporary: true }])
+      console.log(await join(options).then(() => "started", ({ code, message }) => code + " " + message));
+    process.exit();`,
+  );
+  const primary = new Subprocess([process.execPath, writePrimary(folder, script, 1)], { test: context });
+  await primary.ended;
+  assert.equal(primary.stdout.length, 2, primary.output);
+  for (const line of primary.stdout) assert.match(line, /^bad-configuration .*the same dataDir/);
+});
+
+test("a bare join() removes what killed predecessors left", {
   timeout: 120_000,
 }, async (context) => {
   const [folder, temporary] = [scratch(context), scratch(context)];
@@ -147,8 +163,7 @@ test("a bare join() warns in a worker of node:cluster, and removes what killed p
   await (await start(script)).stop("SIGKILL");
   const abandoned = dataDirs().find((name) => !inUse.includes(name)) ?? "";
 
-  const worker = await start(writePrimary(folder, script, 1));
-  await worker.line(/QUORATE_PRIVATE_STORE.*the same dataDir/);
+  await start(script);
   await until(() => !dataDirs().includes(abandoned));
   assert.deepEqual([dataDirs().length, dataDirs().includes(inUse[0] ?? ""), running.stderr], [2, true, []]);
 });

@@ -29,6 +29,7 @@ async function makeReplicas(context: TestContext, common: JoinOptions) {
         secret: "a secret of some length",
         log,
       },
+      ...(options.dataDir === undefined ? { temporary: true } : { bootstrap: "auto" }),
       signal: context.signal,
       // No election on a busy machine: a write that meets one has an unknown outcome.
       server: { electionMinMs: 1000, electionMaxMs: 2000, autopilot: { stableMs: 500 } },

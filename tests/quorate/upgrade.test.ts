@@ -3,18 +3,16 @@
 import assert from "node:assert/strict";
 import { join as joinPath } from "node:path";
 import { type TestContext, test } from "node:test";
-import { pathToFileURL } from "node:url";
 import { type JoinedCluster, join } from "@quorate/quorate";
 import { freePorts, scratch, until } from "@quorate/testkit";
 import { type Acknowledged, assertKept, write } from "../support/acknowledged-writes.ts";
-import { previousRelease } from "../support/previous-release.ts";
+import { releasedLibrary } from "../support/previous-release.ts";
 
 /** Three replicas in this process. Temporary ones keep their data in a folder of the test. */
 async function makeDeployment(context: TestContext) {
   const replicas: JoinedCluster[] = [];
   context.after(() => Promise.allSettled(replicas.map((one) => one.close())));
-  const entry = pathToFileURL(joinPath(previousRelease(context), "packages/quorate/src/index.ts"));
-  const released = (await import(entry.href)) as { join: typeof join };
+  const released = await releasedLibrary(context);
   const [folder, ports] = [scratch(context), await freePorts(3)];
   const { TMPDIR } = process.env;
   context.after(() =>
@@ -26,7 +24,8 @@ async function makeDeployment(context: TestContext) {
     const cluster = await version({
       startTimeoutMs: 60_000,
       ...{ peers: ports.map((port) => `127.0.0.1:${port}`), expect: 3, host: "127.0.0.1", port: ports[at] },
-      ...{ secret: "a secret of some length", ...(hasDataDir && { dataDir: joinPath(folder, String(at)) }) },
+      secret: "a secret of some length",
+      ...(hasDataDir ? { dataDir: joinPath(folder, String(at)) } : { temporary: true }),
       log: { write: (_level, _message, fields) => void events.push(fields?.["event"]) },
       // No election on a busy machine: a write that meets one has an unknown outcome.
       server: { electionMinMs: 1000, electionMaxMs: 2000 },

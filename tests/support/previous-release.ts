@@ -12,6 +12,7 @@ import {
 } from "node:fs";
 import { join, resolve } from "node:path";
 import type { TestContext } from "node:test";
+import type * as current from "@quorate/quorate";
 import { scratch } from "@quorate/testkit";
 
 const root = resolve(import.meta.dirname, "../..");
@@ -54,6 +55,14 @@ export function previousRelease(context: TestContext, commit: string = release):
   if (existsSync(file))
     writeFileSync(file, readFileSync(file, "utf8").replace("TESTED_QUORATE_THREAD", "RELEASED_THREAD"));
   return dir;
+}
+
+/** The root export of 0.6.0. Its `join` drops the options that the upgrade adds to a program. */
+export async function releasedLibrary(context: TestContext): Promise<typeof current> {
+  const library = (await import(
+    join(previousRelease(context), "packages/quorate/src/index.ts")
+  )) as typeof current;
+  return { ...library, join: ({ bootstrap: _, temporary: __, ...options } = {}) => library.join(options) };
 }
 
 /** Like {@link previousRelease}, and builds the package: `dist/index.js` is the library, and `dist/main.js` the command. */

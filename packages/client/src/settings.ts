@@ -5,7 +5,7 @@
 import type { Socket } from "node:net";
 import { hostname } from "node:os";
 import type { Clock } from "@quorate/foundation";
-import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
+import { describeUnsetOption, type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { checkFunction, checkInteger, checkText } from "./arguments.ts";
 import type { Random } from "./backoff.ts";
 import type { Connection } from "./calls/connection.ts";
@@ -236,6 +236,8 @@ function resolveCoordination(options: CoordinationOptions): Settings["coordinati
     onRun,
   } = options;
   if (onRun !== undefined) checkFunction("coordination.onRun", onRun);
+  const unset = describeUnsetOption(options, ["prefix"], "coordination.");
+  if (unset !== null) throw invalid(unset);
   checkText("coordination.prefix", prefix, 200);
   return {
     prefix: completePrefix(prefix),

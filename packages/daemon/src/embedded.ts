@@ -3,7 +3,7 @@
  */
 
 import { hostname } from "node:os";
-import { warnOfUnknownOptions } from "@quorate/foundation/options";
+import { describeUnsetOption, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { namesToJoin, type PeerSpec, peerSpecs } from "@quorate/member";
 import type { Server, ServerOptions, ServerSettings } from "@quorate/server";
 import { anyPort } from "./assembly/member-settings.ts";
@@ -55,6 +55,11 @@ export function completeSettings(all: StartServerSettings): ServerSettings {
     ...declaredNames,
     peers: true,
   });
+  const unset = describeUnsetOption(all, [
+    ...(["peers", "join", "initialCluster", "name", "clusterToken"] as const),
+    ...(["dataDir", "walDir", "archive"] as const),
+  ]);
+  if (unset !== null) throw new Error(`the setting ${unset}`);
   const server = defaultServerSettings();
   const given: Partial<ServerSettings> = Object.fromEntries(
     Object.entries(all).filter(([name, value]) => Object.hasOwn(declaredNames, name) && value !== undefined),

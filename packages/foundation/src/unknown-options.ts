@@ -32,6 +32,21 @@ export function describeUnknownOptions<Options extends object>(
   return [...findUnknown(options, names, "")];
 }
 
+/**
+ * Describes the first of `names` that `options` has with the value undefined, or returns null. Such a value usually comes from an unset
+ * environment variable, and the option's default would put the process into another cluster, or its data into another place.
+ */
+export function describeUnsetOption<Options extends object>(
+  options: Options,
+  names: readonly (keyof Options & string)[],
+  path = "",
+): string | null {
+  const name = names.find((each) => each in options && options[each] === undefined);
+  return name === undefined
+    ? null
+    : `${path}${name} is named but undefined, as if an environment variable were unset; give it a value, or leave it out`;
+}
+
 function* findUnknown(options: object, names: AnyNames, path: string): Generator<string> {
   for (const [name, value] of Object.entries(options) as [string, unknown][]) {
     if (value === undefined) continue;

@@ -17,7 +17,7 @@ import { findRecordsOfFormat1 } from "../src/join/holds/record-migration.ts";
 import type { JoinOptions } from "../src/join/join-options.ts";
 import { planJoin } from "../src/join/join-plan.ts";
 
-const common = { peers: "a.test,b.test", expect: 3, secret: "a secret of some length" };
+const common = { peers: "a.test,b.test", expect: 3, temporary: true, secret: "a secret of some length" };
 
 function placeFor(options: JoinOptions) {
   const { storage } = planJoin(options);

@@ -4,7 +4,7 @@
 
 import type { ClientOptions } from "@quorate/client";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
-import { describeUnknownOptions, type OptionNames } from "@quorate/foundation/options";
+import { describeUnknownOptions, describeUnsetOption, type OptionNames } from "@quorate/foundation/options";
 import type { ServerLog } from "@quorate/server";
 import { secretLengthMin } from "@quorate/transport/secrets";
 import { type LevelLog, toServerLog } from "./application-log.ts";
@@ -16,7 +16,10 @@ type GivenClientOptions = Pick<
   "coordination" | "credentials" | "requestTimeoutMs" | "onEvent"
 >;
 
-/** Options of `join`. Every replica can use the same ones. */
+/**
+ * Options of `join`. Every replica can use the same ones. `peers`, `secret`, `dataDir`, `archive`, `name`, `host` and `port` may be left
+ * out, but are rejected if they are named and undefined, as when an environment variable is unset.
+ */
 export type JoinOptions = {
   /**
    * Where the replicas are: `HOST` or `HOST:PORT`, as a list or separated by commas. A DNS name stands for all its A, AAAA or SRV
@@ -153,6 +156,7 @@ export function checkOptions(options: JoinOptions): void {
   checkNames(options);
   checkTypes(options);
   checkObjects(options);
+  checkUnset(options);
 }
 
 /** A warning is not enough: with a misspelled `peers`, every replica would run every job. */
@@ -223,6 +227,15 @@ function checkObjects(options: JoinOptions): void {
       reject(`${name} cannot be passed to the member's thread, which takes only data and no functions`);
     }
   }
+}
+
+function checkUnset(options: JoinOptions): void {
+  const ofMember =
+    options.clientOnly === true ? [] : (["dataDir", "archive", "name", "host", "port"] as const);
+  const unset =
+    describeUnsetOption(options, ["peers", "secret", ...ofMember]) ??
+    describeUnsetOption(options.server ?? {}, ["name", "clusterToken", "walDir", "archive"], "server.");
+  if (unset !== null) reject(unset);
 }
 
 function isRecord(value: unknown): boolean {

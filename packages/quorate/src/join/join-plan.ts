@@ -2,6 +2,7 @@
  * Parses the options of `join` into one part for each owner. No other code reads the options.
  */
 
+import nodeCluster from "node:cluster";
 import { hash, randomBytes } from "node:crypto";
 import { hostname, tmpdir } from "node:os";
 import { basename, resolve } from "node:path";
@@ -53,7 +54,19 @@ export function planJoin(options: JoinOptions): JoinPlan {
 
 function storageOf(options: JoinOptions, server: StartServerSettings): Storage {
   if (options.clientOnly === true) return { kind: "none" };
-  if (server.dataDir !== undefined) return { kind: "disk" };
+  if (server.dataDir !== undefined) {
+    if (options.temporary === true)
+      reject("dataDir keeps the data, and temporary gives them up; leave one out");
+    return { kind: "disk" };
+  }
+  if (server.join === undefined && nodeCluster.isWorker)
+    reject(
+      "this process is a worker of node:cluster or PM2, and each worker would get a store of its own, and run every singleton and schedule. Give all the same dataDir to share one",
+    );
+  if (server.join !== undefined && (server.archive ?? null) === null && options.temporary !== true)
+    reject(
+      "say where this replica's data live: give dataDir or archive to keep them, or temporary: true to accept an empty store after all replicas have stopped. A script needs clientOnly: true instead",
+    );
   const place = placeOf(options, server);
   return place === null ? { kind: "random" } : { kind: "resumable", place };
 }

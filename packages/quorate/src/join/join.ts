@@ -2,7 +2,6 @@
  * Embeds a member in a worker thread, where a busy application cannot delay its heartbeats, and connects a client to it.
  */
 
-import nodeCluster from "node:cluster";
 import { randomInt } from "node:crypto";
 import { writeSync } from "node:fs";
 import type { Client, Schedule, ScheduleRun } from "@quorate/client";
@@ -64,7 +63,6 @@ async function start(plan: JoinPlan): Promise<JoinedCluster> {
   const threadFile = findThreadFile();
   const isClientOnly = storage.kind === "none";
   const isTemporary = storage.kind !== "disk";
-  if (isTemporary && settings.join === undefined) warnInClusterWorker();
   const randomDir = storage.kind === "random" ? makeRandomDirectory() : null;
   const dataDir = settings.dataDir ?? randomDir ?? "";
   const member = new MemberHandle(
@@ -190,14 +188,6 @@ async function warnOfOpenPort(client: Client, member: MemberHandle, urls: readon
   if ((await client.auth.status().catch(() => null))?.enabled !== false) return;
   const text = `authentication is off, as after every empty start, so anyone who reaches ${urls.join(", ")} can read and write. Enable it at each start, or replace clientPort with server.listenMetricsUrls`;
   member.log("warn", text, { event: "configuration-warning" });
-}
-
-function warnInClusterWorker(): void {
-  if (!nodeCluster.isWorker) return;
-  process.emitWarning(
-    "join() without options gives each worker a store of its own, so every worker runs every singleton and schedule. Give all the same dataDir to share one",
-    { code: "QUORATE_PRIVATE_STORE" },
-  );
 }
 
 async function createClient(

@@ -105,7 +105,9 @@ export class Pod {
       name,
       host: ip,
       secret: "-".repeat(16),
-      archive: hasArchive ? podArchive : undefined,
+      // The pod chooses its directory.
+      temporary: true,
+      ...(hasArchive && { archive: podArchive }),
       ...(recoverAfterMs !== undefined && {
         server: { autopilot: { recoverAfterMs } },
       }),
