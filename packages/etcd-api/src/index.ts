@@ -8,11 +8,14 @@
 export { aborted } from "@quorate/foundation";
 export { DecodeError, type DecodeErrorCode } from "./decode-error.ts";
 export { Any } from "./gen/any.ts";
-export { archiveService, WaitForArchiveRequest } from "./gen/archive.ts";
+export { archiveService, WaitForArchiveRequest, WaitForArchiveResponse } from "./gen/archive.ts";
 export {
   AuthDisableRequest,
+  AuthDisableResponse,
   AuthEnableRequest,
+  AuthEnableResponse,
   AuthenticateRequest,
+  AuthenticateResponse,
   AuthRoleAddRequest,
   AuthRoleAddResponse,
   AuthRoleDeleteRequest,
@@ -58,17 +61,21 @@ export {
   MemberUpdateResponse,
 } from "./gen/cluster.ts";
 export {
+  CompareRequest,
   CompareResponse,
   DeregisterRequest,
+  DeregisterResponse,
   DrainRequest,
   DrainResponse,
   FollowRequest,
   ListInstancesRequest,
   ListInstancesResponse,
   ListNamespacesRequest,
+  ListNamespacesResponse,
   ListServicesRequest,
   ListServicesResponse,
   Pair,
+  RecordDifference,
   RecordVersion,
   RegisteredInstance,
   RegisterRequest,
@@ -77,28 +84,53 @@ export {
   RegistryCheck,
   RegistryNamespace,
   ReleaseRequest,
+  ReleaseResponse,
   ReportRequest,
   ReportResponse,
   registryService,
   ServiceSummary,
   SetMaintenanceRequest,
+  SetMaintenanceResponse,
   SetNamespaceRequest,
+  SetNamespaceResponse,
   Standing,
+  TaggedAddress,
 } from "./gen/discovery.ts";
-export { electionService, LeaderKey, LeaderResponse } from "./gen/election.ts";
 export {
+  CampaignRequest,
+  CampaignResponse,
+  electionService,
+  LeaderKey,
+  LeaderRequest,
+  LeaderResponse,
+  ProclaimRequest,
+  ProclaimResponse,
+  ResignRequest,
+  ResignResponse,
+} from "./gen/election.ts";
+export {
+  EncryptionKey,
   EncryptionStatusRequest,
   EncryptionStatusResponse,
   encryptionService,
   KeyedValue,
   OpenRequest,
+  OpenResponse,
   SealRequest,
+  SealResponse,
 } from "./gen/encryption.ts";
 export { ResponseHeader } from "./gen/header.ts";
 export { HealthCheckRequest, HealthCheckResponse, healthService, ServingStatus } from "./gen/health.ts";
-export { holdsService } from "./gen/holds.ts";
+export {
+  holdsService,
+  ReleaseHoldRequest,
+  ReleaseHoldResponse,
+  RenewLeasesRequest,
+  RenewLeasesResponse,
+} from "./gen/holds.ts";
 export {
   CompactionRequest,
+  CompactionResponse,
   Compare,
   CompareResult,
   CompareTarget,
@@ -118,6 +150,9 @@ export {
   TxnResponse,
 } from "./gen/kv.ts";
 export {
+  LeaseCheckpoint,
+  LeaseCheckpointRequest,
+  LeaseCheckpointResponse,
   LeaseGrantRequest,
   LeaseGrantResponse,
   LeaseKeepAliveRequest,
@@ -126,11 +161,12 @@ export {
   LeaseLeasesResponse,
   LeaseRevokeRequest,
   LeaseRevokeResponse,
+  LeaseStatus,
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
   leaseService,
 } from "./gen/lease.ts";
-export { LockRequest, lockService, UnlockRequest } from "./gen/lock.ts";
+export { LockRequest, LockResponse, lockService, UnlockRequest, UnlockResponse } from "./gen/lock.ts";
 export {
   AlarmAction,
   AlarmMember,
@@ -138,12 +174,18 @@ export {
   AlarmResponse,
   AlarmType,
   DefragmentRequest,
+  DefragmentResponse,
   DowngradeAction,
+  DowngradeInfo,
   DowngradeRequest,
+  DowngradeResponse,
+  DowngradeVersionTestRequest,
   HashKVRequest,
   HashKVResponse,
   HashRequest,
+  HashResponse,
   MoveLeaderRequest,
+  MoveLeaderResponse,
   maintenanceService,
   SnapshotRequest,
   SnapshotResponse,
@@ -176,10 +218,18 @@ export {
 export { JsonError } from "./json-error.ts";
 export { fromJson, fromJsonText, parseJson } from "./json-input.ts";
 export { type JsonObject, type JsonValue, toJson, toJsonText } from "./json-output.ts";
-export { decode, encode, type Field, type MessageType } from "./message-type.ts";
+export {
+  decode,
+  type EnumValues,
+  encode,
+  type Field,
+  type FieldKind,
+  type LongForm,
+  type MessageType,
+} from "./message-type.ts";
 export { readOnlyPaths } from "./read-only-methods.ts";
 export { untilAborted } from "./request-stream.ts";
 export { RpcCode, RpcError } from "./rpc-error.ts";
 export type { Method, Service } from "./service.ts";
 export { watchPosition } from "./watch-position.ts";
-export { type DecodeLimits, noBytes } from "./wire-reader.ts";
+export { type DecodeLimits, defaultDecodeLimits, noBytes, WireReader } from "./wire-reader.ts";
