@@ -47,7 +47,13 @@ export function describeReplicatedApp(
     async function start(context: TestContext, count: number): Promise<AppReplicas> {
       const replicas = new AppReplicas({ folder, env }, await freePorts(count * 3));
       context.after(() => replicas.killAll());
-      await Promise.all(replicas.all.map((replica) => replicas.start(replica)));
+      const started = Promise.all(replicas.all.map((replica) => replicas.start(replica)));
+      if (count > 1) {
+        await Promise.all(replicas.all.map((replica) => replica.child?.line(/quorate init/)));
+        const endpoints = `--endpoints=replica://${replicas.all[0]?.env["DATA_DIR"]}`;
+        await exec("node_modules/.bin/quorate", ["init", endpoints], { cwd: folder, env });
+      }
+      await started;
       return replicas;
     }
 

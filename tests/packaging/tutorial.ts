@@ -101,6 +101,11 @@ export async function followTutorial(
   const nameOf = (terminal: Subprocess): string => `app-${terminals.get(terminal)?.split(" ").at(-1)}`;
 
   for (const command of next("sh").split("\n")) open(command);
+  // The tutorial of 0.6.0 has no such step.
+  if (steps[0]?.kind === "sh") {
+    await Promise.all([...terminals.keys()].map((terminal) => terminal.line(/quorate init/)));
+    await shell(next("sh", /^npx quorate init$/));
+  }
   const leader = await appears();
   await appears();
 

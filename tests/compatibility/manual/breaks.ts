@@ -15,4 +15,33 @@ export type Break = {
   readonly error: RegExp | null;
 };
 
-export const breaks: readonly Break[] = [];
+const temporary = "Add `temporary: true` to `join({ peers })` without `dataDir` or `archive`.";
+const founding = 'Run `npx quorate init` once for a new cluster, or add `bootstrap: "auto"`.';
+
+/** A deployment page's program is a fragment. */
+function onPage(name: string, step: string, option: string): Break {
+  return { name, step, edit: { from: "expect: 3,", to: `expect: 3, ${option},` }, error: null };
+}
+
+export const breaks: readonly Break[] = [
+  onPage("docs/deploy-temporary.md#1", temporary, "temporary: true"),
+  ...["deploy-disks.md#1", "deploy-disks.md#3", "deploy-archive.md#1", "guide-deploying-replicas.md#1"].map(
+    (name) => onPage(`docs/${name}`, founding, 'bootstrap: "auto"'),
+  ),
+  onPage("README.md#2", founding, 'bootstrap: "auto"'),
+  { ...onPage("docs/tutorial.md#1", founding, 'bootstrap: "auto"'), error: /quorate init/ },
+  {
+    name: "examples/replicated-app/app.ts",
+    step: "Leave out options that are undefined.",
+    edit: {
+      from: "{ peers, expect: peers ? 3 : undefined, secret, dataDir, host, port, clientPort }",
+      to: `{
+        ...(peers && { peers, expect: 3, port }),
+        ...(secret && { secret }),
+        ...(dataDir ? { dataDir, bootstrap: "auto" } : { temporary: true }),
+        ...{ host, clientPort },
+      }`,
+    },
+    error: /peers is named but undefined/,
+  },
+];
