@@ -17,7 +17,9 @@ import {
   utimesSync,
 } from "node:fs";
 import { join, resolve } from "node:path";
+import { readApi } from "./api.ts";
 import { bundle, readCommit } from "./bundle.ts";
+import { bundledModules, writeEntries } from "./entries.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 /** Where programs find the dependencies, and nobody minds files. */
@@ -41,7 +43,10 @@ function hashSources(): string {
 async function buildInto(kept: string): Promise<void> {
   mkdirSync(place, { recursive: true });
   const made = mkdtempSync(join(place, "new-"));
-  await bundle(join(made, "dist"), {});
+  // `quorate sim` gives a user's module these entries.
+  const { subpaths } = readApi(root);
+  await bundle(join(made, "dist"), bundledModules(root, subpaths));
+  writeEntries(join(made, "dist"), subpaths);
   cpSync(join(root, launchers), join(made, launchers), { recursive: true });
   cpSync(join(root, "package.json"), join(made, "package.json"));
   if (join(place, hashSources()) !== kept)
