@@ -373,5 +373,5 @@ test("the deployment files and the changelog name the package's version", () => 
     "kubernetes/quorate.yaml",
   ])
     assert.deepEqual([...new Set(read(file).match(/(?<=quorate:)\d+\.\S+/g))], [version], file);
-  assert.equal(/^## (.*)/m.exec(read("../CHANGELOG.md"))?.[1], version);
+  assert.equal(/^## (\d.*)/m.exec(read("../CHANGELOG.md"))?.[1], version);
 });
