@@ -5,16 +5,18 @@
 import { hostname } from "node:os";
 import { describeUnsetOption, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { namesToJoin, type PeerSpec, peerSpecs } from "@quorate/member";
-import type { Server, ServerOptions, ServerSettings } from "@quorate/server";
+import { loggerFor, type Server, type ServerOptions, type ServerSettings } from "@quorate/server";
 import { anyPort } from "./assembly/member-settings.ts";
 import { startNodeServer } from "./assembly/node-server.ts";
 import { declaredNames } from "./assembly/setting-names.ts";
+import { listenForInit, makeInitHandler } from "./init/init-listener.ts";
 import { defaultServerSettings } from "./settings/settings.ts";
 
 export { peerAccess, peerAddress } from "./assembly/member-settings.ts";
 export { returnMemoryAtRest } from "./assembly/memory-return.ts";
 export { saveCodeCache } from "./code-cache.ts";
 export { failureReasonOf } from "./failure-reason.ts";
+export { listenForInit } from "./init/init-listener.ts";
 export { EventLog } from "./log/event-log.ts";
 export { RecentLines } from "./log/recent-lines.ts";
 export { untilCurrent } from "./readiness.ts";
@@ -41,9 +43,21 @@ export async function startEmbeddedServer(
   options: ServerOptions,
 ): Promise<Server> {
   const complete = completeSettings(settings);
-  const server = await startNodeServer(complete, options);
+  const isAlone = complete.join === undefined && complete.initialCluster.length <= 1;
+  const server = await (isAlone || options.init !== undefined
+    ? startNodeServer(complete, options)
+    : startWithInit(complete, options));
   if (settings.peers !== undefined) warnIfAlone(server, complete);
   return server;
+}
+
+/** Takes the orders of `quorate init` while the start lasts. */
+async function startWithInit(settings: ServerSettings, options: ServerOptions): Promise<Server> {
+  const init = makeInitHandler(settings);
+  const close = await listenForInit(settings, init, (text) =>
+    loggerFor(options.log)("configuration-note", text),
+  );
+  return startNodeServer(settings, { ...options, init }).finally(close);
 }
 
 /**

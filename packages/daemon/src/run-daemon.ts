@@ -4,7 +4,7 @@
 
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
-import { type LifeCycle, memberIdOf } from "@quorate/member";
+import { type InitHandler, type LifeCycle, memberIdOf } from "@quorate/member";
 import type { EarlyPorts } from "@quorate/rpc/early-ports";
 import type { Server, ServerSettings } from "@quorate/server";
 import type { OpenTracing } from "@quorate/tracing";
@@ -14,6 +14,7 @@ import type { Given } from "./config/assignment.ts";
 import type { Environment } from "./config/environment.ts";
 import { DaemonError } from "./daemon-error.ts";
 import { failureReasonOf, withExitReason } from "./failure-reason.ts";
+import { listenForInit, makeInitHandler } from "./init/init-listener.ts";
 import { type AuditLog, openAuditLog } from "./log/audit-log.ts";
 import { EventLog } from "./log/event-log.ts";
 import { type Log, openLog } from "./log/log.ts";
@@ -89,8 +90,15 @@ export async function runDaemon(given: Given, host: DaemonHost): Promise<DaemonO
   const manager = await openServiceManager(host.environment, log);
   events.onStatus = (text) => manager.status(text);
   tracing = await startTracing(settings, log);
-  const deps = { host, settings, log, recent, audit, events, stopRequested, manager, tracing };
-  const outcome = await runServers(deps).finally(() => clearInterval(reminders));
+  const init = makeInitHandler(serverSettings);
+  const closeInit = await listenForInit(serverSettings, init, (text) =>
+    log.write("configuration-note", text),
+  );
+  const deps = { host, settings, log, recent, audit, events, stopRequested, manager, tracing, init };
+  const outcome = await runServers(deps).finally(() => {
+    clearInterval(reminders);
+    closeInit();
+  });
   await Promise.all([log.drain(), audit?.drain()]);
   return outcome;
 }
@@ -112,7 +120,7 @@ function logStart(log: Log, { server, notices }: ServeSettings, { versions, warn
         : [],
     ...(server.join === undefined
       ? { clusterState: server.clusterState }
-      : { join: server.join, bootstrapExpect: server.bootstrapExpect }),
+      : { join: server.join, expect: server.expect, bootstrapExpect: server.bootstrapExpect }),
     heartbeatMs: server.heartbeatMs,
     electionMs: [server.electionMinMs, server.electionMaxMs],
   });
@@ -132,6 +140,7 @@ type RunDeps = {
   readonly stopRequested: Promise<null>;
   readonly manager: ServiceManager;
   readonly tracing: OpenTracing | null;
+  readonly init: InitHandler;
 };
 
 /** Runs the member under the supervisor, and reports how it has ended. */
@@ -185,7 +194,7 @@ class Service {
   }
 
   readonly start: SupervisorDeps["start"] = (options) => {
-    const { host, settings, log, recent, audit, events, tracing } = this.deps;
+    const { host, settings, log, recent, audit, events, tracing, init } = this.deps;
     this.isStarting = true;
     this.isReady = false;
     events.forgetServer();
@@ -193,6 +202,7 @@ class Service {
       settings.server,
       {
         signal: options.signal,
+        init,
         onMember: (member) => {
           this.life = member.life;
           options.onMember(member);

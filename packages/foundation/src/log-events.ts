@@ -62,6 +62,7 @@ export const lifeCycleReasons = {
   "unidentified-peer": "A process at an address to join rejects this node, or does not respond",
   "cluster-seen": "A cluster responded earlier, but has stopped responding",
   "silent-peers": "Addresses to join are silent or may be missing, and could belong to a cluster",
+  "awaits-init": "No cluster was found, and a new one needs `quorate init`",
   "second-cluster": "Two clusters of one deployment are serving",
   "older-cluster": "This cluster of temporary replicas gives way to an older one",
   "archive-unknown": "No new cluster begins while the archive cannot be read",

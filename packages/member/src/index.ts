@@ -11,6 +11,7 @@ export {
   peerSpecs,
 } from "./assemble.ts";
 export { autopilotRequester } from "./autopilot/autopilot.ts";
+export { foundingMsMax, InitHandler, type InitReport, type InitRequest } from "./bootstrap/init-handler.ts";
 export { type MemberClock, nextIteration } from "./clock.ts";
 export type { ApplicationHandler } from "./cluster/application-requests.ts";
 export { randomIncarnation } from "./cluster/bootstrap.ts";

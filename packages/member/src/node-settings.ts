@@ -74,6 +74,8 @@ export const nodeSettingNames = {
     startTimeoutMs: true,
   },
   replica: true,
+  awaitsInit: true,
+  init: true,
   secret: true,
   signal: true,
   startTimeoutMs: true,

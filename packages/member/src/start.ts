@@ -54,14 +54,19 @@ export function makeLifeCycle(
   directory: DataDirectory,
   hooks: StartHooks = {},
 ): LifeCycle {
-  const isStatic = readForming(settings) === null;
+  const forming = readForming(settings);
+  const isStatic = forming === null;
   const isTemporary = settings.replica?.isTemporary === true;
-  return new LifeCycle(
+  const life = new LifeCycle(
     clock,
     directory,
     { isStatic, isTemporary, isForced: hooks.force !== undefined },
     hooks.recovery ?? null,
+    // A node that only joins founds nothing, even on an order.
+    settings.awaitsInit === true && forming?.expect !== 0,
   );
+  settings.init?.attach(life);
+  return life;
 }
 
 export class Start<Settings extends NodeSettings, Started> {

@@ -5,7 +5,7 @@
 
 const joinOptions = {
   "--join": "peers",
-  "--bootstrap-expect": "the option expect",
+  "--expect": "the option expect",
   "--peer-secret-file": "secret",
   "--archive-secret-file": "archive.secret",
   "--force-new-cluster": "server: { forceNewCluster: true }",
@@ -26,6 +26,11 @@ export function useJoinTerms(): void {
 /** The name by which the reader of a message knows a flag. */
 export function settingName(flag: keyof typeof joinOptions): string {
   return isApplication ? joinOptions[flag] : flag;
+}
+
+/** The command that founds a cluster, as the reader types it. */
+export function initCommand(): string {
+  return isApplication ? "npx quorate init" : "quorate init";
 }
 
 /** A member in a message. One that has no name yet is its ID. */

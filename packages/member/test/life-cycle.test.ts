@@ -20,7 +20,13 @@ const allSettings = product<Evidence["settings"]>({
   autoRecover: both,
 });
 const surroundings = product<Omit<Evidence, "directory" | "settings">>({
-  ...{ isRunning: both, isRemovalProven: both, isOwnerAlive: both, isClaimUnfinished: both },
+  ...{
+    isRunning: both,
+    isRemovalProven: both,
+    isOwnerAlive: both,
+    isClaimUnfinished: both,
+    lacksOrder: both,
+  },
   doubt: [null, "moved", "accused"],
   peers: [
     "peers-unknown",
@@ -31,6 +37,7 @@ const surroundings = product<Omit<Evidence, "directory" | "settings">>({
     "unidentified-peer",
     "cluster-seen",
     "silent-peers",
+    "awaits-init",
     "second-cluster",
     "older-cluster",
   ],
@@ -68,8 +75,9 @@ const needs: Record<Step["kind"], readonly [string, (evidence: Evidence) => bool
       !isRemovalProven,
   ],
   found: [
-    "a cluster is founded only if disk, peers and archive are all known to have none",
-    ({ directory, peers, archive }) =>
+    "a cluster is founded only if disk, peers and archive are all known to have none, and nobody's order is missing",
+    ({ directory, peers, archive, lacksOrder }) =>
+      !lacksOrder &&
       directory.data === "none" &&
       !directory.isDamaged &&
       peers === "no-cluster" &&
@@ -146,18 +154,22 @@ const needs: Record<Step["kind"], readonly [string, (evidence: Evidence) => bool
       if (mayClaim(one) && archive === "archive-expired" && peers !== "peers-unknown") return false;
       if (directory.data === "member")
         return one.doubt !== null || directory.verdict === "copy" || directory.verdict === "replaced";
-      return peers !== "cluster-found" && !(peers === "no-cluster" && archive === "archive-empty");
+      return (
+        peers !== "cluster-found" &&
+        !(peers === "no-cluster" && archive === "archive-empty" && !one.lacksOrder)
+      );
     },
   ],
 };
 
-test("every input of the life cycle gives a step that keeps the invariants", { timeout: 60_000 }, (t) => {
+test("every input of the life cycle gives a step that keeps the invariants", { timeout: 120_000 }, (t) => {
   const [kinds, reasons] = [new Set<string>(), new Set<string>()];
   for (const {
     isRunning,
     isRemovalProven,
     isOwnerAlive,
     isClaimUnfinished,
+    lacksOrder,
     doubt,
     peers,
     archive,
@@ -169,6 +181,7 @@ test("every input of the life cycle gives a step that keeps the invariants", { t
           isRemovalProven,
           isOwnerAlive,
           isClaimUnfinished,
+          lacksOrder,
           doubt,
           peers,
           archive,

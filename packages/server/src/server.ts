@@ -4,7 +4,14 @@
 
 import type { Socket } from "node:net";
 import type { MemoryBudget } from "@quorate/budget";
-import type { Member, MemberTracer, ReplicaRole, SourcedEvent, StartLimits } from "@quorate/member";
+import type {
+  InitHandler,
+  Member,
+  MemberTracer,
+  ReplicaRole,
+  SourcedEvent,
+  StartLimits,
+} from "@quorate/member";
 import type { RegistryApi, RegistryHost } from "@quorate/registry-server";
 import type { CallReceiver, CallTracer, CallWire, RpcServer } from "@quorate/rpc";
 import type { StoreEvent } from "@quorate/store";
@@ -46,6 +53,10 @@ export type ServerOptions = StartLimits & {
   readonly exitOnFailure?: boolean;
   /** Set by `join()`. @internal */
   readonly replica?: ReplicaRole | undefined;
+  /** Whether the member founds a cluster only on an order, whatever its settings say. @internal */
+  readonly awaitsInit?: boolean | undefined;
+  /** The source of such orders. @internal */
+  readonly init?: InitHandler | undefined;
   /** Called as soon as the member runs, which is before the start has found a leader. @internal */
   readonly onMember?: (member: Member<unknown>) => void;
 };

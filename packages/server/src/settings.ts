@@ -24,7 +24,12 @@ export type HandedSettings = Required<
 
 /** All settings of one server. Times are in milliseconds and sizes in bytes. */
 export type ServerSettings = HandedSettings &
-  Omit<FormingSettings, "replica"> & {
+  Omit<FormingSettings, "replica" | "awaitsInit" | "init"> & {
+    /**
+     * The number of founders and voters, from 1 to 9, as `bootstrapExpect`. With this setting alone, empty servers found a cluster
+     * only when somebody runs `quorate init`. Default 0: this server only joins.
+     */
+    readonly expect?: number;
     readonly name: string;
     readonly dataDir: string;
     /** The directory of the write-ahead log; null puts it in the data directory. */

@@ -308,6 +308,7 @@ async function assemble(
       storeMember,
     );
     await consul?.open(server);
+    options.init?.noteServing();
     return server;
   } catch (error) {
     await rpc.stop(0, etcdError("serverStopped"));

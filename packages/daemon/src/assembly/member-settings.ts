@@ -151,10 +151,24 @@ export function peerAccess({
 }
 
 function formingOf(settings: ServerSettings): FormingSettings & Pick<StartStoreSettings, "join"> {
-  const { join: names, bootstrapExpect = 0, zone = "", leaderPriority = 0, autopilot = {} } = settings;
+  const {
+    join: names,
+    expect = 0,
+    bootstrapExpect = 0,
+    zone = "",
+    leaderPriority = 0,
+    autopilot = {},
+  } = settings;
+  if (expect !== 0 && bootstrapExpect !== 0 && expect !== bootstrapExpect)
+    throw new Error(`expect is ${expect} and bootstrapExpect is ${bootstrapExpect}; give only one of them`);
+  if (expect !== 0 && names === undefined)
+    throw new Error("expect needs join with the names of the other nodes");
+  if (!Number.isInteger(expect) || expect < 0 || expect > 9)
+    throw new Error(`expect must be a whole number from 0 to 9, not ${JSON.stringify(expect)}`);
   return {
     ...(names === undefined ? {} : { join: names }),
-    bootstrapExpect,
+    bootstrapExpect: bootstrapExpect || expect,
+    ...(expect !== 0 && bootstrapExpect === 0 && { awaitsInit: true }),
     zone,
     leaderPriority,
     autopilot,
@@ -184,7 +198,7 @@ export async function withOwnHost(
   const host = isWildcard(peerHost)
     ? await waitForOwnHost(machine, {
         ...search,
-        expect: settings.bootstrapExpect ?? 0,
+        expect: formingOf(settings).bootstrapExpect ?? 0,
         logDir: new DataPaths(settings).logDir,
         onWaiting: (error) => loggerFor(log)("join-waiting", error, { error, reason: "peers-unknown" }),
       })

@@ -62,6 +62,8 @@ export async function startNodeServer(
     tracing: true,
     exitOnFailure: true,
     replica: true,
+    awaitsInit: true,
+    init: true,
     onMember: true,
     signal: true,
     startTimeoutMs: true,
@@ -105,7 +107,7 @@ export async function startMemberOn(
   settings: ServerSettings,
   wiring: MemberWiring,
   recovery: Recovery | undefined,
-  { log: target, exitOnFailure = true, replica }: ServerOptions,
+  { log: target, exitOnFailure = true, replica, awaitsInit, init }: ServerOptions,
   tune = (chosen: StartStoreSettings) => chosen,
 ): Promise<StartedMember> {
   const log = loggerFor(target);
@@ -119,7 +121,14 @@ export async function startMemberOn(
   if (!settings.forceNewCluster) await allowNewClusterOn(host, settings.dataDir);
   const storeMember = await startStoreMemberOn(
     host,
-    { ...tune(memberSettings(settings)), ...wiring, exitOnFailure, replica },
+    {
+      ...tune(memberSettings(settings)),
+      ...wiring,
+      exitOnFailure,
+      replica,
+      init,
+      ...(awaitsInit && { awaitsInit }),
+    },
     {
       recovery,
       force: settings.forceNewCluster ? () => forceNewCluster(host, settings, log) : undefined,

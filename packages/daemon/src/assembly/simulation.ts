@@ -26,6 +26,7 @@ import { type AssemblySettings, assembleServer, type ServerSeams } from "./assem
 import { startMemberOn } from "./node-server.ts";
 import { openArchiveOn } from "./server-archive.ts";
 
+export { InitHandler, type InitReport } from "@quorate/member";
 export type { Server, ServerOptions, ServerSettings } from "@quorate/server";
 export { defaultServerSettings } from "../settings/settings.ts";
 export { supervise } from "../supervisor.ts";

@@ -129,13 +129,22 @@ export const schema = [
         help: "names of the other nodes, as HOST or HOST:PORT; each stands for all its A, AAAA or SRV records. Replaces --initial-cluster and starts the autopilot",
       },
       {
+        name: "expect",
+        kind: "whole",
+        default: "0",
+        max: 9,
+        unit: "members",
+        feeds: "expect",
+        help: "number of founders and voters; empty nodes found a cluster when you run quorate init; 0 only joins",
+      },
+      {
         name: "bootstrap-expect",
         kind: "whole",
         default: "0",
         max: 9,
         unit: "members",
         feeds: "bootstrapExpect",
-        help: "number of nodes that bootstrap a new cluster, and its number of voters; 0 only joins",
+        help: "like --expect, but empty nodes found a cluster by themselves, even if their volumes are only missing",
       },
       {
         name: "discovery-srv",

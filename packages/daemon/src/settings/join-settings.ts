@@ -12,9 +12,13 @@ import { configError } from "../daemon-error.ts";
 import type { ReadFile } from "./auth-settings.ts";
 import { isHttps } from "./urls.ts";
 
-type Joining = Pick<ServerSettings, "join" | "bootstrapExpect" | "zone" | "leaderPriority" | "autopilot">;
+type Joining = Pick<
+  ServerSettings,
+  "join" | "expect" | "bootstrapExpect" | "zone" | "leaderPriority" | "autopilot"
+>;
 
 const dependentFlags = [
+  "expect",
   "bootstrap-expect",
   "leader-priority",
   "autopilot-stable-time",
@@ -73,11 +77,18 @@ export function readJoining(values: FlagValues, listenPeerUrls: readonly string[
     throw configError(
       `${values.shown(flag)}: "${wrong}" must be HOST, HOST:PORT or [IPv6]:PORT, without a scheme`,
     );
+  const [expect, unasked] = [values.number("expect"), values.number("bootstrap-expect")];
+  if (expect !== 0 && unasked !== 0 && expect !== unasked)
+    throw configError(
+      `${values.shown("expect")} and ${values.shown("bootstrap-expect")} differ; give only one of them`,
+    );
   // As in etcd, the records name the members of a new cluster.
-  const expect = domain !== "" && !values.has("bootstrap-expect") ? "all" : values.number("bootstrap-expect");
+  const foundsAll = domain !== "" && !values.has("bootstrap-expect") && !values.has("expect");
+  const onlyJoins = values.choice("initial-cluster-state") === "existing";
   return {
     join,
-    bootstrapExpect: values.choice("initial-cluster-state") === "existing" ? 0 : expect,
+    ...(expect !== 0 && !onlyJoins && { expect }),
+    bootstrapExpect: onlyJoins ? 0 : foundsAll ? "all" : unasked,
     zone: values.text("zone"),
     leaderPriority: values.number("leader-priority"),
     autopilot: {

@@ -50,6 +50,7 @@ export const lifeCycleProblems: ReadonlyMap<string, Problem> = new Map([
   entry("unidentified-peer", waiting),
   entry("cluster-seen", waiting),
   entry("silent-peers", waiting),
+  entry("awaits-init", waiting),
   entry("archive-unknown", waiting),
   entry("archive-needs-restore", waiting),
   entry("archive-of-other-deployment", waiting),

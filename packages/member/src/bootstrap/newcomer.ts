@@ -13,6 +13,7 @@ import { chooseCluster, type FoundMember } from "../discovery/affiliation.ts";
 import { type Discovery, type Failure, membersAmong, type Poll } from "../discovery/discovery.ts";
 import {
   type Admitted,
+  addressesPolledMax,
   decodeAdmitted,
   decodePromises,
   encodeMessage,
@@ -27,14 +28,15 @@ import { describeShortage, latestShortage } from "../discovery/shortage.ts";
 import type { MemberEvent } from "../event.ts";
 import type { PeerFinding } from "../life-cycle/decide.ts";
 import { nextWhileEmpty } from "../life-cycle/entrance.ts";
-import type { Decision, LifeCycle } from "../life-cycle/life-cycle.ts";
+import type { Decision, FoundingOrder, LifeCycle, ListedAddress } from "../life-cycle/life-cycle.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { ClusterExpiry, Sighting } from "../lost-majority-plug-in.ts";
 import { definiteError } from "../member-error.ts";
 import type { Candidate } from "../replica/roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
-import { settingName } from "../terms.ts";
+import { initCommand, settingName } from "../terms.ts";
 import { advance, noVote } from "./agreement.ts";
+import { describeSilence } from "./init-handler.ts";
 
 /** How a node became a member. */
 export type Entrance = Founding | Admitted;
@@ -72,7 +74,7 @@ const congestedPauseMsMax = 5000;
  * that its names omit dial its address at least every two seconds if it was one of them.
  */
 const patienceMs = 3000;
-/** How long it waits if a cluster could be hidden from it. That outlasts late routes, and a name server's cached response. */
+/** How long temporary replicas wait if a cluster could be hidden from them. That outlasts late routes, and a name server's cached response. */
 const longPatienceMs = 45_000;
 /** How long it waits for the replica that has the last copy. Kubernetes delays a restart by up to five minutes. */
 const backOffMsMax = 330_000;
@@ -109,6 +111,8 @@ export class Newcomer {
   private countedAtMs = 0;
   private startedAtMs = 0;
   private leadAtMs = 0;
+  /** The last order for which this node has begun a ballot. */
+  private ledOrder: FoundingOrder | null = null;
   /** The duration of the last poll. */
   private pollMs = 0;
   private reported = { reason: "", atMs: 0 };
@@ -121,7 +125,7 @@ export class Newcomer {
   /** The response to another node; null if this one cannot respond yet. */
   answer(question: Question): NewcomerStatus | null {
     const { vote, expect, seen } = this;
-    const { self, discovery, replica, clock, expiry } = this.deps;
+    const { self, discovery, replica, clock, expiry, life } = this.deps;
     if (vote === null || question.ask !== "status") return null;
     discovery.mention(question.at.slice(0, 1));
     if (question.incarnation !== undefined)
@@ -129,7 +133,7 @@ export class Newcomer {
     return {
       stage: "newcomer",
       node: self,
-      expect,
+      ...(life.awaitsInit ? { expect: 0, expectOnOrder: expect } : { expect }),
       vote,
       hasSeenCluster: seen !== null || this.isRemovedSeed,
       ...(expiry && { heard: expiry.report(clock.now()) }),
@@ -232,8 +236,11 @@ export class Newcomer {
     const members = chooseCluster({ ...self, scope, clients, mayBootstrap: this.deps.expect !== 0 }, found);
     for (const { hasLeader, incarnation } of found)
       if (hasLeader === true && incarnation !== undefined) life.noteLeader(incarnation);
+    const accepted = this.vote?.accepted?.founding;
+    if (accepted && found.some(({ incarnation }) => incarnation === accepted.incarnation)) life.noteFounded();
+    if (members.length === 0) this.countQuorum(poll);
+    this.survey(poll);
     if (members.length === 0) {
-      this.countQuorum(poll);
       life.notePeers(...this.findHiddenCluster(poll));
       return null;
     }
@@ -256,6 +263,23 @@ export class Newcomer {
     if (shortage === null) life.notePeers("cluster-found");
     else life.notePeers("no-quorum", describeShortage(shortage, life.settings.autoRecover));
     return members;
+  }
+
+  private survey(poll: Poll): void {
+    const peers = newcomersIn(poll);
+    this.deps.life.noteSurvey({
+      addresses: poll.listed.map((address) => describeAddress(poll, address, this.deps.self)),
+      mayBeTruncated: poll.mayBeTruncated || poll.scope.addresses.length >= addressesPolledMax,
+      shortage:
+        this.findDisagreement(peers) ?? (this.quorumForMs === null ? this.describeWait(poll, peers) : null),
+    });
+  }
+
+  /** Whether the cluster would have a disk or an archive. */
+  private keepsData(poll: Poll): boolean {
+    const { self, life } = this.deps;
+    const nodes = [self, ...[...newcomersIn(poll).values()].map(({ node }) => node)];
+    return life.recovery !== null || nodes.some(({ placement }) => placement.isTemporary !== true);
   }
 
   /** Resumed directories that may be abandoned count as no cluster. */
@@ -313,10 +337,10 @@ export class Newcomer {
   }
 
   private isQuorum(poll: Poll, ids: readonly NodeId[]): boolean {
-    const { recoverAfterMs = Number.POSITIVE_INFINITY, isTemporary, trustsName } = this.deps.self.placement;
+    const { recoverAfterMs = Number.POSITIVE_INFINITY, trustsName } = this.deps.self.placement;
     // The pods of a failing release stay listed until new ones are ready. The founders wait for them, but do not need them.
     const refusing =
-      isTemporary === true && trustsName === true && poll.listing.isComplete
+      trustsName === true && poll.listing.isComplete && !this.keepsData(poll)
         ? poll.failures.filter(
             ({ address, sign }) => sign === "absent" && poll.listing.addresses.includes(address),
           )
@@ -333,9 +357,9 @@ export class Newcomer {
 
   /** Looks for signs of a cluster, none of whose members has responded. */
   private findHiddenCluster(poll: Poll): [PeerFinding, string] {
-    const { discovery, clock, life, expiry } = this.deps;
+    const { discovery, life, expiry } = this.deps;
     const { seen } = this;
-    const { failures, mayBeTruncated } = poll;
+    const { failures } = poll;
     void discovery.examineUnlessCongested(poll);
     const refusal = failures.find((failure) => failure.cause !== null && !discovery.isMute(failure));
     if (refusal !== undefined) {
@@ -357,9 +381,35 @@ export class Newcomer {
       ];
     // Without a quorum, nothing is proposed.
     if (this.quorumForMs === null) return ["no-cluster", ""];
+    const manual = [...newcomersIn(poll).values()].find(({ expectOnOrder }) => expectOnOrder !== undefined);
+    if (manual !== undefined && life.foundingOrder === null)
+      return [
+        "awaits-init",
+        `${manual.node.name} founds a cluster only on an order. If this is the first start, run "${initCommand()}" there; if not, check the volumes`,
+      ];
+    return this.keepsData(poll) ? this.requireAllEmpty() : this.outwaitSilence(poll);
+  }
+
+  /** No time shows that a silent address has no data. */
+  private requireAllEmpty(): [PeerFinding, string] {
+    const { life, clock } = this.deps;
+    const order = life.foundingOrder;
+    const silence = describeSilence(life.silentAddresses, order?.without ?? []);
+    if (silence !== null) return ["silent-peers", silence];
+    if (life.survey?.mayBeTruncated === true && order === null)
+      return [
+        "awaits-init",
+        `the names may stand for more addresses than this node has polled, and those may have data. If this is the first start, run "${initCommand()}" once; if not, check the volumes`,
+      ];
+    return waitBriefly(clock.now() - this.startedAtMs);
+  }
+
+  /** Temporary replicas must begin again without an operator, so they take a long silence for absence. */
+  private outwaitSilence({ failures, mayBeTruncated }: Poll): [PeerFinding, string] {
+    const quorumForMs = this.quorumForMs ?? 0;
     // Temporary voters shrink, so one crashed replica may have the whole cluster. A list of addresses may be older than its replicas.
-    const { isTemporary, isBound, trustsName } = this.deps.self.placement;
-    const absentMin = isTemporary === true && (isBound ?? trustsName) === true ? 1 : restartingMin;
+    const { isBound, trustsName } = this.deps.self.placement;
+    const absentMin = (isBound ?? trustsName) === true ? 1 : restartingMin;
     const isSilent = failures.length >= absentMin || failures.some(({ sign }) => sign !== "absent");
     const awaitsCopy =
       this.deps.replica?.hasLeftCopy === true && failures.some(({ sign }) => sign === "absent");
@@ -367,15 +417,12 @@ export class Newcomer {
       awaitsCopy ? backOffMsMax : longPatienceMs,
       (this.deps.timing.startTimeoutMs ?? Number.POSITIVE_INFINITY) / 2,
     );
-    if ((isSilent || mayBeTruncated || awaitsCopy) && this.quorumForMs < waitMs)
+    if ((isSilent || mayBeTruncated || awaitsCopy) && quorumForMs < waitMs)
       return [
         "silent-peers",
         `the founders wait ${waitMs / 1000} s for an existing cluster, because ${isSilent || awaitsCopy ? "some addresses to join are silent" : "the name server may have returned only some of the addresses"}`,
       ];
-    const waitedMs = failures.length > 0 ? this.quorumForMs : clock.now() - this.startedAtMs;
-    return waitedMs < patienceMs
-      ? ["silent-peers", "the founders are waiting a moment for an existing cluster"]
-      : ["no-cluster", ""];
+    return waitBriefly(failures.length > 0 ? quorumForMs : this.deps.clock.now() - this.startedAtMs);
   }
 
   /** Returns the entrance, or the reason for waiting. */
@@ -444,7 +491,7 @@ export class Newcomer {
    * founding if this node is a founder, or else the reason for waiting.
    */
   private async found(poll: Poll, step: Decision): Promise<Founding | string> {
-    const { self, clock, random, wallNow, guard } = this.deps;
+    const { self, clock, random, wallNow, guard, life } = this.deps;
     const peers = newcomersIn(poll);
     const nowMs = clock.now();
     const objection =
@@ -453,6 +500,14 @@ export class Newcomer {
         : step.text + (step.reason === "unidentified-peer" ? "" : describeFailures(poll.failures));
     const isFirst = [...peers].every(([id, { expect }]) => expect === 0 || self.id < id);
     const own = this.vote ?? noVote;
+    // With nothing to propose or to finish, a ballot would only interrupt that of the node that has the order.
+    const isIdle =
+      (step.reason === "awaits-init" || (step.reason === "silent-peers" && this.keepsData(poll))) &&
+      [own, ...[...peers.values()].map(({ vote }) => vote)].every(({ accepted }) => accepted === null);
+    if (isIdle) this.postponeBallot();
+    const order = objection === null && this.quorumForMs !== null ? life.foundingOrder : null;
+    const isNewOrder = order !== null && order !== this.ledOrder;
+    this.ledOrder = order ?? this.ledOrder;
     const { vote, chosen } = advance({
       self: self.id,
       own,
@@ -464,7 +519,9 @@ export class Newcomer {
       ),
       isQuorum: (ids) => this.isQuorum(poll, ids),
       wantsToLead:
-        this.quorumForMs !== null && ((isFirst && own.promised.round === 0) || nowMs >= this.leadAtMs),
+        this.quorumForMs !== null &&
+        !isIdle &&
+        (isNewOrder || (isFirst && own.promised.round === 0) || nowMs >= this.leadAtMs),
       propose: (ids) => {
         if (objection !== null) return null;
         const founders = this.chooseFounders(this.foundersAmong(ids, peers), poll);
@@ -480,8 +537,9 @@ export class Newcomer {
       this.postponeBallot();
     }
     if (chosen === null) return objection ?? this.describeWait(poll, peers);
+    life.noteFounded();
     if (chosen.founders.some(({ id }) => id === self.id)) {
-      this.deps.life.noteServingLease(poll.atMs + (self.placement.recoverAfterMs ?? 0) / 2);
+      life.noteServingLease(poll.atMs + (self.placement.recoverAfterMs ?? 0) / 2);
       return chosen;
     }
     // Founders may crash before any of them has responded as a member. If they can be given up, that needs a record of them.
@@ -531,7 +589,7 @@ export class Newcomer {
       this.deps.self.addresses.every(isLocal) && !failures.every(({ address }) => isLocal(address));
     const missing = `${isHidden ? `; other machines cannot reach this node, which listens on a loopback address without ${settingName("--peer-secret-file")}` : ""}${describeFailures(failures)}`;
     if (this.expect === 0)
-      return `no member of a cluster responds, and this node bootstraps none without ${settingName("--bootstrap-expect")}${missing}`;
+      return `no member of a cluster responds, and this node bootstraps none without ${settingName("--expect")}${missing}`;
     const nodes = [this.deps.self, ...[...peers.values()].map(({ node }) => node)];
     const founders = this.foundersAmong([this.deps.self.id, ...peers.keys()], peers);
     if (founders.length < this.expect) {
@@ -541,7 +599,7 @@ export class Newcomer {
           ? ""
           : `; several nodes have the name or address of ${double.name}, so give each its own`;
       const names = founders.map(({ name }) => name).toSorted();
-      const remedy = `. A new cluster needs all of them at once: start more, or lower ${settingName("--bootstrap-expect")}`;
+      const remedy = `. A new cluster needs all of them at once: start more, or lower ${settingName("--expect")}`;
       return `found ${founders.length} of ${this.expect} founders (${names.join(", ")})${clash}${missing}${clash === "" && this.deps.replica ? remedy : ""}`;
     }
     if (this.quorumForMs !== null) return `the founders are agreeing on the member list${missing}`;
@@ -561,8 +619,26 @@ export class Newcomer {
 
 function newcomersIn({ statuses }: Poll): ReadonlyMap<NodeId, NewcomerStatus> {
   return new Map(
-    [...statuses.values()].flatMap((one) => (one.stage === "newcomer" ? [[one.node.id, one]] : [])),
+    [...statuses.values()].flatMap((one) =>
+      one.stage === "newcomer" ? [[one.node.id, { ...one, expect: one.expectOnOrder ?? one.expect }]] : [],
+    ),
   );
+}
+
+function waitBriefly(waitedMs: number): [PeerFinding, string] {
+  return waitedMs < patienceMs
+    ? ["silent-peers", "the founders are waiting a moment for an existing cluster"]
+    : ["no-cluster", ""];
+}
+
+function describeAddress({ responses, failures }: Poll, address: string, self: Candidate): ListedAddress {
+  if (self.addresses.includes(address)) return { address, state: "empty", detail: self.name };
+  const response = responses.get(address) ?? failures.find((failure) => failure.address === address);
+  if (response === undefined || "cause" in response)
+    return { address, state: "silent", detail: response?.text ?? "not polled" };
+  return response.stage === "member"
+    ? { address, state: "member", detail: response.name ?? "" }
+    : { address, state: "empty", detail: response.node.name };
 }
 
 function describeRefusal({ address, cause, code, text }: Failure): string {

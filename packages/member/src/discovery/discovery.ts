@@ -76,6 +76,8 @@ export type Poll = {
   readonly failures: readonly Failure[];
   /** For each address that the names stand for, the node that responded there, or null. A name without addresses counts as one. */
   readonly named: readonly (NodeId | null)[];
+  /** Those addresses and names, in the same order. */
+  readonly listed: readonly string[];
   /** Whether a name may stand for more addresses than the name server has returned. */
   readonly mayBeTruncated: boolean;
 };
@@ -284,6 +286,7 @@ export class Discovery {
         ({ address, cause }) => cause !== null || counted.includes(address) || !named.includes(address),
       ),
       named: [...counted.map((address) => responders.get(address) ?? null), ...unresolved.map(() => null)],
+      listed: [...counted, ...unresolved.map(({ address }) => address)],
     };
   }
 

@@ -96,8 +96,10 @@ export type Vote = {
 export type NewcomerStatus = {
   readonly stage: "newcomer";
   readonly node: Candidate;
-  /** The number of founders that it waits for; 0 if it only joins. */
+  /** The number of founders with which it founds a cluster unasked; 0 if it does not. */
   readonly expect: number;
+  /** The same number, if it needs an order. A node that does not know this field thus never counts it as a founder. */
+  readonly expectOnOrder?: number;
   readonly vote: Vote;
   /** Whether it knows of a cluster that may still exist. */
   readonly hasSeenCluster: boolean;
@@ -299,7 +301,7 @@ const statusQuestion = shape<StatusQuestion>({
 });
 const newcomerStatus = shape<NewcomerStatus>({
   ...{ ...ofAnyNode, stage: oneOf("stage", "newcomer"), node: candidate },
-  ...{ expect: whole, vote, hasSeenCluster: truth, isClient: flag },
+  ...{ expect: whole, expectOnOrder: maybeWhole, vote, hasSeenCluster: truth, isClient: flag },
 });
 const memberStatus = shape<MemberStatusResponse>({
   ...{ ...ofAnyNode, stage: () => "member", node: location, founding: nullable(founding), isRemoved: truth },

@@ -3,6 +3,7 @@
  */
 
 import { isAddress, type Tunnel } from "@quorate/transport";
+import type { InitHandler } from "../bootstrap/init-handler.ts";
 import { clusterIdOf } from "../ids.ts";
 import { definiteError } from "../member-error.ts";
 import type { ClientWhen, Placement } from "../replica/roster.ts";
@@ -47,6 +48,10 @@ export type FormingSettings = {
   readonly autopilot?: Partial<AutopilotTiming>;
   /** Set by `join()`. @internal */
   readonly replica?: ReplicaRole | undefined;
+  /** Whether this node founds a cluster only on an order. @internal */
+  readonly awaitsInit?: boolean | undefined;
+  /** The source of such orders. @internal */
+  readonly init?: InitHandler | undefined;
 };
 
 /** A caller's veto on beginning an empty cluster. It is in the released types; Quorate itself sets none. @internal */

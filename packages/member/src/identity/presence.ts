@@ -83,7 +83,7 @@ export class Presence {
       : isPaused
         ? "the autopilot is paused"
         : "other running members expect another number";
-    const message = `${settingName("--bootstrap-expect")} is ${expect}, but the number of voters stays ${voters}, because ${cause}`;
+    const message = `${settingName("--expect")} is ${expect}, but the number of voters stays ${voters}, because ${cause}`;
     engine.emit({ kind: "membership", step: "voters-differ", message });
   }
 

@@ -20,6 +20,8 @@ export type PeerFinding =
   | "unidentified-peer"
   | "cluster-seen"
   | "silent-peers"
+  /** No cluster responds, but another node founds one only on an order, or the list of addresses may be incomplete. */
+  | "awaits-init"
   // For a member.
   | "second-cluster"
   | "older-cluster";
@@ -70,6 +72,8 @@ export type Evidence = {
   readonly isOwnerAlive: boolean;
   /** Whether that cluster has claimed the archive and uploaded nothing, so that it has never served. */
   readonly isClaimUnfinished: boolean;
+  /** Whether this node founds a cluster only on an operator's order, and has none now. */
+  readonly lacksOrder: boolean;
 };
 
 /**
@@ -174,6 +178,8 @@ function withoutData(evidence: Evidence): Step {
   if (archive === "archive-needs-restore" && settings.isStatic && !settings.autoRecover)
     return step("stop", archive);
   if (archive !== "archive-empty") return step("wait", archive);
+  // A first start looks the same as missing volumes, or a wrong URL of the archive.
+  if (evidence.lacksOrder && peers !== "cluster-seen") return step("wait", "awaits-init");
   return step(peers === "no-cluster" ? "found" : "wait", peers);
 }
 

@@ -6,6 +6,7 @@
 import { lifeCycleReasons } from "@quorate/foundation/log-events";
 import type { DataDirectory, RecoveryNote, Verdict, Waits } from "@quorate/storage";
 import type { MemberClock } from "../clock.ts";
+import { initCommand } from "../terms.ts";
 import {
   type ArchiveFinding,
   decide,
@@ -81,6 +82,23 @@ export type FoundingOrder = {
   readonly without: readonly string[];
 };
 
+/** An address that the names to join stand for, or a name that stands for none. @internal */
+export type ListedAddress = {
+  readonly address: string;
+  readonly state: "empty" | "silent" | "member";
+  /** The node's name, or why it is silent. */
+  readonly detail: string;
+};
+
+/** What the last poll of a node without data has shown. @internal */
+export type Survey = {
+  readonly addresses: readonly ListedAddress[];
+  /** Whether the names may stand for further addresses. */
+  readonly mayBeTruncated: boolean;
+  /** Why the nodes that respond cannot be the founders of a cluster; null if they can. */
+  readonly shortage: string | null;
+};
+
 /** A member whose log is open. */
 type Running = {
   readonly isIsolated: () => boolean;
@@ -95,6 +113,8 @@ const peersValidMs = 15_000;
 export class LifeCycle {
   readonly directory: DataDirectory;
   readonly recovery: Recovery | null;
+  /** Whether this node founds a cluster only on an operator's order. */
+  readonly awaitsInit: boolean;
   /** Only the methods below change the evidence. */
   private given: Evidence["settings"];
   private stored: Evidence["directory"] = {
@@ -112,6 +132,8 @@ export class LifeCycle {
   private revisions: Tokens | null = null;
   private order: FoundingOrder | null = null;
   private silent: readonly string[] = [];
+  private lastSurvey: Survey | null = null;
+  private isFounded = false;
   private leaseUntilMs = Number.NEGATIVE_INFINITY;
   private readonly clock: Pick<MemberClock, "now">;
   private peerReport = { finding: "peers-unknown" as PeerFinding, text: "", atMs: 0 };
@@ -123,7 +145,9 @@ export class LifeCycle {
     directory: DataDirectory,
     settings: Omit<Evidence["settings"], "autoRecover">,
     recovery: Recovery | null,
+    awaitsInit = false,
   ) {
+    this.awaitsInit = awaitsInit;
     this.clock = clock;
     this.directory = directory;
     this.recovery = recovery;
@@ -163,6 +187,20 @@ export class LifeCycle {
   /** The listed addresses that have not said that they are empty, as of the last poll of a node without data. */
   get silentAddresses(): readonly string[] {
     return this.silent;
+  }
+
+  get lacksOrder(): boolean {
+    return this.awaitsInit && this.order === null;
+  }
+
+  /** Null for a static member, and before the first poll. */
+  get survey(): Survey | null {
+    return this.lastSurvey;
+  }
+
+  /** Whether a founding that this node has accepted during this start was chosen. */
+  get hasFounded(): boolean {
+    return this.isFounded;
   }
 
   get isRemovalProven(): boolean {
@@ -239,6 +277,15 @@ export class LifeCycle {
     this.silent = addresses;
   }
 
+  noteSurvey(survey: Survey): void {
+    this.lastSurvey = survey;
+    this.noteSilent(survey.addresses.flatMap(({ address, state }) => (state === "empty" ? [] : address)));
+  }
+
+  noteFounded(): void {
+    this.isFounded = true;
+  }
+
   noteLeader(incarnation: number): void {
     this.leader = { incarnation, atMs: this.clock.now() };
   }
@@ -304,6 +351,7 @@ export class LifeCycle {
       },
       archive: this.recovery === null ? "archive-empty" : (archive?.finding ?? "archive-unknown"),
       isOwnerAlive: this.hasHeard(archive?.owner),
+      lacksOrder: this.lacksOrder,
     });
     return { ...step, text: this.explain(step.reason) };
   }
@@ -316,6 +364,15 @@ export class LifeCycle {
       return `a member that was rescued, or forced to be a new cluster, reports that this one was removed. This member keeps its data and ${this.settings.isStatic ? "stops" : "waits"}. ${this.settings.autoRecover ? "If that cluster continues this archive, no action is needed. Otherwise, if" : "If"} the other cluster is the right one, move this member's data directory away; otherwise stop the other cluster, and delete ${directory.verdictFile(reason)}. Then restart this member`;
     if (reason === "unfinished-restore")
       return `${directory.paths.dataDir} was being restored, or rescued from a survivor, and that was interrupted: run it again, which removes the partial data, or remove ${directory.paths.draftDir}`;
+    if (reason === "awaits-init" && this.awaitsInit) {
+      const places = [
+        ...(this.settings.isTemporary
+          ? []
+          : [`that the volumes are mounted (${directory.paths.dataDir} has no data)`]),
+        ...(this.recovery === null ? [] : ["the archive's URL (the archive is empty)"]),
+      ];
+      return `no cluster was found. If this is the first start, run "${initCommand()}" once; if not, check ${places.join(", and ")}`;
+    }
     if (reason === this.doubt && this.doubtText !== "") return this.doubtText;
     const meaning = lifeCycleReasons[reason];
     const text = [peerReport, archiveReport].find((report) => report?.finding === reason)?.text;

@@ -14,6 +14,8 @@ const alarmNames = ["NONE", "NOSPACE", "CORRUPT"];
 /** Health checks need no login, so this names neither the archive nor its error. */
 export const noLeaseText = "this member does not serve without a lease on its archive";
 
+const awaitsInitText = `no cluster was found. If this is the first start, run "quorate init" once; if not, check the volumes and the archive's URL`;
+
 /** The health of one member. */
 export class MemberHealth implements HealthSource {
   private storeMember: StoreMember | null = null;
@@ -30,10 +32,12 @@ export class MemberHealth implements HealthSource {
     this.refusal = null;
   }
 
-  /** Follows a repair, which is part of the start. */
+  /** Follows a repair and the wait for a founding, which are part of the start. */
   note({ event }: SourcedEvent): void {
     if (event.kind === "repair-started") this.refusal = `${starting}: it is repairing its data`;
     else if (event.kind === "repaired") this.refusal = starting;
+    else if (event.kind === "join-waiting" && this.storeMember === null)
+      this.refusal = event.cause === "awaits-init" ? `${starting}: ${awaitsInitText}` : starting;
   }
 
   /** The last step of a start with automatic recovery. */

@@ -7,7 +7,7 @@ import type { Bucket } from "@quorate/archive";
 import type { MemoryBudget } from "@quorate/budget";
 import { ChannelConnection } from "@quorate/client/channel";
 import { readSettings } from "@quorate/daemon";
-import { type Server, startSimulatedServer, supervise } from "@quorate/daemon/assembly";
+import { InitHandler, type Server, startSimulatedServer, supervise } from "@quorate/daemon/assembly";
 import { readArguments } from "@quorate/daemon/config";
 import type { Clock } from "@quorate/foundation";
 import type { Member, MemberEvent } from "@quorate/member";
@@ -383,6 +383,8 @@ const stopped = "an operator has stopped it";
 
 /** A server's machine. While the server is disabled, faults neither select nor start it. */
 class SimulatedMachine implements ServerMachine {
+  /** Takes the orders of `quorate init` for the latest process. */
+  init: InitHandler | null = null;
   readonly machine: Machine;
   readonly name: string;
   readonly ip: string;
@@ -523,7 +525,9 @@ class SimulatedMachine implements ServerMachine {
     };
     const archiveUrl = (this.outsiderFlags ?? this.flags).get("archive");
     const bucket = archiveUrl === undefined ? undefined : testbed.bucketFor(host, archiveUrl);
+    this.init = new InitHandler(testbed.clock);
     const options: Parameters<typeof startSimulatedServer>[2] = {
+      init: this.init,
       exitOnFailure: false,
       log: {
         write(level, text, fields) {

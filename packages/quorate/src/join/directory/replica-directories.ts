@@ -12,14 +12,12 @@ export const resumablePrefix = "quorate-replica-";
 /** The start of a random directory's name. Every release removes such a directory as soon as its owner is gone. */
 export const randomPrefix = "quorate-temporary-";
 
-const socketSuffix = "/share/socket";
-
-/** Those with a socket in this network namespace come first. */
-export function findDirectories(): string[] {
+/** Those with a socket in this network namespace come first. Servers too have the socket `init`, and only that one. */
+export function findDirectories(socket: "socket" | "init" = "socket"): string[] {
   const temporary = namesIn(tmpdir())
     .filter((name) => name.startsWith(resumablePrefix) || name.startsWith(randomPrefix))
     .map((name) => join(tmpdir(), name));
-  return [...new Set([...listeningDirectories(), ...temporary])].filter(isTrusted);
+  return [...new Set([...listeningDirectories(`/share/${socket}`), ...temporary])].filter(isTrusted);
 }
 
 /** Empty if the folder cannot be read. */
@@ -32,7 +30,7 @@ export function namesIn(folder: string): string[] {
 }
 
 /** Linux lists the paths of sockets, which shows replicas with a `dataDir` too. */
-function listeningDirectories(): string[] {
+function listeningDirectories(socketSuffix: string): string[] {
   try {
     const lines = readFileSync("/proc/net/unix", "utf8").split("\n");
     return lines.flatMap((line) =>

@@ -6,7 +6,13 @@
 
 import { type Ending, supervise, untilCurrent } from "@quorate/daemon/embedded";
 import { type Clock, pause } from "@quorate/foundation";
-import type { Member, PeerStatus, ReplicaRole, SourcedEvent } from "@quorate/member";
+import {
+  InitHandler,
+  type Member,
+  type PeerStatus,
+  type ReplicaRole,
+  type SourcedEvent,
+} from "@quorate/member";
 import type { Server, ServerOptions } from "@quorate/server";
 import type { Note, Report } from "../calls/call-link.ts";
 import type { CallRouter } from "../calls/call-router.ts";
@@ -23,13 +29,17 @@ import { findUnreported } from "./unreported-schedules.ts";
 
 export type ReplicaDeps = Pick<ReplicaRole, "isTemporary" | "asClient"> & {
   readonly name: string;
+  /** Whether it founds a cluster only on an order. Default false. */
+  readonly awaitsInit?: boolean;
   readonly clock: Clock;
   readonly router: CallRouter;
   /** The replica keeps it up to date. */
   readonly record: RunRecord;
   /** Starts a server that does not exit on failure. */
   readonly start: (
-    options: Required<Pick<ServerOptions, "signal" | "onEvent" | "onMember" | "replica">>,
+    options: Required<
+      Pick<ServerOptions, "signal" | "onEvent" | "onMember" | "replica" | "awaitsInit" | "init">
+    >,
   ) => Promise<Server>;
   /** Lists the processes of this directory that are proven to have ended. `forget` is called when they have no lease left. Never rejects. */
   readonly findEnded: () => Promise<readonly (EndedProcess & { readonly forget: () => void })[]>;
@@ -54,6 +64,8 @@ export function newRunRecord(): RunRecord {
 
 export class Replica {
   readonly links: ServedLinks;
+  /** Takes the orders of `quorate init`. */
+  readonly init: InitHandler;
   private isExiting = false;
   private readonly deps: ReplicaDeps;
   private readonly stopping = new AbortController();
@@ -80,6 +92,7 @@ export class Replica {
 
   constructor(deps: ReplicaDeps) {
     this.deps = deps;
+    this.init = new InitHandler(deps.clock);
     this.holdTimeout = new HoldTimeout(deps.clock, (status) => this.publish(status, []));
     this.links = new ServedLinks(deps.router, deps.clock);
     this.links.publish({ name: deps.name });
@@ -177,7 +190,7 @@ export class Replica {
   }
 
   private async start(options: Required<Pick<ServerOptions, "signal" | "onMember">>): Promise<Server> {
-    const { clock, router, isTemporary, asClient } = this.deps;
+    const { clock, router, isTemporary, asClient, awaitsInit = false } = this.deps;
     const client = new ClientRole(router, clock, (status) => this.followMember(status));
     const replica: ReplicaRole = {
       ...{ isTemporary, asClient },
@@ -191,6 +204,10 @@ export class Replica {
       const { kind } = sourced.event;
       if (sourced.source === "member" && /^(?:membership|leader-changed|peer-|quorum-|isolated)/.test(kind))
         this.refreshSoon();
+      if (sourced.source !== "member" || sourced.event.kind !== "join-waiting") return;
+      const { cause, reason } = sourced.event;
+      if (cause === "awaits-init") this.publish({ ...withoutMember(reason), reason: cause }, []);
+      else if (this.status.reason === "awaits-init") this.publish(withoutMember(reason), []);
     };
     this.client = client;
     const started = new AbortController();
@@ -201,7 +218,7 @@ export class Replica {
       void this.watchStart(member, started.signal);
     };
     try {
-      return await this.deps.start({ ...options, onEvent, onMember, replica });
+      return await this.deps.start({ ...options, onEvent, onMember, replica, awaitsInit, init: this.init });
     } catch (error) {
       client.end();
       // Until a peer confirms the removal, every start ends like this one.
@@ -311,6 +328,7 @@ export class Replica {
   }
 
   private reportReady(urls: readonly string[]): void {
+    this.init.noteServing();
     if (this.deps.record.wasReady) return;
     this.deps.record.wasReady = true;
     this.links.publish({ urls });

@@ -181,6 +181,13 @@ async function runAsGuest(): Promise<boolean> {
     // A resumable directory belongs to one name, except for its random suffix.
     owner = resumable === null ? (note.name ?? owner) : name;
     if (owner !== name) return upstream.end();
+    if (note.status?.reason === "awaits-init" && note.status.message !== status.message)
+      outbox.send({
+        kind: "log",
+        level: "info",
+        message: note.status.message,
+        fields: { event: "join-waiting" },
+      });
     status = note.status ?? status;
     outbox.send({ kind: "health", status });
     if (note.urls !== undefined) outbox.send({ kind: "ready", urls: note.urls, shareDir: directory.folder });

@@ -8,6 +8,7 @@ import {
   completeSettings,
   EventLog,
   failureReasonOf,
+  listenForInit,
   prepareDirectories,
   RecentLines,
   returnMemoryAtRest,
@@ -148,6 +149,7 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
   const records = new RecordWatch(directory.folder, () => void replica.freeEnded());
   const replica: Replica = new Replica({
     ...{ name: settings.name, isTemporary, clock: systemClock, router, record: run },
+    awaitsInit: context.awaitsInit,
     // Only a member can serve a client port.
     asClient: isTemporary && settings.listenClientUrls?.length === 0 ? "enough" : "full",
     start: (options) => startServer(context, log, options),
@@ -208,12 +210,19 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
   directory.watch(() => endAsReplaced(context), onGuest);
   if (error !== null && storage.kind !== "random")
     write("configuration-note", `other processes cannot share this member: ${error.message}`);
+  // Temporary replicas without an archive take no orders.
+  const closeInit =
+    isTemporary && (settings.archive ?? null) === null
+      ? () => undefined
+      : await listenForInit(completeSettings(settings), replica.init, (text) =>
+          write("configuration-note", text),
+        );
   context.reports.send = (report) => replica.report(report);
   void context.departure.then((isPermanent) => replica.depart(isPermanent));
   context.exit.addEventListener("abort", () => replica.exit());
   signal.addEventListener("abort", () => replica.stop());
-  if (signal.aborted) return;
-  const message = await replica.run();
+  if (signal.aborted) return closeInit();
+  const message = await replica.run().finally(closeInit);
   if (message !== null) outbox.send({ kind: "kept-vote", message });
 }
 
