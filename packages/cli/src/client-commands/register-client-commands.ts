@@ -21,6 +21,7 @@ import { addLockCommand } from "./leases/lock-command.ts";
 import { addAutopilotCommands } from "./members/autopilot-commands.ts";
 import { addCheckCommands } from "./members/check-commands.ts";
 import { addEndpointCommands } from "./members/endpoint-commands.ts";
+import { addInitCommand } from "./members/init-command.ts";
 import { addMaintenanceCommands } from "./members/maintenance-commands.ts";
 import { addMemberCommands } from "./members/member-commands.ts";
 import { addStepDownCommand } from "./members/operator-commands.ts";
@@ -60,6 +61,7 @@ export function registerClientCommands(program: Command, streams: CommandIo = pr
   program.commandsGroup("Service registry:");
   addRegistryCommands(program, io);
   program.commandsGroup("Cluster management:");
+  addInitCommand(program, io);
   addMemberCommands(program, io);
   addEndpointCommands(program, io);
   addStepDownCommand(program, io);

@@ -29,6 +29,7 @@ const clientCommands: ReadonlyMap<string, () => Promise<AddCommands>> = new Map(
   ["holders", async () => (await import("./application/holders-command.ts")).addHoldersCommand],
   ["map", async () => (await import("./application/map-commands.ts")).addMapCommands],
   ["dashboard", async () => (await import("./application/dashboard-command.ts")).addDashboardCommand],
+  ["init", async () => (await import("./members/init-command.ts")).addInitCommand],
   ["member", async () => (await import("./members/member-commands.ts")).addMemberCommands],
   ["endpoint", async () => (await import("./members/endpoint-commands.ts")).addEndpointCommands],
   ["rescue", async () => (await import("./members/rescue-survivors.ts")).addRescueSurvivorsCommand],
