@@ -98,7 +98,7 @@ test("empty nodes do not bootstrap while a node with another secret is among the
   );
 });
 
-test("founders stop waiting for silent addresses in time for their start timeout", {
+test("founders name a silent address at their start timeout, and found no cluster", {
   timeout: 60_000,
 }, async (context) => {
   const { addresses, start } = await nodesFor(context);
@@ -106,15 +106,7 @@ test("founders stop waiting for silent addresses in time for their start timeout
   const proxy = createServer((socket) => socket.destroy());
   await once(proxy.listen(Number(addresses[2]?.split(":")[1]), "127.0.0.1"), "listening");
   context.after(() => void proxy.close());
-  const reasons: string[] = [];
-  const members = await Promise.all(
-    [0, 1].map((at) =>
-      start(at, {
-        ...{ join: addresses, bootstrapExpect: 2, startTimeoutMs: 20_000 },
-        onEvent: ({ event }) => event.kind === "join-waiting" && reasons.push(event.reason),
-      }),
-    ),
-  );
-  assert.match(reasons.join(), /the founders wait 10 s/);
-  assert.equal(await members[0]?.ready({ quorumWaitMs: 30_000 }), true);
+  const settings = { join: addresses, bootstrapExpect: 2, startTimeoutMs: 8000 };
+  const message = new RegExp(`every listed address to say that it is empty, and ${addresses[2]} has not`);
+  await Promise.all([0, 1].map((at) => assert.rejects(start(at, settings), { code: "timeout", message })));
 });

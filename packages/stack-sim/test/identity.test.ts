@@ -462,27 +462,21 @@ scenario(
 );
 
 scenario(
-  "a majority of new nodes that cannot reach the listed members for 40 s joins them afterwards",
+  "a majority of new nodes that cannot reach the listed members for two minutes joins them afterwards",
   async (cluster) => {
     await cluster.form("abc");
     await cluster.stop("c");
     cluster.publish("abdef");
     const heal = cluster.partition("def");
     cluster.start("def");
-    await cluster.sleep(40_000);
-    assert.ok(cluster.logged(/d: join-waiting: .*some addresses to join are silent.*: silent-peers/));
+    await cluster.sleep(120_000);
+    assert.ok(
+      cluster.logged(/d: join-waiting: .*every listed address to say that it is empty.*: silent-peers/),
+    );
     heal();
     await cluster.until(() => cluster.running.length === 5);
   },
 );
-
-scenario("founders do not wait for ever for a silent address", async (cluster) => {
-  cluster.publish("abcd");
-  cluster.partition("d");
-  cluster.start("abc");
-  await cluster.until(() => cluster.roles === "abc+", 70_000);
-  assert.ok(cluster.nowMs > 45_000);
-});
 
 /** Only `a` stores the first state, and the others bootstrap again while it is cut off. Returns the end of the partition. */
 async function bootstrapTwice(cluster: SelfFormingCluster): Promise<() => void> {

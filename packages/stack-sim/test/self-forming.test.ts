@@ -36,7 +36,6 @@ scenario("two groups of empty nodes do not bootstrap two clusters", async (clust
   cluster.publish("abcdef");
   const heal = cluster.partition("abc");
   cluster.start("abcdef");
-  // Longer than the wait for silent addresses, which alone would keep them from starting.
   await cluster.sleep(60_000);
   assert.equal(cluster.running.length, 0);
   assert.ok(cluster.logged(/only 3 of the 6 addresses to join respond/));
