@@ -3,7 +3,7 @@
  */
 
 import { once } from "node:events";
-import { chmodSync, rmSync } from "node:fs";
+import { chmodSync, rmdirSync, rmSync } from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
 import { join, resolve } from "node:path";
 import { errorMessage } from "@quorate/foundation";
@@ -50,6 +50,12 @@ export async function listenForInit(
   return () => {
     server.close();
     closeAddress();
+    try {
+      // A restore needs an empty data directory, also after a start that has failed early.
+      rmdirSync(folder);
+    } catch {
+      // A replica keeps other files there.
+    }
   };
 }
 
