@@ -1,4 +1,4 @@
-# Three members of Quorate. See ../README.md for the image and the secret.
+# Three members of Quorate. See ../README.md for the image, the secret, and "quorate init" after the first start.
 #
 # Each member is a service with a named volume. Replicas of one service would share a named volume, and lose anonymous ones at
 # `docker compose down`.
@@ -7,7 +7,7 @@ x-member: &member
   command:
     - serve
     - --join=quorate
-    - --bootstrap-expect=3
+    - --expect=3
     - --peer-secret-file=/run/secrets/peer-secret
     - --data-dir=/var/lib/quorate/member
     - --listen-client-urls=http://0.0.0.0:2379

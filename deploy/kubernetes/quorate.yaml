@@ -1,4 +1,4 @@
-# Three members of Quorate: kubectl apply -f quorate.yaml. For its secret, scaling and upgrades, see ../README.md
+# Three members of Quorate: kubectl apply -f quorate.yaml. For its secret, first start, scaling and upgrades, see ../README.md
 #
 # For members to find each other. Their names must be known before they are ready: they become ready by finding each other.
 apiVersion: v1
@@ -90,7 +90,8 @@ spec:
             - --listen-metrics-urls=http://0.0.0.0:2381
             - --initial-cluster-token=quorate
             - --join=quorate-members.$(POD_NAMESPACE).svc:2380
-            - --bootstrap-expect=3
+            # Run "quorate init" once, by hand. In an init container or a hook, it would found an empty cluster when volumes are lost.
+            - --expect=3
             - --zone=$(NODE_NAME)
             - --peer-secret-file=/etc/quorate/secret
           env:

@@ -10,7 +10,7 @@ import { join, resolve } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import { connect } from "@quorate/client";
 import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
-import { program, quorate } from "@quorate/testkit/fixtures/processes";
+import { program, quorate, run } from "@quorate/testkit/fixtures/processes";
 import { parse, parseAllDocuments } from "yaml";
 import { keepWriting } from "../support/keep-writing.ts";
 
@@ -63,6 +63,14 @@ function here(text: string, hosts: ReadonlyMap<string, Ports>): string {
     const own = hosts.get(host)?.get(Number(port));
     return own === undefined ? found : `127.0.0.1:${own}`;
   });
+}
+
+/** Shows that new members wait, and founds their cluster. In a container, the command would find the directory by itself. */
+async function init(context: TestContext, members: readonly Subprocess[]): Promise<void> {
+  for (const member of members) await member.line(/If this is the first start, run/);
+  const [, dataDir] = /"dataDir":"([^"]+)"/.exec(members[0]?.stderr.join("\n") ?? "") ?? [];
+  const { code, stderr } = await run(context, ["init", `--endpoints=replica://${dataDir}`]);
+  assert.equal(code, 0, stderr.join("\n"));
 }
 
 async function assertRejectsForeignPages(member: Subprocess | undefined): Promise<void> {
@@ -194,6 +202,7 @@ describe("kubernetes", () => {
     await until(() => isOk(0, livenessProbe));
     assert.equal(await isOk(0, readinessProbe), false);
     for (let ordinal = 1; ordinal < replicas; ordinal++) running.push(start(ordinal));
+    await init(context, running);
     for (const ordinal of running.keys()) await until(() => isOk(ordinal, readinessProbe));
     const unknown = running.flatMap(({ stderr }) => stderr.filter((line) => /has no effect/.test(line)));
     assert.deepEqual(unknown, []);
@@ -240,7 +249,7 @@ test("the containers of the Compose file form a cluster, which keeps its data ov
   const peers = ports.map((own) => `127.0.0.1:${own.get(2380)}`);
   const endpoints = ports.map((own) => `http://127.0.0.1:${own.get(2379)}`);
   /** Containers get their addresses in the order in which they start. Only named volumes are kept. */
-  const up = async (order: readonly Service[]): Promise<Subprocess[]> => {
+  const up = async (order: readonly Service[], isFirst = false): Promise<Subprocess[]> => {
     const containers = order.map(({ hostname, command, secrets, volumes, networks }, at) => {
       for (const name of secrets) writeFileSync(join(dir, name), "the secret of the containers");
       const [volume = "", target = ""] = volumes[0].split(":");
@@ -258,11 +267,12 @@ test("the containers of the Compose file form a cluster, which keeps its data ov
         QUORATE_LISTEN_PEER_URLS: `http://${peers[at]}`,
       });
     });
+    if (isFirst) await init(context, containers);
     for (const container of containers) await container.line(ready);
     return containers;
   };
 
-  const containers = await up(services);
+  const containers = await up(services, true);
   await assertRejectsForeignPages(containers[0]);
   await using before = await connect({ endpoints });
   await before.put("written", "before down");
@@ -301,18 +311,18 @@ describe("systemd", () => {
     const hosts = new Map(ports.map((own, at) => [`10.0.0.${at + 1}`, own]));
     const [command = "", ...args] = setting("ExecStart").split(" ");
     assert.equal(command, "/usr/local/bin/quorate");
+    writeFileSync(join(dir, "peer-secret"), "the secret of the machines");
     const members = names.map((name, at) => {
       // As an operator adapts them: name and own address.
       const lines = read("systemd/quorate.env")
         .split("\n")
         .filter((line) => /^\w+=/.test(line))
-        .map((line) =>
-          /INITIAL_CLUSTER=/.test(line) ? line : line.replaceAll("10.0.0.1", `10.0.0.${at + 1}`),
-        )
+        .map((line) => (/JOIN=/.test(line) ? line : line.replaceAll("10.0.0.1", `10.0.0.${at + 1}`)))
         .map((line) => here(line.replace(",http://127.0.0.1:2379", ""), hosts))
         .map((line) =>
           line
             .replace("/var/lib/quorate", join(dir, name))
+            .replace("/etc/quorate", dir)
             .replace(/^QUORATE_NAME=a$/, `QUORATE_NAME=${name}`),
         );
       const environment = Object.fromEntries(
@@ -323,6 +333,7 @@ describe("systemd", () => {
       );
       return quorate(context, args, environment);
     });
+    await init(context, members);
     for (const member of members) await member.line(ready);
     await assertRejectsForeignPages(members[0]);
     const wrong = quorate(context, [...args, "--no-such-flag"]);
