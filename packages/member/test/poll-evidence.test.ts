@@ -428,3 +428,35 @@ test("a full stop is detected once there is a leader, although a peer has not re
     assert.equal(recovery?.resumedAtMs, hasLeader ? 0 : undefined);
   }
 });
+
+/** Starts node 1 among empty nodes with disks, which repeat its vote. */
+function startAmongEmpty(count: number, placement: Candidate["placement"], expectOnOrder?: number) {
+  const ids = Array.from({ length: count }, (_, at) => at + 1);
+  const vote = (): Vote => newcomer.answer({ ask: "status", id: 2, at: [] })?.vote ?? noVote;
+  const node = nodeAmong(ids.map(addressOf), (address) => {
+    const id = ids.find((one) => addressOf(one) === address) ?? assert.fail();
+    return {
+      ...{ stage: "newcomer", vote: vote(), hasSeenCluster: false, contacts: [] },
+      ...(expectOnOrder === undefined ? { expect: 3 } : { expect: 0, expectOnOrder }),
+      node: { id, name: `n${id}`, addresses: [address], placement: self.placement },
+    };
+  });
+  const newcomer: Newcomer = newcomerOn(node, placement);
+  return { ...node, vote, entered: newcomer.run() };
+}
+
+for (const [title, start] of [
+  ["if the name may be truncated", () => startAmongEmpty(8, self.placement)],
+  [
+    "as a temporary replica beside nodes that await one",
+    () => startAmongEmpty(3, { ...self.placement, isTemporary: true }, 3),
+  ],
+] as const)
+  test(`a node that founds unasked still needs an order ${title}`, async () => {
+    const { clock, life, vote, entered } = start();
+    assert.equal(await clock.until(() => vote().accepted !== null, 120_000), false);
+    assert.equal(life.next().reason, "awaits-init");
+    life.noteFoundingOrder({ without: [] });
+    await clock.run(entered);
+    assert.equal(vote().accepted?.founding.founders.length, 3);
+  });

@@ -37,6 +37,14 @@ async function assertNoCluster(cluster: SelfFormingCluster): Promise<void> {
   assert.equal(cluster.running.length, 0);
 }
 
+scenario("a lone empty server with --expect 1 waits for an order", async (cluster) => {
+  cluster.machines("a")[0]?.flags.set("expect", "1").delete("bootstrap-expect");
+  cluster.publish("a");
+  cluster.start("a");
+  await assertNoCluster(cluster);
+  assert.equal((await init(cluster, "a")).outcome, "founded");
+});
+
 for (const name of "ad")
   scenario(`empty servers wait until one order, at ${name}, founds their cluster`, async (cluster) => {
     await startWaiting(cluster, "abcd");
