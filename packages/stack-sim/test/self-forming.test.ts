@@ -388,7 +388,7 @@ scenario("the only --join target loses its disk, and rejoins the members that di
   await cluster.until(
     () => cluster.running.length === 3 && cluster.running.every((one) => one.members().length === 3),
   );
-  assert.ok(cluster.logged(/a came back without its data/));
+  await cluster.until(() => cluster.logged(/a came back without its data/));
 });
 
 scenario("the only voter hands its vote over when it stops", async (cluster) => {
