@@ -2,6 +2,7 @@
  * A node's side of the socket in `init-socket.ts`.
  */
 
+import { hash } from "node:crypto";
 import { once } from "node:events";
 import { chmodSync, rmdirSync, rmSync } from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
@@ -84,7 +85,7 @@ function greet(settings: ServerSettings, { hasCluster }: InitHandler): InitGreet
   const place = (typeof archive === "string" ? archive : archive?.url) ?? resolve(dataDir);
   return {
     ...{ version: initVersion, name, hasCluster, foundingMsMax, folder: workingDirectory() },
-    deployment: JSON.stringify([peers?.toSorted() ?? place, clusterToken]),
+    deployment: hash("sha256", JSON.stringify([peers?.toSorted() ?? place, clusterToken])),
     mayFound: names === undefined || Boolean(expect || bootstrapExpect),
   };
 }
