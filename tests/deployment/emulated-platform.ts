@@ -132,6 +132,9 @@ async function emulateWindows(): Promise<void> {
   wrap(ChildProcess.prototype, "kill", (real) => real("SIGKILL"));
   wrap(Server.prototype, "listen", (real, args, self) => {
     if (typeof args[0] !== "object" || args[0] === null || !("path" in args[0])) return real(...args);
+    // An abstract socket stands for a named pipe, which has no file either.
+    const path = String(args[0].path);
+    if (path.startsWith("\\\\.\\pipe\\")) return real({ ...args[0], path: `\0${path}` }, ...args.slice(1));
     setImmediate(() => (self as Server).emit("error", systemError("EACCES", "listen")));
     return self;
   });
