@@ -11,7 +11,6 @@ export {
   peerSpecs,
 } from "./assemble.ts";
 export { autopilotRequester } from "./autopilot/autopilot.ts";
-export { foundingMsMax, InitHandler, type InitReport, type InitRequest } from "./bootstrap/init-handler.ts";
 export { type MemberClock, nextIteration } from "./clock.ts";
 export type { ApplicationHandler } from "./cluster/application-requests.ts";
 export { randomIncarnation } from "./cluster/bootstrap.ts";
@@ -48,6 +47,7 @@ export type { EventSink, MemberEvent, SourcedEvent } from "./event.ts";
 export { FormatError } from "./format.ts";
 export { clusterIdOf, memberIdOf, newMemberId } from "./ids.ts";
 export { LeaderLoss, type LeaderLossReason, type LostLeader } from "./leader-loss.ts";
+export { foundingMsMax, InitHandler, type InitReport, type InitRequest } from "./life-cycle/init-handler.ts";
 export type { ArchiveReport, LifeCycle, Prospects, Recovery } from "./life-cycle/life-cycle.ts";
 export { type MemberOutcome, RestartRequest } from "./life-cycle/outcome.ts";
 export type { LogAccess } from "./log-access.ts";

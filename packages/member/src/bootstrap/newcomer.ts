@@ -28,6 +28,7 @@ import { describeShortage, latestShortage } from "../discovery/shortage.ts";
 import type { MemberEvent } from "../event.ts";
 import type { PeerFinding } from "../life-cycle/decide.ts";
 import { nextWhileEmpty } from "../life-cycle/entrance.ts";
+import { describeSilence } from "../life-cycle/init-handler.ts";
 import type { Decision, FoundingOrder, LifeCycle, ListedAddress } from "../life-cycle/life-cycle.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { ClusterExpiry, Sighting } from "../lost-majority-plug-in.ts";
@@ -36,7 +37,6 @@ import type { Candidate } from "../replica/roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
 import { initCommand, settingName } from "../terms.ts";
 import { advance, noVote } from "./agreement.ts";
-import { describeSilence } from "./init-handler.ts";
 
 /** How a node became a member. */
 export type Entrance = Founding | Admitted;

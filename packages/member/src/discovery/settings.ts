@@ -3,8 +3,8 @@
  */
 
 import { isAddress, type Tunnel } from "@quorate/transport";
-import type { InitHandler } from "../bootstrap/init-handler.ts";
 import { clusterIdOf } from "../ids.ts";
+import type { InitHandler } from "../life-cycle/init-handler.ts";
 import { definiteError } from "../member-error.ts";
 import type { ClientWhen, Placement } from "../replica/roster.ts";
 import { addressesPolledMax, type Terms, votersMax } from "./messages.ts";

@@ -4,8 +4,8 @@
  */
 
 import { type Clock, pause } from "@quorate/foundation";
-import type { FoundingOrder, LifeCycle, ListedAddress } from "../life-cycle/life-cycle.ts";
 import { initCommand } from "../terms.ts";
+import type { FoundingOrder, LifeCycle, ListedAddress } from "./life-cycle.ts";
 
 /** @internal */
 export type InitRequest = FoundingOrder & {
