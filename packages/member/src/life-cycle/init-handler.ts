@@ -67,7 +67,7 @@ export class InitHandler {
   }
 
   /** The order is in force until this resolves, or `signal` is aborted. An agreement that has begun may finish later. Never rejects. */
-  async order(request: InitRequest, signal = new AbortController().signal): Promise<InitReport> {
+  async order(request: InitRequest, signal: AbortSignal = new AbortController().signal): Promise<InitReport> {
     if (this.isBusy)
       return { ...this.findings(), outcome: "blocked", message: "another quorate init is running here" };
     const withdraw = (): void => this.life?.noteFoundingOrder(null);
