@@ -62,6 +62,7 @@ suite("temporary replicas with an archive", { concurrency: 2, timeout: 120_000 }
       const s3 = await S3StandIn.start(context);
       const options = {
         archive: { url: s3.url(), credentials, autoRecover: true },
+        bootstrap: "auto" as const,
         log: { write: () => undefined },
       };
       const first = await join(options);
