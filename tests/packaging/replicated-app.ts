@@ -49,7 +49,7 @@ export function describeReplicatedApp(
       context.after(() => replicas.killAll());
       const started = Promise.all(replicas.all.map((replica) => replicas.start(replica)));
       if (count > 1) {
-        await Promise.all(replicas.all.map((replica) => replica.child?.line(/quorate init/)));
+        await Promise.all(replicas.all.map(({ child }) => child?.line(/quorate init/) ?? assert.fail()));
         const endpoints = `--endpoints=replica://${replicas.all[0]?.env["DATA_DIR"]}`;
         await exec("node_modules/.bin/quorate", ["init", endpoints], { cwd: folder, env });
       }

@@ -83,13 +83,16 @@ export async function followTutorial(
     open(terminals.get(ended) ?? "");
     terminals.delete(ended);
   };
-  /** Waits until a terminal prints the output that the page shows next. */
-  const appears = async (): Promise<{ terminal: Subprocess; pid: string }> => {
+  /** Waits until a terminal prints the output that the page shows next. Fails at once if one prints `deadEnd`. */
+  const appears = async (deadEnd: RegExp | null = null): Promise<{ terminal: Subprocess; pid: string }> => {
     const pattern = patternOf(next("text"));
     const printer = () =>
       [...terminals.keys()].find(({ pid, output }) => pid !== null && pattern.test(output));
     await until(
-      () => printer() !== undefined,
+      () => {
+        for (const { output } of terminals.keys()) assert.ok(!deadEnd?.test(output), output);
+        return printer() !== undefined;
+      },
       () => [pattern, ...Array.from(terminals.keys(), ({ output }) => output)].join("\n"),
     );
     const terminal = printer() ?? assert.fail();
@@ -102,11 +105,12 @@ export async function followTutorial(
 
   for (const command of next("sh").split("\n")) open(command);
   // The tutorial of 0.6.0 has no such step.
-  if (steps[0]?.kind === "sh") {
+  const isOrdered = steps[0]?.kind === "sh";
+  if (isOrdered) {
     await Promise.all([...terminals.keys()].map((terminal) => terminal.line(/quorate init/)));
     await shell(next("sh", /^npx quorate init$/));
   }
-  const leader = await appears();
+  const leader = await appears(isOrdered ? null : /reason=awaits-init/);
   await appears();
 
   await shell(next("sh").replace("PID", leader.pid));

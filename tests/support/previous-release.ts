@@ -62,7 +62,11 @@ export async function releasedLibrary(context: TestContext): Promise<typeof curr
   const library = (await import(
     join(previousRelease(context), "packages/quorate/src/index.ts")
   )) as typeof current;
-  return { ...library, join: ({ bootstrap: _, temporary: __, ...options } = {}) => library.join(options) };
+  const isKnown = ([name]: [string, unknown]): boolean => name !== "bootstrap" && name !== "temporary";
+  return {
+    ...library,
+    join: (options = {}) => library.join(Object.fromEntries(Object.entries(options).filter(isKnown))),
+  };
 }
 
 /** Like {@link previousRelease}, and builds the package: `dist/index.js` is the library, and `dist/main.js` the command. */

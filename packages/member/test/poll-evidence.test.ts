@@ -233,19 +233,16 @@ function resumedDeps(
   };
 }
 
-test("a resumed directory that can recover gives way only as the sole seed on loopback", async () => {
-  for (const [address, placement, givesWay] of [
-    ["127.0.0.1:2380", { expect: 1 }, true],
-    ["127.0.0.1:2380", { expect: 1, trustsName: true }, false],
-    [own, { expect: 1 }, false],
-  ] as const) {
+test("a resumed directory that can recover never gives way, not even as the sole seed on loopback", async () => {
+  for (const address of ["127.0.0.1:2380", own]) {
     const node = nodeAmong([own], () => null);
     const poll = { ...(await node.discovery.poll()), scope: { names: "app", addresses: [address] } };
-    const directory = new ResumedDirectory(resumedDeps(node, { ...self.placement, ...placement }, null));
-    assert.deepEqual(
-      [0, 30_000].map((atMs) => directory.observe({ ...poll, atMs }, true, () => false) !== null),
-      [false, givesWay],
-    );
+    const directory = new ResumedDirectory(resumedDeps(node, { ...self.placement, expect: 1 }, null));
+    for (const atMs of [0, 30_000])
+      assert.equal(
+        directory.observe({ ...poll, atMs }, true, () => false),
+        null,
+      );
   }
 });
 
