@@ -6,6 +6,7 @@
  */
 
 export { aborted } from "@quorate/foundation";
+export { archivedWriteMetadata } from "./archived-write.ts";
 export { DecodeError, type DecodeErrorCode } from "./decode-error.ts";
 export { Any } from "./gen/any.ts";
 export { archiveService, WaitForArchiveRequest, WaitForArchiveResponse } from "./gen/archive.ts";

@@ -5,6 +5,7 @@
 
 import {
   AuthenticateRequest,
+  archivedWriteMetadata,
   authService,
   holdsService,
   kvService,
@@ -77,6 +78,7 @@ type Plan = {
   readonly withToken: boolean;
   /** Called before each attempt is sent. */
   readonly onSend: (() => void) | null;
+  readonly waitsForArchive: boolean;
 };
 
 /** Options of calls within this package. */
@@ -87,7 +89,11 @@ export type InnerOptions = CallOptions & {
   readonly withToken?: boolean;
   /** Called with the error of each failed attempt, by a call that already follows fake timers. */
   readonly onFailure?: (error: ClientError) => void;
+  readonly waitsForArchive?: boolean;
 };
+
+/** The options of a transaction that an automatic recovery must not lose. Without automatic recovery, they have no effect. */
+export const archivedWrite: InnerOptions = { waitsForArchive: true };
 
 /** An attempt with less time would probably time out, which hides the known error and makes the outcome of a write unknown. */
 const attemptMsMin = 50;
@@ -433,7 +439,8 @@ export class Caller {
     const limits = { timeoutMs: this.attemptMs(plan), signal: plan.signal };
     if (limits.timeoutMs <= 0) throw new ClientError("timeout", `no time was left for ${method.name}`);
     plan.onSend?.();
-    const metadata = this.metadataFor(method, token.used, plan.requiresLeader);
+    const common = this.metadataFor(method, token.used, plan.requiresLeader);
+    const metadata = plan.waitsForArchive ? { ...common, [archivedWriteMetadata]: "true" } : common;
     return method.path === leaseService.methods.leaseKeepAlive.path
       ? firstResponse(this.settings, endpoint, { method, request, metadata }, limits)
       : endpoint.connection.unary(method, message, metadata, limits);
@@ -539,6 +546,7 @@ export class Caller {
       requiresLeader: options.requiresLeader ?? needsLeader(method, request),
       withToken: options.withToken ?? true,
       onSend: options.onSend ?? null,
+      waitsForArchive: options.waitsForArchive ?? false,
       // Last, so that an error above leaves no timer.
       deadline: new Deadline(this.settings.clock, this.timeoutOf(options)),
     };

@@ -13,7 +13,13 @@ import {
   type TxnResponse,
 } from "@quorate/etcd-api";
 import { checkOptions } from "../arguments.ts";
-import { type Caller, type CallOptions, callRules, type InnerOptions } from "../calls/caller.ts";
+import {
+  archivedWrite,
+  type Caller,
+  type CallOptions,
+  callRules,
+  type InnerOptions,
+} from "../calls/caller.ts";
 import { ClientError } from "../client-error.ts";
 import { expect, type Operation, op, type Results, revisionOf } from "./operation.ts";
 import { type Bytes, keyId, type Selection, toBytes, toWireRange } from "./selection.ts";
@@ -84,7 +90,8 @@ export class Txn<Then extends Operations = readonly [], Else extends Operations 
    */
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
     // Only this package's own calls have `onUnknown`.
-    if ((options as InnerOptions | null)?.onUnknown === undefined) checkOptions("commit", options, callRules);
+    if (options !== archivedWrite && (options as InnerOptions | null)?.onUnknown === undefined)
+      checkOptions("commit", options, callRules);
     const [first] = this.compares;
     if (first !== undefined && this.success.length + this.failure.length === 0) {
       // etcd evaluates a transaction without operations on the member's local state, which may be stale. One read prevents that.
