@@ -4,6 +4,7 @@
 
 import { type Deadline, pause, withDeadline } from "@quorate/foundation";
 import { checkInteger, checkOptions } from "../arguments.ts";
+import { archivedWrite } from "../calls/caller.ts";
 import { ClientError } from "../client-error.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { get } from "../keys/kv.ts";
@@ -144,7 +145,7 @@ export class Counter {
         .if(unchanged)
         .do(op.put(key, String(total)))
         .else(op.get(key))
-        .commit();
+        .commit(this.reserving === null ? {} : archivedWrite);
       if (result.succeeded) {
         this.known = { value: total, exists: true };
         // Without a pause longer than a write, the replica nearest to the leader would win every race.
