@@ -57,6 +57,27 @@ suite("temporary replicas with an archive", { concurrency: 2, timeout: 120_000 }
     assert.equal((await (await starting).get("a"))?.text(), "1");
   });
 
+  test("a long hold and a batch of IDs are acknowledged only after a write of the head", async (context) => {
+    const s3 = await S3StandIn.start(context);
+    await using cluster = await join({
+      archive: { url: s3.url(), credentials, autoRecover: true },
+      bootstrap: "auto",
+      log: { write: () => undefined },
+    });
+    let puts = 0;
+    s3.intercept = ({ method }, execute) => {
+      if (method === "PUT") puts++;
+      return execute();
+    };
+    const holdAndRelease = () => cluster.mutex("long", { ttlSeconds: 300 }).run(() => undefined);
+    for (const take of [holdAndRelease, () => cluster.counter("ids").next()]) {
+      await cluster.maintenance.waitForArchive();
+      puts = 0;
+      await take();
+      assert.ok(puts >= 2, `${puts} uploads`);
+    }
+  });
+
   for (const fault of ["stall", { status: 404 }] as const)
     test(`close() archives the last write although one request fails: ${JSON.stringify(fault)}`, async (context) => {
       const s3 = await S3StandIn.start(context);

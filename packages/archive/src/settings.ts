@@ -35,7 +35,10 @@ export type ArchiveAccess = {
 
 /** A member's settings for continuous backup; see docs/archive.md. Give all members the same. */
 export type ArchiveSettings = ArchiveAccess & {
-  /** The longest time between a write and its upload, while the bucket works. Default: 5,000. */
+  /**
+   * The longest time between a write and its upload, while the bucket works. With `autoRecover`, new writes wait while the archive is
+   * further behind. Default: 5,000.
+   */
   readonly lagMs?: number | undefined;
   /** How far back a restore must be possible, in milliseconds. Default: 7 days. */
   readonly retentionMs?: number | undefined;

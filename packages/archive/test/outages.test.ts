@@ -96,8 +96,9 @@ test("an outage of the bucket stops the cluster within 30 s, until the bucket is
     await site.sleep(20_000);
     for (const machine of machines) machine.link = unreachable;
     const beganMs = site.nowMs;
-    await site.sleep(20_000);
     for (const machine of machines) assert.ok(await machine.accepts("unsaved"));
+    await site.sleep(20_000);
+    for (const { client } of machines) assert.ok(await client.get("unsaved", { timeoutMs: 1000 }));
     await site.sleep(beganMs + 30_000 - site.nowMs);
     await Promise.all(machines.map(assertUnavailable));
     await site.sleep(50_000);

@@ -206,8 +206,12 @@ scenario(
     site.archive = { autoRecover: true };
     const [leader, follower] = await site.startThree();
     leader.link = (request, apply) => site.sleep(10_000).then(() => unreachable(request, apply));
-    for (const endMs = site.nowMs + 20_000; site.nowMs < endMs; await site.sleep(1000))
-      assert.ok(await follower.accepts("key"));
+    for (const endMs = site.nowMs + 20_000; site.nowMs < endMs; await site.sleep(1000)) {
+      // Writes wait from the end of the lag until the next leader has caught up.
+      await follower.accepts("key");
+      assert.ok(await follower.client.get("key", { timeoutMs: 1000 }));
+    }
+    assert.ok(await follower.accepts("key"));
     assert.deepEqual(
       [leader.running.storeMember.member.isLeader, site.logged(/without a lease/)],
       [false, 0],

@@ -41,6 +41,7 @@ import {
   type TxnResponse,
   type WatchRequest,
 } from "@quorate/store";
+import { ArchiveGate, type ArchiveState } from "./archive-gate.ts";
 import { AuthCalls, type StoreCallOptions } from "./auth-calls.ts";
 import { type AutoCompaction, AutoCompactor } from "./auto-compaction.ts";
 import { doInTurns } from "./call-deadline.ts";
@@ -115,6 +116,8 @@ export class StoreMember {
   readonly auth: AuthCalls;
   /** Encryption of values: its configuration and progress. */
   readonly encryption: ValueEncryption;
+  /** Null without automatic recovery. @internal */
+  archiveGate: ArchiveGate | null = null;
   private readonly deps: StoreMemberDeps;
   private readonly maintenance: StoreMaintenance;
   private readonly longReads: LongReads;
@@ -241,6 +244,14 @@ export class StoreMember {
     });
   }
 
+  /** From here on, clients wait for an archive with automatic recovery where its guarantees require it. @internal */
+  waitForArchive(archive: ArchiveState): ArchiveGate {
+    const { store, clock, requestTimeoutMs } = this.deps;
+    const range = (request: RangeRequest) =>
+      this.range(request, "serializable", { principal: systemPrincipal });
+    return (this.archiveGate = new ArchiveGate({ archive, store, clock, requestTimeoutMs, range }));
+  }
+
   // --- writing
 
   /**
@@ -253,13 +264,17 @@ export class StoreMember {
     try {
       const code = checkCommand(command) ?? this.admit(command, options);
       if (code !== null) return Promise.resolve({ ok: false, code });
-      // On a member with keys, encryption may begin before the command is applied.
-      if (this.deps.encryption === null && this.encryption.isIdle) return this.propose(command, options);
-      return this.encryption.execute(command, options, (encrypted, left) => this.propose(encrypted, left));
+      return this.archiveGate?.write(command, options, this.encrypt) ?? this.encrypt(command, options);
     } catch (error) {
       return Promise.reject(toError(error));
     }
   }
+
+  private readonly encrypt = (command: Command, options: StoreCallOptions): Promise<Outcome> => {
+    // On a member with keys, encryption may begin before the command is applied.
+    if (this.deps.encryption === null && this.encryption.isIdle) return this.propose(command, options);
+    return this.encryption.execute(command, options, (encrypted, left) => this.propose(encrypted, left));
+  };
 
   /** Whether there is room for a command. @throws MemberError `too-many-requests` */
   private admit(command: Command, options: StoreCallOptions): "no-space" | null {
@@ -358,7 +373,8 @@ export class StoreMember {
       const first = this.auth.guard(request, options, () => this.pages.first(request, options));
       return this.endRead("range", request, options, beganMs, this.pages.rest(request, first, options));
     };
-    return this.readInTurn(request.rangeEnd.length === 0 ? 1 : rangeUnits, look, consistency, options);
+    const read = this.readInTurn(request.rangeEnd.length === 0 ? 1 : rangeUnits, look, consistency, options);
+    return this.onceArchived(request, read, consistency, options);
   }
 
   /**
@@ -394,7 +410,20 @@ export class StoreMember {
       const begun = this.auth.guard(request, options, () => this.pages.beginTxn(request, options));
       return this.endRead("read-txn", request, options, beganMs, this.pages.finish(begun, options));
     };
-    return this.readInTurn(rangeUnits, look, consistency, options);
+    const read = this.readInTurn(rangeUnits, look, consistency, options);
+    return this.onceArchived(request, read, consistency, options);
+  }
+
+  /** A serializable read proves no hold, and never waits. */
+  private onceArchived<Response extends RangeResponse | TxnResponse>(
+    request: RangeRequest | TxnRequest,
+    read: Promise<Result<Response>>,
+    consistency: ReadConsistency,
+    options: CallOptions,
+  ): Promise<Result<Response>> {
+    const gate = this.archiveGate;
+    if (gate === null || consistency === "serializable") return read;
+    return read.then((result) => gate.read(request, result, options));
   }
 
   /** Reports a read's duration. If it takes several iterations, its permission is checked again at the end. */
@@ -528,7 +557,8 @@ export class StoreMember {
    * returns null, or schedule another poll yourself. Returns null if the range is empty.
    */
   watch(request: WatchRequest, onReady: () => void, owner: WatchOwner = "client"): OpenWatch | null {
-    return this.pump.watch(request, onReady, owner);
+    const open = this.pump.watch(request, onReady, owner);
+    return open !== null && owner === "client" ? (this.archiveGate?.watch(open, onReady) ?? open) : open;
   }
 
   // --- maintenance
@@ -663,6 +693,7 @@ export class StoreMember {
   private halt(): void {
     this.unsubscribe();
     this.untrack?.();
+    this.archiveGate?.stop();
     this.compactor.stop();
     this.check.stop();
     this.encryption.stop();
@@ -695,6 +726,7 @@ export class StoreMember {
     this.encryption.note(event);
     this.compactor.note(event);
     if (event.kind === "damaged") this.member.stopForRepair({ state: "damaged", message: event.message });
+    if (event.kind === "restored") this.archiveGate?.noteRestored();
     if (event.kind === "compacted") this.check.noteCompaction(event.compactRevision);
     if (event.kind === "compacted" || event.kind === "restored")
       this.measured("clean-up", () => this.maintenance.compact()).catch(() => undefined);

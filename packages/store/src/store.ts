@@ -165,6 +165,8 @@ const waitingBytesMin = 256 * 1024;
 
 /** The replicated state machine. One owner, one thread; nothing here waits. */
 export class Store {
+  /** Called in apply with each transaction that has changed keys, before its watches. It must change nothing. @internal */
+  onTxn: ((request: TxnRequest, response: TxnResponse) => void) | null = null;
   /** Watches on this store. */
   readonly watches: WatchHub;
   /** Users, roles and permissions; checked by `apply`, and by the code that serves reads. */
@@ -964,7 +966,10 @@ export class Store {
     meta.appliedIndex = entry.index;
     meta.appliedTerm = entry.term;
     const changes = keys.seal();
-    if (changes !== null) this.watches.notify(keys.revision, changes);
+    if (changes === null) return outcome;
+    if (entry.command?.kind === "txn" && outcome.ok && outcome.response.kind === "txn")
+      this.onTxn?.(entry.command, outcome.response);
+    this.watches.notify(keys.revision, changes);
     return outcome;
   }
 

@@ -1,7 +1,7 @@
 /**
  * A running member's part in the archive. Every member marks the time of its entries and keeps them until they are archived. The leader
  * uploads them; the others ask it how far it is. With automatic recovery, a member serves only while it has a lease, and without one it
- * watches the head.
+ * watches the head. Its clients then also wait for the archive, in the store member's gate.
  */
 
 import { type CancelTimer, pause } from "@quorate/foundation";
@@ -14,6 +14,7 @@ import type { Mark } from "../format/records.ts";
 import { Ownership } from "../ownership.ts";
 import { SurvivorWatch } from "../recovery/survivor-watch.ts";
 import { AccessCheck } from "./access-check.ts";
+import { Backlog } from "./backlog.ts";
 import { FailureLog } from "./failure-log.ts";
 import { HeadWriter } from "./head-writer.ts";
 import { LeaderStatus, type MemberAccess } from "./leader-status.ts";
@@ -43,6 +44,7 @@ export class Archiver {
   private readonly ownership: Ownership;
   private readonly marks: Marks;
   private readonly progress: Progress;
+  private readonly backlog: Backlog;
   private readonly watch: SurvivorWatch;
   private readonly leader: LeaderStatus;
   private readonly restoreCheck: RestoreCheck;
@@ -74,6 +76,7 @@ export class Archiver {
     this.ownership = new Ownership(objects);
     this.marks = new Marks(host.clock.now());
     this.progress = new Progress(this.marks, this.log);
+    this.backlog = new Backlog(storeMember, this.marks, this.progress);
     this.watch = new SurvivorWatch(context, storeMember, this.ownership);
     this.restoreCheck = new RestoreCheck(context, () => this.noteLoss());
     this.failureLog = new FailureLog(context);
@@ -85,6 +88,7 @@ export class Archiver {
     });
     this.leader = new LeaderStatus({
       ...{ context, storeMember, ownership: this.ownership, progress: this.progress },
+      backlog: this.backlog,
       retention: this.retention,
       access: () => this.ownAccess,
       testAccess: () => this.access.testForOthers(),
@@ -98,6 +102,15 @@ export class Archiver {
     if (settings.leaseMs === 0) return;
     this.log.setFence(() => (this.isServing ? null : this.describeFence()));
     this.log.setArchiveRoles((id) => this.roleOf(id));
+    // Nobody recovers automatically from such a leader, and it may never upload (rule 8).
+    const isExempt = (): boolean => this.leader.isExempt && !storeMember.member.isLeader;
+    storeMember.waitForArchive({
+      lagMs: settings.lagMs,
+      outageLimitMs: settings.leaseMs,
+      savedUntilMs: () => (isExempt() ? Infinity : this.backlog.savedUntilMs(this.now())),
+      revision: () => (isExempt() ? Infinity : this.backlog.revision),
+      wake: () => this.wake(),
+    });
   }
 
   /**
@@ -124,7 +137,7 @@ export class Archiver {
 
   /** Begins to work. */
   start(registry: RegistrySource): void {
-    const { context, storeMember, ownership, marks, progress, watch } = this;
+    const { context, storeMember, ownership, marks, progress, backlog, watch } = this;
     const { objects, settings, release, place, deployment, log } = context;
     const uploader = new Uploader({
       ...{ objects, ownership, settings, storeMember, marks, registry, release, place, deployment },
@@ -143,7 +156,7 @@ export class Archiver {
         else log("archive-snapshot", "archived a snapshot", fields);
       },
     });
-    const deps = { context, storeMember, ownership, uploader, marks, progress, watch };
+    const deps = { context, storeMember, ownership, uploader, marks, progress, backlog, watch };
     const hasLease = (): boolean => (this.heldMs ?? 0) > 0 || this.leader.hasFollowerWithLease;
     const onWrite = (): void => this.access.noteWrite();
     this.parts = {
@@ -259,6 +272,7 @@ export class Archiver {
       ]));
     ended.abort();
     this.parts?.uploader.reset();
+    this.storeMember.archiveGate?.update();
     this.progress.stop();
     this.restoreCheck.stop();
     if (!this.isActive || isSidelined || this.hasArchived(this.marks.latest.index)) return;
@@ -323,14 +337,18 @@ export class Archiver {
   }
 
   private tick(): void {
-    const { member } = this.storeMember;
+    const { member, archiveGate } = this.storeMember;
     const { parts, failureLog } = this;
     if (this.isStopping || !member.isRunning) return;
     this.tickIn(this.context.settings.tickMs);
     if (parts === null || !this.isActive) return;
     this.mark();
     this.logFence();
+    archiveGate?.update();
+    const wantedIndex = archiveGate?.wantedIndex ?? 0;
+    if (wantedIndex > 0) this.tickIn(this.context.settings.tickMs / 5);
     if (member.isLeader) {
+      this.progress.request({ revision: 0, index: wantedIndex });
       this.leader.problem = null;
       if (this.leaseMs !== null) this.leader.queryQuietVoters();
     } else {
@@ -349,7 +367,10 @@ export class Archiver {
           (hasSucceeded) => (hasSucceeded ? failureLog.noteSuccess() : undefined),
           (error: unknown) => this.noteFailure(error, startMs),
         )
-        .finally(() => (this.working = null));
+        .finally(() => {
+          this.working = null;
+          archiveGate?.update();
+        });
   }
 
   private checkAccess(): void {
@@ -403,13 +424,19 @@ export class Archiver {
 
   private pollIfDue(): void {
     const { lagMs, leaseMs, tickMs } = this.context.settings;
-    const isAwaited = this.progress.wanted.revision > 0;
-    const isUrgent = isAwaited || (this.heldMs ?? leaseMs) < leaseMs / 2;
+    const { archiveGate } = this.storeMember;
+    const isAwaited = this.progress.wanted.revision > 0 || (archiveGate?.wantedIndex ?? 0) > 0;
+    // The leader's upload is due, and this member must learn of it before its writes would wait.
+    const isBehind = leaseMs > 0 && !this.leader.isExempt && this.backlog.lagMs(this.now()) >= lagMs / 2;
+    const isUrgent = isAwaited || isBehind || (this.heldMs ?? leaseMs) < leaseMs / 2;
     const everyMs = isUrgent ? tickMs / 5 : Math.min(lagMs / 2, leaseMs / 8 || lagMs);
     if (isAwaited || (isUrgent && !this.hasServed)) this.tickIn(everyMs);
     const isNewLeader = this.storeMember.member.lead !== this.leader.polledId;
     if (this.polling !== null || (!isNewLeader && this.now() - this.leader.polledAtMs < everyMs)) return;
-    this.polling = this.leader.poll(false).then(() => void (this.polling = null));
+    this.polling = this.leader.poll(false).then(() => {
+      this.polling = null;
+      archiveGate?.update();
+    });
   }
 
   private get isWatching(): boolean {

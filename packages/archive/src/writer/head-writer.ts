@@ -10,6 +10,7 @@ import { emptyHead, type Head } from "../format/head.ts";
 import { reachesTip } from "../log-position.ts";
 import type { Ownership } from "../ownership.ts";
 import type { SurvivorWatch } from "../recovery/survivor-watch.ts";
+import type { Backlog } from "./backlog.ts";
 import { CopyGuard } from "./copy-guard.ts";
 import type { Marks } from "./marks.ts";
 import { archivedBy, type Progress } from "./progress.ts";
@@ -17,6 +18,11 @@ import { isOwn, type LeaseAction, type Uploader } from "./uploader.ts";
 
 /** The share of the permitted lag after which an upload begins. The rest is for the timer and the requests. */
 const uploadShare = 0.7;
+/**
+ * The same with automatic recovery, where writes wait for a late upload. An earlier start would not help: the entries that are applied
+ * during one upload also wait for the next.
+ */
+const promisedUploadShare = 0.5;
 /** Whatever has deleted the head may delete the records next, so for this long each idle renewal checks them. */
 const deletionMs = 3_600_000;
 
@@ -27,6 +33,7 @@ type HeadWriterDeps = {
   readonly uploader: Uploader;
   readonly marks: Marks;
   readonly progress: Progress;
+  readonly backlog: Backlog;
   readonly watch: SurvivorWatch;
   /** The name of the member's cluster in the head. */
   readonly cluster: () => string;
@@ -64,7 +71,7 @@ export class HeadWriter {
 
   /** Does the leader's work that is due. Resolves to whether the archive has advanced, or is current. */
   async lead(): Promise<boolean> {
-    const { context, storeMember, ownership, uploader, marks, progress } = this.deps;
+    const { context, storeMember, ownership, uploader, marks, progress, backlog } = this.deps;
     const { leaseMs, lagMs, tickMs } = context.settings;
     if (this.waiting !== null && this.now() < this.waiting.untilMs && !this.deps.hasLease()) return false;
     const isRenewalDue = leaseMs > 0 && this.now() - this.renewedAtMs >= leaseMs / 4;
@@ -77,10 +84,11 @@ export class HeadWriter {
     if (mustRead && !isOwn(head) && head.leaseMs === 0) this.renewedAtMs = this.now();
     uploader.startUploads(head, false);
     const { latest, archivedIndex } = marks;
-    const hasEntries =
-      isOwn(head) &&
-      latest.index > head.tip.index &&
-      (progress.isAwaited || marks.lagMs(this.now()) >= uploadShare * lagMs);
+    const isDue =
+      leaseMs > 0
+        ? backlog.lagMs(this.now()) >= promisedUploadShare * lagMs
+        : marks.lagMs(this.now()) >= uploadShare * lagMs;
+    const hasEntries = isOwn(head) && latest.index > head.tip.index && (progress.isAwaited || isDue);
     const isDisarming = leaseMs === 0 && head.leaseMs > 0;
     const mustRenew = isDisarming || (isRenewalDue && (isOwn(head) || head.leaseMs > 0));
     // Some servers allow one write per key and second, and callers that wait must not raise the bill without limit.

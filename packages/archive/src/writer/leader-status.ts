@@ -9,6 +9,7 @@ import { silenceMsMin } from "../buckets/bucket.ts";
 import type { ArchiveContext } from "../context.ts";
 import type { Ownership } from "../ownership.ts";
 import type { LeaderAccess } from "./access-check.ts";
+import type { Backlog } from "./backlog.ts";
 import { HeadComparison } from "./head-comparison.ts";
 import type { Archived, Progress } from "./progress.ts";
 import type { RetentionReports } from "./retention-reports.ts";
@@ -39,6 +40,8 @@ export type MemberAccess = "unable" | "able" | "unknown";
 type StatusResponse = {
   readonly archived: Archived;
   readonly leaseMs: number | null;
+  /** The age of the oldest write that is not archived. Release 0.6 does not send it. */
+  readonly lagMs?: number;
   readonly problem: string | null;
   /** The name of the leader's bucket. */
   readonly name: string;
@@ -51,6 +54,7 @@ type LeaderStatusDeps = {
   readonly storeMember: StoreMember;
   readonly ownership: Ownership;
   readonly progress: Progress;
+  readonly backlog: Backlog;
   readonly retention: RetentionReports;
   readonly access: () => MemberAccess;
   readonly testAccess: () => Promise<LeaderAccess>;
@@ -158,8 +162,10 @@ export class LeaderStatus {
     this.polledId = lead;
     const hasLease = ownership.remainingMs > 0;
     const isExempt = context.settings.leaseMs === 0 || this.comparison.hasOtherArchive;
+    const { revision, index } = progress.wanted;
     const request: StatusRequest = {
-      ...progress.wanted,
+      revision,
+      index: Math.max(index, storeMember.archiveGate?.wantedIndex ?? 0),
       ...purpose,
       hasLease,
       isExempt,
@@ -175,7 +181,7 @@ export class LeaderStatus {
         "archive",
       );
       const response = JSON.parse(decodeText(bytes) ?? "") as StatusResponse;
-      const { archived, leaseMs, problem, name } = response;
+      const { archived, leaseMs, lagMs = 0, problem, name } = response;
       this.isExempt = leaseMs === null;
       if (!isStopping && !this.deps.isSidelined())
         void this.comparison.compare(this.deps.cluster(), archived.index);
@@ -184,6 +190,7 @@ export class LeaderStatus {
       // Counted from the request, so that a late response gives no more than the leader had.
       if (leaseMs !== null && leaseMs > 0) ownership.extend(startMs + leaseMs);
       if (mismatch === null) progress.note(archived);
+      this.deps.backlog.noteReport(archived, startMs - lagMs);
       return response;
     } catch (error) {
       this.isExempt = error instanceof MemberError && error.code === "refused";
@@ -257,6 +264,7 @@ export class LeaderStatus {
     const response: StatusResponse = {
       ...(needsTest && { access: await this.deps.testAccess() }),
       archived: progress.archived,
+      lagMs: this.deps.backlog.lagMs(context.host.clock.now()),
       name: context.objects.bucket.name,
       ...describe(),
     };

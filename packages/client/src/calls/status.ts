@@ -45,6 +45,7 @@ const meaningsByText: readonly (readonly [text: string, meaning: Meaning])[] = [
   ["server stopped", unknown("unavailable")],
   ["request canceled", unknown("unavailable")],
   ["unhealthy cluster", refused("unavailable", "wait until all members are connected")],
+  ["the archive is behind", refusedForNow("unavailable", "check the archive's bucket, and the leader's log")],
   ["too many requests", refusedForNow("too-many-requests", "reduce the request rate, or retry later")],
   ["response would be too large", refused("too-large")],
   ["txn response is too large", { ...unknown("too-large"), isTransient: false }],

@@ -15,7 +15,7 @@ import { LocalQueue } from "../locks/local-queue.ts";
 import type { Limits, Recipe } from "../locks/place.ts";
 import { goneError, QueueKey } from "../locks/queue-key.ts";
 import type { Coordinator } from "./coordinator.ts";
-import { hasRoom, readRequests } from "./key-layout.ts";
+import { hasRoom, readRequest, readRequests } from "./key-layout.ts";
 import { Mirror } from "./mirror.ts";
 import { isLockOf } from "./owned-locks.ts";
 
@@ -48,6 +48,8 @@ export class SemaphoreQueue {
   /** The create revision of the newest request that is granted, as of the mirror's revision `grantedAt`. */
   private lastGranted = 0;
   private grantedAt = 0;
+  /** Whether the queue has had a request for an owner since this client's was last empty. */
+  private hasOwners = false;
 
   constructor(coordinator: Coordinator, prefix: string) {
     this.coordinator = coordinator;
@@ -55,6 +57,7 @@ export class SemaphoreQueue {
     this.local = new LocalQueue(coordinator.clock, () => {
       this.openMirror?.close();
       this.openMirror = null;
+      this.hasOwners = false;
     });
   }
 
@@ -152,6 +155,7 @@ export class SemaphoreQueue {
         queueKey.setStored(revision);
         queueKey.queueLength = 1 + (isLong ? (this.openMirror?.size ?? 0) : keyValues.length);
         history.noteWrite(prefix, revision);
+        this.hasOwners ||= keyValues.some((keyValue) => readRequest(keyValue).owner !== null);
         if (isLong) return "waiting";
         const older = keyValues.filter(({ createRevision }) => createRevision < revision);
         if (!hasRoom(older, weight, limit)) return isTry ? "refused" : "waiting";
@@ -170,6 +174,18 @@ export class SemaphoreQueue {
     // Throws if the permission is still missing.
     if (!this.isDecided(key)) await mirror.sync(callTimeoutMsMin, signal);
     if (!this.isDecided(key) || this.isGone(key)) throw goneError(key.key);
+    if (this.hasOwners && !key.isTransferable) await this.confirmFirst(key, signal);
+  }
+
+  /**
+   * An owner would get its lock back if an automatic recovery lost the release. For a long hold, the server responds to this read only
+   * once the release is archived.
+   */
+  private async confirmFirst({ createRevision }: QueueKey, signal: AbortSignal): Promise<void> {
+    const older = { maxCreateRevision: createRevision - 1, sortBy: "createRevision", limit: 1 } as const;
+    await beginTxn(this.coordinator.caller)
+      .do(op.range({ prefix: this.prefix }, older))
+      .commit({ signal });
   }
 
   private async isBlocked(key: QueueKey, signal: AbortSignal): Promise<boolean> {
@@ -200,7 +216,9 @@ export class SemaphoreQueue {
     const { mirror } = this;
     if (this.grantedAt !== mirror.revision) {
       this.grantedAt = mirror.revision;
-      this.lastGranted = readRequests(mirror.values()).findLast(({ isHeld }) => isHeld)?.fencingToken ?? 0;
+      const requests = readRequests(mirror.values());
+      this.hasOwners ||= requests.some(({ owner }) => owner !== undefined);
+      this.lastGranted = requests.findLast(({ isHeld }) => isHeld)?.fencingToken ?? 0;
     }
     return fencingToken <= this.lastGranted;
   }

@@ -9,6 +9,7 @@ import { type Result, rangeRequest, systemPrincipal } from "@quorate/store";
 import type { StoreMember } from "@quorate/store-member";
 import type { Consistency } from "../http/request.ts";
 import { ConsulError } from "../http/response.ts";
+import { untilLocksArchived } from "./archived-locks.ts";
 import type { Changes } from "./changes.ts";
 import { type Entry, EntryReader, makeEntry, seenEntry } from "./entry.ts";
 import { type KvFailure, type KvOperation, type KvResult, KvTrial } from "./kv-trial.ts";
@@ -95,18 +96,27 @@ export class KvStore {
       }
       const request = trial.request();
       if (request === null) {
-        if (isConfirmed) return { results: trial.resultsAt(0), failures: trial.failures };
+        if (isConfirmed) return this.onceArchived({ results: trial.resultsAt(0), failures: trial.failures });
         await storeMember.confirm();
         isConfirmed = true;
         continue;
       }
       const response = await caller.ask((options) => storeMember.execute(request, options));
       if (response.kind !== "txn") throw new Error(`unexpected response to a transaction: ${response.kind}`);
-      if (response.succeeded) return { results: trial.resultsAt(response.revision), failures: [] };
+      if (response.succeeded)
+        return this.onceArchived({ results: trial.resultsAt(response.revision), failures: [] });
       // It was applied here, and so was everything before it.
       isConfirmed = true;
     }
     throw new ConsulError(500, `other clients changed these keys during all ${triesMax} attempts; try again`);
+  }
+
+  private async onceArchived(outcome: KvOutcome): Promise<KvOutcome> {
+    await untilLocksArchived(
+      this.deps.storeMember,
+      outcome.results.map(({ entry }) => entry),
+    );
+    return outcome;
   }
 
   /** Another one whenever something may be seen differently. */
@@ -139,7 +149,9 @@ export class KvStore {
       const index = entry === null ? changes.deletedAt(place, revision) : entry.modifyIndex;
       return { ok: true, response: { index, newest: revision, entries: seen === null ? [] : [seen] } };
     };
-    return caller.ask(async (options) => auth.guard(rangeRequest(place), options, look));
+    const found = await caller.ask(async (options) => auth.guard(rangeRequest(place), options, look));
+    await untilLocksArchived(storeMember, found.entries);
+    return found;
   }
 
   /** All entries below a beginning, in order; their values only if they are wanted. @throws RpcError; MemberError */
@@ -151,7 +163,9 @@ export class KvStore {
   ): Promise<KvEntries> {
     for (;;) {
       const found = await this.entriesAtOnce(caller, prefix, withValues, account);
-      if (found !== null) return found;
+      if (found === null) continue;
+      await untilLocksArchived(this.deps.storeMember, found.entries);
+      return found;
     }
   }
 

@@ -4,7 +4,7 @@
 
 import { RowMemory } from "@quorate/budget";
 import type * as etcd from "@quorate/etcd-api";
-import { kvService } from "@quorate/etcd-api";
+import { archivedWriteMetadata, kvService } from "@quorate/etcd-api";
 import type { Router } from "@quorate/rpc";
 import { isReadOnlyTxn, type RangeResponse, type Response, txnOperationsMax } from "@quorate/store";
 import { etcdError } from "../protocol/error-table.ts";
@@ -63,6 +63,15 @@ export function registerKv(router: Router, core: ServerCore, guard: LeaderGuard)
       operationsMax > txnOperationsMax ? foldTxn(toStoreTxn(request)) : unfolded(toStoreTxn(request));
     if (!isReadOnlyTxn(storeRequest)) {
       const response = await core.asCaller(context, (options) => storeMember.execute(storeRequest, options));
+      const gate = storeMember.archiveGate;
+      if (
+        gate !== null &&
+        ofKind("txn", response).succeeded &&
+        context.metadata(archivedWriteMetadata) === "true"
+      )
+        await gate.untilArchived(response.revision, {
+          timeoutMs: Math.min(context.timeoutMs ?? Infinity, core.requestTimeoutMs),
+        });
       return txnResponse(core.header(response.revision), unfold(ofKind("txn", response)));
     }
     const consistency = isSerializableTxn(request) ? "serializable" : "linearizable";

@@ -378,8 +378,13 @@ export class ConsistentNamespaces {
     const lease = isRenewed ? kv.lease : await this.grantLease(seconds, caller);
     const operations = [putRequest({ key: kv.key, value: Buffer.from(encodeEndpoint(draft)), lease })];
     if (role !== null && !isRenewed) operations.push(putRole(role.key, draft.id, lease));
-    const { succeeded } = await this.change([unchanged(kv), ...roleCondition(role)], operations, caller);
+    const { succeeded, revision } = await this.change(
+      [unchanged(kv), ...roleCondition(role)],
+      operations,
+      caller,
+    );
     if (!isRenewed) await (succeeded ? this.release(former, [], caller) : this.revoke(lease, caller));
+    if (succeeded) await this.untilRoleArchived(role, lease, revision);
     return succeeded ? { fence: kv.createRevision, seq: kv.version + 1 } : null;
   }
 
@@ -414,6 +419,7 @@ export class ConsistentNamespaces {
       if (!changed.succeeded) return null;
       hasEnded = true;
       fence = changed.revision;
+      await this.untilRoleArchived(role, lease, fence);
       return { fence, seq: 1 };
     } catch (error) {
       if (hasEnded) failHalfway(error);
@@ -423,6 +429,11 @@ export class ConsistentNamespaces {
       await this.revoke(reservation, caller);
       if (hasEnded && former !== null) await this.release(former, formerRoles, caller);
     }
+  }
+
+  /** A role without a TTL outlasts an automatic recovery too. The gate itself recognizes one on a long lease. */
+  private async untilRoleArchived(role: Write["role"], lease: bigint, revision: number): Promise<void> {
+    if (role !== null && lease === 0n) await this.deps.storeMember.archiveGate?.untilArchived(revision);
   }
 
   /** The key of a role that this instance may take. @throws NamespaceError `taken` */
