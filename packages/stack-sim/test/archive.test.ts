@@ -16,6 +16,8 @@ import { ClusterRun } from "../src/run/cluster-run.ts";
 import type { Round, Workload } from "../src/run/round.ts";
 import type { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
 import { StackSimulation } from "../src/simulated/stack-simulation.ts";
+import { ConsulClient } from "../src/workloads/consul/consul-client.ts";
+import { Namespace } from "../src/workloads/registry/namespace.ts";
 
 const options = { timeout: 60_000 };
 const ignore = (): void => undefined;
@@ -104,6 +106,7 @@ describe("automatic recovery", () => {
   /** The log lines that each disaster must cause, and one that it must not. */
   const cases: readonly [DisasterName, members: number, readonly RegExp[], RegExp][] = [
     ["all disks are lost", 3, [restored], continued],
+    ["the bucket is down, and then all disks are lost", 3, [restored], continued],
     ["the majority's disks are lost", 3, [continued], restored],
     ["the majority's disks are lost, and the rest restart", 3, [continued], restored],
     ["the majority is down, and returns", 3, [continued, renamed], restored],
@@ -222,6 +225,71 @@ describe("automatic recovery", () => {
     assert.ok(deployment.longestWriteMs < 3000, `a write took ${deployment.longestWriteMs} ms`);
     await deployment.stopAll();
   });
+});
+
+describe("holds of other APIs with automatic recovery", () => {
+  const setup: Setup = {
+    ...archiveRecoveryOperator,
+    members: 3,
+    async prepare(context) {
+      await archiveRecoveryOperator.prepare?.(context);
+      for (const { flags } of context.testbed.machines)
+        flags.set("archive-lag", "5000ms").set("archive-outage-limit", "30000ms");
+    },
+  };
+
+  /** Whether a call waits for the bucket, which is down for a second. */
+  async function waitsForBucket(round: Round, call: () => Promise<unknown>): Promise<boolean> {
+    const unblock = infrastructureOf(round.testbed).blockBuckets();
+    const calling = call();
+    const hasWaited = await Promise.race([calling.then(() => false), round.sleep(1000).then(() => true)]);
+    unblock();
+    await calling;
+    return hasWaited;
+  }
+
+  for (const [ttl, waits] of [
+    ["15s", false],
+    ["60s", true],
+    ["", true],
+  ] as const)
+    scenario(
+      `a Consul lock with the TTL "${ttl}" ${waits ? "waits" : "does not wait"}`,
+      setup,
+      async (round) => {
+        const consul = new ConsulClient(round, round.startApplication("user"));
+        const { text } = await consul.send("PUT /v1/session/create", { body: { TTL: ttl } });
+        const { ID: id } = JSON.parse(text) as { ID: string };
+        for (const [line, body] of [
+          [`PUT /v1/kv/lock?acquire=${id}`, ""],
+          ["PUT /v1/kv/semaphore/.lock?cas=0", JSON.stringify({ Limit: 2, Holders: { [id]: true } })],
+        ] as const) {
+          const take = async () =>
+            assert.equal((await consul.send(line, { body, timeoutMs: 7000 })).text.trim(), "true");
+          assert.equal(await waitsForBucket(round, take), waits, line);
+        }
+      },
+    );
+
+  for (const [ttlMs, waits] of [
+    [10_000, false],
+    [60_000, true],
+    [0, true],
+  ] as const)
+    scenario(
+      `a role with a TTL of ${ttlMs} ms ${waits ? "waits" : "does not wait"}`,
+      setup,
+      async (round) => {
+        const namespace = new Namespace(round, "cp");
+        await namespace.settle();
+        const checks = ttlMs === 0 ? [] : [{ id: "beat", kind: "ttl", ttlMs }];
+        const instance = { service: "db", id: "one", address: "10.0.0.1", port: 1, checks };
+        assert.equal(
+          await waitsForBucket(round, () => namespace.root.register(instance, { role: "primary" })),
+          waits,
+        );
+      },
+    );
 });
 
 describe("the campaign", () => {

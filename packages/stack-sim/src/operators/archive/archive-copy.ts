@@ -22,6 +22,8 @@ export const archiveInvariants = {
   XV8: "a cluster recovers by itself",
   XV9: "an isolated or copied member never claims the archive or serves",
   XV10: "a member with wrong archive settings is not ready, and the others serve",
+  XV11: "the writes that an automatic recovery loses span at most the lag",
+  XV12: "an automatic recovery repeats no long hold and no ID",
 };
 
 export class ArchiveCopy {

@@ -28,6 +28,17 @@ export const disasters = {
     cluster.start(machines);
     return mayLose;
   },
+  async "the bucket is down, and then all disks are lost"(cluster) {
+    const { round, limitMs } = cluster;
+    const machines = round.enabledMachines;
+    const mayLose = cluster.unsaved([]);
+    const unblock = infrastructureOf(round.testbed).blockBuckets();
+    await round.sleep(limitMs);
+    await cluster.destroy(machines);
+    unblock();
+    cluster.start(machines);
+    return mayLose;
+  },
   async "the majority's disks are lost"(cluster, { majority, rest }) {
     const mayLose = cluster.unsaved(rest);
     await cluster.destroy(majority);

@@ -7,12 +7,14 @@ import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
 import { untilHealed } from "../../run/until-healed.ts";
 import { archiveMs } from "./archive-flags.ts";
+import { LastingGrants } from "./lasting-grants.ts";
 
 /** An acknowledged write. Times are true times. */
 export type Write = {
   readonly key: string;
   readonly revision: number;
   readonly machine: ServerMachine;
+  readonly sentAtMs: number;
   readonly acknowledgedAtMs: number;
   isArchived: boolean;
 };
@@ -26,6 +28,8 @@ export class ServiceRecord {
   private readonly round: Round;
   private readonly stopping = new AbortController();
   private readonly calling: Promise<unknown>;
+  /** Null at times, because the uploads that they cause would hide a late one. */
+  private readonly grants: LastingGrants | null;
   private writes: Write[] = [];
   private count = 0;
   /** The highest revision in any response. */
@@ -38,14 +42,16 @@ export class ServiceRecord {
   constructor(round: Round) {
     this.round = round;
     const application = round.startApplication("users");
-    this.calling = Promise.all(
-      round.testbed.machines.map((machine) =>
+    this.grants = round.random.chance(500_000) ? new LastingGrants(round) : null;
+    this.calling = Promise.all([
+      this.grants?.keepTaking(this.stopping.signal),
+      ...round.testbed.machines.map((machine) =>
         this.keepCalling(
           machine,
           round.client(application, "app", { endpoints: [machine.clientUrl], requestTimeoutMs: 1000 }),
         ),
       ),
-    );
+    ]);
   }
 
   /** The number of incarnations that have served. */
@@ -87,8 +93,24 @@ export class ServiceRecord {
       if (later !== undefined)
         round.fail("XV7", `${key} at revision ${revision} is lost, but revision ${later.revision} is not`);
     }
+    this.checkSpan(lost);
+    await this.grants?.check();
     this.writes = this.writes.filter((write) => !lost.includes(write));
     return lost;
+  }
+
+  private checkSpan(lost: readonly Write[]): void {
+    // Clocks drift by up to 2 %.
+    const spanMsMax = 1.05 * archiveMs(this.round, "lag");
+    for (const first of lost)
+      for (const last of lost) {
+        const spanMs = Math.round(last.sentAtMs - first.acknowledgedAtMs);
+        if (incarnationOf(first.revision) === incarnationOf(last.revision) && spanMs > spanMsMax)
+          this.round.fail(
+            "XV11",
+            `${first.key} is lost, although ${last.key} was accepted ${spanMs} ms later`,
+          );
+      }
   }
 
   private async keepCalling(machine: ServerMachine, client: Client): Promise<void> {
@@ -113,7 +135,7 @@ export class ServiceRecord {
         );
       this.noteResponse(machine, revision, sentAtMs);
       if (isRead) continue;
-      const write = { key, revision, machine, acknowledgedAtMs: round.nowMs, isArchived: false };
+      const write = { key, revision, machine, sentAtMs, acknowledgedAtMs: round.nowMs, isArchived: false };
       this.writes.push(write);
       if (!random.chance(100_000)) continue;
       const waited = await round.attempt(client.maintenance.waitForArchive(revision, { signal }));
