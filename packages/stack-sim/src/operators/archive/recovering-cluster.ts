@@ -53,6 +53,8 @@ export const disasters = {
     cluster.start(majority);
     await round.sleep(round.random.between(limitMs, 1.5 * limitMs));
     await cluster.crash(rest);
+    // That check waits for the lost members for longer than a whole recovery takes with these short limits.
+    for (const { flags } of rest) flags.delete("initial-corrupt-check");
     for (const machine of rest) machine.start();
     return mayLose;
   },
