@@ -5,7 +5,7 @@ import { describe } from "node:test";
 import { type Client, compare, op } from "@quorate/client";
 import { electionService, lockService } from "@quorate/etcd-api";
 import { bytesOf } from "@quorate/testkit/text";
-import { type Machine, type Site, scenario } from "./site.ts";
+import { guarantee, type Machine, type Site, scenario } from "./site.ts";
 
 /** Prepares a hold with this TTL, and returns the call that takes it. */
 type Recipe = (client: Client, ttlSeconds: number) => Promise<() => Promise<unknown>>;
@@ -123,7 +123,7 @@ describe("holds with automatic recovery", () => {
     },
   );
 
-  scenario(
+  guarantee(
     "a grant that has timed out is found by no repetition, read or watch before it is archived",
     async (site) => {
       const [leader, one, other] = await start(site);
@@ -173,7 +173,7 @@ describe("holds with automatic recovery", () => {
         },
       );
 
-  scenario("a recovery grants no long hold again, and repeats no ID", async (site) => {
+  guarantee("a recovery grants no long hold again, and repeats no ID", async (site) => {
     site.archive = { autoRecover: true };
     const lost = await site.startAlone();
     const held = await lost.client.mutex("m", { ttlSeconds: 300 }).acquire();

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { posix } from "node:path";
+import { test } from "node:test";
 import { type Client, type ClientOptions, createClient } from "@quorate/client";
 import { readSettings } from "@quorate/daemon";
 import { type Server, startSimulatedServer, supervise } from "@quorate/daemon/assembly";
@@ -49,6 +50,11 @@ const temporaryRole: ReplicaRole = {
 
 export function scenario(title: string, run: (site: Site) => Promise<void>): void {
   seededTest(title, (seed) => new Site(seed).run(run));
+}
+
+/** A scenario whose title has no seed, so that tests/guarantees/checks.json can name it. */
+export function guarantee(title: string, run: (site: Site) => Promise<void>): void {
+  test(title, () => new Site(Number(process.env["SEED"] ?? 1)).run(run));
 }
 
 /** Puts a key, and waits until it is archived. */

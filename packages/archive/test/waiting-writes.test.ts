@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { ClientError } from "@quorate/client";
-import { hanging, type Machine, type Site, scenario, unreachable } from "./site.ts";
+import { guarantee, hanging, type Machine, type Site, scenario, unreachable } from "./site.ts";
 
 const lagMs = 5000;
 
@@ -51,7 +51,7 @@ describe("writes with automatic recovery", () => {
       },
     );
 
-  scenario("a follower that restarts during an outage does not count the lag afresh", async (site) => {
+  guarantee("a follower that restarts during an outage does not count the lag afresh", async (site) => {
     site.archive = { autoRecover: true, outageLimitMs: 120_000 };
     const machines = await site.startThree();
     const [leader, follower] = machines;
@@ -65,7 +65,7 @@ describe("writes with automatic recovery", () => {
     assert.ok((await lostSpanMs(site, [...before, ...after])) <= lagMs);
   });
 
-  scenario(
+  guarantee(
     "a write fails definitely at its timeout, and reads, renewals and releases go on",
     async (site) => {
       site.archive = { autoRecover: true };
@@ -101,7 +101,7 @@ describe("writes with automatic recovery", () => {
     },
   );
 
-  scenario("steady writes do not wait for a bucket that takes 400 ms per request", async (site) => {
+  guarantee("steady writes do not wait for a bucket that takes 400 ms per request", async (site) => {
     site.archive = { autoRecover: true };
     const machines = await site.startThree();
     delayBucket(site, machines, () => 400);
