@@ -436,7 +436,6 @@ describe("commands on a dedicated member", () => {
         .replace(/ ID$/, ` ${members[0].id}`)
         .replace(/BACKUP|DATA_DIR\S+/, backup)
         .replace("ARCHIVE", archive)
-        .replace("$(date +%s)", String(Math.floor(Date.now() / 1000)))
         .replace("NEW_DIR", join(dir, randomBytes(4).toString("hex")))
         .replace("REVISION", revisionIn(await shell.ok("put k v -w fields")))
         .replace("FILE…", join(dir, "log"))

@@ -72,7 +72,7 @@ test("a survivor's keys can be exported, and its data become a new cluster that 
   assert.match(unconfirmed.stderr, /add --yes if the old cluster's majority is permanently lost/);
   const made = await rescue("--new-data-dir", newDir, "--yes", "--initial-cluster-token", "second");
   assert.equal(made.code, 0, made.stderr);
-  assert.match(made.stdout, /new cluster with the token second: member a, revision 1000000003\n$/);
+  assert.match(made.stdout, /new cluster with the token second: member a, revision 3\n$/);
   assert.match(made.stderr, /--data-dir \S+a2 --initial-cluster-token second/);
   const again = await rescue("--new-data-dir", newDir, "--yes");
   assert.match(again.stderr, /is not empty/);
@@ -287,9 +287,7 @@ test("--force-new-cluster bootstraps in place only once, and rejects the old mem
   await end([second, third]);
   let forced = trio.start("a", "a", "--force-new-cluster");
   await forced.line(/a new cluster was created from the data of a, which is its only member/);
-  await forced.line(
-    /continues at revision 21: .*fencing tokens can repeat.*--force-new-cluster-bump-revision/,
-  );
+  await forced.line(/at revision 21, .*fencing tokens keep rising/);
   await forced.line(ready);
   await trio.hasAllKeys("a");
   const grown = await trio.grow("b");

@@ -75,7 +75,10 @@ test("three members restored from one snapshot form a cluster with its data", as
       ...["--initial-advertise-peer-urls", peerOf(at), "--initial-cluster-token", "second"],
     ]);
     assert.equal(restored.code, 0, restored.stderr);
-    assert.match(restored.stdout, /^Restored \S+: member [abc] of cluster [0-9a-f]+, revision 7\n$/);
+    assert.match(
+      restored.stdout,
+      /^Restored \S+: member [abc] of cluster [0-9a-f]+, revision 7\nrevisions: continue above the time .*\n$/,
+    );
   }
   const members = await Promise.all(names.map(start));
   for (const port of ports.slice(0, 3)) {
@@ -85,7 +88,7 @@ test("three members restored from one snapshot form a cluster with its data", as
   }
   const call = caller(`127.0.0.1:${ports[0]}`);
   assert.match(await call("lease", "list"), /found 1 leases/);
-  assert.match(await call("put", "new", "one", "-w", "json"), /"revision":8,/);
+  assert.match(await call("put", "new", "one", "-w", "json"), /"revision":\d{13}001,/);
   assert.equal((await call("member", "list")).trim().split("\n").length, 3);
   await Promise.all(members.map((member) => member.stop()));
   await Promise.all(names.map(start));
@@ -155,7 +158,7 @@ test("restore can bump the revision and mark the history as compacted", async (c
     ]);
   assert.match((await restore("--bump-revision", "1000")).stderr, /given together, or neither/);
   const restored = await restore("--bump-revision", "1000", "--mark-compacted");
-  assert.match(restored.stdout, /revision 1007\n$/, restored.stderr);
+  assert.match(restored.stdout, /revision 1007\nrevisions: bumped by 1000 .*\n$/, restored.stderr);
   await serveHere(context, [...flags, "--data-dir", join(dir, "r")]);
   const call = caller(client);
   assert.equal(await call("get", "k", "--print-value-only"), "three\n");
@@ -255,6 +258,8 @@ test("an etcd snapshot is restored as a Quorate cluster with all its data", {
   const restored = await runCommand([
     ...["snapshot", "restore", file, "--data-dir", dataDir, "--name", "a"],
     ...["--initial-cluster", `a=${peer}`, "--initial-advertise-peer-urls", peer],
+    // Even the revisions in the headers then equal etcd's.
+    ...["--bump-revision", "0"],
   ]);
   assert.equal(restored.code, 0, restored.stderr);
   await serveHere(context, [...flags, "--data-dir", dataDir]);

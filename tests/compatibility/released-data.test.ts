@@ -55,9 +55,11 @@ async function readState(cli: Cli): Promise<State> {
 }
 
 /** Checks the keys with their revisions, the history, the lease and the role, and that the member accepts a write. */
-async function assertComplete(cli: Cli, expected: State): Promise<void> {
+async function assertComplete(cli: Cli, expected: State, isRestored = false): Promise<void> {
   const { header, kvs } = await readState(cli);
-  assert.deepEqual([header.revision, kvs], [expected.header.revision, expected.kvs]);
+  assert.deepEqual(kvs, expected.kvs);
+  if (isRestored) assert.ok(header.revision > 1e15);
+  else assert.equal(header.revision, expected.header.revision);
   assert.equal(await cli("get", "colour", "--rev", "3", "--print-value-only"), "green\n");
   await assert.rejects(cli("get", "colour", "--rev", "2"), /compacted/);
   assert.match(await cli("lease", "list"), /^found 1 leases/);
@@ -84,7 +86,7 @@ for (const release of releases)
           ...["--initial-cluster", `a=${peer}`, "--initial-advertise-peer-urls", peer],
         ),
       );
-      await assertComplete(cli, expected);
+      await assertComplete(cli, expected, true);
     });
 
     test("the export is imported", options, async (context) => {

@@ -57,7 +57,7 @@ for (const released of releases) {
     ]);
     assert.equal(code, 0, stderr);
     await serveHere(context, [...flags, "--encryption-keys-file", writeKeys(dir)]);
-    await assertState(released, ["--endpoints", client]);
+    await assertState(released, ["--endpoints", client], true);
   });
 
   test(`a cluster's export of ${name} is imported with every key`, async (context) => {
@@ -123,10 +123,11 @@ async function readState(flags: readonly string[]): Promise<State> {
 }
 
 /** Checks the keys, the revision, the leases and, if it was recorded, an earlier revision. */
-async function assertState(released: string, endpoint: readonly string[]): Promise<void> {
+async function assertState(released: string, endpoint: readonly string[], isRestored = false): Promise<void> {
   const [found, expected] = [await readState(endpoint), recordedState(released, "state.json")];
   assert.deepEqual(found.kvs, expected.kvs);
-  assert.equal(found.header.revision, expected.header.revision);
+  if (isRestored) assert.ok(found.header.revision > Math.max(1e15, expected.header.revision));
+  else assert.equal(found.header.revision, expected.header.revision);
   const leases = await runCommand(["lease", "list", ...endpoint]);
   assert.equal(leases.stdout.trim(), readFileSync(join(released, "leases.txt"), "utf8").trim());
   if (!existsSync(join(released, "past.json.zst"))) return;

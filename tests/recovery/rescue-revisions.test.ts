@@ -37,7 +37,7 @@ test("a survivor that lacks acknowledged writes", { timeout: 120_000 }, async (c
   const revisionOf = async (name: string, ...args: string[]): Promise<number> =>
     Number(/"revision":(\d+)/.exec(await call(name, ...args, "-w", "json"))?.[1]);
   /** Adds b, which must get the same revision and the same compaction as a has. */
-  const joinAndCompare = async (...more: string[]): Promise<void> => {
+  const joinAndCompare = async (isCompacted: boolean, ...more: string[]): Promise<void> => {
     await call("a", "member", "add", "b", "--peer-urls", peer("b"));
     rmSync(path("b"), { recursive: true });
     const joining = [
@@ -52,7 +52,8 @@ test("a survivor that lacks acknowledged writes", { timeout: 120_000 }, async (c
     for (const name of ["a", "b"]) {
       assert.equal(await call(name, "get", "k", "--print-value-only", "--consistency", "s"), "kept\n");
       const old = await run(name, "get", "k", "--rev", "2", "--consistency", "s");
-      assert.match(old.stderr, /required revision has been compacted/);
+      if (isCompacted) assert.match(old.stderr, /required revision has been compacted/);
+      else assert.equal(old.stdout, "k\nold\n");
     }
     await joined.stop();
   };
@@ -116,10 +117,12 @@ test("a survivor that lacks acknowledged writes", { timeout: 120_000 }, async (c
     assert.deepEqual(new Set(results.map(({ code }) => code)), new Set([0, 1]));
     const hint = results.find(({ code }) => code === 0)?.stderr ?? "";
     const printed = /but with\n {2}(.*)\n/.exec(hint)?.[1]?.split(" ") ?? [];
+    const beforeUs = Date.now() * 1000;
     const rescued = await start("a", ...printed);
     assert.ok(seen > 4);
-    assert.equal(await revisionOf("a", "put", "next", "write"), 1_000_000_004);
-    await joinAndCompare(...printed.slice(2));
+    const revision = await revisionOf("a", "put", "next", "write");
+    assert.ok(revision > beforeUs && revision <= Date.now() * 1000 + 1, String(revision));
+    await joinAndCompare(false, ...printed.slice(2));
     await rescued.stop();
   });
 
@@ -130,7 +133,7 @@ test("a survivor that lacks acknowledged writes", { timeout: 120_000 }, async (c
         ...["member", "rescue", "--data-dir", path("a"), "--new-data-dir", path("plain")],
         ...["--yes", "--bump-revision", "0"],
       ]);
-      assert.match(stdout, /fencing tokens that only the lost members had are issued again/);
+      assert.match(stdout, /fencing tokens of the old cluster are issued again/);
       const rescued = await start("a", "--data-dir", path("plain"));
       assert.equal(await call("a", "get", "k", "--rev", "2", "--print-value-only"), "old\n");
       assert.equal(await revisionOf("a", "put", "next", "write"), 4);
@@ -148,7 +151,7 @@ test("a survivor that lacks acknowledged writes", { timeout: 120_000 }, async (c
       renameSync(path("old-state"), path("a/state"));
       const forced = await start("a", ...forcing);
       assert.equal(await revisionOf("a", "put", "next", "write"), 5004);
-      await joinAndCompare();
+      await joinAndCompare(true);
       await forced.stop();
       assert.equal(existsSync(path("a/draft")), false);
     },

@@ -234,9 +234,9 @@ test("runbook: a backup is restored as a new cluster", async (context) => {
   await site.works(save);
   await site.end("SIGKILL", "n1", "n2", "n3");
   const machines = names.slice(0, 3);
-  const seconds = Math.floor(Date.now() / 1000);
+  const beforeUs = Date.now() * 1000;
   for (const name of machines) {
-    const own = `NOW=${seconds}000000; ${restore}`
+    const own = restore
       .replace("--name n1", `--name ${name}`)
       .replace("peer-urls http://n1", `peer-urls http://${name}`);
     await site.works(own.replace("quorate/restored", `quorate/restored-${name}`));
@@ -250,8 +250,7 @@ test("runbook: a backup is restored as a new cluster", async (context) => {
     ),
   );
   assert.match(await site.works("quorate get greeting"), /hello/);
-  assert.match(
-    await site.works("quorate get greeting -w fields"),
-    new RegExp(`"Revision" : ${seconds}00000\\d`),
-  );
+  const fields = await site.works("quorate get greeting -w fields");
+  const revision = Number(/"Revision" : (\d+)/.exec(fields)?.[1]);
+  assert.ok(revision >= beforeUs && revision <= Date.now() * 1000, fields);
 });

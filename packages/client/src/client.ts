@@ -112,13 +112,13 @@ export class Client implements AsyncDisposable {
 
   /** See `Coordinator.noteOrigin`. @internal */
   static noteOrigin(client: Client, atMs: number, hasData: boolean): void {
-    if (client.coordinator.noteOrigin(atMs, hasData) && !hasData)
+    if (client.coordinator.noteOrigin(atMs) && !hasData)
       Client.loseLeases(client, "its store was lost, and the replicas have started with an empty one");
   }
 
-  /** See `Coordinator.noteGap`. @internal */
+  /** See `Caller.noteLoss`. @internal */
   static noteGap(client: Client, untilMs: number): void {
-    client.coordinator.noteGap(untilMs);
+    client.caller.noteLoss(untilMs);
   }
 
   /** @internal */

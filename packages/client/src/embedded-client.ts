@@ -54,7 +54,7 @@ export type HoldNotice = {
   readonly hasYielded?: boolean;
   /** Another cluster may be about to take its place. */
   readonly hasLapsed?: boolean;
-  /** How the store has begun, in milliseconds since 1970. The claims of earlier slots may be missing. */
+  /** How the store has begun, in milliseconds since 1970. */
   readonly origin?: { readonly kind: "empty" | "survivor"; readonly atMs: number } | undefined;
   /** When temporary replicas have resumed after a full stop, in the same unit. Another cluster may have run slots in between. */
   readonly resumedAtMs?: number | undefined;

@@ -84,9 +84,14 @@ export function hasFakeTimers(clock: Clock): boolean {
   return clock === system && areTimersReplaced();
 }
 
+/** Whether this is the system clock, and a test controls `Date`. */
+export function hasFakeDate(clock: Clock): boolean {
+  return clock === system && isDateFake();
+}
+
 /** Shortens a sleep until a wall-clock time while a test controls `Date`, so that a jump is noticed promptly. */
 export function wallSleepMs(clock: Clock, sleepMs: number): number {
-  return clock === system && isDateFake() ? Math.min(sleepMs, 5) : sleepMs;
+  return hasFakeDate(clock) ? Math.min(sleepMs, 5) : sleepMs;
 }
 
 /** Calls the listener regularly while a test controls `Date`, to end sleeps that began before. Returns the function that cancels this. */

@@ -44,7 +44,6 @@ test("the default settings are etcd's, with Quorate's timing", () => {
     dashboard: true,
     leaseCheckpointMs: 0,
     promptLeaseExpiry: false,
-    forceNewClusterBumpRevision: 0,
     corsOrigins: ["*"],
     hostWhitelist: ["*"],
     metrics: "basic",

@@ -53,12 +53,15 @@ function emitDescriptor(out: SourceWriter, message: MessageSchema): void {
   if (message.fields.length === 0) out.add("fields: [],");
   else {
     out.add("fields: [");
-    for (const field of message.fields) emitField(out, message, field);
+    for (const field of message.fields) if (field.number < extensionNumberMin) emitField(out, message, field);
     out.add("],");
   }
   for (const verb of ["create", "size", "write", "read"]) out.add(`${verb}: ${verb}${typeName},`);
   out.add("};", "");
 }
+
+/** Fields from this number on extend etcd's messages. They are not described, so they exist only in the binary form. */
+const extensionNumberMin = 1000;
 
 function emitField(out: SourceWriter, message: MessageSchema, field: FieldSchema): void {
   const { target } = field;

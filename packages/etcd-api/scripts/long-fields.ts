@@ -24,6 +24,7 @@ export const longFields: Readonly<Record<string, Readonly<Record<string, LongFor
     member_id: "id",
     revision: "exact",
     raft_term: "exact",
+    lost_until_ms: "exact",
   },
 
   "etcdserverpb.RangeRequest": {

@@ -147,10 +147,11 @@ export type MemberSeams = {
   /** Absent if the transport cannot reach other clusters. @internal */
   readonly guard?: IdentityGuard;
   /**
-   * Called on every founder of a cluster of temporary members, with the same time in microseconds, before the first state is captured.
+   * Called on every founder of an empty cluster, before the first state is captured. Temporary members all get the same time in
+   * microseconds, and others null.
    * @internal
    */
-  readonly onTemporaryFounding?: (foundedAtUs: number) => void;
+  readonly onFounding?: (foundedAtUs: number | null) => void;
   /** Absent if lost members are never given up without an operator. @internal */
   readonly lostMajority?: LostMajorityPlugIn | undefined;
   /** Absent if the member does not repair itself. @internal */
@@ -280,10 +281,8 @@ async function assemble<Result>(
     if (!isOld && opened.founders !== null) {
       const incarnation = opened.incarnation ?? unnumbered;
       const foundedAtUs = foundingTimeOf(incarnation);
-      if (foundedAtUs !== null) {
-        seams.onTemporaryFounding?.(foundedAtUs);
-        emit({ source: "member", event: { kind: "started-empty" } });
-      }
+      if (origin === null) seams.onFounding?.(foundedAtUs);
+      if (foundedAtUs !== null) emit({ source: "member", event: { kind: "started-empty" } });
       await makeFirstState(replica, log, opened.founders, incarnation, origin);
     }
     const graceMs = forming?.placement.recoverAfterMs ?? Number.POSITIVE_INFINITY;

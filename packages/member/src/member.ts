@@ -111,6 +111,9 @@ export class Member<Result> {
   readonly life: LifeCycle | null;
   /** @internal */
   readonly logAccess: LogAccess;
+  /** What {@link ready} waits for, which the owner may extend. Throws MemberError if it takes longer than the timeout. @internal */
+  confirmReady = (timeoutMs: number): Promise<unknown> =>
+    this.engine.read(() => undefined, "linearizable", timeoutMs);
   private readonly deps: MemberDeps;
   private readonly engine: Engine;
   private stopping: Promise<void> | null = null;
@@ -133,7 +136,7 @@ export class Member<Result> {
    * has no data yet keeps waiting. Also false when the member is isolated, removed or stopped.
    */
   ready({ quorumWaitMs = this.limits.quorumLossMs }: ReadyOptions = {}): Promise<boolean> {
-    return waitUntilReady(this.engine, this.deps.server, quorumWaitMs);
+    return waitUntilReady(this.engine, this.deps.server, quorumWaitMs, this.confirmReady);
   }
 
   // --- data
@@ -174,6 +177,15 @@ export class Member<Result> {
       this.engine.proposals.submitInTerm({ kind: "command", payload: command }, term, options.timeoutMs);
     const { result } = await untilAborted(this.fenced(call), options.signal);
     return result as Result;
+  }
+
+  /** Proposes a command that readiness depends on, and which so cannot wait for the fence. With a term, as {@link proposeInTerm}. @internal */
+  async proposeUnfenced(command: Uint8Array, term: number | null): Promise<Result> {
+    const { proposals } = this.engine;
+    const body = { kind: "command", payload: command } as const;
+    return (
+      term === null ? await proposals.submit(body) : (await proposals.submitInTerm(body, term)).result
+    ) as Result;
   }
 
   /**

@@ -9,8 +9,6 @@ const joinOptions = {
   "--peer-secret-file": "secret",
   "--archive-secret-file": "archive.secret",
   "--force-new-cluster": "server: { forceNewCluster: true }",
-  "--force-new-cluster-bump-revision $(date +%s)000000":
-    "server.forceNewClusterBumpRevision = Date.now() * 1000",
   "--auto-repair=false": "server: { autoRepair: false }",
   "--initial-cluster-id": "server.joinClusterId",
   "--memory-budget": "server.memoryBudgetBytes",

@@ -6,7 +6,9 @@ import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/serv
 import { rescueCluster } from "../src/index.ts";
 import { scratch } from "./fixture.ts";
 
-test("rescueCluster skips a billion revisions by default", { timeout: 30_000 }, async (context) => {
+test("rescueCluster leaves the skip to the first leader, unless it is given a bump", {
+  timeout: 30_000,
+}, async (context) => {
   const [settings = assert.fail()] = await clusterSettings(["a"]);
   const server = await startTestServer(settings);
   const client = await connect({ endpoints: server.urls });
@@ -15,5 +17,10 @@ test("rescueCluster skips a billion revisions by default", { timeout: 30_000 }, 
   await server.stop();
   const newDataDir = join(scratch(context), "rescued");
   const { report } = await rescueCluster([{ dataDir: settings.dataDir }], { newDataDir });
-  assert.equal(report?.revision, revision + 1_000_000_000);
+  assert.equal(report?.revision, revision);
+  const bumped = { newDataDir: `${newDataDir}-bumped`, bumpRevision: 1000 };
+  assert.equal(
+    (await rescueCluster([{ dataDir: settings.dataDir }], bumped)).report?.revision,
+    revision + 1000,
+  );
 });

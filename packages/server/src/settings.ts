@@ -105,8 +105,8 @@ export type ServerSettings = HandedSettings &
     readonly learnersMax: number;
     readonly forceNewCluster: boolean;
     /**
-     * Revisions to skip when `forceNewCluster` takes effect; all history is then compacted. Default 0, as in etcd: revisions and fencing
-     * tokens that only the lost members had are issued again.
+     * Revisions to skip when `forceNewCluster` takes effect; any number but 0 also compacts all history. By default the cluster continues
+     * above both its revision and the time in microseconds, and keeps the history.
      */
     readonly forceNewClusterBumpRevision?: number;
     readonly metrics: "basic" | "extensive";

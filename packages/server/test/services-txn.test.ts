@@ -52,7 +52,7 @@ describe("txn", () => {
     assert.equal(succeeded, true);
     assert.equal(header?.memberId, server.id);
     assert.equal(header?.revision, 3);
-    const inner = { clusterId: 0n, memberId: 0n, revision: 3, raftTerm: 0 };
+    const inner = { clusterId: 0n, memberId: 0n, revision: 3, raftTerm: 0, lostUntilMs: 0 };
     assert.deepEqual(
       responses.map(({ response }) => [response?.case, response?.value.header]),
       ["responsePut", "responseRange", "responseDeleteRange", "responseTxn"].map((name) => [name, inner]),

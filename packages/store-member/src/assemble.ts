@@ -75,6 +75,8 @@ export type StoreMemberSeams = MemberSeams & {
   readonly backend: Backend;
   /** The account of the backend's volume. Default: one of its own, if the backend reports its free space. @internal */
   readonly volume?: Volume;
+  /** Whether this is a member of `join()`. A server begins a new cluster at revision 1, as etcd does. @internal */
+  readonly isReplica?: boolean;
   /** For the simulator. @internal */
   readonly storageTuning?: Partial<StorageTuning>;
   /** Wraps the state machine in an observer, which must behave like the machine. Default: none. */
@@ -140,14 +142,18 @@ export async function assembleStoreMember(
     const machine = new StoreMachine(store, timer);
     const stateMachine = seams.observeMachine?.(machine) ?? machine;
     // Revisions are fencing tokens, and must be above those of earlier clusters, of which no data is left.
-    const onTemporaryFounding = (foundedAtUs: number): void => beginCluster(store, { skip: foundedAtUs });
-    member = await assembleMember<Outcome>({ ...settings, stateMachine }, { ...seams, onTemporaryFounding });
+    const onFounding = (foundedAtUs: number | null): void => {
+      if (foundedAtUs !== null) beginCluster(store, { skip: foundedAtUs });
+      else if (seams.isReplica === true) beginCluster(store, "clock");
+    };
+    member = await assembleMember<Outcome>({ ...settings, stateMachine }, { ...seams, onFounding });
     seams.onMember?.(member);
     const { electionTicks, electionSpreadTicks } = member.timing;
     storeMember = new StoreMember({
       member,
       store,
       clock: seams.clock,
+      wallNow: seams.wallNow,
       random: seams.random,
       electionMinMs: electionTicks * tickMs,
       electionMaxMs: (electionTicks + electionSpreadTicks) * tickMs,

@@ -1,39 +1,73 @@
 /**
- * The beginning of a cluster that succeeds another. Revisions are fencing tokens, so a successor starts above every revision that its
- * predecessors are known or assumed to have issued:
+ * The first state of a cluster that succeeds another. Revisions are fencing tokens, so a successor continues above every revision that
+ * its predecessors are known or assumed to have issued:
  *
  * | successor | floor |
  * |---|---|
- * | snapshot restore, force | `skip`: the operator's number; by default 0, as in etcd |
- * | rescue | `skip`: the operator's number; by default a billion |
+ * | snapshot restore, rescue, force; a new cluster of `join()` | `clock`: the first leader's time in microseconds. The history stays |
+ * | the first three, with an operator's number | `skip`: that number, as in etcd |
  * | temporary founders | `skip`: the time in microseconds |
- * | archive restore, archive continue | `ceiling`: from the archive's head |
+ * | archive restore, archive continue | `ceiling`: from the archive's head, or the time in microseconds |
  * | best survivor | `ceiling`: the time in microseconds; in case that clock is slow, `skip`: 100,000 per second of the grace period |
  *
- * Data cannot know of a recovery that came after them, so only the clock orders repeated recoveries. Messages therefore advise the time in
- * microseconds as the operator's number.
+ * Data cannot know of a recovery that came after them, so only the clock orders repeated recoveries. The first state also marks the
+ * start record as due, which `start-recorder.ts` then writes.
  */
 
 import { definiteError } from "@quorate/member";
 import type { Store } from "@quorate/store";
 
-/** The number of revisions that predecessors may have issued after the store's, or a revision that none has reached. @internal */
-export type TokenFloor = { readonly skip: number } | { readonly ceiling: number; readonly skip?: number };
+/** The clock, the number of revisions that predecessors may have issued after the store's, or a revision that none has reached. @internal */
+export type TokenFloor =
+  | "clock"
+  | { readonly skip: number }
+  | { readonly ceiling: number; readonly skip?: number };
+
+/**
+ * What predecessors may have acknowledged that the store lacks. With `recent-writes`, the batches of counters are not among it, because they
+ * wait for the archive.
+ * @internal
+ */
+export type Loss = "nothing" | "recent-writes" | "any-writes";
 
 /** Leaves half of the safe integers for the writes that follow. */
 const revisionMax = 2 ** 52;
 /** Higher numbers are times in microseconds. */
 const countMax = 1e15;
-/** What a store skips if it has reached the given time. */
+/** What a store skips if it has reached the given time. etcd's guide to recovery suggests it: eleven days at 1,000 writes a second. */
 const skipMin = 1e9;
 
+/** The floor for an operator's `bumpRevision`. @internal */
+export function floorOf(bumpRevision: number | undefined): TokenFloor {
+  return bumpRevision === undefined ? "clock" : { skip: bumpRevision };
+}
+
 /**
- * Makes a store the first state of a successor: raises its revision to the floor, and compacts its history. Skipping 0 keeps both. The
- * change is in memory, and becomes durable with the successor's first snapshot.
+ * Makes a store the first state of a successor. A number as the floor raises the revision and compacts the history, unless it is 0. The
+ * change is in memory, and becomes durable with the successor's first snapshot. Returns the revision of the data.
  * @throws MemberError `invalid` if the floor is not a whole number, or too large
  * @internal
  */
-export function beginCluster(store: Store, floor: TokenFloor): void {
+export function beginCluster(store: Store, floor: TokenFloor, loss: Loss = "any-writes"): number {
+  const { revision, startRecord: earlier } = store;
+  if (floor !== "clock") leapTo(store, floor);
+  else if (revision > 1) store.beginSkip();
+  if (loss !== "nothing")
+    store.setStartRecord({
+      atMs: earlier.atMs,
+      lostRevision: loss === "any-writes" ? revision : earlier.lostRevision,
+      due: { skipsFrom: floor === "clock" ? store.revision : 0 },
+    });
+  return floor === "clock" ? revision : store.revision;
+}
+
+/** Where the floor `clock` is at a time. A margin is added only if the clock is behind: revisions ahead of it could be issued again. @internal */
+export function clockFloor(skipsFrom: number, wallMs: number): number {
+  const nowUs = Math.floor(wallMs) * 1000;
+  return nowUs > skipsFrom ? nowUs : skipsFrom + skipMin;
+}
+
+function leapTo(store: Store, floor: Exclude<TokenFloor, "clock">): void {
   const revisions =
     "ceiling" in floor
       ? Math.max(floor.skip ?? 1, floor.ceiling - store.revision)

@@ -139,6 +139,7 @@ export async function startStoreMemberOn(
       const opened: StoreMemberSeams = {
         ...seams,
         backend,
+        isReplica: given.replica !== undefined,
         volume: Volume.of(host.disk, directory.paths.stateDir),
         closeBackend() {
           for (const untrack of untracks) untrack();

@@ -30,6 +30,7 @@ export type PeerHandlerDeps = {
   readonly check: CorruptionCheck;
   readonly hashKv: (revision: number) => Promise<Result<KvHash>>;
   readonly encryption: (key: EncryptionKeyName) => EncryptionResponse;
+  readonly startRecord: () => Promise<Uint8Array>;
   readonly askNeighbour: (who: Neighbour, peer: NodeId, bytes: Uint8Array) => Promise<Uint8Array>;
 };
 
@@ -63,6 +64,8 @@ export async function answerStoreRequest(
     case "operator":
     case "archive":
       return deps.askNeighbour(request.kind, peer, request.bytes);
+    case "start-record":
+      return deps.startRecord();
     case "compact-digest":
       return encodeDigest(deps.check.digestAt(request.revision));
   }

@@ -38,6 +38,8 @@ export type StoreRequest =
   | { readonly kind: "diverged"; readonly revision: number }
   /** To any member: whether it has this encryption key, and its view of the agreed encryption state. */
   | { readonly kind: "encryption"; readonly key: EncryptionKeyName }
+  /** To the leader: your start record, once it is no longer due. */
+  | { readonly kind: "start-record" }
   /** A request to a service that runs beside the store on another member. */
   | { readonly kind: Neighbour; readonly bytes: Uint8Array };
 
@@ -55,6 +57,7 @@ const kinds = {
   operator: 8,
   diverged: 9,
   archive: 10,
+  "start-record": 11,
 } as const;
 
 /** Lease IDs per request: enough to share a round, and few enough not to delay an iteration. */
@@ -80,6 +83,8 @@ export function encodeStoreRequest(request: StoreRequest): Uint8Array {
     case "encryption":
       writer.text(request.key.id).block(request.key.check);
       break;
+    case "start-record":
+      break;
     default:
       writer.varint(request.revision);
   }
@@ -96,6 +101,7 @@ export function decodeStoreRequest(bytes: Uint8Array): StoreRequest | null {
     return { kind: "renew", ids: Array.from({ length: count }, () => readId(reader)) };
   }
   if (kind === kinds["lease-time"]) return { kind: "lease-time", id: readId(reader) };
+  if (kind === kinds["start-record"]) return { kind: "start-record" };
   if (kind === kinds.hash) return { kind: "hash", revision: reader.varint() };
   if (kind === kinds.diverged) return { kind: "diverged", revision: reader.varint() };
   if (kind === kinds.neighbour) return { kind: "neighbour", bytes: reader.rest() };

@@ -29,7 +29,7 @@ import {
   nodeSha256,
 } from "@quorate/storage";
 import { Store, StoreMachine } from "@quorate/store";
-import { beginCluster, type TokenFloor } from "./begin-cluster.ts";
+import { beginCluster, floorOf, type Loss, type TokenFloor } from "./begin-cluster.ts";
 import { makeNodeStoreHost, type StoreHost } from "./host.ts";
 import { makeDirectory, withNewLog } from "./new-directory.ts";
 import { registryBackupOf, writeRegistryBackup } from "./registry-backup.ts";
@@ -62,10 +62,10 @@ export type NewClusterSettings = {
   /** The new member's peer addresses, as `host:port`. Default: the survivor's. */
   readonly addresses?: readonly string[];
   /**
-   * Revisions to skip; all history is then compacted. Clients may have seen later revisions than the survivor has, and these must not
-   * be issued again. 0 keeps revision and history. Default 1,000,000,000.
+   * Revisions to skip, as in etcd; any number but 0 also compacts all history. By default the new cluster continues above both the
+   * survivor's revision and the time in microseconds, and keeps the history.
    */
-  readonly bumpRevision?: number;
+  readonly bumpRevision?: number | undefined;
   /** Aborts the rescue between two steps, and removes its partial output. */
   readonly signal?: AbortSignal;
 };
@@ -73,7 +73,7 @@ export type NewClusterSettings = {
 /** Settings of {@link rescueStoreMember}. */
 export type RescueStoreSettings = SurvivorPlace & NewClusterSettings;
 
-/** The result of rescuing a store member. `revision` is the store's. */
+/** The result of rescuing a store member. `revision` is that of the data, after any `bumpRevision`. */
 export type StoreRescueReport = RescueReport & { readonly self: MemberInfo; readonly revision: number };
 
 /** The survey of one directory: a survivor's data, or why they cannot be used. */
@@ -93,12 +93,11 @@ export type RescueSurvivorsSettings = NewClusterSettings & {
 /** Where a survivor's new cluster begins. */
 type Successor = Omit<NewBeginning, "amendState"> & {
   readonly floor: TokenFloor;
+  /** Default `any-writes`. */
+  readonly loss?: Loss;
   /** For how long no lease has been renewed. Default 0. */
   readonly idleSeconds?: number;
 };
-
-/** What etcd's guide to recovery suggests: eleven days at 1,000 writes a second. */
-const bumpRevisionDefault = 1_000_000_000;
 
 /**
  * Inspects the data of a stopped member without changing them.
@@ -232,7 +231,7 @@ export async function rescueSurvivorsOn(
  * other members are removed permanently. Returns null if there are no data or it was already done: a flag left in the
  * configuration must not remove members that were added since. {@link allowNewCluster} lets it be done again.
  *
- * `bumpRevision` is as in {@link NewClusterSettings}, but its default is 0, as in etcd: revisions may then be issued twice.
+ * `bumpRevision` is as in {@link NewClusterSettings}.
  * @throws MemberError `refused` if another member responds; StorageError, StoreError
  */
 export async function forceNewCluster(
@@ -269,7 +268,7 @@ export async function forceNewClusterOn(
         `cannot force a new cluster while another member may be running: there is a response from ${running} (${name}). If a majority is running, start this member normally; otherwise stop the others first`,
       );
     }
-    const floor = { skip: place.bumpRevision ?? 0 };
+    const floor = floorOf(place.bumpRevision);
     return rescueInPlace(host, place, log, found, {
       birth: randomIncarnation(host.random),
       former: null,
@@ -325,16 +324,10 @@ async function rescueInPlace(
       "this member was removed from its cluster: use the data of another member",
     );
   return withMachine(host, place.dataDir, async (machine, store) => {
-    const made = await rescue(
-      log,
-      log,
-      machine,
-      self,
-      memberLimitsDefault.sessionsMax,
-      beginningOf(store, successor),
-    );
+    const beginning = beginningOf(store, successor);
+    const made = await rescue(log, log, machine, self, memberLimitsDefault.sessionsMax, beginning);
     await new DataDirectory(host.disk, place).clearVerdicts();
-    return { ...made, self, revision: store.revision };
+    return { ...made, self, revision: beginning.revision() };
   });
 }
 
@@ -416,22 +409,26 @@ async function build(
       draftDir,
       registryBackupOf(host.disk, dataDir, [{ id: memberId, name }]),
     );
-    const floor = { skip: bump ?? bumpRevisionDefault };
+    const floor = floorOf(bump);
     const beginning = beginningOf(store, { birth: randomIncarnation(host.random), former, floor });
     const made = await withNewLog(host, pathsOf(draftDir).logDir, identity, (target) =>
       rescue(source, target, machine, self, memberLimitsDefault.sessionsMax, beginning),
     );
     signal?.throwIfAborted();
-    return { ...made, self: { clientUrls: [], awaitsVote: false, ...self }, revision: store.revision };
+    return { ...made, self: { clientUrls: [], awaitsVote: false, ...self }, revision: beginning.revision() };
   });
 }
 
-function beginningOf(store: Store, { floor, idleSeconds = 0, ...beginning }: Successor): NewBeginning {
+function beginningOf(
+  store: Store,
+  { floor, loss, idleSeconds = 0, ...beginning }: Successor,
+): NewBeginning & { readonly revision: () => number } {
+  let revision = 0;
   const amendState = (): void => {
-    beginCluster(store, floor);
+    revision = beginCluster(store, floor, loss);
     if (idleSeconds > 0) store.ageLeases(idleSeconds);
   };
-  return { ...beginning, amendState };
+  return { ...beginning, amendState, revision: () => revision };
 }
 
 async function withMachine<Value>(

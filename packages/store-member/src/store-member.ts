@@ -26,6 +26,7 @@ import {
   checkTxn,
   clampLeaseTtl,
   commandCostBytes,
+  isAuthCommand,
   type KvHash,
   leaseTtlSecondsMax,
   type Outcome,
@@ -62,6 +63,7 @@ import { answerStoreRequest } from "./peer-handler.ts";
 import { encodeStoreRequest, type Neighbour } from "./peer-requests.ts";
 import { type BegunRead, type RangePage, RangePages } from "./range-pages.ts";
 import { RoomGate } from "./room-gate.ts";
+import { StartRecorder } from "./start-recorder.ts";
 import { describeStore, type MeasuredWork, type StoreStatus, type WorkSink } from "./store-status.ts";
 import { type OpenWatch, type WatchOwner, WatchPump } from "./watch-pump.ts";
 import { isEssentialCommand, WriteQueue } from "./write-queue.ts";
@@ -74,6 +76,7 @@ export type StoreMemberDeps = {
   readonly member: Member<Outcome>;
   readonly store: Store;
   readonly clock: MemberClock;
+  readonly wallNow: () => number;
   readonly random: Random;
   /** The election window, in milliseconds. */
   readonly electionMinMs: number;
@@ -118,6 +121,8 @@ export class StoreMember {
   readonly encryption: ValueEncryption;
   /** Null without automatic recovery. @internal */
   archiveGate: ArchiveGate | null = null;
+  /** @internal */
+  readonly start: StartRecorder;
   private readonly deps: StoreMemberDeps;
   private readonly maintenance: StoreMaintenance;
   private readonly longReads: LongReads;
@@ -145,6 +150,10 @@ export class StoreMember {
     this.member = member;
     this.store = store;
     this.auth = new AuthCalls(store, (look, options) => this.read(look, "linearizable", options));
+    this.start = new StartRecorder({
+      ...{ member, store, clock, wallNow: deps.wallNow },
+      encode: (command) => this.auth.encode(command, systemPrincipal),
+    });
     this.maintenance = new StoreMaintenance(store, clock, member.limits, () =>
       member.room.isAmple ? Infinity : member.room.leftForCommits(),
     );
@@ -223,6 +232,7 @@ export class StoreMember {
         check: this.check,
         hashKv: (revision) => this.hashKvAs("maintenance", revision, "only"),
         encryption: (key) => this.encryption.answer(key),
+        startRecord: () => this.start.answer(),
         askNeighbour: async (who, asker, question) => {
           const handler = this.neighbours.get(who);
           // A refusal would tell the peer that this member serves without a lease on the archive.
@@ -237,7 +247,7 @@ export class StoreMember {
     this.unsubscribe = member.subscribe((event) => this.noteMember(event));
     // A failed member needs no more maintenance.
     void member.failed.then(() => this.halt());
-    this.lessor.noteLeadership();
+    this.noteLeadership();
     member.life?.useTokens({
       latest: () => store.revision,
       raise: (revision, history) => this.raiseRevision(revision, history === "keep"),
@@ -260,6 +270,15 @@ export class StoreMember {
    * @throws MemberError `too-large`, `too-many-requests` (apply lags more than 5000 entries behind the commit), …
    */
   execute(command: Command, options: StoreCallOptions = {}): Promise<Outcome> {
+    if (!this.start.isPending) return this.executeNow(command, options);
+    return this.start.confirm(options).then(() => {
+      // Only a CORRUPT alarm ends the wait early, and it may be disarmed before the command is applied.
+      const mayPass = !this.start.isDue || command.kind === "alarm" || isAuthCommand(command);
+      return mayPass ? this.executeNow(command, options) : { ok: false, code: "corrupt" };
+    });
+  }
+
+  private executeNow(command: Command, options: StoreCallOptions): Promise<Outcome> {
     // Not an async function: with a thousand calls in flight, every extra promise has a measurable cost.
     try {
       const code = checkCommand(command) ?? this.admit(command, options);
@@ -464,6 +483,8 @@ export class StoreMember {
 
   private read<Value>(look: () => Value, consistency: ReadConsistency, options: CallOptions): Promise<Value> {
     const fresh = this.deps.leaseReads ? "lease" : "linearizable";
+    if (consistency !== "serializable" && this.start.isPending)
+      return this.start.confirm(options).then(() => this.member.readAt(fresh, look, options));
     return this.member.readAt(consistency === "serializable" ? "stale" : fresh, look, options);
   }
 
@@ -725,6 +746,8 @@ export class StoreMember {
     this.auth.note(event);
     this.encryption.note(event);
     this.compactor.note(event);
+    if (event.kind === "start-recorded" || event.kind === "restored")
+      this.deps.clock.defer(() => this.noteLeadership());
     if (event.kind === "damaged") this.member.stopForRepair({ state: "damaged", message: event.message });
     if (event.kind === "restored") this.archiveGate?.noteRestored();
     if (event.kind === "compacted") this.check.noteCompaction(event.compactRevision);
@@ -741,7 +764,13 @@ export class StoreMember {
     if (source !== "member") return;
     if (event.kind === "failed") this.hasFailed = true;
     if (event.kind === "paused") this.lessor.notePause(event.pausedMs);
-    if (event.kind === "leader-changed") this.deps.clock.defer(() => this.lessor.noteLeadership());
+    if (event.kind === "leader-changed") this.deps.clock.defer(() => this.noteLeadership());
+  }
+
+  /** An expiry deletes keys, so none may precede the start record. */
+  private noteLeadership(): void {
+    this.start.wake();
+    if (!this.start.isDue) this.lessor.noteLeadership();
   }
 
   /** The cluster that waits for this asks again after a failure. */

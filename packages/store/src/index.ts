@@ -47,6 +47,7 @@ export {
   compare,
   type DeleteRangeRequest,
   deleteRangeRequest,
+  isAuthCommand,
   type LeaseGrantRequest,
   type LeaseRevokeRequest,
   type Operation,
@@ -72,6 +73,7 @@ export {
   txnOperationsMax,
 } from "./commands/request-check.ts";
 export { repeatsLists, returnsRows } from "./commands/response-size.ts";
+export { decodeStartRecord, encodeStartRecord, type StartRecord } from "./commands/start-record.ts";
 export { encryptValue, keyMissing, makeDecryptor, type ValueKeys } from "./encryption/encrypted-value.ts";
 export {
   activeKey,

@@ -29,6 +29,8 @@ export type AuthEvent =
 
 /** An event of the store. */
 export type StoreEvent =
+  /** The start record was written. */
+  | { readonly kind: "start-recorded"; readonly atMs: number }
   /** Users, roles, tokens. */
   | AuthEvent
   /** A lease exists from now on, or its checkpoint moved. */

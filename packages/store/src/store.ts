@@ -30,10 +30,12 @@ import {
 import { checkRange, checkTxn, isReadOnlyTxn } from "./commands/request-check.ts";
 import { responseBytesInSteps } from "./commands/response-size.ts";
 import { decryptBatch, decryptOutcome } from "./commands/result-decryption.ts";
+import type { StartRecord } from "./commands/start-record.ts";
 import { type Decryptor, keyMissing, makeDecryptor, type ValueKeys } from "./encryption/encrypted-value.ts";
 import { type EncryptionState, missingKey } from "./encryption/encryption-state.ts";
 import { findUnswept, isStale, type SweepPortion } from "./encryption/sweep.ts";
 import { generationPointerKey, sidecarKey } from "./keys/key-layout.ts";
+import { clockRevisionMin } from "./keys/key-space.ts";
 import type { KeyValue } from "./keys/key-value.ts";
 import { type LessorView, leaseKeysJob } from "./keys/lessor.ts";
 import { changesForRows } from "./keys/row-tables.ts";
@@ -283,6 +285,11 @@ export class Store {
   /** What holds for encrypted values; null: there never were any. */
   get encryption(): EncryptionState | null {
     return this.state.meta.encryption;
+  }
+
+  /** The latest start that may have lost writes. @internal */
+  get startRecord(): StartRecord {
+    return this.state.start.record;
   }
 
   /** Running CRC32C of everything applied: equal on all members at the same index. */
@@ -722,6 +729,24 @@ export class Store {
     counters.revision += revisions;
     counters.compactRevision = counters.revision;
     this.placeMoved = true;
+  }
+
+  /**
+   * Skips a few revisions, into the range of the clock, and keeps the history. The log's command to skip revisions keeps all history only
+   * right after another skip. Like {@link leap}, it is only for the first state of a cluster.
+   * @internal
+   */
+  beginSkip(): void {
+    this.assertUsable();
+    const { counters } = this.state.keys;
+    counters.revision = Math.max(counters.revision, clockRevisionMin) + 2;
+    this.placeMoved = true;
+  }
+
+  /** Like {@link leap}, it is only for the first state of a cluster. @internal */
+  setStartRecord(record: StartRecord): void {
+    this.assertUsable();
+    this.state.start.set(record);
   }
 
   /** Takes time from every lease, as a checkpoint does. Like {@link leap}, it is only for the first state of a cluster. @internal */

@@ -79,8 +79,8 @@ export const unleasedRevisions = 1e12;
 export const releasedLeaseMs = 100;
 
 /**
- * Whether a revision descends from temporary founders, who count from the time in microseconds. It must stay behind the clock, because
- * the next founders know nothing else. Other clusters do not get that far.
+ * Whether a revision descends from a start at the time in microseconds. It must stay behind the clock, because the next such start
+ * knows nothing else. Other clusters do not get that far.
  */
 export function followsClock(revision: number): boolean {
   return revision >= 1e15;
@@ -99,10 +99,10 @@ export function ceilingsAbove(
   return { revisionCeiling: revision + (leaseMs > 0 ? leased : unleasedRevisions), termCeiling: term + 1e9 };
 }
 
-/** The head with the ceilings at which a successor begins at this time. */
-export function forSuccessor(head: Head, wallMs: number): Head {
+/** The head with the ceilings at which a successor begins at this time. One that lacks no write does not begin to follow the clock. */
+export function forSuccessor(head: Head, wallMs: number, isComplete = false): Head {
   const { revisionCeiling, leaseMs, tip } = head;
-  if (!followsClock(tip.revision)) return head;
+  if (isComplete && !followsClock(tip.revision)) return head;
   const nowUs = Math.floor(wallMs) * 1000;
   // Without a lease the ceiling is days ahead. A clock that is a second past the last recorded revision replaces it.
   const recorded = Math.max(tip.revision, revisionCeiling - unleasedRevisions);

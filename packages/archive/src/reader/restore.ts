@@ -26,6 +26,8 @@ export type RestoreOptions = ReplayOptions &
     readonly clusterId?: bigint | undefined;
     /** Whether to upload the new cluster's state and release the head, so that any node with automatic recovery can continue. */
     readonly handsOver?: boolean;
+    /** Whether this is an automatic recovery, before which the batches of counters have waited for the archive. */
+    readonly isAutomatic?: boolean;
     /** Called after the download. Resolves when the former owner is known to have stopped. */
     readonly untilStopped?: () => Promise<void>;
   };
@@ -76,8 +78,10 @@ export async function restoreCluster(
     await writeRegistryBackup(disk, dataDir, registry());
     await objects.retrying(() => objects.probe(), signal);
     await options.untilStopped?.();
-    head = forSuccessor(head, host.wallNow());
-    beginCluster(store, { ceiling: head.revisionCeiling });
+    const isComplete = head.isReleased && options.target === null && revision === head.tip.revision;
+    head = forSuccessor(head, host.wallNow(), isComplete);
+    const loss = options.isAutomatic === true ? "recent-writes" : "any-writes";
+    beginCluster(store, { ceiling: head.revisionCeiling }, isComplete ? "nothing" : loss);
     await withNewLog(host, logDir, identity, (log) =>
       replica.writeFirstState(log, { id: identity.memberId, name, addresses }, incarnation, term),
     );

@@ -44,6 +44,7 @@ export async function restoreFromArchive(
           deployment: labelOf(deployment),
           signal,
           target: null,
+          isAutomatic: true,
           // The former owner may have had another token, or no peers.
           clusterId: context.expectedClusterId,
           leaseMs: settings.leaseMs,
@@ -107,6 +108,7 @@ export async function continueFromOwnData(
       birth: incarnation,
       former: null,
       floor: { ceiling: head.revisionCeiling },
+      loss: "recent-writes" as const,
       termMin: head.termCeiling,
     };
     const { revision } = await continueAlone(host, { dataDir, walDir: logDir }, beginning);

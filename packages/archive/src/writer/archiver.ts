@@ -32,7 +32,7 @@ const stopRetryMsMax = 1000;
 const briefReadMs = 2000;
 const restoredRevisionMin = 1e9;
 const forceRemedy =
-  "It has no quorum alone, so if the other replicas are gone, its next start needs server: { forceNewCluster: true, forceNewClusterBumpRevision: Date.now() * 1000 } and a new archive prefix, which all replicas then use";
+  "It has no quorum alone, so if the other replicas are gone, its next start needs server: { forceNewCluster: true } and a new archive prefix, which all replicas then use";
 
 type Parts = { readonly uploader: Uploader; readonly writer: HeadWriter };
 

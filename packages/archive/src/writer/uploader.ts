@@ -397,7 +397,7 @@ export class Uploader {
     // A renewal or a release covers all earlier leases, so it may lower a ceiling that is ahead of the clock.
     const mayLower = followsClock(store.revision) && action !== "keep" && head.leaseMs > 0;
     const ceilings = ceilingsAbove(
-      store.revision,
+      storeMember.start.nextRevision,
       member.term,
       mayLower && isReleased ? releasedLeaseMs : leaseMs,
     );

@@ -79,6 +79,7 @@ export function text(
   } as const satisfies Flag;
 }
 
+/** With NaN as `initial`, the flag has no default. */
 export function integer(holder: string, initial: number, help: string) {
   return { kind: "integer", help, holder, initial } as const satisfies Flag;
 }
@@ -143,7 +144,7 @@ function parseSwitch(value: string): boolean | null {
 }
 
 function initialText(flag: Flag): string {
-  if (flag.initial === "" || flag.initial === 0) return "";
+  if (flag.initial === "" || flag.initial === 0 || Number.isNaN(flag.initial)) return "";
   const shown = flag.kind === "duration" ? `${flag.initial / 1000}s` : String(flag.initial);
   return ` (default: ${shown})`;
 }

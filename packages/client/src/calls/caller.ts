@@ -128,6 +128,8 @@ export class Caller {
   leaderResponses = 0;
   /** The revision of this client's last write in each recent Raft term. A restore begins a new term. @internal */
   readonly writtenRevisions = new Map<number, number>();
+  /** The store may lack what was written up to this time, in milliseconds since 1970, by the headers of its responses. @internal */
+  lostUntilMs = 0;
   /** @internal */
   readonly leasedWrites = new LeasedWrites();
   /** @internal */
@@ -202,6 +204,7 @@ export class Caller {
         const response = await this.attempt(method, request, message, endpoint, plan, token);
         this.balancer.succeeded(endpoint);
         if (plan.requiresLeader) this.leaderResponses++;
+        this.noteLoss((response as Partial<PutResponse>).header?.lostUntilMs);
         if (writePaths.has(method.path) && !isRepeatable(method, request))
           this.noteWrite(response as PutResponse);
         this.ownDeletions.report(method, request, response);
@@ -388,6 +391,11 @@ export class Caller {
     const settled = started.catch(() => undefined);
     void settled.then(() => this.starting.delete(settled));
     this.starting.set(settled, reason);
+  }
+
+  /** Notes that the store may lack what was written up to this time. @internal */
+  noteLoss(untilMs = 0): void {
+    if (untilMs > this.lostUntilMs) this.lostUntilMs = untilMs;
   }
 
   /** Cancels all calls and closes the connections. */

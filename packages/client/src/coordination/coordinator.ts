@@ -8,7 +8,7 @@ import { checkFunction, checkInteger, checkText } from "../arguments.ts";
 import type { Random } from "../backoff.ts";
 import type { Caller } from "../calls/caller.ts";
 import { ClientError, closedError } from "../client-error.ts";
-import { waitClock } from "../fake-timers.ts";
+import { hasFakeDate, waitClock } from "../fake-timers.ts";
 import { LeaseHub } from "../leases/lease.ts";
 import { SharedLeases } from "../leases/shared-leases.ts";
 import { LeasePool } from "../locks/lease-pool.ts";
@@ -56,8 +56,6 @@ export class Coordinator {
   readonly random: Random;
   /** This process in the dashboard and in lists of holders and runs. */
   readonly replica: string;
-  /** The store may lack what was written up to this time, in milliseconds since 1970. */
-  lostUntilMs = 0;
   observer: Observer | null = null;
   /** When this client frees the brief locks that it has written for their owners, by lease; see `owned-locks.ts`. */
   readonly briefLocks = new Map<bigint, { readonly endMs: number; readonly cancel: () => void }>();
@@ -85,21 +83,16 @@ export class Coordinator {
     this.replica = coordination.replica;
   }
 
-  /**
-   * Notes when the store has begun. An empty one has lost nothing that a client would miss, unless that has known another. Returns whether
-   * it has.
-   */
-  noteOrigin(atMs: number, hasData: boolean): boolean {
-    if (atMs === this.originAtMs) return false;
-    const isChange = this.originAtMs !== null;
-    if (hasData || isChange) this.noteGap(atMs);
+  /** Notes when the store has begun. Returns whether this client has known another. */
+  noteOrigin(atMs: number): boolean {
+    const isChange = this.originAtMs !== null && atMs !== this.originAtMs;
     this.originAtMs = atMs;
     return isChange;
   }
 
-  /** Notes that the store may lack what was written up to this time. */
-  noteGap(untilMs: number): void {
-    this.lostUntilMs = Math.max(this.lostUntilMs, Math.min(untilMs, this.wallMs()));
+  /** The store may lack what was written up to this time, in milliseconds since 1970. A test's fake date is unrelated to it. */
+  get lostUntilMs(): number {
+    return hasFakeDate(this.clock) ? 0 : this.caller.lostUntilMs;
   }
 
   /** Milliseconds since 1970. */

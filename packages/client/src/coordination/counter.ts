@@ -2,6 +2,7 @@
  * A durable counter whose concurrent additions share one write.
  */
 
+import { lostRevisionOperand } from "@quorate/etcd-api";
 import { type Deadline, pause, withDeadline } from "@quorate/foundation";
 import { checkInteger, checkOptions } from "../arguments.ts";
 import { archivedWrite } from "../calls/caller.ts";
@@ -19,7 +20,12 @@ export type NextOptions = {
   readonly batchSize?: number;
 };
 
-type Addition = { readonly amount: number; readonly result: PromiseWithResolvers<number> };
+type Addition = {
+  readonly amount: number;
+  /** Whether it reserves numbers for `next`. */
+  readonly isBatch: boolean;
+  readonly result: PromiseWithResolvers<number>;
+};
 
 /** The least time between two writes, which bounds a replica's load on the log. */
 const writeIntervalMs = 10;
@@ -58,6 +64,10 @@ export class Counter {
    */
   async add(amount = 1): Promise<number> {
     checkInteger("the amount", amount, Number.MIN_SAFE_INTEGER);
+    return this.enqueue(amount, false);
+  }
+
+  private async enqueue(amount: number, isBatch: boolean): Promise<number> {
     if (this.waiting.length >= waitingMax)
       throw busyError(`${this.subject} is busy: ${waitingMax} additions are waiting`);
     if (this.writing === null) {
@@ -69,7 +79,7 @@ export class Counter {
       this.writing = writing;
     }
     const result = Promise.withResolvers<number>();
-    this.waiting.push({ amount, result });
+    this.waiting.push({ amount, isBatch, result });
     return result.promise;
   }
 
@@ -84,15 +94,17 @@ export class Counter {
 
   /**
    * Returns a number that no other call returns, for use as an ID. Each process reserves a batch of numbers, so the numbers have
-   * gaps and increase only within one process. Never lower a counter that you use with `next`. Numbers repeat if the store loses
-   * writes, as when temporary replicas start empty. Throws as `add` does.
+   * gaps and increase only within one process. Never lower a counter that you use with `next`. A counter that does not exist starts
+   * at 1, as it does when temporary replicas start empty.
+   * @throws {ClientError} `failed-precondition` after the store has lost writes, as in a restore, until somebody raises the counter with
+   * `add` or puts its key. Otherwise as `add`.
    */
   async next(options: NextOptions = {}): Promise<number> {
     checkOptions("a counter's next", options, { batchSize: true });
     const { batchSize = 1_000 } = options;
     checkInteger("batchSize", batchSize, 1, 1_000_000_000);
     while (this.reservedFrom === this.reservedTo) {
-      this.reserving ??= this.add(batchSize)
+      this.reserving ??= this.enqueue(batchSize, true)
         .then((last) => {
           this.reservedFrom = last - batchSize;
           this.reservedTo = last;
@@ -129,9 +141,10 @@ export class Counter {
     return withDeadline(clock, requestTimeoutMs, (deadline) => this.writeWithin(deadline, additions));
   }
 
-  private async writeWithin(deadline: Deadline, additions: readonly Addition[]): Promise<void> {
+  private async writeWithin(deadline: Deadline, all: readonly Addition[]): Promise<void> {
     const { caller, clock, random, history } = this.coordinator;
     const { key } = this;
+    let additions = all;
     for (let conflicts = 0; ; conflicts++) {
       const { value, exists } = this.known;
       // An addition that would leave the safe range fails alone.
@@ -140,10 +153,15 @@ export class Counter {
         Number.isSafeInteger(total + amount) ? (total += amount) : null,
       );
       const unchanged = exists ? compare.value(key).equals(String(value)) : compare.missing(key);
+      // The store decides, so a batch cannot land in a restored store that this process does not know of yet.
+      const needsRaised = exists && additions.some(({ isBatch }) => isBatch);
+      const raised = needsRaised ? [compare.modRevision(key).greaterThan(lostRevisionOperand)] : [];
+      // Any put counts as a raise.
+      const isRead = exists && additions.every(({ amount }) => amount === 0);
       const sentMs = clock.now();
       const result = await beginTxn(caller)
-        .if(unchanged)
-        .do(op.put(key, String(total)))
+        .if(unchanged, ...raised)
+        .do(isRead ? op.get(key) : op.put(key, String(total)))
         .else(op.get(key))
         .commit(this.reserving === null ? {} : archivedWrite);
       if (result.succeeded) {
@@ -166,7 +184,12 @@ export class Counter {
         return;
       }
       this.known = this.read(result.results[0]);
-      if (deadline.leftMs() <= 0)
+      if (needsRaised && this.known.exists && this.known.value === value) {
+        for (const { isBatch, result: batch } of additions)
+          if (isBatch) batch.reject(this.unraisedError(value));
+        additions = additions.filter(({ isBatch }) => !isBatch);
+        if (additions.length === 0) return;
+      } else if (deadline.leftMs() <= 0)
         throw busyError(
           `${this.subject} is busy: other replicas have changed it ${conflicts + 1} times during one write`,
         );
@@ -174,6 +197,12 @@ export class Counter {
       await pause(clock, random() * writeIntervalMs * 2, caller.lifetime);
       this.known = this.read(await get(caller, key, {}));
     }
+  }
+
+  private unraisedError(value: number): ClientError {
+    const text = `${this.subject} is at ${value}, but the store may have lost writes in a restore or recovery, so next() could repeat numbers`;
+    const remedy = `raise the counter above every number in use, once: counter(${JSON.stringify(this.name)}).add(AMOUNT), or put its key ${this.key}`;
+    return new ClientError("failed-precondition", text, { remedy });
   }
 
   private read(keyValue: KeyValue | null): Stored {

@@ -179,6 +179,7 @@ export class WatchHub {
   private owner(endpoint: Endpoint): WatchStreamOwner {
     return {
       onAlive: () => this.onAlive(endpoint),
+      onLoss: (untilMs) => this.caller.noteLoss(untilMs),
       onConfirmed: (subscription, clusterId, revision) => {
         if (!this.isSameCluster(subscription, clusterId)) return false;
         if (revision < subscription.seenRevision && subscription.raw === null)

@@ -31,6 +31,8 @@ import { allWatchesId, Subscription } from "./subscription.ts";
 export type WatchStreamOwner = {
   /** The first response has arrived. */
   onAlive(): void;
+  /** Called before each response is handled, with `lostUntilMs` of its header. */
+  onLoss(untilMs: number): void;
   /** This cluster has confirmed a watch. Returning false cancels the watch. */
   onConfirmed(subscription: Subscription, clusterId: bigint, revision: number): boolean;
   /** A watch has received events or progress. */
@@ -150,6 +152,7 @@ export class WatchStream {
       this.isAlive = true;
       this.owner.onAlive();
     }
+    this.owner.onLoss(response.header?.lostUntilMs ?? 0);
     if (response.created) this.confirm(response);
     else if (response.canceled) this.drop(response);
     else this.deliver(response);

@@ -150,7 +150,7 @@ export async function startMemberOn(
 
 /** Creates a one-member cluster from the member's data. @throws MemberError `refused`, StorageError */
 async function forceNewCluster(host: StoreHost, settings: ServerSettings, log: Logger): Promise<void> {
-  const { forceNewClusterBumpRevision: bumpRevision = 0, dataDir, walDir } = settings;
+  const { forceNewClusterBumpRevision: bumpRevision, dataDir, walDir } = settings;
   const made = await forceNewClusterOn(
     host,
     {
@@ -173,8 +173,10 @@ async function forceNewCluster(host: StoreHost, settings: ServerSettings, log: L
   if (made === null) return;
   log(
     "new-cluster-forced",
-    bumpRevision === 0
-      ? `the new cluster continues at revision ${made.revision}: later revisions that clients saw are issued again, so fencing tokens can repeat. To prevent that, start once without ${settingName("--force-new-cluster")}, then with it and ${settingName("--force-new-cluster-bump-revision $(date +%s)000000")}, before adding members`
-      : `the revision was bumped ${bumpRevision > 1e15 ? "" : `by ${bumpRevision} `}to ${made.revision} and the history was compacted: watchers must read again`,
+    bumpRevision === undefined
+      ? `the data are at revision ${made.revision}, and the new cluster continues above that and the time in microseconds, so fencing tokens keep rising`
+      : bumpRevision === 0
+        ? `the new cluster continues at revision ${made.revision}, because the bump is 0: later revisions that clients saw are issued again, so fencing tokens can repeat`
+        : `the revision was bumped ${bumpRevision > 1e15 ? "" : `by ${bumpRevision} `}to ${made.revision} and the history was compacted: watchers must read again`,
   );
 }

@@ -85,10 +85,12 @@ export class FlagValues {
     });
   }
 
-  /** The options of `startServer` that the schema maps directly from flags. */
+  /** The options of `startServer` that the schema maps directly from flags. A number without a default is there only if it was set. */
   options(): DirectOptions {
     const entries = flagTable.flatMap((flag) =>
-      flag.option === undefined ? [] : [[flag.option, this.typed(flag)]],
+      flag.option === undefined || (flag.kind === "whole" && flag.default === "" && !this.has(flag.name))
+        ? []
+        : [[flag.option, this.typed(flag)]],
     );
     return Object.fromEntries(entries) as DirectOptions;
   }

@@ -836,12 +836,12 @@ export const schema = [
     {
       name: "force-new-cluster-bump-revision",
       kind: "whole",
-      default: "0",
+      default: "",
       max: 4e15,
       support: "quorate",
       unit: "revisions",
       option: "forceNewClusterBumpRevision",
-      help: "revisions that --force-new-cluster skips, such as the time in microseconds, so that no revision is issued twice; compacts the history",
+      help: "revisions that --force-new-cluster skips; any number but 0 also compacts the history. Without it, the revision continues above the time in microseconds, and the history stays",
     },
   ]),
   ...section("Authentication", [

@@ -10,7 +10,7 @@ function recoverData({ member, hasPeers }: Situation): readonly string[] {
   const disk =
     "dmesg -T | tail -n 50; smartctl -a DEVICE   # on its machine: find the cause before you reuse the disk";
   const restore =
-    "keep a copy of the data directory, then: quorate snapshot restore BACKUP --data-dir NEW_DIR --bump-revision $(date +%s)000000 --mark-compacted";
+    "keep a copy of the data directory, then: quorate snapshot restore BACKUP --data-dir NEW_DIR";
   if (hasPeers === false) return [disk, restore];
   return [
     disk,

@@ -2,7 +2,7 @@
 
 import type { MessageType, Mutable } from "../message-type.ts";
 import type { WireReader } from "../wire-reader.ts";
-import { int64NumberSize, uint64NumberSize, uint64Size, writeLong, writeNumber } from "../wire-writer.ts";
+import { int64NumberSize, uint64NumberSize, uint64Size, writeLong, writeNumber, writeVarint } from "../wire-writer.ts";
 
 /** The header of every response of the store: which member responded, and at which revision. */
 export type ResponseHeader = {
@@ -14,6 +14,8 @@ export type ResponseHeader = {
   readonly revision: number;
   /** Raft term of the member. */
   readonly raftTerm: number;
+  /** Quorate's extension, which JSON omits: the time of the latest start that may have lost writes, in milliseconds since 1970, or 0. */
+  readonly lostUntilMs: number;
 };
 
 /** Codec of {@link ResponseHeader}. */
@@ -39,6 +41,7 @@ export function createResponseHeader(init?: Partial<ResponseHeader>): ResponseHe
       memberId: 0n,
       revision: 0,
       raftTerm: 0,
+      lostUntilMs: 0,
     };
   }
   return {
@@ -46,6 +49,7 @@ export function createResponseHeader(init?: Partial<ResponseHeader>): ResponseHe
     memberId: init.memberId ?? 0n,
     revision: init.revision ?? 0,
     raftTerm: init.raftTerm ?? 0,
+    lostUntilMs: init.lostUntilMs ?? 0,
   };
 }
 
@@ -55,11 +59,16 @@ export function sizeResponseHeader(message: ResponseHeader): number {
   if (message.memberId !== 0n) size += 1 + uint64Size(message.memberId);
   if (message.revision !== 0) size += 1 + int64NumberSize(message.revision);
   if (message.raftTerm !== 0) size += 1 + uint64NumberSize(message.raftTerm);
+  if (message.lostUntilMs !== 0) size += 2 + int64NumberSize(message.lostUntilMs);
   return size;
 }
 
 export function writeResponseHeader(message: ResponseHeader, target: Uint8Array, end: number): number {
   let at = end;
+  if (message.lostUntilMs !== 0) {
+    at = writeNumber(target, at, message.lostUntilMs);
+    at = writeVarint(target, at, 8000);
+  }
   if (message.raftTerm !== 0) {
     at = writeNumber(target, at, message.raftTerm);
     target[--at] = 32;
@@ -98,6 +107,10 @@ export function readResponseHeader(reader: WireReader, message: ResponseHeader):
       }
       case 32: {
         target.raftTerm = reader.uint64Exact();
+        break;
+      }
+      case 8000: {
+        target.lostUntilMs = reader.int64Exact();
         break;
       }
       default:

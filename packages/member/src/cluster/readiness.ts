@@ -14,12 +14,13 @@ export async function waitUntilReady(
   engine: Engine,
   server: PeerServer,
   quorumWaitMs: number,
+  confirm: (timeoutMs: number) => Promise<unknown>,
 ): Promise<boolean> {
   const { clock, conditions, limits } = engine;
   const timeoutMs = Math.min(Math.max(quorumWaitMs, retryMs), limits.requestTimeoutMs);
   let contactAtMs = clock.now();
   while (engine.isRunning && !conditions.isIsolated && !conditions.isRemoved) {
-    if (await succeeds(() => engine.read(() => undefined, "linearizable", timeoutMs))) return true;
+    if (await succeeds(() => confirm(timeoutMs))) return true;
     // A read also times out while a long log or a snapshot is being transferred, which is worth waiting for.
     if (await succeeds(() => server.admin({ kind: "lags" }, timeoutMs))) contactAtMs = clock.now();
     else if (engine.isRecovered && clock.now() - contactAtMs >= quorumWaitMs) break;

@@ -61,7 +61,6 @@ export function describeShortage(
   return `the cluster has no quorum, and needs ${who}. ${remedy}`;
 }
 
-/** Without the bump, the new cluster would repeat fencing tokens. */
 export function adviseForce(member: string): string {
-  return `stop the other members, set ${settingName("--force-new-cluster-bump-revision $(date +%s)000000")}, and restart ${member} once with ${settingName("--force-new-cluster")}`;
+  return `stop the other members, and restart ${member} once with ${settingName("--force-new-cluster")}`;
 }

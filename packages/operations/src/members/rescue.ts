@@ -37,7 +37,10 @@ export type RescueOptions = Pick<OperationOptions, "signal"> &
     /** The new member's name and its peer addresses as `host:port`. Default: the survivor's. */
     readonly name?: string;
     readonly addresses?: readonly string[];
-    /** Revisions to skip, so that none is issued twice; also compacts the history. 0 keeps both. Default 1,000,000,000. */
+    /**
+     * Revisions to skip, as in etcd; any number but 0 also compacts all history. By default the new cluster continues above both the
+     * survivor's revision and the time in microseconds, and keeps the history.
+     */
     readonly bumpRevision?: number;
     /** Stop after `onPlan`, and create nothing. */
     readonly dryRun?: boolean;
@@ -113,12 +116,12 @@ export function rescueCluster(
 }
 
 function newCluster(options: RescueOptions, signal: AbortSignal): NewClusterSettings {
-  const { newDataDir, name, addresses } = options;
+  const { newDataDir, name, addresses, bumpRevision } = options;
   return {
     newDataDir,
     signal,
     newToken: options.newToken ?? `rescued-${hostOf(options).randomHex(6)}`,
-    bumpRevision: checkInteger("bumpRevision", options.bumpRevision ?? 1_000_000_000, 0),
+    ...(bumpRevision === undefined ? {} : { bumpRevision: checkInteger("bumpRevision", bumpRevision, 0) }),
     ...(name === undefined ? {} : { name }),
     ...(addresses === undefined ? {} : { addresses }),
   };

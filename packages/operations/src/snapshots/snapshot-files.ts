@@ -26,7 +26,10 @@ export type RestoreOptions = OperationOptions &
     readonly token: string;
     /** Accept a file whose SHA-256 is missing or wrong, such as a copy of etcd's `db`. Default false. */
     readonly skipHashCheck?: boolean;
-    /** Revisions to skip. Any number above 0 also compacts all history. Default 0. */
+    /**
+     * Revisions to skip, as in etcd; any number but 0 also compacts all history. By default the new cluster continues above both the
+     * snapshot's revision and the time in microseconds, and keeps the history.
+     */
     readonly bumpRevision?: number;
   };
 
@@ -60,7 +63,8 @@ export function inspectSnapshot(
  */
 export async function restoreSnapshot(input: FileInput, options: RestoreOptions): Promise<RestoreReport> {
   const { dataDir, walDir, name, members, token, skipHashCheck = false } = options;
-  const leap = checkInteger("bumpRevision", options.bumpRevision ?? 0, 0);
+  const { bumpRevision } = options;
+  const leap = bumpRevision === undefined ? undefined : checkInteger("bumpRevision", bumpRevision, 0);
   const settings = {
     dataDir,
     name,

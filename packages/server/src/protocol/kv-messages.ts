@@ -157,5 +157,5 @@ function operationResponse(response: OperationResponse): etcd.ResponseOp {
 
 /** Inside a transaction, a header holds only the revision. */
 function innerHeader(revision: number): Header {
-  return { clusterId: 0n, memberId: 0n, revision, raftTerm: 0 };
+  return { clusterId: 0n, memberId: 0n, revision, raftTerm: 0, lostUntilMs: 0 };
 }

@@ -92,6 +92,7 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
       memberId: this.memberId,
       revision,
       raftTerm: this.storeMember.member.term,
+      lostUntilMs: this.storeMember.store.startRecord.atMs,
     };
   }
 

@@ -4,9 +4,17 @@
 
 import { RowMemory } from "@quorate/budget";
 import type * as etcd from "@quorate/etcd-api";
-import { archivedWriteMetadata, kvService } from "@quorate/etcd-api";
+import { archivedWriteMetadata, kvService, lostRevisionOperand } from "@quorate/etcd-api";
 import type { Router } from "@quorate/rpc";
-import { isReadOnlyTxn, type RangeResponse, type Response, txnOperationsMax } from "@quorate/store";
+import {
+  type Compare,
+  CompareTarget,
+  isReadOnlyTxn,
+  type RangeResponse,
+  type Response,
+  type TxnRequest,
+  txnOperationsMax,
+} from "@quorate/store";
 import { etcdError } from "../protocol/error-table.ts";
 import {
   deleteResponse,
@@ -59,8 +67,13 @@ export function registerKv(router: Router, core: ServerCore, guard: LeaderGuard)
     const isFitting =
       operationsMax === txnOperationsMax ? longestOf(request) <= operationsMax : fits(request, operationsMax);
     if (!isFitting) throw etcdError("tooManyOperations");
+    let given = toStoreTxn(request);
+    if (given.compare.some(namesLostRevision)) {
+      if (storeMember.start.isPending) await storeMember.confirm(core.callOptions(context));
+      given = withLostRevision(given, storeMember.store.startRecord.lostRevision);
+    }
     const { request: storeRequest, unfold } =
-      operationsMax > txnOperationsMax ? foldTxn(toStoreTxn(request)) : unfolded(toStoreTxn(request));
+      operationsMax > txnOperationsMax ? foldTxn(given) : unfolded(given);
     if (!isReadOnlyTxn(storeRequest)) {
       const response = await core.asCaller(context, (options) => storeMember.execute(storeRequest, options));
       const gate = storeMember.archiveGate;
@@ -88,6 +101,18 @@ export function registerKv(router: Router, core: ServerCore, guard: LeaderGuard)
     );
     return { header: core.header(response.revision) };
   });
+}
+
+function namesLostRevision({ target, number }: Compare): boolean {
+  return number === lostRevisionOperand && target === CompareTarget.mod;
+}
+
+/** The log gets an ordinary comparison. The record does not change while a cluster serves. */
+function withLostRevision(request: TxnRequest, number: number): TxnRequest {
+  return {
+    ...request,
+    compare: request.compare.map((one) => (namesLostRevision(one) ? { ...one, number } : one)),
+  };
 }
 
 /** Whether no list is longer than allowed; a nested transaction gets what its parents' longest left over. */

@@ -31,8 +31,8 @@ export type RestoreSettings = ProgressSettings & {
   readonly token: string;
   /** Whether a file is taken whose SHA-256 is missing or differs: a copy of the `db` of an etcd. Default false. */
   readonly skipsDigest?: boolean;
-  /** Revisions to leave out; all history is forgotten then. Default 0. */
-  readonly leap?: number;
+  /** Revisions to leave out; any but 0 compact all history. Default: the first leader skips to its clock, and keeps the history. */
+  readonly leap?: number | undefined;
 };
 
 /** The result of `restoreSnapshot`. */
@@ -53,7 +53,7 @@ export async function restoreSnapshot(settings: RestoreSettings): Promise<Restor
 
 /** {@link restoreSnapshot} on the given host. */
 export async function restoreSnapshotOn(host: StoreHost, settings: RestoreSettings): Promise<RestoreReport> {
-  const { dataDir, walDir, token, leap = 0 } = settings;
+  const { dataDir, walDir, token, leap } = settings;
   const { disk } = host;
   const peers = settings.members.map((member) => ({ ...member, id: memberIdOf(token, member.name) }));
   const self = peers.find(({ name }) => name === settings.name);
@@ -70,7 +70,7 @@ export async function restoreSnapshotOn(host: StoreHost, settings: RestoreSettin
       const made = await makeState(host, stateFile, snapshot, leap, progress);
       await writeRegistryBackup(disk, draftDir, snapshot.registry());
       const clusterId = clusterIdOf(token);
-      const content = `${Buffer.from(digest).toString("hex")}+${leap}`;
+      const content = `${Buffer.from(digest).toString("hex")}+${leap ?? "clock"}`;
       const origin = { index: made.index, content };
       await writeRestored(disk, draftDir, { id: self.id, clusterId, peers, origin, join: false });
       return { kind: snapshot.kind, revision: made.revision, id: self.id, clusterId };

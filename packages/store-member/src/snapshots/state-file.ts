@@ -4,7 +4,7 @@
 
 import { nodeSha256 } from "@quorate/storage";
 import { Store } from "@quorate/store";
-import { beginCluster } from "../begin-cluster.ts";
+import { beginCluster, floorOf } from "../begin-cluster.ts";
 import type { StoreHost } from "../host.ts";
 import { importEtcd } from "./etcd-import.ts";
 import type { SnapshotFile } from "./snapshot-file.ts";
@@ -20,12 +20,12 @@ export type ProgressSettings = {
   readonly signal?: AbortSignal;
 };
 
-/** Makes the database. `leap`: revisions to leave out. @throws StorageError `corrupt`, StoreError */
+/** Makes the database. `leap`: revisions to leave out, if an operator has chosen them. @throws StorageError `corrupt`, StoreError */
 export async function makeState(
   host: StoreHost,
   path: string,
   snapshot: SnapshotFile,
-  leap: number,
+  leap: number | undefined,
   progress: Progress,
 ): Promise<{ readonly index: number; readonly revision: number }> {
   const made = await fill(host, path, snapshot, leap, progress);
@@ -42,7 +42,7 @@ async function fill(
   host: StoreHost,
   path: string,
   snapshot: SnapshotFile,
-  leap: number,
+  leap: number | undefined,
   progress: Progress,
 ): Promise<{ readonly index: number; readonly revision: number }> {
   const backend = await host.openBackend({ path, isDraft: true });
@@ -56,9 +56,9 @@ async function fill(
     const store = new Store({ backend, sha256: nodeSha256 });
     if (snapshot.kind === "quorate") await snapshot.explain(() => takeState(store, snapshot, progress));
     if (store.appliedIndex < leastIndex) store.advance(leastIndex, Math.max(1, store.appliedTerm));
-    beginCluster(store, { skip: leap });
+    const revision = beginCluster(store, floorOf(leap));
     await persisted(store);
-    return { index: store.appliedIndex, revision: store.revision };
+    return { index: store.appliedIndex, revision };
   } finally {
     await backend.close();
   }

@@ -23,6 +23,7 @@ import {
   type TxnRequest,
 } from "./request.ts";
 import { txnOperationsMax } from "./request-check.ts";
+import { decodeStartRecord, encodeStartRecord } from "./start-record.ts";
 
 /**
  * The first byte of every command, incremented when older members could not read what follows. Format 2 adds the
@@ -166,6 +167,13 @@ function writeCommand(writer: ByteWriter, command: Exclude<Command, AuthCommand>
       writer
         .u8(command.keepsHistory ? Kind.skip : command.raises ? Kind.raise : Kind.compaction)
         .signed(command.revision);
+      break;
+    case "start-record":
+      // Release 0.6.0 stops at an unknown kind. It takes a skip with trailing bytes for malformed, and changes nothing.
+      writer
+        .u8(Kind.skip)
+        .signed(0)
+        .block(encodeStartRecord({ ...command, due: null }));
       break;
     case "lease-grant":
       writer.u8(Kind.leaseGrant).u64be(command.id).signed(command.ttlSeconds);
@@ -369,8 +377,13 @@ function readCommand(reader: ByteReader): Command {
       return { kind: "compaction", revision: reader.signed() };
     case Kind.raise:
       return { kind: "compaction", revision: reader.signed(), raises: true };
-    case Kind.skip:
-      return { kind: "compaction", revision: reader.signed(), raises: true, keepsHistory: true };
+    case Kind.skip: {
+      const revision = reader.signed();
+      if (revision !== 0 || reader.remaining === 0)
+        return { kind: "compaction", revision, raises: true, keepsHistory: true };
+      const { atMs, lostRevision } = decodeStartRecord(reader.keptBlock());
+      return { kind: "start-record", atMs, lostRevision };
+    }
     case Kind.leaseGrant:
       return { kind: "lease-grant", id: reader.i64be(), ttlSeconds: reader.signed() };
     case Kind.leaseRevoke:

@@ -7,7 +7,7 @@ import { type Decryptor, encryptionKeyId } from "../encryption/encrypted-value.t
 import { activeKey, type EncryptionState, isEncryptedKey } from "../encryption/encryption-state.ts";
 import { type IndexEntry, isLive } from "../keys/index-entry.ts";
 import { isEmptyRange, keyRange } from "../keys/key-range.ts";
-import { isSkipped, type KeySpace, type ReadableKeys } from "../keys/key-space.ts";
+import { isPassedOver, isSkipped, type KeySpace, type ReadableKeys } from "../keys/key-space.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import type { Lessor } from "../keys/lessor.ts";
 import { newest, type SlotRun, withoutValue } from "../keys/version-reader.ts";
@@ -218,7 +218,8 @@ export class OperationExecutor {
   /** Whether a revision cannot be read: compacted, or not there yet. */
   revisionRefusal(revision: number): RejectionCode | null {
     if (revision > this.keys.revision) return "future-revision";
-    return revision > 0 && (revision < this.keys.compactRevision || isSkipped(this.keys, revision))
+    const isMissing = this.target === null ? isPassedOver : isSkipped;
+    return revision > 0 && (revision < this.keys.compactRevision || isMissing(this.keys, revision))
       ? "compacted"
       : null;
   }

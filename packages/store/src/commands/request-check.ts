@@ -39,6 +39,7 @@ export function checkCommand(command: Command): RejectionCode | null {
       return command.ttlSeconds > leaseTtlSecondsMax ? "lease-ttl-too-large" : null;
     case "lease-revoke":
     case "lease-checkpoint":
+    case "start-record":
     case "reseal":
       return null;
     case "encryption-set":

@@ -140,6 +140,13 @@ export type CompactionRequest = {
   readonly keepsHistory?: true;
 };
 
+/** Replaces the start record (`start-record.ts`), which is no longer due then. @internal */
+export type StartRecordCommand = {
+  readonly kind: "start-record";
+  readonly atMs: number;
+  readonly lostRevision: number;
+};
+
 /** Creates a lease (LeaseGrantRequest). The proposer has chosen the id and clamped the TTL. */
 export type LeaseGrantRequest = {
   readonly kind: "lease-grant";
@@ -277,6 +284,7 @@ export type Command =
   | AlarmRequest
   | EncryptionSetCommand
   | ReencryptCommand
+  | StartRecordCommand
   | AuthCommand;
 
 /** The caller of a request; null means an anonymous client. */

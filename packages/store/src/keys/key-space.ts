@@ -17,7 +17,7 @@ import { type LiveSlot, type SlotRun, VersionReader } from "./version-reader.ts"
 import type { Versions } from "./versions.ts";
 
 /** Only stores that count from the time in microseconds skip revisions without a compaction. */
-const clockRevisionMin = 2 ** 50;
+export const clockRevisionMin = 2 ** 50;
 
 /** Counters of the key space that are stored with it. */
 export type KeySpaceCounters = {
@@ -65,8 +65,19 @@ export type ReadableKeys = {
  * Throws `corrupt`.
  */
 export function isSkipped(keys: Omit<ReadableKeys, "visibleRevision">, revision: number): boolean {
-  if (revision < clockRevisionMin || revision <= keys.compactRevision || revision >= keys.revision)
-    return false;
+  return revision >= clockRevisionMin && isInGap(keys, revision);
+}
+
+/**
+ * Like {@link isSkipped}, but also for the lower revisions that a restore has passed over. Commands must not depend on it, because release
+ * 0.6.0 applies them by the narrower rule. Throws `corrupt`.
+ */
+export function isPassedOver(keys: Omit<ReadableKeys, "visibleRevision">, revision: number): boolean {
+  return revision > 1 && keys.revision >= clockRevisionMin && isInGap(keys, revision);
+}
+
+function isInGap(keys: Omit<ReadableKeys, "visibleRevision">, revision: number): boolean {
+  if (revision <= keys.compactRevision || revision >= keys.revision) return false;
   const { log } = keys.reader;
   return (log.seek(log.after(revision - 1))?.modRevision ?? keys.revision + 1) > revision + 1;
 }

@@ -34,6 +34,7 @@ import {
   type ReencryptCommand,
 } from "../commands/request.ts";
 import { checkCommand } from "../commands/request-check.ts";
+import type { StartRecord } from "../commands/start-record.ts";
 import { encryptionKeyId } from "../encryption/encrypted-value.ts";
 import { activeKey } from "../encryption/encryption-state.ts";
 import { isSkipped, type KeySpace } from "../keys/key-space.ts";
@@ -52,6 +53,7 @@ export type CommandContext = {
   readonly authorizer: Authorizer;
   readonly sink: (event: StoreEvent) => void;
   readonly counts: OperationCounts;
+  readonly setStartRecord: (record: StartRecord) => void;
 };
 
 /** Leaves half of the safe integers for the writes that follow. */
@@ -70,6 +72,7 @@ export class CommandExecutor {
   private readonly auth: AuthState;
   private readonly authorizer: Authorizer;
   private readonly sink: (event: StoreEvent) => void;
+  private readonly setStartRecord: (record: StartRecord) => void;
 
   constructor(context: CommandContext) {
     this.keys = context.keys;
@@ -78,6 +81,7 @@ export class CommandExecutor {
     this.auth = context.auth;
     this.authorizer = context.authorizer;
     this.sink = context.sink;
+    this.setStartRecord = context.setStartRecord;
     this.counts = context.counts;
     this.operations = new OperationExecutor(context.keys, context, context.counts);
   }
@@ -119,6 +123,11 @@ export class CommandExecutor {
         return this.setEncryption(command);
       case "reseal":
         return this.reencrypt(command);
+      case "start-record":
+        // Not in the digest, which must equal that of a member of release 0.6.0.
+        this.setStartRecord({ atMs: command.atMs, lostRevision: command.lostRevision, due: null });
+        this.sink({ kind: "start-recorded", atMs: command.atMs });
+        return done({ kind: "compaction", revision: this.keys.revision });
       case "auth-authenticate":
         return this.authenticate(command, index);
       default:

@@ -10,8 +10,15 @@ import { damagedState } from "../backend/checked-records.ts";
 import { recoverCommit } from "../backend/large-commit.ts";
 import type { WriteBuffer } from "../backend/write-buffer.ts";
 import type { OperationCounts } from "../commands/operation-executor.ts";
+import {
+  decodeStartRecord,
+  encodeStartRecord,
+  noStartRecord,
+  type StartRecord,
+  startRecordName,
+} from "../commands/start-record.ts";
 import { Compactor } from "../keys/compactor.ts";
-import { generationPointerKey } from "../keys/key-layout.ts";
+import { generationPointerKey, sidecarKey } from "../keys/key-layout.ts";
 import { KeySpace } from "../keys/key-space.ts";
 import { Lessor } from "../keys/lessor.ts";
 import { type Rows, RowTables } from "../keys/row-tables.ts";
@@ -29,6 +36,7 @@ export type State = {
   readonly rows: RowTables;
   /** Where sidecars are read: the buffer itself if an earlier format was left as it is. */
   readonly sidecars: Pick<Rows, "get">;
+  readonly start: { readonly record: StartRecord; readonly set: (record: StartRecord) => void };
   readonly meta: Meta;
   readonly lessor: Lessor;
   readonly auth: AuthState;
@@ -122,9 +130,19 @@ export function loadState(
   const authorizer = new Authorizer(() => source);
   const keys = new KeySpace(buffer, versions, lessor, meta.counters);
   const sweeper = new Sweeper(buffer, generation);
+  const startKey = sidecarKey(generation, startRecordName);
+  const storedStart = readRows.get(startKey);
+  const start = {
+    record: storedStart === undefined ? noStartRecord : decodeStartRecord(storedStart),
+    set: (record: StartRecord): void => {
+      start.record = record;
+      rows.put(startKey, encodeStartRecord(record));
+    },
+  };
+  const setStartRecord = start.set;
   return {
-    ...{ generation, rows, sidecars: readRows, meta, lessor, auth, keys, sweeper },
-    executor: new CommandExecutor({ keys, lessor, meta, auth, authorizer, sink, counts }),
+    ...{ generation, rows, sidecars: readRows, meta, lessor, auth, keys, sweeper, start },
+    executor: new CommandExecutor({ keys, lessor, meta, auth, authorizer, sink, counts, setStartRecord }),
     compactor: new Compactor(versions, tuning.compactionBatch),
     ownBytes: sweeper.isDone ? null : versions.log.storedBytes + versions.index.storedBytes,
   };

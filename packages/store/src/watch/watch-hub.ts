@@ -10,7 +10,7 @@ import { noBytes } from "@quorate/bytes";
 import { bytesText, OverloadError } from "@quorate/foundation";
 import { EventType, type WatchEvent } from "../keys/change.ts";
 import { isEmptyRange, keyRange } from "../keys/key-range.ts";
-import { type AppliedChange, isSkipped } from "../keys/key-space.ts";
+import { type AppliedChange, isPassedOver } from "../keys/key-space.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import type { VersionReader } from "../keys/version-reader.ts";
 import type { VersionRecord } from "../keys/version-record.ts";
@@ -302,7 +302,7 @@ export class WatchHub {
 
   private followsSkipped(start: number): boolean {
     try {
-      return isSkipped(this.source(), start - 1);
+      return isPassedOver(this.source(), start - 1);
     } catch (error) {
       // The watch meets the damage itself.
       if (error instanceof StoreError) return false;

@@ -366,7 +366,9 @@ type Known = Extract<
 
 function isKnown(command: Command): command is Known {
   const { kind } = command;
-  return !kind.startsWith("auth-") && kind !== "encryption-set" && kind !== "reseal";
+  return (
+    !kind.startsWith("auth-") && kind !== "encryption-set" && kind !== "reseal" && kind !== "start-record"
+  );
 }
 
 function takesRoom(operation: Known | Operation): boolean {

@@ -19,8 +19,8 @@ export const newClusterFlags = {
   "initial-advertise-peer-urls": text("urls", "peer URLs of the new member (default: the survivor's)"),
   "bump-revision": integer(
     "number",
-    1_000_000_000,
-    "revisions to skip, so that none is issued twice; any number but 0 also compacts the history",
+    Number.NaN,
+    "revisions to skip instead of continuing at the clock; any number but 0 also compacts the history",
   ),
   yes: toggle("confirm that the old cluster's majority is permanently lost, without a prompt"),
   "despite-answers": toggle("continue even if something responds at the address of another old member"),
@@ -39,7 +39,7 @@ export function rescueOptions(
   if (/[=,\s]/.test(flags.name))
     throw badArguments(`--name ${flags.name}: a member's name has no "=", comma or space`);
   return {
-    bumpRevision,
+    ...(Number.isNaN(bumpRevision) ? {} : { bumpRevision }),
     signal,
     ignoreResponding: flags["despite-answers"],
     onWarning: (message) => io.stderr.write(`Warning: ${message}\n`),
@@ -69,17 +69,10 @@ Is the majority of the old cluster permanently lost? Type yes to create the new 
   refusal: "not confirmed; nothing was created",
 };
 
-/** What happens to revisions, as a line of the plan and of the report. */
-export function revisionNote({ bumpRevision = 0 }: Pick<NewClusterSettings, "bumpRevision">): string {
-  return bumpRevision === 0
-    ? "revisions: not bumped. Revisions and fencing tokens that only the lost members had are issued again"
-    : `revisions: bumped by ${bumpRevision} and compacted, so fencing tokens keep rising and watchers must read again${bumpRevision > 1e15 ? "" : ". If another recovery is later than these data, that needs --bump-revision $(date +%s)000000"}`;
-}
-
 /** Prints the result of the rescue. */
 export function showReport(output: Output, report: StoreRescueReport, cluster: NewClusterSettings): void {
   const { self, index, newTerm, revision } = report;
-  const { newToken: token, newDataDir: dataDir, bumpRevision = 0 } = cluster;
+  const { newToken: token, newDataDir: dataDir, bumpRevision = null } = cluster;
   output.show({
     simple() {
       output.line("");

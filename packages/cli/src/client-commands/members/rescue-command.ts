@@ -15,7 +15,8 @@ import { hex } from "../output/go-text.ts";
 import type { Output } from "../output/output.ts";
 import { rejectOtherFormats } from "../output/simple-or-json.ts";
 import { runOperation } from "../run-operation.ts";
-import { newClusterFlags, nextSteps, rescueOptions, revisionNote, showReport } from "./new-cluster.ts";
+import { revisionNote } from "../snapshots/revision-note.ts";
+import { newClusterFlags, nextSteps, rescueOptions, showReport } from "./new-cluster.ts";
 
 const details = `Use this only if a majority of the members is permanently lost. If you can restart a majority, do that
 instead: no data are lost then. Stop the survivors and inspect each with --data-dir alone, which changes nothing. Choose
@@ -24,7 +25,7 @@ survivor has.
 
 With --new-data-dir, that member's data are copied into a new one-member cluster. The old data are kept. The new cluster
 has a different token and rejects the old members, but clients could still write to them, so never start them again. The
-revision is bumped and the history compacted, unless --bump-revision is 0.`;
+revision continues above the time in microseconds, unless --bump-revision is given.`;
 
 const rescueFlags = {
   "data-dir": text("dir", "data directory of the survivor, which must be stopped"),

@@ -20,7 +20,8 @@ import { type FlagValues, text, toggle } from "../flags.ts";
 import { hex } from "../output/go-text.ts";
 import { rejectOtherFormats } from "../output/simple-or-json.ts";
 import { runOperation } from "../run-operation.ts";
-import { newClusterFlags, nextSteps, rescueOptions, revisionNote, showReport } from "./new-cluster.ts";
+import { revisionNote } from "../snapshots/revision-note.ts";
+import { newClusterFlags, nextSteps, rescueOptions, showReport } from "./new-cluster.ts";
 
 const details = `Use this only if a majority of the members is permanently lost. If you can restart a majority, do that
 instead: no data are lost then.
@@ -31,7 +32,7 @@ every acknowledged write that any survivor has, and becomes a new one-member clu
 that come back are rejected, and exit.
 
 Clients may have seen later revisions than any survivor has. So that no revision or fencing token is issued twice, the
-new cluster skips --bump-revision revisions and compacts its history.`;
+new cluster continues above the time in microseconds, unless --bump-revision is given.`;
 
 const rescueFlags = {
   "new-data-dir": text(

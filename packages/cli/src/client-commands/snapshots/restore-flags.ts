@@ -17,7 +17,11 @@ export const restoreFlags = {
   "initial-cluster-token": text("token", "token of the new cluster", { initial: "etcd-cluster" }),
   "initial-advertise-peer-urls": text("urls", "peer URLs of the new member", { initial: localUrl }),
   "skip-hash-check": toggle("accept a file without a SHA-256, such as a copy of etcd's member/snap/db"),
-  "bump-revision": integer("number", 0, "number of revisions to skip; requires --mark-compacted"),
+  "bump-revision": integer(
+    "number",
+    Number.NaN,
+    "revisions to skip instead of continuing at the clock; any number but 0 requires --mark-compacted",
+  ),
   "mark-compacted": toggle(
     "compact all history, so that watchers must start again; requires --bump-revision",
   ),

@@ -25,7 +25,7 @@ export function restoreOptions(flags: RestoreFlags): RestoreOptions {
     name,
     members,
     token,
-    bumpRevision: leap,
+    ...(Number.isNaN(leap) ? {} : { bumpRevision: leap }),
     skipHashCheck,
     ...(walDir === "" ? {} : { walDir }),
   };

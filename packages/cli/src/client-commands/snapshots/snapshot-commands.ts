@@ -11,6 +11,7 @@ import { byteSize, hex } from "../output/go-text.ts";
 import { rejectOtherFormats } from "../output/simple-or-json.ts";
 import { runOperation } from "../run-operation.ts";
 import { restoreFlags } from "./restore-flags.ts";
+import { revisionNote } from "./revision-note.ts";
 
 /** Adds the commands. */
 export function addSnapshotCommands(program: Command, io: CommandIo): void {
@@ -98,9 +99,9 @@ function addRestore(group: Command, io: CommandIo): void {
 and then start the members to form a new cluster. The directory must be empty or missing, and is created atomically. The
 file may be gzipped or a pipe. Use - for standard input.
 
-Clients of the old cluster may have seen later revisions than the snapshot has. --bump-revision N
---mark-compacted skips that many revisions, so that none is issued twice, and makes watchers start again. For N, use the
-time in microseconds, and the same number for every member.`,
+Clients of the old cluster may have seen later revisions than the snapshot has. So that none is issued twice, the new
+cluster continues above both that revision and the time in microseconds, and keeps the history. With --bump-revision, it
+skips exactly that many revisions, as in etcd; give the same number for every member.`,
     examples: [
       "quorate snapshot restore backup.db --data-dir /var/lib/quorate",
       "quorate snapshot restore backup.db --name a --initial-cluster a=http://10.0.0.1:2380,b=http://10.0.0.2:2380 --initial-advertise-peer-urls http://10.0.0.1:2380",
@@ -119,10 +120,12 @@ time in microseconds, and the same number for every member.`,
       );
       const ids = { clusterId: hex(clusterId), memberId: hex(BigInt(id)) };
       output.show({
-        simple: () =>
+        simple() {
           output.line(
             `Restored ${dataDir}: member ${name} of cluster ${ids.clusterId}, revision ${revision}`,
-          ),
+          );
+          output.line(revisionNote(options));
+        },
         json: () => ({ dataDir, name, ...ids, revision, kind }),
       });
     },

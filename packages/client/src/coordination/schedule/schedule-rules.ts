@@ -60,6 +60,7 @@ export type Step = {
 };
 
 const overlapReason = "the previous run had not ended";
+const lossReason = "a replica that is gone may have run it";
 const pauseReason = "the schedule was paused";
 /** A shorter run is never taken for a hung one. Before the first success nothing is known of the job, so that limit is longer. */
 const hungMsMin = 60_000;
@@ -99,9 +100,7 @@ export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, vie
     const isCanceled = run.isCanceled === true && outcome.status === "lost";
     state = endRun(state, run, isCanceled ? { ...outcome, status: "canceled" } : outcome, rules);
   }
-  const lostUntilMs = gapOf(state, view.lostUntilMs ?? 0);
-  if (rules.delivery === "at-most-once" && state.cursor < lostUntilMs && state.isPaused !== true)
-    state = skip(state, rules, lostUntilMs, view, "a replica that is gone may have run it");
+  if (rules.delivery === "at-most-once") state = skipLost(state, rules, view);
   let claimed: ActiveRun | null = null;
   if (view.mayClaim) ({ state, claimed } = claim(state, rules, view));
   if (stored !== null && state === before && (isOwn || view.isRegistered))
@@ -127,8 +126,37 @@ export function withTiming(
 }
 
 /** The time up to which this record may lack claims, if the store may lack what was written up to `lostUntilMs`. */
-export function gapOf({ timedAt = 0 }: ScheduleState, lostUntilMs: number): number {
+function gapOf({ timedAt = 0 }: ScheduleState, lostUntilMs: number): number {
   return timedAt < lostUntilMs ? lostUntilMs : 0;
+}
+
+/** Whether a slot or a request may have been claimed in the writes that the store lacks. */
+export function mayHaveRun(
+  state: ScheduleState,
+  run: { readonly slot: number },
+  lostUntilMs: number,
+): boolean {
+  return run.slot <= (isRequested(run) ? lostUntilMs : gapOf(state, lostUntilMs));
+}
+
+/** Records what {@link mayHaveRun} as skipped. A clock that is behind skips those slots as they become due. */
+function skipLost(before: ScheduleState, rules: ScheduleRules, view: ReplicaView): ScheduleState {
+  const { replica, nowMs, lostUntilMs = 0 } = view;
+  const { request } = before;
+  let state = before;
+  if (request?.isClaimed === false && mayHaveRun(state, request, lostUntilMs)) {
+    const entry = { slot: request.slot, attempt: 0, replica, startedAt: nowMs, ...passedOver(nowMs) };
+    state = { ...withPastRun(state, entry), request: { ...request, isClaimed: true } };
+  }
+  const untilMs = Math.min(nowMs, gapOf(state, lostUntilMs));
+  return state.cursor < untilMs && state.isPaused !== true
+    ? skip(state, rules, untilMs, view, lossReason)
+    : state;
+}
+
+/** The outcome of an attempt that is not started because it {@link mayHaveRun}. */
+export function passedOver(endedAt: number): RunOutcome {
+  return { status: "skipped", detail: lossReason, endedAt };
 }
 
 /** Whether the record says that the schedule runs at the times of these rules. */

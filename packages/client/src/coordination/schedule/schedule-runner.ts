@@ -26,9 +26,10 @@ import type { ScheduleSettings } from "./schedule-options.ts";
 import {
   doneUntil,
   failedReplicas,
-  gapOf,
   hasTimingOf,
+  mayHaveRun,
   nextStep,
+  passedOver,
   type ScheduleRules,
   type Step,
 } from "./schedule-rules.ts";
@@ -109,6 +110,8 @@ export class ScheduleRunner {
   } | null = null;
   /** The ID of this runner's latest attempt, if that has failed. */
   private ownFailure: string | null = null;
+  /** The ID of the latest attempt that this runner has claimed, and then passed over. */
+  private unstarted: string | null = null;
   private isRegistered = false;
   /** The number of other candidates at the last step. */
   private rivals = 0;
@@ -310,7 +313,8 @@ export class ScheduleRunner {
       isRegistered: this.isRegistered,
       mayClaim: isFree && !yields && this.stopping === null && source.mayClaim(),
       lease: claims?.candidate.lease.id.toString(16) ?? "",
-      outcomeOf: (run) => this.localOf(run)?.outcome ?? null,
+      outcomeOf: (run) =>
+        this.localOf(run)?.outcome ?? (runId(run) === this.unstarted ? passedOver(nowMs) : null),
       // A restored backup can bring back a claim whose job has long ended.
       isAlive: (run) => this.claimOf(run) !== undefined && (runs.has(runId(run)) || !claims?.has(run)),
     });
@@ -416,9 +420,11 @@ export class ScheduleRunner {
     }
     for (const run of claims?.takeGranted(active) ?? []) {
       if (runs.has(runId(run)) || run.isCanceled === true || claims === null || state === null) continue;
-      // The claim was sent before this replica knew of the loss. It is recorded as lost.
-      if (rules.delivery === "at-most-once" && run.slot < gapOf(state, deps.coordinator.lostUntilMs))
+      // The claim was sent before this replica knew of the loss.
+      if (rules.delivery === "at-most-once" && mayHaveRun(state, run, deps.coordinator.lostUntilMs)) {
+        this.unstarted = runId(run);
         continue;
+      }
       const key = deps.prefix + scheduleKeys.claim(run);
       const fencingToken = this.claimOf(run)?.createRevision ?? 0;
       const startedAt = deps.coordinator.wallMs();

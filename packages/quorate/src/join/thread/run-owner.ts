@@ -335,6 +335,6 @@ async function checkDataDirectory({ settings }: OwnerContext): Promise<void> {
   throw new Error(
     isStandalone
       ? `${dataDir} belongs to a member of a cluster; set peers, or choose another dataDir`
-      : `${dataDir} was created by join() without peers, and would stay a cluster of its own; choose an empty dataDir, or keep the keys and the order of fencing tokens with "quorate snapshot save" and "quorate snapshot restore --bump-revision"`,
+      : `${dataDir} was created by join() without peers, and would stay a cluster of its own; choose an empty dataDir, or keep the keys and the order of fencing tokens with "quorate snapshot save" and "quorate snapshot restore"`,
   );
 }

@@ -1,0 +1,152 @@
+/** After a restore without further flags, no fencing token, number of a counter or at-most-once slot repeats. */
+
+import assert from "node:assert/strict";
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { type Client, connect } from "@quorate/client";
+import { AlarmType } from "@quorate/store";
+import { scratch } from "@quorate/testkit";
+import { onlyMember } from "@quorate/testkit/fixtures/processes";
+import { runCommand } from "../support/run-client-command.ts";
+import { serveHere } from "../support/serve-here.ts";
+
+const options = { timeout: 60_000 };
+const unraised = { code: "failed-precondition", isTransient: false, message: /raise the counter/ };
+
+/** One member, whose backup is restored at the same address. */
+async function setUp(context: TestContext) {
+  const dir = scratch(context);
+  const { flags, client: url, peer } = await onlyMember(dir);
+  let server = await serveHere(context, flags);
+  const succeed = async (...args: string[]): Promise<void> => {
+    const { code, stderr } = await runCommand(args);
+    assert.equal(code, 0, stderr);
+  };
+  const restart = async (between = () => Promise.resolve()): Promise<void> => {
+    await server.stop();
+    await between();
+    server = await serveHere(context, flags);
+  };
+  return {
+    url,
+    restart,
+    raiseAlarm: (alarm: number) =>
+      server.storeMember.execute({ kind: "alarm", action: 1, memberId: 1n, alarm }),
+    async connect(): Promise<Client> {
+      const client = await connect({ endpoints: [url] });
+      context.after(() => client.close());
+      return client;
+    },
+    save: () => succeed("snapshot", "save", join(dir, "backup.db"), "--endpoints", url),
+    restore: (...more: string[]) =>
+      restart(() => {
+        rmSync(join(dir, "a"), { recursive: true });
+        return succeed(
+          ...["snapshot", "restore", join(dir, "backup.db"), "--name", "a", "--data-dir", join(dir, "a")],
+          ...["--initial-cluster", `a=${peer}`, "--initial-advertise-peer-urls", peer, ...more],
+        );
+      }),
+  };
+}
+
+async function tokenOf(client: Client): Promise<number> {
+  const token = await client.mutex("report").run(({ fencingToken }) => fencingToken);
+  await client.close();
+  return token;
+}
+
+test(
+  "tokens keep rising when one backup is restored twice, and a restart skips nothing",
+  options,
+  async (context) => {
+    const site = await setUp(context);
+    assert.ok((await tokenOf(await site.connect())) < 10);
+    await site.save();
+    let last = await tokenOf(await site.connect());
+    for (let round = 0; round < 2; round++) {
+      await site.restore();
+      const token = await tokenOf(await site.connect());
+      assert.ok(token > last && token < Date.now() * 1000 + 10, `${token} after ${last}`);
+      last = token;
+    }
+    await site.restart();
+    assert.ok((await tokenOf(await site.connect())) < last + 10);
+    const response = await fetch(`${site.url}/v3/kv/range`, { method: "POST", body: '{"key":"YQ=="}' });
+    assert.doesNotMatch(await response.text(), /lost/i);
+  },
+);
+
+for (const flags of [[], ["--bump-revision", "0"]])
+  test(
+    `after a restore ${flags.length === 0 ? "without flags" : "with a bump of 0"}, next() rejects until the counter is raised`,
+    options,
+    async (context) => {
+      const site = await setUp(context);
+      const [running, other] = [(await site.connect()).counter("ids"), (await site.connect()).counter("ids")];
+      assert.equal(await running.next({ batchSize: 2 }), 1);
+      await site.save();
+      assert.equal(await other.next(), 3);
+      await site.restore(...flags);
+      assert.equal(await running.next(), 2);
+      // This process still knows the restored value, so its comparison holds.
+      await assert.rejects(running.next(), unraised);
+      assert.equal(await running.add(0), 2);
+      await site.restart();
+      const client = await site.connect();
+      await assert.rejects(client.counter("ids").next(), unraised);
+      assert.equal(await client.counter("new").next(), 1);
+      await client.counter("ids").add(5000);
+      assert.equal(await client.counter("ids").next(), 5003);
+    },
+  );
+
+test(
+  "after a restore, a date and a request that have run are skipped, unless delivery is at least once",
+  options,
+  async (context) => {
+    const site = await setUp(context);
+    const runAll = async (expected: number): Promise<string[]> => {
+      const ended: string[] = [];
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const onRun = (name: string, { status }: { readonly status: string }): void => {
+        if (ended.push(`${name} ${status}`) === expected) resolve();
+      };
+      const client = await connect({ endpoints: [site.url], coordination: { onRun } });
+      client.schedules.handle("once", () => undefined, { onError: () => undefined });
+      client.schedules.handle("again", () => undefined, { delivery: "at-least-once" });
+      await promise;
+      await client.close();
+      return ended.toSorted();
+    };
+    const { schedules } = await site.connect();
+    await schedules.set("date", new Date(), { handler: "once" });
+    await schedules.set("repeatable", new Date(), { handler: "again" });
+    await schedules.set("request", "0 0 1 1 *", { handler: "once" });
+    await schedules.get("request").runNow();
+    await site.save();
+    assert.deepEqual(await runAll(3), ["date succeeded", "repeatable succeeded", "request succeeded"]);
+    await site.restore();
+    assert.deepEqual(await runAll(3), ["date skipped", "repeatable succeeded", "request skipped"]);
+  },
+);
+
+for (const [name, alarm] of [
+  ["NOSPACE", AlarmType.noSpace],
+  ["CORRUPT", AlarmType.corrupt],
+] as const)
+  test(
+    `a backup with the alarm ${name} is restored, and continues at the clock once that is disarmed`,
+    options,
+    async (context) => {
+      const site = await setUp(context);
+      await (await site.connect()).put("key", "value");
+      await site.raiseAlarm(alarm);
+      await site.save();
+      const beforeUs = Date.now() * 1000;
+      await site.restore();
+      const client = await site.connect();
+      for (const raised of await client.maintenance.alarms()) await client.maintenance.disarm(raised);
+      assert.ok((await tokenOf(client)) > beforeUs);
+    },
+  );
