@@ -22,7 +22,7 @@ export const disasterOperator: Workload = {
   percent: 20,
   invariants: {
     XB6: "a rescue or restore reports the truth",
-    XB7: "revisions only rise after a bump",
+    XB7: "revisions only rise after a recovery, unless its bump is 0, and counters give no number twice",
     XB8: "old members stay out of a new cluster",
   },
   async run(round) {
@@ -64,7 +64,7 @@ function startWriter(round: Round, name: string): Writer {
 async function loseAndRecover(round: Round, label: string, { ledger, stopWriting }: Writer): Promise<void> {
   const { random } = round;
   const way = round.nextOf("way", ["rescue", "restore", "rescue-several", "force", "restore"] as const);
-  const bump = random.pick([0, 100_000, 1_000_000_000, 1_000_000_000]);
+  const bump = random.pick([0, 100_000, null, null, null, null]);
   const application = round.startApplication("operator");
   const oldMachines = round.enabledMachines;
   const [survivor, ...others] = random.sample(oldMachines, oldMachines.length) as [
@@ -82,11 +82,13 @@ async function loseAndRecover(round: Round, label: string, { ledger, stopWriting
   // The survivor must at least have the users and the membership.
   await readMembership(round, round.client(application, "root", { endpoints: [survivor.clientUrl] }));
   round.declareRollback({ reissuesRevisions: bump === 0 });
+  await reserveId(round, round.client(application, "root"));
   await provideAllKeys(round);
   const backup = way === "restore" ? await takeBackup(round, application) : null;
   await round.pace(1000);
   round.note(`losing the cluster; then ${way} with a bump of ${bump} and the token ${names.token}`);
   round.mark(way);
+  const lostId = await reserveId(round, round.client(application, "root"));
   await lose(round, survivor, others);
   await stopWriting();
   const oldArchive = survivor.flags.get("archive");
@@ -106,6 +108,7 @@ async function loseAndRecover(round: Round, label: string, { ledger, stopWriting
   const endpoints = recovery.founders.map(({ clientUrl }) => clientUrl);
   const client = round.client(application, "root", { endpoints });
   await checkRecovered(scene, client, recovery, ledger);
+  await checkIds(round, client, lostId);
   round.noteEffect(way === "force" ? way : way === "restore" ? "snapshot restore" : "rescue");
   // One old member has no quorum. A majority of them would be a second cluster, which nothing can prevent.
   const old = oldMachines.find(({ isEnabled }) => !isEnabled);
@@ -144,7 +147,7 @@ async function checkRecovered(
     return readKeys(client, ledger.prefix);
   });
   round.note(`the new cluster serves revision ${found.revision}`);
-  if (found.revision < revision + bump || (bump > 0 && found.revision <= ledger.acknowledged))
+  if (found.revision < revision + (bump ?? 0) || (bump !== 0 && found.revision <= ledger.acknowledged))
     round.fail(
       "XB7",
       `the new cluster has revision ${found.revision} after a bump of ${bump}; its data had ${revision}, and clients saw ${ledger.acknowledged}`,
@@ -161,6 +164,25 @@ async function checkRecovered(
   if (bump === 0) return;
   const skipped = await round.attempt(readKeys(client, ledger.prefix, revision + 1));
   if (skipped.kind === "ok") round.fail("XB7", `the skipped revision ${revision + 1} can be read`);
+}
+
+/** Takes a number from a counter. An earlier recovery may have blocked it. */
+async function reserveId(round: Round, client: Client): Promise<number> {
+  const counter = client.counter(`${round.prefix}ids`);
+  await round.insist(() => counter.add(1));
+  return round.insist(() => counter.next({ batchSize: 1 }));
+}
+
+/** A counter that the recovered data have must give no number before it is raised. */
+async function checkIds(round: Round, client: Client, lostId: number): Promise<void> {
+  const counter = client.counter(`${round.prefix}ids`);
+  if ((await round.insist(() => counter.get())) === 0) return;
+  const outcome = await round.attempt(counter.next({ batchSize: 1 }));
+  if (outcome.kind === "ok")
+    round.fail(
+      "XB7",
+      `a recovered counter gave ${outcome.value} unraised; the old cluster's last was ${lostId}`,
+    );
 }
 
 /** Starts a member of the old cluster with its old data. It must not serve. */

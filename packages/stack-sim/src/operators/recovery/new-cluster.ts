@@ -18,8 +18,8 @@ export type Scene = {
   readonly label: string;
   readonly oldToken: string;
   readonly token: string;
-  /** Revisions to skip. */
-  readonly bump: number;
+  /** Revisions to skip; null for the default, which continues at the clock. */
+  readonly bump: number | null;
 };
 
 /** A new cluster that has been started, and what it must contain. */

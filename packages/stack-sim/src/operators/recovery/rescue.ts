@@ -30,17 +30,16 @@ export async function rescue(
   const { report: rehearsed, sources } = await rehearse(scene, machine, run);
   await makeMistake(scene, machine, run);
   const newDataDir = `${machine.directory}/data-${scene.label}`;
-  const isDefault = bump === 1_000_000_000;
   const result = await createDataDirectory(round, machine, newDataDir, (host, signal) =>
     run(host, {
       ...identityOf(machine),
       signal,
       newDataDir,
       newToken: token,
-      ...(isDefault ? {} : { bumpRevision: bump }),
+      ...(bump === null ? {} : { bumpRevision: bump }),
     }),
   );
-  if (result !== null && result.report?.revision !== rehearsed.revision + bump)
+  if (result !== null && result.report?.revision !== rehearsed.revision + (bump ?? 0))
     round.fail(
       "XB7",
       `a rescue of revision ${rehearsed.revision} with a bump of ${bump} reports revision ${result.report?.revision}`,
@@ -57,7 +56,7 @@ export async function forceNewCluster(scene: Scene, machine: ServerMachine): Pro
   // Stands for the start without the flag that must follow an earlier use of it.
   await runToEnd(round, machine, (host) => allowNewClusterOn(host, dataDirOf(machine)));
   machine.flags.set("force-new-cluster", "true");
-  if (bump > 0) machine.flags.set("force-new-cluster-bump-revision", String(bump));
+  if (bump !== null) machine.flags.set("force-new-cluster-bump-revision", String(bump));
   machine.start();
   if (round.random.below(2) === 0) {
     await round.sleep(round.random.below(round.random.pick([10, 60])));

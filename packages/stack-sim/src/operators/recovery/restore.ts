@@ -59,10 +59,10 @@ export async function restore(scene: Scene, { bytes, revision }: Backup): Promis
         name,
         members,
         token,
-        bumpRevision: bump,
+        ...(bump === null ? {} : { bumpRevision: bump }),
       });
     });
-    if (report !== null && report.revision !== revision + bump)
+    if (report !== null && report.revision !== revision + (bump ?? 0))
       round.fail(
         "XB7",
         `a restore of revision ${revision} with a bump of ${bump} reports revision ${report.revision}`,

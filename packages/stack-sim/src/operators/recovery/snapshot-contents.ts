@@ -24,7 +24,7 @@ export async function contentsOf(
 ): Promise<SnapshotContents> {
   const dataDir = `${path}.restored`;
   const members = [{ name: "trial", addresses: ["127.0.0.1:1"] }];
-  const options = { dataDir, members, skipHashCheck, name: "trial", token: "trial" };
+  const options = { dataDir, members, skipHashCheck, name: "trial", token: "trial", bumpRevision: 0 };
   await restoreSnapshot(path, { ...options, host: operationHostOn(host) });
   const backend = await host.openBackend({ path: `${dataDir}/state/data.mdb` });
   try {
@@ -43,7 +43,9 @@ export async function contentsOf(
       modRevision,
     }));
     const oldest = Math.max(1, compactRevision);
-    const history = [oldest, (oldest + revision) / 2, revision].flatMap((each) =>
+    // After a recovery, the revision in the middle has been skipped.
+    const middle = revision > 1e15 ? Math.max(oldest, keys[0]?.modRevision ?? 0) : (oldest + revision) / 2;
+    const history = [oldest, middle, revision].flatMap((each) =>
       at(Math.floor(each)).map((one) => [text(one.key), one.createRevision, one.version, one.lease].join()),
     );
     const raised = alarms.map(({ memberId, alarm }) => `${memberId}:${alarm}`).toSorted();
