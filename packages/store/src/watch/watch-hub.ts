@@ -10,7 +10,7 @@ import { noBytes } from "@quorate/bytes";
 import { bytesText, OverloadError } from "@quorate/foundation";
 import { EventType, type WatchEvent } from "../keys/change.ts";
 import { isEmptyRange, keyRange } from "../keys/key-range.ts";
-import { type AppliedChange, isPassedOver } from "../keys/key-space.ts";
+import { type AppliedChange, clockRevisionMin, isPassedOver } from "../keys/key-space.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import type { VersionReader } from "../keys/version-reader.ts";
 import type { VersionRecord } from "../keys/version-record.ts";
@@ -322,7 +322,12 @@ export class WatchHub {
     if (watcher.failure !== null) throw watcher.failure;
     if (!this.isCompacted(watcher)) return null;
     this.cancel(watcher);
-    return { kind: "canceled", compactRevision: this.source().compactRevision };
+    const { revision, compactRevision } = this.source();
+    // A skip may have compacted nothing, but clients recognize this error only by a positive revision.
+    return {
+      kind: "canceled",
+      compactRevision: revision < clockRevisionMin ? compactRevision : Math.max(1, compactRevision),
+    };
   }
 
   private takeBuffer(watcher: Watcher): WatchBatch {
