@@ -19,8 +19,8 @@ export type Write = {
   isArchived: boolean;
 };
 
-/** Every incarnation begins at least this far above its predecessor. */
-const incarnationRevisions = 1e9;
+/** No incarnation writes this much in a run, and each begins at least twice as far above its predecessor. */
+const incarnationRevisions = 50_000;
 
 export class ServiceRecord {
   /** Whether the head may have been released, so that a successor need not wait. */
@@ -31,6 +31,8 @@ export class ServiceRecord {
   /** Null at times, because the uploads that they cause would hide a late one. */
   private readonly grants: LastingGrants | null;
   private writes: Write[] = [];
+  /** The first revision that was seen of each incarnation. */
+  private readonly firstRevisions: number[] = [];
   private count = 0;
   /** The highest revision in any response. */
   private revision = 0;
@@ -88,7 +90,7 @@ export class ServiceRecord {
         (one) =>
           keys.has(one.key) &&
           one.revision >= revision &&
-          incarnationOf(one.revision) === incarnationOf(revision),
+          this.incarnationOf(one.revision) === this.incarnationOf(revision),
       );
       if (later !== undefined)
         round.fail("XV7", `${key} at revision ${revision} is lost, but revision ${later.revision} is not`);
@@ -143,10 +145,16 @@ export class ServiceRecord {
     }
   }
 
+  private incarnationOf(revision: number): number {
+    const known = this.firstRevisions.find((first) => Math.abs(revision - first) < incarnationRevisions);
+    if (known === undefined) this.firstRevisions.push(revision);
+    return known ?? revision;
+  }
+
   /** A successor serves only when the locks that its predecessor has granted for the outage limit have expired. */
   private noteResponse(machine: ServerMachine, revision: number, sentAtMs: number): void {
     const { round, periods } = this;
-    const own = incarnationOf(revision);
+    const own = this.incarnationOf(revision);
     const period = periods.get(own) ?? {
       fromMs: this.mayBeReleased ? Infinity : round.nowMs,
       toMs: sentAtMs,
@@ -162,8 +170,4 @@ export class ServiceRecord {
         if (earlier < later && fromMs - toMs < gapMsMin)
           round.fail("XV6", `an incarnation served ${Math.round(fromMs - toMs)} ms after its predecessor`);
   }
-}
-
-function incarnationOf(revision: number): number {
-  return Math.floor(revision / incarnationRevisions);
 }

@@ -152,7 +152,7 @@ async function makeMistake(
   const mistakes: readonly (readonly [string, Partial<RescueOptions>, RegExp | null])[] = [
     ["a dry run", { dryRun: true }, null],
     ["a rescue into the old directory", { newDataDir: dataDirOf(machine) }, /is not empty/],
-    ["a rescue with too large a bump", { bumpRevision: 2 ** 52 }, /cannot be bumped/],
+    ["a rescue with too large a bump", { bumpRevision: 2 ** 52 + 1 }, /cannot be bumped/],
     ["a rescue with the old token", { newToken: oldToken }, /is the old cluster's/],
   ];
   const [what, options, expected] = round.random.pick(mistakes);
