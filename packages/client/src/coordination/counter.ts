@@ -153,8 +153,9 @@ export class Counter {
         Number.isSafeInteger(total + amount) ? (total += amount) : null,
       );
       const unchanged = exists ? compare.value(key).equals(String(value)) : compare.missing(key);
+      const hasBatch = additions.some(({ isBatch }) => isBatch);
       // The store decides, so a batch cannot land in a restored store that this process does not know of yet.
-      const needsRaised = exists && additions.some(({ isBatch }) => isBatch);
+      const needsRaised = exists && hasBatch;
       const raised = needsRaised ? [compare.modRevision(key).greaterThan(lostRevisionOperand)] : [];
       // Any put counts as a raise.
       const isRead = exists && additions.every(({ amount }) => amount === 0);
@@ -163,7 +164,7 @@ export class Counter {
         .if(unchanged, ...raised)
         .do(isRead ? op.get(key) : op.put(key, String(total)))
         .else(op.get(key))
-        .commit(this.reserving === null ? {} : archivedWrite);
+        .commit(hasBatch ? archivedWrite : {});
       if (result.succeeded) {
         this.known = { value: total, exists: true };
         // Without a pause longer than a write, the replica nearest to the leader would win every race.
