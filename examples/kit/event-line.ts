@@ -53,7 +53,7 @@ function memberLine(event: MemberEvent, nameOf: (id: number) => string): string 
     case "membership":
       return `membership, ${event.step}: ${event.message}`;
     case "bootstrap-waiting":
-      return `is bootstrapping and waiting for ${event.unheard.join(", ")}`;
+      return `is bootstrapping and waiting for ${event.unheard.join(", ")}; a new cluster needs every listed member`;
     case "recovered":
       return `recovery: ${event.message}`;
     default:

@@ -186,7 +186,7 @@ export const logEvents = {
   /** The time server cannot be queried. */
   "time-server-failed": ["warn", "error"],
   // --- Membership
-  /** A new member is waiting for the other initial members, which `unheard` lists. */
+  /** A member without data is waiting for the other initial members, which `unheard` lists. A new cluster needs them all. */
   "bootstrap-waiting": ["info", "unheard"],
   /** A new peer has a different `--initial-cluster`. */
   "bootstrap-mismatch": ["warn", "peer"],

@@ -229,14 +229,13 @@ async function assemble<Result>(
       transport: seams.transport,
       clock: seams.clock,
       nonce,
-      voters: infos.filter(({ isVoter }) => isVoter).map((info) => info.id),
+      listed: infos,
       origin: settings.origin?.content ?? "",
-      others: otherVoters(infos, id),
+      life,
       isJoining: settings.join === true,
       signal: settings.signal,
       removal: () => seams.troubles?.removal ?? null,
-      onWaiting: (unheard, otherList) =>
-        emit({ source: "member", event: { kind: "bootstrap-waiting", unheard, otherList } }),
+      onWaiting: (event) => emit({ source: "member", event }),
     });
     const onWaiting = ({ reason: cause, text }: Decision): void =>
       emit({
@@ -596,10 +595,4 @@ function announce<Result>(
 
 function addressesOf(infos: readonly FirstMember[], self: NodeId): ReadonlyMap<NodeId, readonly string[]> {
   return new Map(infos.filter(({ id }) => id !== self).map(({ id, addresses }) => [id, addresses]));
-}
-
-/** The voters, with their names, whose responses a member with an empty disk waits for. */
-function otherVoters(infos: readonly FirstMember[], self: NodeId): ReadonlyMap<NodeId, string> {
-  const others = infos.filter(({ id, isVoter }) => id !== self && isVoter);
-  return new Map(others.map(({ id, name }) => [id, name === "" ? String(id) : name]));
 }

@@ -68,6 +68,11 @@ export type MemberEvent =
       readonly unheard: readonly string[];
       /** Members that were given a different member list and so cannot bootstrap with this one. */
       readonly otherList: readonly string[];
+      /**
+       * The peer addresses that must respond as empty before a new cluster begins. Start those members or, at a first start, take them
+       * off every member's list. Empty if this member was restored, or waits to join a cluster that exists.
+       */
+      readonly silent: readonly string[];
     }
   /** A node without data can neither join a cluster nor found one yet. */
   | { readonly kind: "join-waiting"; readonly reason: string; readonly cause?: LifeCycleReason }

@@ -1,4 +1,4 @@
-/** A majority bootstraps a new cluster. Later members join it, or report why they cannot. */
+/** All listed members bootstrap a new cluster, or a majority on an order. Later members join it, or report why they cannot. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -21,10 +21,11 @@ async function lostMajority(): Promise<VirtualCluster> {
 }
 
 for (const late of names) {
-  test(`a new cluster of three serves with two, and the third joins later: ${late}`, async () => {
+  test(`a new cluster of three serves with two on an order, and the third joins later: ${late}`, async () => {
     const cluster = new VirtualCluster();
     const present = names.filter((name) => name !== late);
-    for (const name of present) cluster.host(name).start();
+    cluster.host(present[0] as string).start();
+    cluster.host(present[1] as string).startWithout(`${late}:7000`);
     await cluster.ready();
     await cluster.propose(present[0] as string, "one");
     assert.deepEqual(cluster.events.of("bootstrap-waiting", present[0])[0]?.event.unheard, [late]);
@@ -36,17 +37,109 @@ for (const late of names) {
   });
 }
 
-test("one member of three never bootstraps alone", async () => {
+test("one member of three never bootstraps alone, even on an order", async () => {
   const cluster = new VirtualCluster();
-  cluster.host("a").start();
+  cluster.host("a").startWithout("b:7000", "c:7000");
   await cluster.advance(60_000);
   assert.equal(cluster.host("a").member, null);
   assert.equal(cluster.host("a").failure, null);
 });
 
-test("a majority without data does not bootstrap again beside a member with data", async () => {
+test("a majority without its volumes waits for the silent member, and the data serve when the volumes return", async () => {
+  const cluster = await VirtualCluster.started();
+  await cluster.propose("a", "old");
+  await cluster.converged();
+  for (const host of cluster.hosts.values()) host.kill();
+  const volumes = ["a", "b"].map((name) => [cluster.host(name), cluster.host(name).disk] as const);
+  for (const [host] of volumes) {
+    host.wipe();
+    host.start();
+  }
+  await cluster.advance(60_000);
+  for (const [host, disk] of volumes) {
+    assert.equal(host.member, null);
+    assert.deepEqual(cluster.events.of("bootstrap-waiting", host.name).at(-1)?.event.silent, ["c:7000"]);
+    host.kill();
+    host.disk = disk;
+  }
+  cluster.startAll();
+  await cluster.ready();
+  assert.deepEqual(await cluster.converged(), ["old"]);
+});
+
+test("a start that times out names the silent addresses and the remedy", async () => {
+  const cluster = new VirtualCluster({ settings: { startTimeoutMs: 10_000 } });
+  for (const name of ["a", "b"]) cluster.host(name).start();
+  await cluster.advance(11_000);
+  assert.match(
+    String(cluster.host("a").failure),
+    /from c:7000: start these members or.* off every member's list/,
+  );
+});
+
+test("an order must name every silent address, and counts only until it is withdrawn", async () => {
+  const cluster = new VirtualCluster({ names: ["a", "b", "c", "d", "e"] });
+  const life = cluster.host("a").startWithout("d:7000", "e:7000");
+  cluster.host("b").start();
+  await cluster.advance(10_000);
+  assert.deepEqual(life.silentAddresses, ["c:7000", "d:7000", "e:7000"]);
+  life.noteFoundingOrder(null);
+  cluster.host("c").start();
+  for (const without of [null, [], ["d:7000"], ["c:7000", "e:7000"]]) {
+    life.noteFoundingOrder(without && { without });
+    await cluster.advance(10_000);
+    assert.ok(
+      cluster.up().every(({ member }) => member === null),
+      cluster.describe(),
+    );
+  }
+  assert.deepEqual(life.silentAddresses, ["d:7000", "e:7000"]);
+  life.noteFoundingOrder({ without: life.silentAddresses });
+  await cluster.ready();
+  assert.deepEqual(life.silentAddresses, []);
+});
+
+test("orders at several members at once found one cluster", async () => {
+  for (let seed = 1; seed <= 8; seed++) {
+    const cluster = new VirtualCluster({ seed, names: ["a", "b", "c", "d", "e"] });
+    cluster.delayMs = () => 1 + cluster.random.below(40);
+    for (const name of ["a", "b", "c"]) cluster.host(name).startWithout("e:7000");
+    cluster.host("d").start();
+    await cluster.ready(20_000);
+    await cluster.propose("d", "one");
+    assert.deepEqual(await cluster.converged(), ["one"], `seed ${seed}`);
+  }
+});
+
+test("a member that was empty earlier, and is silent now, is waited for", async () => {
+  const cluster = new VirtualCluster();
+  for (const name of ["a", "c"]) cluster.host(name).start();
+  await cluster.advance(1000);
+  cluster.host("c").kill();
+  cluster.host("b").start();
+  await cluster.advance(20_000);
+  assert.ok(
+    cluster.up().every(({ member }) => member === null),
+    cluster.describe(),
+  );
+  assert.deepEqual(cluster.events.of("bootstrap-waiting", "a").at(-1)?.event.silent, ["c:7000"]);
+});
+
+test("a bootstrap completes without a founder that crashes before every other one has polled it", async () => {
+  const cluster = new VirtualCluster();
+  const [a, b, c] = names.map((name) => cluster.host(name)) as [VirtualHost, VirtualHost, VirtualHost];
+  cluster.loses = ({ kind, from, to }) => kind === "request" && from === b.id && to === c.id;
+  cluster.startAll();
+  assert.ok(await cluster.clock.until(() => a.member !== null, 10_000));
+  c.crash();
+  assert.equal(b.member, null);
+  await cluster.ready();
+  await cluster.propose("b", "one");
+});
+
+test("a majority without data does not bootstrap again beside a member with data, even on an order", async () => {
   const cluster = await lostMajority();
-  cluster.host("a").start();
+  cluster.host("a").startWithout("c:7000");
   cluster.host("b").start();
   await cluster.advance(1000);
   cluster.host("c").start();
@@ -57,7 +150,7 @@ test("a majority without data does not bootstrap again beside a member with data
 
 test("a member with an earlier cluster's data is rejected harmlessly, and joins once wiped", async () => {
   const cluster = await lostMajority();
-  cluster.host("a").start();
+  cluster.host("a").startWithout("c:7000");
   cluster.host("b").start();
   await cluster.ready();
   await cluster.propose("a", "new");
@@ -90,7 +183,7 @@ test("a member configured alone serves alone, sharing no incarnation or vote wit
   const [a, b, c] = names.map((name) => cluster.host(name)) as [VirtualHost, VirtualHost, VirtualHost];
   c.start();
   assert.ok(await cluster.clock.until(() => c.member?.status().role === "leader", 10_000));
-  a.start();
+  a.startWithout("c:7000");
   b.start();
   assert.ok(await cluster.clock.until(() => a.member !== null && b.member !== null, 10_000));
   await cluster.advance(2000);
@@ -102,6 +195,13 @@ test("a member configured alone serves alone, sharing no incarnation or vote wit
 test("a member configured with an extra peer waits, and reports whose member list differs", async () => {
   const cluster = withOtherList({ a: "a:1", b: "b:1", c: "c:1", d: "d:1" });
   for (const name of names) cluster.host(name).start();
+  await cluster.advance(10_000);
+  assert.ok(
+    cluster.up().every(({ member }) => member === null),
+    cluster.describe(),
+  );
+  cluster.host("a").kill();
+  cluster.host("a").startWithout("c:7000");
   await cluster.advance(10_000);
   assert.deepEqual(
     names.map((name) => cluster.host(name).member !== null),
@@ -119,6 +219,19 @@ test("initial learners have the same member list as the voters", async () => {
   cluster.startAll();
   await cluster.ready();
   assert.deepEqual(cluster.events.of("bootstrap-waiting", "c"), []);
+});
+
+test("the voters wait for a listed learner, which may have the only copy of the data", async () => {
+  const peers = names.map(
+    (name) => ({ name, addresses: [`${name}:7000`], role: name === "c" ? "learner" : "voter" }) as const,
+  );
+  const cluster = new VirtualCluster({ settings: { peers } });
+  for (const name of ["a", "b"]) cluster.host(name).start();
+  await cluster.advance(20_000);
+  assert.deepEqual(cluster.events.of("bootstrap-waiting", "a").at(-1)?.event.silent, ["c:7000"]);
+  assert.equal(cluster.host("a").member, null);
+  cluster.host("c").start();
+  await cluster.ready();
 });
 
 /** Starts members one after the other, some of them twice, and waits until all take part. */

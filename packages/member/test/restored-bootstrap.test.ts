@@ -80,8 +80,7 @@ test("a restored member and two unrestored members do not form a cluster togethe
   await cluster.advance(10_000);
   assert.equal(cluster.host("a").member, null);
   assert.deepEqual(cluster.events.of("bootstrap-waiting", "a").at(-1)?.event.otherList, ["b", "c"]);
-  await cluster.propose("b", "new");
-  assert.deepEqual(cluster.host("b").machine.texts, ["new"]);
+  for (const name of ["b", "c"]) assert.equal(cluster.host(name).member, null, name);
 });
 
 test("a member from an earlier restore of the same backup cannot join the new incarnation", async () => {

@@ -155,9 +155,13 @@ const memberLines: Table<EventOf<"member">> = {
       ? ["isolated", "isolated by an operator", fields]
       : ["reinstated", "no longer isolated", fields];
   },
-  "bootstrap-waiting": ({ unheard, otherList }) =>
+  "bootstrap-waiting": ({ unheard, otherList, silent }) =>
     otherList.length === 0
-      ? ["bootstrap-waiting", "waiting for the other members to bootstrap the cluster", { unheard }]
+      ? [
+          "bootstrap-waiting",
+          `waiting for the other members to bootstrap the cluster${silent.length === 0 ? "" : `: no response from ${silent.join(", ")}. Start those members. If this member had data, check its volume. If this is the first start and they cannot run, run \`quorate init ${silent.map((address) => `--without ${address}`).join(" ")}\``}`,
+          { unheard },
+        ]
       : [
           "bootstrap-mismatch",
           `cannot bootstrap: ${otherList.join(", ")} started with a different member list; all members need the same --initial-cluster and, if restored, the same snapshot`,

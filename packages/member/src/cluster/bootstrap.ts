@@ -4,19 +4,21 @@
  *
  * A member with an empty disk is either new or has lost its data. In the second case it has forgotten votes and entries
  * that others rely on, and as a voter it could help to elect a leader that lacks committed entries. So it queries the
- * others before it participates, and proceeds under one of two rules:
+ * others before it participates, and proceeds under one of three rules:
  *
  * - A quorum *without the member itself* has never heard of it (all others, if there are too few for that). Any quorum
- *   that ever counted it would overlap with those. It joins their cluster, or bootstraps with them.
- * - Only a majority including itself responds, and none of them has data. After a delay they bootstrap without the
- *   rest, and one of them chooses the incarnation. A member joins an incarnation only if it learned the number before
- *   that incarnation started, which proves that no earlier process of this member took part in it.
+ *   that ever counted it would overlap with those. It joins their cluster.
+ * - Every other listed member responds, in one poll, that it is empty. They bootstrap together. A silent member may hold
+ *   the only copy of a cluster whose other volumes are missing, so a majority is not enough.
+ * - A person has ordered the cluster, by naming the silent members or by restoring a backup, and a majority is empty. It
+ *   bootstraps without the rest, and one member chooses the incarnation. Another joins that incarnation only if it learned
+ *   the number before the incarnation started, which proves that no earlier process of this member took part in it.
  *
- * A member that was given a different voter list counts for neither rule, because two lists allow two disjoint
+ * A member that was given a different voter list counts for no rule, because two lists allow two disjoint
  * majorities. Likewise, members restored from different backups, or from none, cannot bootstrap together.
  *
- * The second rule cannot distinguish a new cluster from one in which a majority lost their disks, and no rule could.
- * But every message carries the incarnation, so a member with data of another one is rejected (`incarnation-guard.ts`).
+ * A member that was passed over may have data after all. Every message carries the incarnation, so a member with data of
+ * another one is rejected (`incarnation-guard.ts`).
  */
 
 import { ByteWriter } from "@quorate/bytes";
@@ -24,10 +26,13 @@ import { pause } from "@quorate/foundation";
 import { majoritySize, type NodeId, none, type Random } from "@quorate/raft";
 import { type Transport, TransportError } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
+import type { MemberEvent } from "../event.ts";
 import { ByteReader, FormatError } from "../format.ts";
 import { voterListId } from "../ids.ts";
+import type { LifeCycle } from "../life-cycle/life-cycle.ts";
 import { definiteError, type MemberError } from "../member-error.ts";
 import { requestKind } from "../peer-requests.ts";
+import type { FirstMember } from "../replica/first-state.ts";
 import { throwIfAborted } from "../start-signal.ts";
 
 const askEveryMs = 50;
@@ -35,7 +40,7 @@ const askEveryMs = 50;
 const followEveryMs = 5;
 const answerMs = 1000;
 const reportEveryMs = 2000;
-/** How long a majority waits for the remaining members, which may know of an existing cluster. */
+/** How long a majority waits before it bootstraps alone: the rest may know of a cluster, and followers must learn the number. */
 const patienceMs = 3000;
 /** How long a promise to bootstrap with one member is binding. */
 const promiseMs = 5000;
@@ -132,30 +137,33 @@ export type BootstrapDeps = {
   readonly clock: MemberClock;
   /** A number that differs from those of this member's earlier processes and of the other members. */
   readonly nonce: number;
-  /** All configured voters; learners are not included. */
-  readonly voters: readonly NodeId[];
+  /** The configured members. */
+  readonly listed: readonly FirstMember[];
   /** Identifies the backup that this member was restored from; empty if none. */
   readonly origin: string;
-  /** The other voters, by their names. */
-  readonly others: ReadonlyMap<NodeId, string>;
   /** Whether this member was added to a running cluster, and so must not bootstrap one. */
   readonly isJoining: boolean;
+  readonly life: Pick<LifeCycle, "foundingOrder" | "noteSilent"> | undefined;
   /** The reason that peers gave for rejecting this member as removed; null if none did. */
   readonly removal: () => string | null;
   readonly signal?: AbortSignal | undefined;
-  /** Called every two seconds with the members that have not responded and those that have a different voter list. */
-  readonly onWaiting: (unheard: readonly string[], otherList: readonly string[]) => void;
+  /** Called every two seconds while a member does not respond, or has a different voter list. */
+  readonly onWaiting: (event: Extract<MemberEvent, { kind: "bootstrap-waiting" }>) => void;
 };
 
 /** Runs the bootstrap protocol for a member with an empty disk, until it participates. */
 export class Bootstrap {
   private readonly deps: BootstrapDeps;
   private readonly ownChoice: number;
+  private readonly isVoter: boolean;
+  /** The other members that it polls. Learners are among them only if they must be empty for it to bootstrap. */
+  private readonly polled: readonly FirstMember[];
+  private readonly otherVoters: ReadonlySet<NodeId>;
   /** See {@link BootstrapRequest}. */
   private readonly list: number;
   private promisedTo: NodeId = none;
   private promisedUntilMs = 0;
-  /** Members that responded and do not know this member. */
+  /** Voters that have shown that they do not know this member. */
   private readonly strangers = new Set<NodeId>();
   /** Incarnations that had not started when this member learned of them. */
   private readonly foreseen = new Set<number>();
@@ -171,12 +179,23 @@ export class Bootstrap {
   constructor(deps: BootstrapDeps) {
     this.deps = deps;
     this.ownChoice = 1 + (deps.nonce % incarnationMax);
-    this.list = deps.isJoining ? 0 : voterListId(deps.voters, deps.origin);
+    const voters = deps.listed.filter(({ isVoter }) => isVoter).map(({ id }) => id);
+    this.isVoter = voters.includes(deps.self);
+    this.otherVoters = new Set(voters.filter((id) => id !== deps.self));
+    this.polled = deps.listed.filter(({ id, isVoter }) => id !== deps.self && (isVoter || this.needsAll));
+    this.list = deps.isJoining ? 0 : voterListId(voters, deps.origin);
+  }
+
+  /** Whether this member may bootstrap a cluster, but only with the response of every listed member. */
+  private get needsAll(): boolean {
+    return this.isVoter && !this.deps.isJoining && this.deps.origin === "";
   }
 
   /** Responds to another member that has not participated yet. */
   answer(peer: NodeId, { chooses, list }: BootstrapRequest): BootstrapResponse {
     const isOtherList = list !== 0 && this.list !== 0 && list !== this.list;
+    // Only an empty member asks. It may begin the cluster with a third one, and crash before this member has polled it.
+    if (!isOtherList && this.otherVoters.has(peer)) this.strangers.add(peer);
     // If this member still appeared unbootstrapped, it would count towards a second incarnation.
     if (this.found !== null)
       return { isKnown: false, stage: "born", incarnation: this.found, follows: none, isOtherList };
@@ -196,23 +215,31 @@ export class Bootstrap {
    * than restarted; `removed`
    */
   async find(): Promise<number | null> {
-    const { clock, self, others, signal } = this.deps;
+    const { clock, self, life, signal } = this.deps;
     let reportAtMs = clock.now() + reportEveryMs;
     for (;;) {
       const hasAsked = this.chooses;
       const answers = await this.askAll();
       this.checkRemoval();
-      const incarnation = this.conclude(answers);
+      const unproven = this.polled.filter(({ id }) => answers.get(id)?.stage !== "unborn");
+      const incarnation = this.conclude(
+        new Map([...answers].filter(([id]) => this.otherVoters.has(id))),
+        unproven,
+      );
+      life?.noteSilent(incarnation === undefined ? unproven.map(addressOf) : []);
       if (incarnation !== undefined) {
         // Followers must be able to foresee this member's own choice; their promises bind them to it.
         if (incarnation !== this.ownChoice) this.found = incarnation;
         return incarnation;
       }
-      const silent = [...others].filter(([id]) => !answers.has(id)).map(([, name]) => name);
-      throwIfAborted(signal, `waiting for ${silent.join(", ") || "the other members"}`);
+      const missing = this.polled.filter(({ id }) => !answers.has(id));
+      // Once a member has a cluster, passing over the others is no remedy.
+      const isUnfounded = this.needsAll && missing.length === unproven.length && this.hesitant.size === 0;
+      const silent = isUnfounded ? missing.map(addressOf) : [];
+      throwIfAborted(signal, describeWait(missing, silent));
       if (clock.now() >= reportAtMs) {
         reportAtMs = clock.now() + reportEveryMs;
-        this.reportWaiting();
+        this.reportWaiting(missing, silent);
       }
       // Check immediately whether the other members follow.
       if (this.chooses && !hasAsked) continue;
@@ -222,12 +249,16 @@ export class Bootstrap {
     }
   }
 
-  private reportWaiting(): void {
-    const missing = [...this.deps.others].filter(([id]) => !this.strangers.has(id));
+  private reportWaiting(missing: readonly FirstMember[], silent: readonly string[]): void {
     if (missing.length === 0) return;
     const namesOf = (isOther: boolean): readonly string[] =>
-      missing.filter(([id]) => this.otherwise.has(id) === isOther).map(([, name]) => name);
-    this.deps.onWaiting(namesOf(false), namesOf(true));
+      missing.filter(({ id }) => this.otherwise.has(id) === isOther).map(nameOf);
+    this.deps.onWaiting({
+      kind: "bootstrap-waiting",
+      unheard: namesOf(false),
+      otherList: namesOf(true),
+      silent,
+    });
   }
 
   private checkRemoval(): void {
@@ -235,9 +266,15 @@ export class Bootstrap {
     if (removal !== null) throw removedError(removal);
   }
 
-  /** Returns the incarnation, null if no member could report it, or undefined to keep polling. */
-  private conclude(answers: ReadonlyMap<NodeId, BootstrapResponse>): number | null | undefined {
-    const { others, isJoining } = this.deps;
+  /**
+   * Returns the incarnation, null if no member could report it, or undefined to keep polling. `answers` are those of the voters, and
+   * `unproven` are the members that have not responded as empty.
+   */
+  private conclude(
+    answers: ReadonlyMap<NodeId, BootstrapResponse>,
+    unproven: readonly FirstMember[],
+  ): number | null | undefined {
+    const others = this.otherVoters;
     const all = [...answers.values()];
     const born = all.filter(({ stage }) => stage === "born").map(({ incarnation }) => incarnation);
     const awaited = born.find((incarnation) => this.foreseen.has(incarnation));
@@ -245,16 +282,15 @@ export class Bootstrap {
     for (const { stage, incarnation } of all) if (stage === "unborn") this.foreseen.add(incarnation);
     const isNew = this.strangers.size >= Math.min(others.size, majoritySize(others.size));
     if (isNew && born.length > 0) return mostFrequent(born);
-    if (isNew && isJoining) return null;
+    if (isNew && this.deps.isJoining) return null;
     // A learner takes no part in choosing the incarnation, and waits for the voters.
-    if (!this.deps.voters.includes(this.deps.self)) return undefined;
-    return this.beginTogether(all) ?? this.choose(answers);
+    if (!this.isVoter) return undefined;
+    return (unproven.length === 0 ? this.beginTogether(all) : undefined) ?? this.choose(answers, unproven);
   }
 
-  /** If all members respond and none has started or follows another, each computes the same sum of their choices. */
+  /** All members are empty. Unless one follows another, each voter computes the same sum of their choices. */
   private beginTogether(answers: readonly BootstrapResponse[]): number | undefined {
-    if (answers.length < this.deps.others.size || this.follows() !== none) return undefined;
-    if (!answers.every(({ stage, follows }) => stage === "unborn" && follows === none)) return undefined;
+    if (this.follows() !== none || answers.some(({ follows }) => follows !== none)) return undefined;
     return 1 + (answers.reduce((sum, { incarnation }) => sum + incarnation, this.ownChoice) % incarnationMax);
   }
 
@@ -264,13 +300,14 @@ export class Bootstrap {
     this.promisedUntilMs = Number.POSITIVE_INFINITY;
   }
 
-  /**
-   * Whether this member starts the cluster: it has the lowest ID among the responders, and enough of them follow it.
-   */
-  private choose(answers: ReadonlyMap<NodeId, BootstrapResponse>): number | undefined {
-    const { self, others, isJoining, clock } = this.deps;
+  /** Whether this member starts the cluster without the `unproven` members: it may offer that, and enough voters follow it. */
+  private choose(
+    answers: ReadonlyMap<NodeId, BootstrapResponse>,
+    unproven: readonly FirstMember[],
+  ): number | undefined {
+    const { self, isJoining, clock } = this.deps;
     const unborn = [...answers].filter(([, { stage }]) => stage === "unborn");
-    const needed = majoritySize(others.size + 1);
+    const needed = majoritySize(this.otherVoters.size + 1);
     const followers = unborn.filter(([, { follows }]) => follows === self).length;
     // A member that still follows itself has already started the cluster and has just not finished yet.
     const isFirst = unborn.every(([id, { follows }]) => follows !== id);
@@ -285,9 +322,24 @@ export class Bootstrap {
     // Wait even if the missing member was heard before: it may have bootstrapped with these and died before reporting
     // it.
     const isPatient = nowMs - (this.majoritySinceMs ?? nowMs) < patienceMs;
-    this.chooses = isMajority && !isPatient && unborn.every(([id]) => self < id);
+    this.chooses = isMajority && !isPatient && this.mayChoose(unborn, unproven);
     if (this.chooses) this.promise(self);
     return undefined;
+  }
+
+  /** A member with an order chooses, unless it follows another. A restore is an order to all, so the lowest ID chooses. */
+  private mayChoose(
+    unborn: readonly (readonly [NodeId, BootstrapResponse])[],
+    unproven: readonly FirstMember[],
+  ): boolean {
+    const { self, origin, life } = this.deps;
+    if (origin !== "") return unborn.every(([id]) => self < id);
+    const without = life?.foundingOrder?.without ?? [];
+    return (
+      unproven.length > 0 &&
+      unproven.every(({ addresses }) => addresses.some((address) => without.includes(address))) &&
+      [none, self].includes(this.follows())
+    );
   }
 
   private follows(): NodeId {
@@ -308,8 +360,9 @@ export class Bootstrap {
     const answers = new Map<NodeId, BootstrapResponse>();
     const question = encodeBootstrapRequest({ chooses: this.chooses, list: this.list });
     this.hesitant.clear();
-    const ask = async (id: NodeId): Promise<void> => {
-      const answer = await this.ask(id, question);
+    const ask = async (member: FirstMember): Promise<void> => {
+      const { id } = member;
+      const answer = await this.ask(member, question);
       if (answer === null) return;
       if (answer.isOtherList) {
         this.otherwise.add(id);
@@ -318,14 +371,15 @@ export class Bootstrap {
       }
       this.otherwise.delete(id);
       answers.set(id, answer);
-      this.strangers.add(id);
+      if (member.isVoter) this.strangers.add(id);
     };
-    await Promise.all([...this.deps.others.keys()].map(ask));
+    await Promise.all(this.polled.map(ask));
     return answers;
   }
 
-  private async ask(id: NodeId, question: Uint8Array): Promise<BootstrapResponse | null> {
-    const { transport, others, origin } = this.deps;
+  private async ask(member: FirstMember, question: Uint8Array): Promise<BootstrapResponse | null> {
+    const { transport, origin } = this.deps;
+    const { id } = member;
     let bytes: Uint8Array;
     try {
       bytes = await transport.request(id, requestKind.freshness, question, { timeoutMs: answerMs });
@@ -336,7 +390,7 @@ export class Bootstrap {
     }
     const answer = decodeBootstrapResponse(bytes);
     if (!answer.isKnown) return answer;
-    const other = `member ${others.get(id) ?? id} knows this member`;
+    const other = `member ${nameOf(member)} knows this member`;
     if (origin !== "") {
       throw definiteError(
         "refused",
@@ -346,10 +400,24 @@ export class Bootstrap {
     if (answer.isRemoved) throw removedError(`${other} as one that was removed`);
     throw definiteError(
       "refused",
-      `${other}, but its disk is empty: its data is lost, including votes and entries that the other members rely on. Replace it: remove it from the cluster and add a member with another name`,
+      `${other}, but its disk is empty: its data is lost, including votes and entries that the other members rely on. Check that its volume is mounted. Otherwise replace it: remove it from the cluster and add a member with another name`,
       { cause: Object.assign(new Error("the data directory is empty"), { code: "wiped" }) },
     );
   }
+}
+
+function nameOf({ id, name }: FirstMember): string {
+  return name === "" ? String(id) : name;
+}
+
+function addressOf(member: FirstMember): string {
+  return member.addresses[0] ?? nameOf(member);
+}
+
+function describeWait(missing: readonly FirstMember[], silent: readonly string[]): string {
+  const text = `waiting for ${missing.map(nameOf).join(", ") || "the other members"}`;
+  if (silent.length === 0) return text;
+  return `${text}. A new cluster needs a response from ${silent.join(", ")}: start these members or, at a first start, take them off every member's list. If this member had data, check its volume`;
 }
 
 function removedError(reason: string): MemberError {

@@ -139,7 +139,7 @@ export class LivenessPhase {
   /**
    * Chooses undamaged voters that form a majority of every configuration that may be in effect: a random majority, or all
    * voters during a membership change. A member that missed the bootstrap may need to learn that from each of the others,
-   * so it is healed only together with all of them.
+   * so it is healed only together with all of them. The bootstrap itself needs every member.
    */
   private chooseCore(takesAll: boolean): readonly Machine[] {
     const { world, random } = this;
@@ -148,8 +148,8 @@ export class LivenessPhase {
       ({ id, brokenBy }) => voters.has(id) && brokenBy === null && !world.atlas.isCharged(id),
     );
     const begun = unbroken.filter(({ hasBegun }) => hasBegun);
-    const isSomebodyLate = begun.length > 0 && begun.length < voters.size && unbroken.length === voters.size;
-    const whole = begun.length === 0 || isSomebodyLate ? unbroken : begun;
+    const isSomebodyLate = begun.length < voters.size && unbroken.length === voters.size;
+    const whole = isSomebodyLate ? unbroken : begun;
     const isEnough = (machines: readonly Machine[]): boolean => {
       const there = new Set(machines.map(({ id }) => id));
       return world.atlas.haveMajorities((voter) => there.has(voter));

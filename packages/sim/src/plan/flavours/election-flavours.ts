@@ -148,7 +148,7 @@ export const deafFollowers: Flavour = {
 };
 
 /**
- * The members of a new cluster start one after another and die during the bootstrap, so some join long after the others
+ * The members of a new cluster start one after another and die during the bootstrap, so some join only after the others
  * have committed entries.
  */
 export const scatteredBirths: Flavour = {
