@@ -10,6 +10,7 @@ import { damageOperator } from "./operators/damage/damage.ts";
 import { encryptionOperator } from "./operators/encryption/encryption.ts";
 import { maintenanceOperator } from "./operators/maintenance/maintenance.ts";
 import { membershipOperator } from "./operators/membership/membership.ts";
+import { missingVolumesOperator } from "./operators/missing-volumes.ts";
 import { neighboursOperator } from "./operators/neighbours/neighbours.ts";
 import { orchestratorOperator } from "./operators/orchestrator/orchestrator.ts";
 import { backupsOperator } from "./operators/recovery/backups.ts";
@@ -61,6 +62,7 @@ export const allWorkloads: readonly Workload[] = [
   archiveRestoreOperator,
   archiveRecoveryOperator,
   volumesWorkload,
+  missingVolumesOperator,
 ];
 
 /** Titles by invariant ID. */

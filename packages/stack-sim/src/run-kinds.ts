@@ -70,6 +70,17 @@ export const volumesRun: RunKind = {
   members: mostlyThree,
 };
 
+/** The share of the other seeds in which servers start without their volumes, in percent. */
+export const missingVolumesPercent = 6;
+
+export const missingVolumesRun: RunKind = {
+  workloads: ["missing-volumes", "writes"],
+  hasOwnArchive: true,
+  weight: 0,
+  activeMs: 1000,
+  members: [3, 3, 3, 5],
+};
+
 export const mixedRun: RunKind = { workloads: null, weight: 1, activeMs: 8000, members: mostlyThree };
 
 export const runKinds: readonly RunKind[] = [
