@@ -99,6 +99,20 @@ test("an order must name every silent address, and counts only until it is withd
   assert.deepEqual(life.silentAddresses, []);
 });
 
+test("a member that was passed over reports the cluster while one founder is down, and founds nothing on an order", async () => {
+  const cluster = new VirtualCluster();
+  cluster.host("a").startWithout("c:7000");
+  cluster.host("b").start();
+  await cluster.ready();
+  cluster.host("b").kill();
+  const life = cluster.host("c").startWithout("a:7000", "b:7000");
+  await cluster.advance(10_000);
+  assert.deepEqual([cluster.host("c").member, life.peers], [null, "no-quorum"]);
+  assert.deepEqual(cluster.events.of("bootstrap-waiting", "c").at(-1)?.event.silent, []);
+  cluster.host("b").start();
+  await cluster.ready();
+});
+
 test("orders at several members at once found one cluster", async () => {
   for (let seed = 1; seed <= 8; seed++) {
     const cluster = new VirtualCluster({ seed, names: ["a", "b", "c", "d", "e"] });

@@ -143,7 +143,7 @@ export type BootstrapDeps = {
   readonly origin: string;
   /** Whether this member was added to a running cluster, and so must not bootstrap one. */
   readonly isJoining: boolean;
-  readonly life: Pick<LifeCycle, "foundingOrder" | "noteSilent"> | undefined;
+  readonly life: Pick<LifeCycle, "foundingOrder" | "noteSilent" | "notePeers"> | undefined;
   /** The reason that peers gave for rejecting this member as removed; null if none did. */
   readonly removal: () => string | null;
   readonly signal?: AbortSignal | undefined;
@@ -234,8 +234,14 @@ export class Bootstrap {
       }
       const missing = this.polled.filter(({ id }) => !answers.has(id));
       // Once a member has a cluster, passing over the others is no remedy.
-      const isUnfounded = this.needsAll && missing.length === unproven.length && this.hesitant.size === 0;
-      const silent = isUnfounded ? missing.map(addressOf) : [];
+      const founder = unproven.find(({ id }) => answers.has(id));
+      if (founder !== undefined)
+        life?.notePeers(
+          "no-quorum",
+          `${nameOf(founder)} belongs to it, and this member is ${describeWait(missing, [])} to join it`,
+        );
+      const silent =
+        this.needsAll && founder === undefined && this.hesitant.size === 0 ? missing.map(addressOf) : [];
       throwIfAborted(signal, describeWait(missing, silent));
       if (clock.now() >= reportAtMs) {
         reportAtMs = clock.now() + reportEveryMs;
