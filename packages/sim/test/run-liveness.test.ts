@@ -173,8 +173,13 @@ test("searching a corrupt log for a membership change does not abort the run", (
   assert.equal(mayHoldChange(view), true);
 });
 
-test("a founder whose peers have crashed during the bootstrap, and have repeated it, joins them", async () => {
-  const { verdict, coverage } = await runPlan(swarmPlan(9_700_599), { checkers: allCheckers });
+test("a founder whose peer has crashed during the bootstrap, and has repeated it with the third, joins them", async () => {
+  const crash: Fault = {
+    ...{ id: "f", atMs: 30, durationMs: 1, selector: { mode: "x-names", value: ["c"] } },
+    ...{ kind: "pod-kill", losesPower: true, keepsUnsyncedPercent: 0 },
+  };
+  const plan = { ...calm(11), latency: { minUs: 200, meanUs: 10_000 }, faults: [crash] };
+  const { verdict, coverage } = await runPlan(plan, { checkers: allCheckers });
   assert.deepEqual([verdict.kind, coverage.get("life wiped")], ["pass", 1]);
 });
 

@@ -115,7 +115,9 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
     streams.stream(`draws ${name}`).chance(percent * 10_000);
   const pick = <Value>(name: string, values: readonly Value[]): Value =>
     streams.stream(`value ${name}`).pick(values);
-  const other = isDrawn("missing volumes", missingVolumesPercent) ? missingVolumesRun : pickInRotation(seed, runKinds).choice;
+  const other = isDrawn("missing volumes", missingVolumesPercent)
+    ? missingVolumesRun
+    : pickInRotation(seed, runKinds).choice;
   const usual = isDrawn("volumes", volumesPercent) ? volumesRun : other;
   const turn = options.workloads === undefined ? usual : mixedRun;
   const hasOperator = turn.workloads?.some((name) => name in operatorPercents) === true;

@@ -50,14 +50,19 @@ async function startWithoutVolumes(round: Round): Promise<void> {
   if (count >= machines.length) return;
   const empty = random.sample(machines, count);
   const [name, keep] = round.nextOf("others", Object.entries(others));
-  round.note(`${empty.map((one) => one.name).join(", ")} start without their volumes; the others are ${name}`);
+  round.note(
+    `${empty.map((one) => one.name).join(", ")} start without their volumes; the others are ${name}`,
+  );
   await stop(round, machines);
   const volumes = new Map(empty.map((machine) => [machine, dataDirOf(machine)]));
   for (const { flags, directory, expectedExits } of empty) {
     flags.set("data-dir", `${directory}/unmounted-${round.number}`);
     expectedExits.add(wipedExit);
   }
-  const end = keep(round, machines.filter((one) => !empty.includes(one)));
+  const end = keep(
+    round,
+    machines.filter((one) => !empty.includes(one)),
+  );
   start(empty);
   await expectNoFounding(round, empty, outageMs);
   await stop(round, empty);
@@ -72,11 +77,16 @@ async function startWithoutVolumes(round: Round): Promise<void> {
 }
 
 /** These servers have started empty, and no cluster can admit them, so one with data has founded a cluster. */
-async function expectNoFounding(round: Round, machines: readonly ServerMachine[], forMs: number): Promise<void> {
+async function expectNoFounding(
+  round: Round,
+  machines: readonly ServerMachine[],
+  forMs: number,
+): Promise<void> {
   const infrastructure = infrastructureOf(round.testbed);
   for (const endMs = round.nowMs + forMs; round.nowMs < endMs; await round.sleep(100)) {
     const founder = machines.find((machine) => infrastructure.hasData(machine));
-    if (founder !== undefined) round.fail("XU1", `${founder.name} has founded a cluster that nobody asked for`);
+    if (founder !== undefined)
+      round.fail("XU1", `${founder.name} has founded a cluster that nobody asked for`);
   }
 }
 
@@ -85,5 +95,7 @@ function start(machines: readonly ServerMachine[]): void {
 }
 
 async function stop({ random }: Round, machines: readonly ServerMachine[]): Promise<void> {
-  await Promise.all(machines.map((one) => one.stop(random.pick(["gracefully", "kill", "power-loss"] as const))));
+  await Promise.all(
+    machines.map((one) => one.stop(random.pick(["gracefully", "kill", "power-loss"] as const))),
+  );
 }
