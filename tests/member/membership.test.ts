@@ -4,6 +4,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { until } from "@quorate/testkit";
 import { RealCluster, type RealMember } from "./counter-cluster.ts";
 
 /** Retries a membership change, because any member may report no leader during an election. */
@@ -59,15 +60,18 @@ test("one member grows to three, and a dead one is replaced", async (t) => {
   assert.equal(await cluster.add1("default", [first, fourth]), 6);
 });
 
-test("a new cluster of three serves with two, and the third joins later", async (t) => {
+test("a new cluster of three waits for the third member, and serves once it starts", async (t) => {
   const cluster = await RealCluster.make(t, ["a", "b", "c"]);
   const present = [cluster.member("a"), cluster.member("b")];
   for (const member of present) member.start();
-  await cluster.leader(present);
-  assert.equal(await cluster.add1("default", present), 1);
+  // The third report comes after the time that a majority waits before it may bootstrap alone.
+  const hasWaited = ({ lines }: RealMember): boolean =>
+    lines.filter((line) => line.includes("waiting for c;")).length >= 3;
+  await until(() => present.every(hasWaited));
   const late = cluster.member("c");
   late.start();
   await cluster.leader();
+  assert.equal(await cluster.add1("default", present), 1);
   assert.equal(await cluster.add1("default", [late]), 2);
   assert.equal((await cluster.agreement()).get("default"), 2);
 });

@@ -91,7 +91,7 @@ test("a free lock: a retry at another member keeps it when the first call cleans
 test("a free lock: a cancelled call leaves no key while a member has never started", async () => {
   const kit = new ServerKit({ names: ["a", "b", "c"] });
   const peers = { a: "a:2380", b: "b:2380", c: "c:2380" };
-  await kit.time.run(Promise.all(["a", "b"].map((member) => kit.start(member, { peers }))));
+  await kit.time.run(Promise.all([kit.start("a", { peers }, [peers.c]), kit.start("b", { peers })]));
   await kit.time.advance(2000);
   await kit.leader.call(leaseService.methods.leaseGrant, { id: 2n, ttl: 1000 });
   for (const server of kit.servers.values()) {
