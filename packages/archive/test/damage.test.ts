@@ -273,7 +273,7 @@ scenario("a late static founder joins its cluster between the first snapshot and
       return apply();
     };
   }
-  await Promise.all([first.start(), second.start()]);
+  await Promise.all([first.startWithout(late), second.start()]);
   await first.client.auth.addUser("root", "secret");
   await site.until(() => site.records("snapshot").length > 0);
   await late.start();

@@ -389,7 +389,7 @@ scenario(
     const listOf = (...machines: readonly Machine[]): string =>
       machines.map(({ name, ip }) => `${name}=http://${ip}:2380`).join();
     for (const { flags } of [first, second, late]) flags.set("initial-cluster", listOf(first, second, late));
-    await Promise.all([first.start(), second.start()]);
+    await Promise.all([first.startWithout(late), second.start()]);
     await archiveKey(first, "a");
     await late.start();
     await archiveKey(late, "b");
@@ -416,7 +416,7 @@ scenario(
     const [first, second, late] = machines;
     for (const { flags } of machines)
       flags.set("initial-cluster", machines.map(({ name, ip }) => `${name}=http://${ip}:2380`).join());
-    await Promise.all([first.start(), second.start()]);
+    await Promise.all([first.startWithout(late), second.start()]);
     await archiveKey(first, "a");
     late.link = unreachable;
     await late.start();

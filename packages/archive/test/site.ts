@@ -5,7 +5,7 @@ import { posix } from "node:path";
 import { test } from "node:test";
 import { type Client, type ClientOptions, createClient } from "@quorate/client";
 import { readSettings } from "@quorate/daemon";
-import { type Server, startSimulatedServer, supervise } from "@quorate/daemon/assembly";
+import { InitHandler, type Server, startSimulatedServer, supervise } from "@quorate/daemon/assembly";
 import { readArguments } from "@quorate/daemon/config";
 import { toError } from "@quorate/foundation";
 import type { ReplicaRole, SourcedEvent } from "@quorate/member";
@@ -225,6 +225,7 @@ export class Machine {
   private readonly disk: MachineDisk;
   private gate = new ProcessGate();
   private ownClient: Client | null = null;
+  private init: InitHandler | undefined;
 
   constructor(site: Site, name: string, ip: string) {
     const { time, streams, plan } = site.testbed.world;
@@ -292,6 +293,13 @@ export class Machine {
     this.ownClient = null;
     this.hasEnded = false;
     await this.serve(this.gate);
+  }
+
+  /** Starts a static member, and runs `quorate init --without` there for the other machine. */
+  async startWithout({ ip }: Machine): Promise<void> {
+    const without = [`${ip}:2380`];
+    this.init = new InitHandler(this.site.testbed.clock, without);
+    await Promise.all([this.start(), this.init.order({ without, patienceMs: 5000 })]);
   }
 
   async stop(): Promise<void> {
@@ -442,6 +450,7 @@ export class Machine {
           {
             ...options,
             ...(this.isTemporary && { replica: this.replica }),
+            init: this.init,
             log: { write },
             onEvent,
             messageEvents: false,

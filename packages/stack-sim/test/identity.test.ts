@@ -478,6 +478,14 @@ scenario(
   },
 );
 
+/** Starts the empty static members `b` and `c`, and orders them to pass over `a`. */
+async function foundWithoutFirst(cluster: SelfFormingCluster): Promise<void> {
+  cluster.start("bc");
+  const [first = assert.fail(), second = assert.fail()] = cluster.machines("ab");
+  assert.equal(await cluster.testbed.init(second, [new URL(first.peerUrl).host]), "founded");
+  await cluster.until(() => haveLeader(cluster, "bc"));
+}
+
 /** Only `a` stores the first state, and the others bootstrap again while it is cut off. Returns the end of the partition. */
 async function bootstrapTwice(cluster: SelfFormingCluster): Promise<() => void> {
   cluster.makeStatic("abc");
@@ -489,8 +497,7 @@ async function bootstrapTwice(cluster: SelfFormingCluster): Promise<() => void> 
   while (!first.hasData(first.flags.get("data-dir") ?? "")) await cluster.sleep(0.1);
   const heal = cluster.partition("a");
   await cluster.wipe("bc");
-  cluster.start("bc");
-  await cluster.until(() => haveLeader(cluster, "bc"));
+  await foundWithoutFirst(cluster);
   return heal;
 }
 
@@ -530,8 +537,7 @@ scenario(
     await cluster.sleep(1000);
     await cluster.stop("a");
     await cluster.wipe("bc");
-    cluster.start("bc");
-    await cluster.until(() => haveLeader(cluster, "bc"));
+    await foundWithoutFirst(cluster);
     await untilRefused(cluster);
   },
 );

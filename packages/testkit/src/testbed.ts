@@ -6,7 +6,7 @@ import type { Bucket } from "@quorate/archive";
 import type { MemoryBudget } from "@quorate/budget";
 import type { ClientOptions } from "@quorate/client";
 import type { Clock } from "@quorate/foundation";
-import type { Member, MemberEvent } from "@quorate/member";
+import type { InitReport, Member, MemberEvent } from "@quorate/member";
 import type { StoreHost } from "@quorate/store-member/node";
 
 /** A machine that can run one server. */
@@ -102,6 +102,8 @@ export type Infrastructure = {
   /** Makes an application's monotonic clock run fast by this many parts per million, until a fault changes that. */
   setDrift(application: Application, ppm: number): void;
   isPaused(application: Application): boolean;
+  /** Runs `quorate init` on a machine, and resolves to its outcome; null if no server runs there, or it dies meanwhile. */
+  init(machine: ServerMachine, without: readonly string[]): Promise<InitReport["outcome"] | null>;
   /** Whether a machine's data directory belongs to a member. */
   hasData(machine: ServerMachine): boolean;
   /** The member of a server that has started; null if there is none. */

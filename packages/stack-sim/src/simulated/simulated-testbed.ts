@@ -251,6 +251,17 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     return gate.isPaused;
   }
 
+  async init(
+    { init, machine: { process } }: SimulatedMachine,
+    without: readonly string[],
+  ): ReturnType<Infrastructure["init"]> {
+    if (init === null || process === null) return null;
+    const died = new AbortController();
+    process.gate.onDeath(() => died.abort());
+    const { outcome } = await init.order({ without, patienceMs: 5000 }, died.signal);
+    return died.signal.aborted ? null : outcome;
+  }
+
   hasData(machine: SimulatedMachine): boolean {
     return machine.hasData(machine.flags.get("data-dir") as string);
   }
@@ -525,7 +536,12 @@ class SimulatedMachine implements ServerMachine {
     };
     const archiveUrl = (this.outsiderFlags ?? this.flags).get("archive");
     const bucket = archiveUrl === undefined ? undefined : testbed.bucketFor(host, archiveUrl);
-    this.init = new InitHandler(testbed.clock);
+    this.init = new InitHandler(
+      testbed.clock,
+      settings.join === undefined
+        ? settings.initialCluster.flatMap(({ peerUrls }) => peerUrls.map((url) => new URL(url).host))
+        : [],
+    );
     const options: Parameters<typeof startSimulatedServer>[2] = {
       init: this.init,
       exitOnFailure: false,
