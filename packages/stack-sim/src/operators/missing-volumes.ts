@@ -5,8 +5,11 @@
 import { majoritySize } from "@quorate/raft";
 import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../run/round.ts";
+import { expectNoFounding, foundingInvariants, orderFounding, setExpect } from "./founding.ts";
 import { OperatorSession } from "./operator-session.ts";
-import { dataDirOf } from "./recovery/new-cluster.ts";
+import { deployMisplaced } from "./orchestrator/misplaced-pods.ts";
+import { addressOf, dataDirOf } from "./recovery/new-cluster.ts";
+import { joinName, publish } from "./self-forming/addresses.ts";
 
 /** Longer than any wait after which servers have founded a cluster by themselves. */
 const outageMs = 9000;
@@ -32,23 +35,49 @@ export const missingVolumesOperator: Workload = {
   name: "missing-volumes",
   percent: 0,
   needsInfrastructure: true,
-  invariants: { XU1: "no cluster that keeps data is founded unless a person has asked for it" },
-  run: (round) =>
-    round.operate(async () => {
+  invariants: foundingInvariants,
+  bootstrap,
+  async run(round) {
+    await round.operate(async () => {
       await round.think(round.random.below(2 * round.activeMs));
       await round.exclusively("membership", () => startWithoutVolumes(round));
-    }),
+    });
+    await round.healed;
+    const place = round.nextOf("pods", [null, "volumes", null, "archive"] as const);
+    if (place !== null) await deployMisplaced(round, place, outageMs);
+  },
 };
+
+/** The servers find each other by a name, or have a static list, of which one member may be passed over and start later. */
+async function bootstrap(round: Round, founders: readonly ServerMachine[]): Promise<void> {
+  const { random, testbed } = round;
+  if (random.chance(500_000)) {
+    for (const { flags } of testbed.machines) {
+      flags.delete("initial-cluster");
+      flags.delete("initial-advertise-peer-urls");
+      flags.set("join", joinName);
+    }
+    setExpect(round, founders.length);
+    publish(round, founders);
+  }
+  const late = round.hasFlag("join")
+    ? []
+    : random.sample(founders, random.below(Math.min(2, founders.length - 1)));
+  const first = founders.filter((machine) => !late.includes(machine));
+  start(first);
+  await orderFounding(round, first, late.map(addressOf));
+  start(late);
+}
 
 async function startWithoutVolumes(round: Round): Promise<void> {
   const { random, enabledMachines: machines } = round;
   await OperatorSession.run(round, round.startApplication("platform"), async (session) => {
     for (const machine of machines) await session.untilVoting(machine);
   });
-  // A list whose every address is empty asks for a new cluster.
-  const count = random.between(majoritySize(machines.length), machines.length - 1);
-  if (count >= machines.length) return;
-  const empty = random.sample(machines, count);
+  // With other flags, servers that are all empty are asked to found a cluster.
+  const countMax = machines.length - (round.hasFlag("expect") ? 0 : 1);
+  if (countMax < majoritySize(machines.length)) return;
+  const empty = random.sample(machines, random.between(majoritySize(machines.length), countMax));
   const [name, keep] = round.nextOf("others", Object.entries(others));
   round.note(
     `${empty.map((one) => one.name).join(", ")} start without their volumes; the others are ${name}`,
@@ -73,21 +102,7 @@ async function startWithoutVolumes(round: Round): Promise<void> {
   round.note("the volumes are back");
   end();
   start(empty);
-  round.mark(`the others are ${name}`);
-}
-
-/** These servers have started empty, and no cluster can admit them, so one with data has founded a cluster. */
-async function expectNoFounding(
-  round: Round,
-  machines: readonly ServerMachine[],
-  forMs: number,
-): Promise<void> {
-  const infrastructure = infrastructureOf(round.testbed);
-  for (const endMs = round.nowMs + forMs; round.nowMs < endMs; await round.sleep(100)) {
-    const founder = machines.find((machine) => infrastructure.hasData(machine));
-    if (founder !== undefined)
-      round.fail("XU1", `${founder.name} has founded a cluster that nobody asked for`);
-  }
+  round.mark(empty.length === machines.length ? "all are missing" : `the others are ${name}`);
 }
 
 function start(machines: readonly ServerMachine[]): void {

@@ -4,6 +4,7 @@
 
 import type { Round, Workload } from "../../run/round.ts";
 import { provideAllKeys } from "../encryption/key-files.ts";
+import { orderFounding, setExpect } from "../founding.ts";
 import { OperatorSession, operatorKey } from "../operator-session.ts";
 import { removedExit } from "../provisioning.ts";
 import { joinName, publish } from "../self-forming/addresses.ts";
@@ -40,11 +41,13 @@ export const archiveRecoveryOperator: Workload = {
     for (const { flags } of round.testbed.machines) {
       flags.delete("initial-cluster");
       flags.delete("initial-advertise-peer-urls");
-      flags.set("join", joinName).set("bootstrap-expect", String(founders.length));
+      flags.set("join", joinName);
       flags.set("autopilot-stable-time", "200ms");
     }
+    setExpect(round, founders.length);
     publish(round, founders);
     for (const machine of founders) machine.start();
+    await orderFounding(round, founders);
   },
   async run(round) {
     if (round.number > 1) return;

@@ -51,6 +51,7 @@ const tasks: Readonly<Record<string, Task>> = {
       for (const [at, spare] of spares.entries())
         startOutsider(round, spare, {
           "listen-peer-urls": urls[at] as string,
+          expect: "0",
           "bootstrap-expect": String(spares.length),
         });
       await round.sleep(3000);
@@ -182,7 +183,7 @@ export function startOutsider(
   given: Readonly<Record<string, string>>,
 ): void {
   const inherited = [...machine.flags].filter(([flag]) =>
-    /^(?:encryption|autopilot|bootstrap|bcrypt|initial-cluster-token)/.test(flag),
+    /^(?:encryption|autopilot|bootstrap|expect|bcrypt|initial-cluster-token)/.test(flag),
   );
   const flags = {
     ...Object.fromEntries(inherited),

@@ -21,7 +21,10 @@ export class Deployment {
   readonly dns: NameServer;
   readonly work: Work;
   expect: number;
-  /** These three apply to the pods that start from now on. */
+  /** These five apply to the pods that start from now on. */
+  bootstrap: "manual" | "auto" = "auto";
+  /** Whether a pod's volume is missing, or its archive has a wrong prefix. */
+  isMisplaced = false;
   peers: readonly string[] | undefined;
   recoverAfterMs: number | undefined;
   isTemporary = true;
@@ -62,6 +65,27 @@ export class Deployment {
   /** Resolves when the new pods are ready. */
   start(count: number): Promise<void> {
     return this.untilReady(Array.from({ length: count }, () => this.launch()));
+  }
+
+  /** The first deploy, with its one order if the pods need that. */
+  async found(count: number): Promise<void> {
+    const { round } = this;
+    const pods = Array.from({ length: count }, () => this.launch());
+    if (this.bootstrap === "manual" && (this.hasArchive || !this.isTemporary)) {
+      await this.expectNoFounding(round.random.pick([0, 1000, 5000]));
+      const { outcome, message } = await round.random.pick(pods).init();
+      if (outcome !== "founded") round.fail("XO3", `quorate init has founded no cluster: ${message}`);
+      round.mark("pods founded by an order");
+    }
+    await this.untilReady(pods);
+  }
+
+  /** Watches pods that have all started without data. */
+  async expectNoFounding(forMs: number): Promise<void> {
+    await this.round.sleep(forMs);
+    const founder = this.pods.find(({ isReady, member }) => isReady || member !== null);
+    if (founder !== undefined)
+      this.round.fail("XU1", `${founder.name} has founded a cluster that nobody asked for`);
   }
 
   /** Each pod begins its work when it is ready. */
@@ -267,7 +291,7 @@ export class Deployment {
     isResumed = false,
     endedTags: readonly number[] = [],
   ): Pod {
-    const { round, recoverAfterMs, peers } = this;
+    const { round, recoverAfterMs, peers, bootstrap, isMisplaced } = this;
     const lookUp = (asking: Pod) => this.dns.lookUp(asking, this.dnsLagMs);
     const pod = new Pod(round, name, this.expect, this.hasArchive, isTemporary, {
       application,
@@ -276,6 +300,8 @@ export class Deployment {
       lookUp,
       recoverAfterMs,
       peers,
+      bootstrap,
+      isMisplaced,
     });
     round.note(`starting ${name} at ${pod.address}`);
     return pod;

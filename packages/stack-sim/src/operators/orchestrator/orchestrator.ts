@@ -107,7 +107,7 @@ async function prepareSteps(deployment: Deployment): Promise<readonly NamedStep[
   const { random } = deployment.round;
   deployment.dnsLagMs = random.pick([0, 0, 300, 3000]);
   deployment.hasArchive = random.chance(250_000);
-  await deployment.start(deployment.expect);
+  await deployment.found(deployment.expect);
   return [
     random.pick(Object.entries(steps).filter(([name]) => !deployment.hasArchive || name === "recreate")),
   ];
@@ -135,7 +135,7 @@ async function prepareIncident(deployment: Deployment, first: string): Promise<r
   deployment.round.note(
     `expect ${deployment.expect}, grace ${graceMs} ms${isDefault ? " by default" : ""}, DNS lag ${deployment.dnsLagMs} ms, TTL ${work.ttlSeconds} s`,
   );
-  await deployment.start(deployment.expect + extraPods);
+  await deployment.found(deployment.expect + extraPods);
   await deployment.untilWorking();
   if (second === null) return [];
   const [name, incident] = second;
@@ -164,6 +164,7 @@ export const orchestratorOperator: Workload = {
     const { random } = round;
     await round.healed;
     const deployment = new Deployment(round, random.pick([1, 1, 3, 3, 3, 3, 3, 5]));
+    deployment.bootstrap = "manual";
     const first = round.nextOf("step", Object.entries({ ...steps, ...incidents }));
     const further = await (first[0] in incidents ? prepareIncident : prepareSteps)(deployment, first[0]);
     for (const [name, step] of [first, ...further]) {

@@ -7,7 +7,7 @@ import { applyHoldNotice, createEmbeddedClient } from "@quorate/client/embedded"
 import { startSimulatedServer } from "@quorate/daemon/assembly";
 import { completeSettings } from "@quorate/daemon/embedded";
 import { pause } from "@quorate/foundation";
-import { clusterIdOf, type Member } from "@quorate/member";
+import { clusterIdOf, type InitReport, type Member } from "@quorate/member";
 import { openDiscovery } from "@quorate/member/node";
 import {
   announceExit,
@@ -46,6 +46,10 @@ type PodOptions = {
   /** Resolves the name of the pods. Default: the testbed's name server. */
   readonly lookUp?: (pod: Pod) => Promise<readonly string[]>;
   readonly recoverAfterMs?: number | undefined;
+  /** Default: `auto`. */
+  readonly bootstrap?: "manual" | "auto";
+  /** Whether its volume is missing, or its archive has a wrong prefix. */
+  readonly isMisplaced?: boolean;
   /** Addresses in place of that name. */
   readonly peers?: readonly string[] | undefined;
 };
@@ -98,22 +102,25 @@ export class Pod {
     this.leases = new ProcessLeases(host.random.below(tagsMax));
     this.endedTags = new Set(more.endedTags);
     this.address = `${ip}:2380`;
-    // Simulated links have no TLS.
-    const { peerSecret: _, ...given } = planJoin({
+    const archive = { ...podArchive, ...(more.isMisplaced && { url: `${podArchive.url}-typo` }) };
+    const dataDir = `${application.directory}${more.isMisplaced ? "-unmounted" : ""}`;
+    const plan = planJoin({
       peers: peers ?? serviceName,
       expect,
       name,
       host: ip,
       secret: "-".repeat(16),
-      // The pod chooses its directory.
-      temporary: true,
-      ...(hasArchive && { archive: podArchive }),
+      ...(isTemporary ? { temporary: true } : { dataDir }),
+      bootstrap: more.bootstrap ?? "auto",
+      ...(hasArchive && { archive }),
       ...(recoverAfterMs !== undefined && {
         server: { autopilot: { recoverAfterMs } },
       }),
-    }).server;
-    const bucket = infrastructureOf(round.testbed).bucketFor(host, podArchive.url);
-    const settings = completeSettings({ ...given, dataDir: application.directory });
+    });
+    // Simulated links have no TLS.
+    const { peerSecret: _, ...given } = plan.server;
+    const bucket = infrastructureOf(round.testbed).bucketFor(host, archive.url);
+    const settings = completeSettings({ ...given, dataDir });
     const log = {
       write: (level: string, text: string, fields: Readonly<Record<string, unknown>> = {}): void => {
         if (fields["event"] === "archive-failed" && fields["lastCopy"] === true) this.isUnarchived = true;
@@ -151,6 +158,7 @@ export class Pod {
         router,
         record: this.record,
         isTemporary,
+        awaitsInit: plan.awaitsInit,
         asClient: isTemporary ? "enough" : "full",
       },
       start: async (own) => {
@@ -240,6 +248,11 @@ export class Pod {
       .catch((error: unknown) =>
         round.fail("X4", `${this.name} cannot leave its directory: ${String(error)}`),
       );
+  }
+
+  /** Runs `quorate init` in the pod. */
+  init(): Promise<InitReport> {
+    return this.replica.init.order({ without: [], patienceMs: 20_000 });
   }
 
   /** Like the `exit` event, during which the application runs no more. */

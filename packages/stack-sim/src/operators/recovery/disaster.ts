@@ -7,6 +7,7 @@ import { clusterIdOf } from "@quorate/member";
 import type { Application, ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
 import { provideAllKeys } from "../encryption/key-files.ts";
+import { expectOf } from "../founding.ts";
 import { OperatorSession } from "../operator-session.ts";
 import { addMember, memberOn, readMembership, retire, spareMachines } from "../provisioning.ts";
 import { assignAddresses, publish } from "../self-forming/addresses.ts";
@@ -250,7 +251,7 @@ async function growByJoining(round: Round, client: Client, size: number): Promis
   for (const machine of spare) await retire(round, machine);
   const session = new OperatorSession(round, round.startApplication("platform"));
   // Fewer start at once than could found a cluster of their own.
-  const atOnce = Math.max(1, Number(machines[0]?.flags.get("bootstrap-expect")) - 1);
+  const atOnce = Math.max(1, expectOf(machines[0] as ServerMachine) - 1);
   do {
     const added = spare.splice(0, Math.min(atOnce, size - round.enabledMachines.length));
     assignAddresses(round, added);

@@ -4,6 +4,7 @@
 
 import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
+import { orderFounding, setExpect } from "../founding.ts";
 import { assignAddresses, joinName, publish } from "./addresses.ts";
 
 /** Longer than the other nodes wait for a silent one before they start a new ballot. */
@@ -40,6 +41,7 @@ const disturbances: Readonly<
 export async function bootstrap(round: Round, founders: readonly ServerMachine[]): Promise<void> {
   const { random, testbed } = round;
   configure(round, founders.length);
+  setExpect(round, founders.length);
   const extras = random.pick(founders.length === 1 ? [0, 1, 1, 2] : [0, 0, founders.length < 5 ? 1 : 0]);
   const nodes = testbed.machines.slice(0, founders.length + extras);
   assignAddresses(round, nodes);
@@ -50,14 +52,13 @@ export async function bootstrap(round: Round, founders: readonly ServerMachine[]
     machine.start();
     await round.sleep(random.below(random.pick([1, 300])));
   }
-  await disturb(round, nodes);
+  await Promise.all([orderFounding(round, nodes), disturb(round, nodes)]);
   round.mark(`bootstrap, ${name}`);
 }
 
 function configure({ random, testbed }: Round, expected: number): void {
   const common = {
     join: joinName,
-    "bootstrap-expect": String(expected),
     "autopilot-stable-time": random.pick(["200ms", "1000ms", "2000ms"]),
     "autopilot-dead-voter-time": random.pick(["1000ms", "3000ms"]),
     // Removed standbys come back without data, and with one expected founder they would be a quorum.

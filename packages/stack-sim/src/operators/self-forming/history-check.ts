@@ -5,6 +5,7 @@
 import type { ConfigVersion } from "@quorate/member";
 import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
+import { expectOf } from "../founding.ts";
 import { checkChange } from "./decisions.ts";
 
 /** The IDs of the members that an operator has removed, which may leave fewer voters than wanted. */
@@ -54,8 +55,8 @@ export class HistoryCheck {
     }
   }
 
-  private checkVoters({ flags }: ServerMachine, history: readonly ConfigVersion[]): void {
-    let wanted = Number(flags.get("bootstrap-expect"));
+  private checkVoters(machine: ServerMachine, history: readonly ConfigVersion[]): void {
+    let wanted = expectOf(machine);
     let before = wanted;
     let isPaused = false;
     for (const [at, after] of history.entries()) {
