@@ -78,7 +78,7 @@ export const missingVolumesRun: RunKind = {
   hasOwnArchive: true,
   weight: 0,
   activeMs: 1000,
-  members: [3, 3, 3, 5],
+  members: [3, 3, 5],
 };
 
 export const mixedRun: RunKind = { workloads: null, weight: 1, activeMs: 8000, members: mostlyThree };

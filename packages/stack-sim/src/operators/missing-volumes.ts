@@ -57,7 +57,8 @@ async function bootstrap(round: Round, founders: readonly ServerMachine[]): Prom
       flags.delete("initial-advertise-peer-urls");
       flags.set("join", joinName);
     }
-    setExpect(round, founders.length);
+    // Of five servers, three empty ones are then enough founders.
+    setExpect(round, Math.min(3, founders.length));
     publish(round, founders);
   }
   const late = round.hasFlag("join")
@@ -78,7 +79,12 @@ async function startWithoutVolumes(round: Round): Promise<void> {
   const countMax = machines.length - (round.hasFlag("expect") ? 0 : 1);
   if (countMax < majoritySize(machines.length)) return;
   const empty = random.sample(machines, random.between(majoritySize(machines.length), countMax));
-  const [name, keep] = round.nextOf("others", Object.entries(others));
+  // Beside standbys, the others may be a majority of the voters, and would admit the empty servers.
+  const hasStandbys = round.hasFlag("join") && machines.length > 3;
+  const [name, keep] = round.nextOf(
+    "others",
+    Object.entries(others).filter(([one]) => !hasStandbys || one !== "running"),
+  );
   round.note(
     `${empty.map((one) => one.name).join(", ")} start without their volumes; the others are ${name}`,
   );
