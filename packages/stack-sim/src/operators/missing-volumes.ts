@@ -17,17 +17,13 @@ const outageMs = 9000;
 /** How a static member exits when another one knows it. */
 const wipedExit = /its disk is empty/;
 
-/** What the servers that keep their volumes do. Each returns a function that ends it. */
+/** How the servers that keep their volumes are silent. Each returns a function that ends it. */
 const others: Readonly<Record<string, (round: Round, machines: readonly ServerMachine[]) => () => void>> = {
   down: (_, machines) => () => start(machines),
   partitioned(round, machines) {
     const heal = infrastructureOf(round.testbed).partition(machines);
     start(machines);
     return heal;
-  },
-  running(_, machines) {
-    start(machines);
-    return () => undefined;
   },
 };
 
@@ -79,12 +75,7 @@ async function startWithoutVolumes(round: Round): Promise<void> {
   const countMax = machines.length - (round.hasFlag("expect") ? 0 : 1);
   if (countMax < majoritySize(machines.length)) return;
   const empty = random.sample(machines, random.between(majoritySize(machines.length), countMax));
-  // Beside standbys, the others may be a majority of the voters, and would admit the empty servers.
-  const hasStandbys = round.hasFlag("join") && machines.length > 3;
-  const [name, keep] = round.nextOf(
-    "others",
-    Object.entries(others).filter(([one]) => !hasStandbys || one !== "running"),
-  );
+  const [name, keep] = round.nextOf("others", Object.entries(others));
   round.note(
     `${empty.map((one) => one.name).join(", ")} start without their volumes; the others are ${name}`,
   );
@@ -100,13 +91,21 @@ async function startWithoutVolumes(round: Round): Promise<void> {
   );
   start(empty);
   await expectNoFounding(round, empty, outageMs);
+  // Beside standbys, the others may be a majority of the voters, and would admit the empty servers.
+  const hasStandbys = round.hasFlag("join") && machines.length > 3;
+  const returnFirst = !hasStandbys && random.chance(500_000);
+  if (returnFirst) {
+    round.note("the others are back");
+    end();
+    await expectNoFounding(round, empty, outageMs / 2);
+  }
   await stop(round, empty);
   for (const [{ flags, expectedExits }, dataDir] of volumes) {
     flags.set("data-dir", dataDir);
     expectedExits.delete(wipedExit);
   }
   round.note("the volumes are back");
-  end();
+  if (!returnFirst) end();
   start(empty);
   round.mark(empty.length === machines.length ? "all are missing" : `the others are ${name}`);
 }
