@@ -2,7 +2,6 @@
  * A majority of the servers, or all, start without their volumes, which return later. Nobody asks for a new cluster meanwhile.
  */
 
-import { majoritySize } from "@quorate/raft";
 import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../run/round.ts";
 import { expectNoFounding, foundingInvariants, orderFounding, setExpect } from "./founding.ts";
@@ -73,8 +72,9 @@ async function startWithoutVolumes(round: Round): Promise<void> {
   });
   // With other flags, servers that are all empty are asked to found a cluster.
   const countMax = machines.length - (round.hasFlag("expect") ? 0 : 1);
-  if (countMax < majoritySize(machines.length)) return;
-  const empty = random.sample(machines, random.between(majoritySize(machines.length), countMax));
+  const majority = Math.floor(machines.length / 2) + 1;
+  if (countMax < majority) return;
+  const empty = random.sample(machines, random.between(majority, countMax));
   const [name, keep] = round.nextOf("others", Object.entries(others));
   round.note(
     `${empty.map((one) => one.name).join(", ")} start without their volumes; the others are ${name}`,
