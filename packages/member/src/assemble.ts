@@ -21,7 +21,7 @@ import { PeerServer } from "./cluster/peer-server.ts";
 import { publish } from "./cluster/publisher.ts";
 import { sendRemovalNotice } from "./cluster/removal-notice.ts";
 import { decodePromises, decodeQuestion, encodeMessage } from "./discovery/messages.ts";
-import { type BootstrapGuard, type FormingSettings, namesToJoin } from "./discovery/settings.ts";
+import { type FormingSettings, namesToJoin } from "./discovery/settings.ts";
 import type { SourcedEvent } from "./event.ts";
 import type { IdentityGuard } from "./identity/identity-guard.ts";
 import { memberIdOf, voterListId } from "./ids.ts";
@@ -93,8 +93,6 @@ export type MemberSettings<Result> = FormingSettings &
      * empty. Ignored after bootstrap.
      */
     readonly origin?: ClusterOrigin;
-    /** @internal */
-    readonly bootstrapGuard?: BootstrapGuard;
     readonly stateMachine: StateMachine<Result>;
     /** Default `default`: elections after 150–300 ms, heartbeats every 50 ms. */
     readonly profile?: TimingProfile;
@@ -258,7 +256,6 @@ async function assemble<Result>(
             random,
             wallNow,
             signal: settings.signal,
-            guard: settings.bootstrapGuard,
             expiry: seams.lostMajority?.forNewcomer(forming.self) ?? null,
             onWaiting,
             emit: (event) => emit({ source: "member", event }),
@@ -396,7 +393,7 @@ async function assemble<Result>(
  */
 async function openLog<Result>(
   seams: MemberSeams,
-  { stateMachine, join, origin, bootstrapGuard, signal }: MemberSettings<Result>,
+  { stateMachine, join, origin, signal }: MemberSettings<Result>,
   bootstrap: Bootstrap,
   gate: Gate,
   onWaiting: (step: Decision) => void,
@@ -407,8 +404,6 @@ async function openLog<Result>(
   try {
     if (origin === undefined) checkNewMember(stateMachine);
     else checkOrigin(stateMachine.durable ?? null, origin);
-    const guard = origin === undefined ? bootstrapGuard : undefined;
-    await guard?.enter();
     const empty = origin === undefined ? life : undefined;
     const found = await whileEmpty(empty, signal, async () => {
       gate.noteEmpty(bootstrap);
@@ -417,8 +412,6 @@ async function openLog<Result>(
         await untilMayFound(empty, incarnation, seams, onWaiting, signal);
       return incarnation;
     });
-    const objection = join === true ? null : (guard?.objection(found) ?? null);
-    if (objection !== null) throw definiteError("refused", objection);
     return { log: log ?? (await place.create()), incarnation: found, isNew: true };
   } catch (error) {
     await log?.close();
@@ -434,7 +427,7 @@ type OpenedLog = Awaited<ReturnType<typeof openLog>> & {
 /** Opens the log of a self-forming member. A node that has never taken part first founds a cluster or joins one. */
 async function openOrEnter<Result>(
   { id, logPlace, transport, forming, life }: MemberSeams,
-  { stateMachine, bootstrapGuard, signal }: MemberSettings<Result>,
+  { stateMachine, signal }: MemberSettings<Result>,
   newcomer: Newcomer,
   gate: Gate,
 ): Promise<OpenedLog> {
@@ -445,7 +438,6 @@ async function openOrEnter<Result>(
     return { log, incarnation: null, isNew: false, founders: null };
   await log?.close();
   checkNewMember(stateMachine);
-  await bootstrapGuard?.enter();
   gate.noteNewcomer(newcomer);
   const entrance: Entrance = await whileEmpty(life, signal, () => newcomer.run());
   const members = "founders" in entrance ? entrance.founders : entrance.members;

@@ -80,7 +80,6 @@ export const nodeSettingNames = {
   signal: true,
   startTimeoutMs: true,
   origin: true,
-  bootstrapGuard: true,
   profile: true,
   timing: { heartbeatMs: true, electionMinMs: true, electionMaxMs: true, adaptionMax: true },
   limits: true,

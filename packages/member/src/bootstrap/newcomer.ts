@@ -23,7 +23,7 @@ import {
   type Vote,
   votersMax,
 } from "../discovery/messages.ts";
-import type { AutopilotTiming, BootstrapGuard, ReplicaRole } from "../discovery/settings.ts";
+import type { AutopilotTiming, ReplicaRole } from "../discovery/settings.ts";
 import { describeShortage, latestShortage } from "../discovery/shortage.ts";
 import type { MemberEvent } from "../event.ts";
 import type { PeerFinding } from "../life-cycle/decide.ts";
@@ -51,7 +51,6 @@ export type NewcomerDeps = {
   readonly timing: AutopilotTiming;
   readonly emit: (event: MemberEvent) => void;
   readonly life: LifeCycle;
-  readonly guard?: BootstrapGuard | undefined;
   /** Null if this node never forgets a cluster that it has seen. */
   readonly expiry: ClusterExpiry | null;
   readonly wallNow: () => number;
@@ -491,12 +490,12 @@ export class Newcomer {
    * founding if this node is a founder, or else the reason for waiting.
    */
   private async found(poll: Poll, step: Decision): Promise<Founding | string> {
-    const { self, clock, random, wallNow, guard, life } = this.deps;
+    const { self, clock, random, wallNow, life } = this.deps;
     const peers = newcomersIn(poll);
     const nowMs = clock.now();
     const objection =
       step.kind === "found"
-        ? (guard?.objection(null) ?? this.findDisagreement(peers))
+        ? this.findDisagreement(peers)
         : step.text + (step.reason === "unidentified-peer" ? "" : describeFailures(poll.failures));
     const isFirst = [...peers].every(([id, { expect }]) => expect === 0 || self.id < id);
     const own = this.vote ?? noVote;

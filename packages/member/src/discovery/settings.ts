@@ -54,16 +54,6 @@ export type FormingSettings = {
   readonly init?: InitHandler | undefined;
 };
 
-/** A caller's veto on beginning an empty cluster. It is in the released types; Quorate itself sets none. @internal */
-export type BootstrapGuard = {
-  /** Awaited when the member has found that it has no data, before it contacts others. May throw. */
-  enter(): Promise<void>;
-  /** Why the member must not be a founder of this cluster incarnation or, for null, of a new one. Null if it may. */
-  objection(incarnation: number | null): string | null;
-  /** Whether a cluster that has lost its majority recovers without an operator. */
-  readonly recovers?: boolean;
-};
-
 /** What distinguishes a replica of an application from a server. @internal */
 export type ReplicaRole = {
   /** Whether its data may end with its process. */
