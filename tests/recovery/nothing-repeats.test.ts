@@ -77,29 +77,28 @@ test(
   },
 );
 
-for (const flags of [[], ["--bump-revision", "0"]])
-  test(
-    `after a restore ${flags.length === 0 ? "without flags" : "with a bump of 0"}, next() rejects until the counter is raised`,
-    options,
-    async (context) => {
-      const site = await setUp(context);
-      const [running, other] = [(await site.connect()).counter("ids"), (await site.connect()).counter("ids")];
-      assert.equal(await running.next({ batchSize: 2 }), 1);
-      await site.save();
-      assert.equal(await other.next(), 3);
-      await site.restore(...flags);
-      assert.equal(await running.next(), 2);
-      // This process still knows the restored value, so its comparison holds.
-      await assert.rejects(running.next(), unraised);
-      assert.equal(await running.add(0), 2);
-      await site.restart();
-      const client = await site.connect();
-      await assert.rejects(client.counter("ids").next(), unraised);
-      assert.equal(await client.counter("new").next(), 1);
-      await client.counter("ids").add(5000);
-      assert.equal(await client.counter("ids").next(), 5003);
-    },
-  );
+for (const [title, flags] of [
+  ["after a restore without flags, next() rejects until the counter is raised", []],
+  ["after a restore with a bump of 0, next() rejects until the counter is raised", ["--bump-revision", "0"]],
+] as const)
+  test(title, options, async (context) => {
+    const site = await setUp(context);
+    const [running, other] = [(await site.connect()).counter("ids"), (await site.connect()).counter("ids")];
+    assert.equal(await running.next({ batchSize: 2 }), 1);
+    await site.save();
+    assert.equal(await other.next(), 3);
+    await site.restore(...flags);
+    assert.equal(await running.next(), 2);
+    // This process still knows the restored value, so its comparison holds.
+    await assert.rejects(running.next(), unraised);
+    assert.equal(await running.add(0), 2);
+    await site.restart();
+    const client = await site.connect();
+    await assert.rejects(client.counter("ids").next(), unraised);
+    assert.equal(await client.counter("new").next(), 1);
+    await client.counter("ids").add(5000);
+    assert.equal(await client.counter("ids").next(), 5003);
+  });
 
 test(
   "after a restore, a date and a request that have run are skipped, unless delivery is at least once",

@@ -1,8 +1,9 @@
 /** The founding of a cluster of servers: by the order of `quorate init`, and only if every listed address is empty. */
 
 import assert from "node:assert/strict";
+import { test } from "node:test";
 import type { InitReport } from "@quorate/daemon/assembly";
-import { type SelfFormingCluster, scenario } from "./self-forming-cluster.ts";
+import { SelfFormingCluster, scenario } from "./self-forming-cluster.ts";
 
 function useExpect(cluster: SelfFormingCluster, names: string): void {
   for (const { flags } of cluster.machines(names)) flags.set("expect", "3").delete("bootstrap-expect");
@@ -24,6 +25,11 @@ function init(
   return handler.order({ without: addresses, patienceMs: 5000 }, signal);
 }
 
+/** A scenario whose title has no seed, so that tests/guarantees/checks.json can name it. */
+function guarantee(title: string, run: (cluster: SelfFormingCluster) => Promise<void>): void {
+  test(title, () => new SelfFormingCluster(Number(process.env["SEED"] ?? 1)).run(run));
+}
+
 /** Starts machines with `--expect 3`, and shows that they found no cluster for a while. */
 async function startWaiting(cluster: SelfFormingCluster, names: string, listed = names): Promise<void> {
   useExpect(cluster, names);
@@ -37,7 +43,7 @@ async function assertNoCluster(cluster: SelfFormingCluster): Promise<void> {
   assert.equal(cluster.running.length, 0);
 }
 
-scenario("a lone empty server with --expect 1 waits for an order", async (cluster) => {
+guarantee("a lone empty server with --expect 1 waits for an order", async (cluster) => {
   cluster.machines("a")[0]?.flags.set("expect", "1").delete("bootstrap-expect");
   cluster.publish("a");
   cluster.start("a");
@@ -96,7 +102,7 @@ scenario("an order is rejected beside a cluster that has lost its majority", asy
   await cluster.until(() => cluster.running.length === 6);
 });
 
-scenario(
+guarantee(
   "servers with --bootstrap-expect wait for a silent address until an order passes over it",
   async (cluster) => {
     cluster.publish("abcde");
@@ -115,7 +121,7 @@ scenario(
   },
 );
 
-scenario("two groups that pass over each other found no cluster", async (cluster) => {
+guarantee("two groups that pass over each other found no cluster", async (cluster) => {
   const heal = cluster.partition("abc");
   await startWaiting(cluster, "abcdef");
   for (const { outcome, message } of await Promise.all([
@@ -131,7 +137,7 @@ scenario("two groups that pass over each other found no cluster", async (cluster
   await cluster.until(() => cluster.running.length === 6);
 });
 
-scenario("an order that has failed, or whose command has gone, founds nothing later", async (cluster) => {
+guarantee("an order that has failed, or whose command has gone, founds nothing later", async (cluster) => {
   await startWaiting(cluster, "ab", "abc");
   assert.match((await init(cluster, "a")).message, /found 2 of 3 founders/);
   const command = new AbortController();
