@@ -65,7 +65,7 @@ export async function releasedLibrary(context: TestContext): Promise<typeof curr
   const isKnown = ([name]: [string, unknown]): boolean => name !== "bootstrap" && name !== "temporary";
   return {
     ...library,
-    join: (options = {}) => library.join(Object.fromEntries(Object.entries(options).filter(isKnown))),
+    join: (options) => library.join(Object.fromEntries(Object.entries(options ?? {}).filter(isKnown))),
   };
 }
 

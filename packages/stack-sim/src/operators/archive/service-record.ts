@@ -107,7 +107,7 @@ export class ServiceRecord {
     for (const first of lost)
       for (const last of lost) {
         const spanMs = Math.round(last.sentAtMs - first.acknowledgedAtMs);
-        if (incarnationOf(first.revision) === incarnationOf(last.revision) && spanMs > spanMsMax)
+        if (this.incarnationOf(first.revision) === this.incarnationOf(last.revision) && spanMs > spanMsMax)
           this.round.fail(
             "XV11",
             `${first.key} is lost, although ${last.key} was accepted ${spanMs} ms later`,
