@@ -31,7 +31,7 @@ import type { OpenWatch } from "./watch-pump.ts";
 import { isEssentialCommand } from "./write-queue.ts";
 
 /** What the gate needs of the archive. Both functions return infinity while the leader does not recover automatically. */
-export type ArchiveState = {
+type ArchiveState = {
   /** The longest time that the acknowledged writes which the archive lacks may span. */
   readonly lagMs: number;
   /** A recovery outlasts every hold whose TTL is at most this long. */

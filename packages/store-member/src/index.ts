@@ -2,7 +2,7 @@
  * The public interface of `@quorate/store-member`. See README.md.
  */
 
-export type { ArchiveGate } from "./archive-gate.ts";
+export { ArchiveGate } from "./archive-gate.ts";
 export { assembleStoreMember, type StoreMemberSettings } from "./assemble.ts";
 export type { AuthListener, StoreCallOptions } from "./auth-calls.ts";
 export type { EncryptionSettings, EncryptionStatus } from "./encryption/value-encryption.ts";

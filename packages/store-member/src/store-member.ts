@@ -42,7 +42,7 @@ import {
   type TxnResponse,
   type WatchRequest,
 } from "@quorate/store";
-import { ArchiveGate, type ArchiveState } from "./archive-gate.ts";
+import type { ArchiveGate } from "./archive-gate.ts";
 import { AuthCalls, type StoreCallOptions } from "./auth-calls.ts";
 import { type AutoCompaction, AutoCompactor } from "./auto-compaction.ts";
 import { doInTurns } from "./call-deadline.ts";
@@ -119,7 +119,7 @@ export class StoreMember {
   readonly auth: AuthCalls;
   /** Encryption of values: its configuration and progress. */
   readonly encryption: ValueEncryption;
-  /** Null without automatic recovery. @internal */
+  /** Set by an archive with automatic recovery. @internal */
   archiveGate: ArchiveGate | null = null;
   /** @internal */
   readonly start: StartRecorder;
@@ -252,14 +252,6 @@ export class StoreMember {
       latest: () => store.revision,
       raise: (revision, history) => this.raiseRevision(revision, history === "keep"),
     });
-  }
-
-  /** From here on, clients wait for an archive with automatic recovery where its guarantees require it. @internal */
-  waitForArchive(archive: ArchiveState): ArchiveGate {
-    const { store, clock, requestTimeoutMs } = this.deps;
-    const range = (request: RangeRequest) =>
-      this.range(request, "serializable", { principal: systemPrincipal });
-    return (this.archiveGate = new ArchiveGate({ archive, store, clock, requestTimeoutMs, range }));
   }
 
   // --- writing

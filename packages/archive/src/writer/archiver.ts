@@ -6,7 +6,8 @@
 
 import { type CancelTimer, pause } from "@quorate/foundation";
 import type { ArchiveRole, LogAccess } from "@quorate/member";
-import type { StoreMember } from "@quorate/store-member";
+import { systemPrincipal } from "@quorate/store";
+import { ArchiveGate, type StoreMember } from "@quorate/store-member";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
 import { clusterName, withoutLease } from "../format/head.ts";
@@ -104,12 +105,18 @@ export class Archiver {
     this.log.setArchiveRoles((id) => this.roleOf(id));
     // Nobody recovers automatically from such a leader, and it may never upload (rule 8).
     const isExempt = (): boolean => this.leader.isExempt && !storeMember.member.isLeader;
-    storeMember.waitForArchive({
-      lagMs: settings.lagMs,
-      outageLimitMs: settings.leaseMs,
-      savedUntilMs: () => (isExempt() ? Infinity : this.backlog.savedUntilMs(this.now())),
-      revision: () => (isExempt() ? Infinity : this.backlog.revision),
-      wake: () => this.wake(),
+    storeMember.archiveGate = new ArchiveGate({
+      archive: {
+        lagMs: settings.lagMs,
+        outageLimitMs: settings.leaseMs,
+        savedUntilMs: () => (isExempt() ? Infinity : this.backlog.savedUntilMs(this.now())),
+        revision: () => (isExempt() ? Infinity : this.backlog.revision),
+        wake: () => this.wake(),
+      },
+      store: storeMember.store,
+      clock: host.clock,
+      requestTimeoutMs: storeMember.member.limits.requestTimeoutMs,
+      range: (request) => storeMember.range(request, "serializable", { principal: systemPrincipal }),
     });
   }
 
