@@ -88,6 +88,8 @@ const cases: Record<string, () => Promise<void>> = {
     const put = (member: StoreMember, number: number): Promise<Outcome> =>
       member.execute(putRequest({ key: keyOf(number), value: Buffer.alloc(100_000) }));
     let member = await start();
+    // Before its first commit, a restart would have to unpack the first snapshot, which needs room.
+    while (member.store.durableIndex() === 0) await sleep(20);
     for (let number = 0; number < 4; number++) assert.ok((await put(member, number)).ok);
     for (let round = 0; round < 2; round++) {
       leaveFree(0);
