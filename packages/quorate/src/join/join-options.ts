@@ -109,8 +109,9 @@ export type JoinOptions = {
   /** Cancels the start. Default: none. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * How long the start may wait for a majority before `join` rejects with `timeout`. Before they start a new cluster, replicas wait
-   * for addresses in `peers` that do not respond. A value below 90,000 shortens that wait too. Default: no limit.
+   * How long the start may wait for a majority, or for `quorate init`, before `join` rejects with `timeout`. Before they start a new
+   * cluster, temporary replicas wait for addresses in `peers` that do not respond. A value below 90,000 shortens that wait too. Default:
+   * no limit.
    */
   readonly startTimeoutMs?: number | undefined;
   /**
