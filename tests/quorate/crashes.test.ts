@@ -91,7 +91,8 @@ test("when two of three replicas throw, the third continues, and they stay liste
 for (const [how, ending, recoverAfterMs, isKept] of [
   ["throws", 'throw new Error("a bug")', 42_000, true],
   ["exits with 0", "process.exit(0)", 42_000, false],
-  ["has no recoverAfterMs, and fails", "process.exit(1)", undefined, false],
+  ["has no recoverAfterMs, and fails", "process.exit(1)", undefined, true],
+  ["sets an exit code", "process.stdin.destroy(); process.exitCode = 1", 42_000, true],
 ] as const)
   test(`the last replica ${isKept ? "keeps" : "removes"} its data if it ${how} after close()`, async (context) => {
     const { start, spawn, folder } = await makeDeployment(context, 1);
@@ -116,7 +117,12 @@ test("the only replica that peers lists joins the others again after close()", a
 test("the only replica that peers lists joins the others again after it has left with its disk", async (context) => {
   const { start, peers, folder } = await makeDeployment(context, 3);
   const startOnDisk = (at: number) =>
-    start(at, { peers: peers.slice(0, 1), dataDir: joinPath(folder, `${at}`), startTimeoutMs: 60_000 });
+    start(at, {
+      peers: peers.slice(0, 1),
+      temporary: false,
+      dataDir: joinPath(folder, `${at}`),
+      startTimeoutMs: 60_000,
+    });
   const [seed, other] = await Promise.all([startOnDisk(0), startOnDisk(1), startOnDisk(2)]);
   await seed.close({ leave: true });
   await other.put("kept", "yes");
@@ -305,14 +311,4 @@ test("join() names the remedy for an unusable temporary folder, and for wrong op
   await assert.rejects(join({ clientOnly: true }), /clientOnly is set, but peers is missing/);
   await assert.rejects(start(0, { clientOnly: "false" as never }), /true or false/);
   await assert.rejects(start(0, { recoverAfterMs: 35 }), /recoverAfterMs must be .* or Infinity, not 35/);
-});
-
-test("a test on loopback that closes its replica, and fails, leaves no data for its next run", async (context) => {
-  const { spawn, folder } = await makeDeployment(context, 1);
-  const ending = "process.stdin.destroy(); cluster.close().then(() => (process.exitCode = 1));";
-  assert.equal(await end(spawn([0], ending, { recoverAfterMs: 42_000 })), 1);
-  assert.deepEqual(
-    readdirSync(folder).filter((name) => /^quorate-(?:replica|closed)-/.test(name)),
-    [],
-  );
 });
