@@ -73,6 +73,7 @@ const testedElsewhere: Readonly<Record<string, readonly string[]>> = {
   "../recovery/snapshot-convert.test.ts": ["snapshot convert"],
   "command-cluster.test.ts": ["snapshot status"],
   "command-transfer.test.ts": ["export", "import"],
+  "command-init.test.ts": ["init"],
   "../serve/encryption.test.ts": ["encryption new-key", "encryption status"],
   "../recovery/recovery.test.ts": ["verify", "recover-check"],
 };

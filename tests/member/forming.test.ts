@@ -68,7 +68,7 @@ test("a waiting start fails with the reason on timeout or abort, and keeps its m
   await assert.rejects(start(0, { ...settings, signal: controller.signal, onEvent }), { code: "aborted" });
   await assert.rejects(start(0, { peers: { n0: a, n1: b }, startTimeoutMs: 1500 }), {
     code: "timeout",
-    message: /waiting for n1$/,
+    message: new RegExp(`waiting for n1\\. A new cluster needs a response from ${b}: start these members`),
   });
   writeFileSync(recordPath, record.with(20, 0));
   await assert.rejects(start(0, settings), {

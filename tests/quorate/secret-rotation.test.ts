@@ -103,7 +103,7 @@ for (const kind of ["temporary replicas", "replicas with a dataDir"])
   }, async (context) => {
     const { start, untilRejected, folder, lines } = await makeDeployment(context, 3);
     const startWith = (at: number, secret: string) =>
-      start(at, { secret, dataDir: kind === "temporary replicas" ? undefined : joinPath(folder, `${at}`) });
+      start(at, { secret, ...(kind !== "temporary replicas" && { dataDir: joinPath(folder, `${at}`) }) });
     const replicas = await Promise.all([0, 1, 2].map((at) => startWith(at, old)));
     const writer = await start(3, { clientOnly: true, secret: [old, next] });
     const check = keepWriting(context, writer);
@@ -187,7 +187,7 @@ test(
     const { start } = await makeDeployment(context, 1);
     const archive = { url: scratch(context), autoRecover: true };
     for (const [at, secret] of [old, ...steps].entries()) {
-      await using replica = await start(0, { secret, archive });
+      await using replica = await start(0, { secret, archive, bootstrap: "auto" });
       assert.equal((await replica.get("step"))?.text(), at === 0 ? undefined : `${at - 1}`);
       await replica.put("step", `${at}`);
     }

@@ -85,7 +85,7 @@ describe("the simulator in a browser", () => {
     const context = createContext({
       settle: (text: string) => resolve(JSON.parse(text) as Outcome),
       MessageChannel: makeChannel,
-      ...{ TextEncoder, TextDecoder, queueMicrotask },
+      ...{ TextEncoder, TextDecoder, AbortController, queueMicrotask },
     });
     try {
       runInContext(await scriptOf("(outcome) => settle(JSON.stringify(outcome))"), context);
