@@ -400,7 +400,9 @@ suite("the private socket", { timeout: 300_000 }, () => {
     context.after(() => (stop.abort(), joining));
     const get = () => runCommand(["map", "get", `--endpoints=replica://${dataDir}`]);
     await until(async () =>
-      /reaches no member: this replica is starting; waiting to join/.test((await get()).stderr),
+      /reaches no member: no cluster was found\. If this is the first start[^;]*;[^;]*;[^;]*ECONNREFUSED [\d.:]+\n/.test(
+        (await get()).stderr,
+      ),
     );
   });
 

@@ -148,6 +148,7 @@ const programCommands: Readonly<Record<string, string>> = {
   sim: "--scenario DIR/absent.yaml",
   lab: "--scenario DIR/absent.yaml",
   "lab soak": "--out DIR/new --workload absent",
+  init: "--without",
   completion: "tcsh",
   version: "surplus",
 };

@@ -175,7 +175,10 @@ suite("replicas that come and go", { concurrency: 3, timeout: 180_000 }, () => {
     const { start, lines } = await makeReplicas(context, { expect: 3 });
     const startWithDisk = (number: number) =>
       start(number, [0, 1, 2, 3, 4], { dataDir: joinPath(folder, `${number}`) });
-    const voters = await Promise.all([0, 1, 2].map(startWithDisk));
+    // A founding needs every listed address, so the founders list only each other.
+    const voters = await Promise.all(
+      [0, 1, 2].map((number) => start(number, [0, 1, 2], { dataDir: joinPath(folder, `${number}`) })),
+    );
     const standbys = await Promise.all([3, 4].map(startWithDisk));
     await standbys[0]?.put("key", "kept");
     for (const one of [...voters, ...standbys]) await one.close();

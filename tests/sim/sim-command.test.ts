@@ -101,9 +101,11 @@ test("a scenario's timeline names the sides of a partition, and the invariants t
 
 test("in the scenario split-vote, a term has several candidates and no leader", () => {
   const { stderr } = sim("--scenario", "split-vote");
-  const [, term] =
-    /requests votes in term (\d+)\n.* requests votes in term \1\n/.exec(stderr) ?? assert.fail(stderr);
-  assert.doesNotMatch(stderr, new RegExp(`becomes the leader in term ${term}\\n`));
+  const contested = stderr.matchAll(/requests votes in term (\d+)\n.* requests votes in term \1\n/g);
+  assert.ok(
+    contested.some(([, term]) => !stderr.includes(`becomes the leader in term ${term}\n`)),
+    stderr,
+  );
 });
 
 test("a registry scenario, which the playground cannot show, points to the report", () => {

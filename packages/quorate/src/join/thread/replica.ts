@@ -110,7 +110,10 @@ export class Replica {
       ...{ name: this.deps.name, openTunnel },
       server: () => this.server,
       knownMembers: () => this.client?.members ?? [],
-      explain: () => [this.status.message || "no member responds", explainStart()].filter(Boolean).join("; "),
+      explain: () => {
+        const [state, start] = [this.status.message || "no member responds", explainStart()];
+        return start === "" || start.endsWith(state) ? state : `${state}; ${start}`;
+      },
     };
     this.links.publish(place);
     this.links.findRoute = (note) => findRoute(deps, note);
