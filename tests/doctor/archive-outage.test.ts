@@ -85,6 +85,7 @@ describe("an archive outage", { concurrency: true, timeout: 60_000 }, () => {
     const archive = volume(context);
     await using cluster = await joinCluster({
       archive: { url: archive.url, ...recovering },
+      bootstrap: "auto",
       log: { write: () => undefined },
     });
     archive.unmount();

@@ -140,6 +140,8 @@ scenario(
   "upload: the segment of a former leader that overlaps its successor's is not part of the archive",
   async (site) => {
     const [former, ...others] = await site.startThree();
+    // Otherwise the next leader would write the head for this.
+    await site.until(() => site.head.retentionMs !== undefined);
     const { promise: released, resolve: release } = Promise.withResolvers<void>();
     let isHeld = false;
     former.link = async (request, apply) => {
