@@ -128,7 +128,8 @@ function described(kvs: readonly Omit<KeyValue, "sealed">[]): string[] {
   });
 }
 
-async function runsOnEtcd(context: TestContext, store: Store): Promise<void> {
+/** `middle` is a past revision to read, for a store that has skipped some. */
+async function runsOnEtcd(context: TestContext, store: Store, middle?: number): Promise<void> {
   const dir = scratch(context);
   const dataDir = join(dir, "etcd");
   const restored = await runEtcdctl("127.0.0.1:1", [
@@ -153,7 +154,8 @@ async function runsOnEtcd(context: TestContext, store: Store): Promise<void> {
     assert.deepEqual(described(theirs.kvs), described(ours.response.kvs), `at revision ${revision}`);
   };
   const oldest = Math.max(1, store.compactRevision);
-  for (const revision of [oldest, Math.ceil((oldest + store.revision) / 2), 0]) await compare(revision);
+  for (const revision of [oldest, middle ?? Math.ceil((oldest + store.revision) / 2), 0])
+    await compare(revision);
   for (const name of store.leases.size === 0 ? [] : names) {
     const user = await client.rpc(authService.methods.userGet, AuthUserGetRequest.create({ name }));
     const role = await client.rpc(authService.methods.roleGet, AuthRoleGetRequest.create({ role: name }));
@@ -181,6 +183,11 @@ const limits = { skip: etcdIsAbsent, timeout: 60_000 };
 test("etcd compacts a file with one more leaf than a branch page holds", limits, (context) =>
   runsOnEtcd(context, versions(372)),
 );
+
+test("etcd continues above a restore's jump that no write has followed", limits, (context) => {
+  const jump = { kind: "compaction", revision: 1.8e15, raises: true, keepsHistory: true } as const;
+  return runsOnEtcd(context, storeOf([jump], versions(4)), 3);
+});
 
 for (let seed = 1; seed <= (isDrill ? 60 : 4); seed++)
   test(`etcd restores, compacts and writes to random state ${seed}`, limits, (context) =>

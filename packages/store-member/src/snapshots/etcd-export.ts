@@ -75,10 +75,15 @@ export async function exportEtcd(
 }
 
 function* versionsOf(source: HistoryExport, onVersion: () => void): Generator<Entry, void, void> {
+  const { revision, compactRevision } = source.place;
+  let last = Math.max(1, compactRevision);
   for (const version of source.versions()) {
     yield entryOf(version);
+    last = Math.max(last, version.revision);
     onVersion();
   }
+  // etcd takes its revision from the last record. A record without a value keeps a skip that no write has followed, as in etcdutl's bump.
+  if (revision > last) yield { key: revisionBytes(revision, 0), value: noBytes };
 }
 
 function entryOf({ revision, number, isDeletion, kv }: ExportedVersion): Entry {
