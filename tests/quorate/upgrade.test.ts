@@ -9,7 +9,7 @@ import { type Acknowledged, assertKept, write } from "../support/acknowledged-wr
 import { releasedLibrary } from "../support/previous-release.ts";
 
 /** Three replicas in this process. Temporary ones keep their data in a folder of the test. */
-async function makeDeployment(context: TestContext) {
+async function makeDeployment(context: TestContext, hasArchive = false) {
   const replicas: JoinedCluster[] = [];
   context.after(() => Promise.allSettled(replicas.map((one) => one.close())));
   const released = await releasedLibrary(context);
@@ -20,12 +20,15 @@ async function makeDeployment(context: TestContext) {
   );
   process.env["TMPDIR"] = folder;
   const events: unknown[] = [];
+  const diskless = hasArchive
+    ? { archive: { url: scratch(context), autoRecover: true } }
+    : { temporary: true };
   const open = async (version: typeof join, at: number, hasDataDir: boolean): Promise<JoinedCluster> => {
     const cluster = await version({
       startTimeoutMs: 60_000,
       ...{ peers: ports.map((port) => `127.0.0.1:${port}`), expect: 3, host: "127.0.0.1", port: ports[at] },
       secret: "a secret of some length",
-      ...(hasDataDir ? { dataDir: joinPath(folder, String(at)) } : { temporary: true }),
+      ...(hasDataDir ? { dataDir: joinPath(folder, String(at)) } : diskless),
       log: { write: (_level, _message, fields) => void events.push(fields?.["event"]) },
       // No election on a busy machine: a write that meets one has an unknown outcome.
       server: { electionMinMs: 1000, electionMaxMs: 2000 },
@@ -70,14 +73,15 @@ test("an upgrade of one replica at a time keeps the data, and hands a singleton 
   );
 });
 
-for (const [kind, hasDataDir] of [
-  ["replicas with data directories", true],
-  ["temporary replicas", false],
+for (const [kind, hasDataDir, hasArchive] of [
+  ["replicas with data directories", true, false],
+  ["replicas with an archive", false, true],
+  ["temporary replicas", false, false],
 ] as const)
   test(`a rolling upgrade of ${kind} from 0.6.0 loses no acknowledged write`, {
     timeout: 300_000,
   }, async (context) => {
-    const { replicas, released, open, untilRedundant } = await makeDeployment(context);
+    const { replicas, released, open, untilRedundant } = await makeDeployment(context, hasArchive);
     const writes: Acknowledged[] = [];
     const start = async (version: typeof join, at: number) => {
       const cluster = await open(version, at, hasDataDir);

@@ -119,8 +119,9 @@ for (const [title, link] of Object.entries({ "rejects requests": unreachable, "d
       // A leader hands over when its request times out, which a hanging link never does.
       if (link === hanging) await site.leaderOf(machines.filter((one) => one !== restarted));
       await restarted.start();
-      // A write would wait, because the archive lacks the entry of a new term.
       assert.deepEqual([await isReady(restarted), await restarted.client.get("key")], [true, null]);
+      // After a leader's restart a write would wait, because the archive lacks the entry of the new term.
+      if (role === "follower") assert.ok(await restarted.accepts("key"));
       assert.ok(site.nowMs - startMs < 10_000, `${site.nowMs - startMs} ms`);
     });
 

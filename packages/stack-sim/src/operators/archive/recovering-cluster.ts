@@ -39,22 +39,22 @@ export const disasters = {
     cluster.start(machines);
     return mayLose;
   },
-  async "the majority's disks are lost"(cluster, { majority, rest }) {
-    const mayLose = cluster.unsaved(rest);
-    await cluster.destroy(majority);
-    if (rest.length > 0 && cluster.round.random.chance(300_000)) await cluster.record.untilServing(rest);
-    cluster.start(majority);
+  async "the cluster is paused"(cluster) {
+    const { testbed, enabledMachines } = cluster.round;
+    const mayLose = cluster.unsaved([]);
+    const resumes = enabledMachines.map((machine) => infrastructureOf(testbed).pause(machine));
+    await cluster.awaitSuccessor([]);
+    for (const resume of resumes) resume();
     return mayLose;
   },
   async "the majority's disks are lost, and the rest restart"(cluster, { majority, rest }) {
     const { round, limitMs } = cluster;
-    const mayLose = cluster.unsaved(rest);
+    // That check waits for the lost members for longer than a whole recovery takes with these short limits, so an empty node goes first.
+    const mayLose = cluster.unsaved(rest.filter(({ flags }) => !flags.has("initial-corrupt-check")));
     await cluster.destroy(majority);
     cluster.start(majority);
     await round.sleep(round.random.between(limitMs, 1.5 * limitMs));
     await cluster.crash(rest);
-    // That check waits for the lost members for longer than a whole recovery takes with these short limits.
-    for (const { flags } of rest) flags.delete("initial-corrupt-check");
     for (const machine of rest) machine.start();
     return mayLose;
   },
@@ -76,12 +76,11 @@ export const disasters = {
     }
     return mayLose;
   },
-  async "the cluster is paused"(cluster) {
-    const { testbed, enabledMachines } = cluster.round;
-    const mayLose = cluster.unsaved([]);
-    const resumes = enabledMachines.map((machine) => infrastructureOf(testbed).pause(machine));
-    await cluster.awaitSuccessor([]);
-    for (const resume of resumes) resume();
+  async "the majority's disks are lost"(cluster, { majority, rest }) {
+    const mayLose = cluster.unsaved(rest);
+    await cluster.destroy(majority);
+    if (rest.length > 0 && cluster.round.random.chance(300_000)) await cluster.record.untilServing(rest);
+    cluster.start(majority);
     return mayLose;
   },
   async "all stop in order, and lose their disks"(cluster) {
