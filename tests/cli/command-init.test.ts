@@ -126,6 +126,18 @@ suite("init", { timeout: 240_000 }, () => {
     await Promise.all((await Promise.all(servers)).map((server) => server.stop()));
   });
 
+  test("reports the member of a static list that it has passed over", async (context) => {
+    const [a = "", b = "", c = ""] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
+    const dirs = { a: scratch(context), b: scratch(context) };
+    const servers = Object.entries(dirs).map(([name, dataDir]) =>
+      startServer({ name, dataDir, peers: { a, b, c }, listenClientUrls: [] }),
+    );
+    const { stdout, code } = await init(dirs.a, `--without=${c}`, "--command-timeout=30s");
+    await Promise.all((await Promise.all(servers)).map((server) => server.stop()));
+    assert.equal(code, 0);
+    assert.match(stdout, new RegExp(`^${c} +silent.*passed over`, "m"));
+  });
+
   test("a server has a private socket for as long as it runs, which another start leaves alone", async (context) => {
     const folder = scratch(context);
     const { flags, client, peer } = await onlyMember(folder);

@@ -96,7 +96,7 @@ test("an order must name every silent address, and counts only until it is withd
   assert.deepEqual(life.silentAddresses, ["d:7000", "e:7000"]);
   life.noteFoundingOrder({ without: life.silentAddresses });
   await cluster.ready();
-  assert.deepEqual(life.silentAddresses, []);
+  assert.deepEqual(life.silentAddresses, ["d:7000", "e:7000"]);
 });
 
 test("a member that was passed over reports the cluster while one founder is down, and founds nothing on an order", async () => {

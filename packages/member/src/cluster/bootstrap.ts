@@ -226,7 +226,10 @@ export class Bootstrap {
         new Map([...answers].filter(([id]) => this.otherVoters.has(id))),
         unproven,
       );
-      life?.noteSilent(incarnation === undefined ? unproven.map(addressOf) : []);
+      // The order's report still names the members that its own founding has passed over.
+      life?.noteSilent(
+        incarnation === undefined || incarnation === this.ownChoice ? unproven.map(addressOf) : [],
+      );
       if (incarnation !== undefined) {
         // Followers must be able to foresee this member's own choice; their promises bind them to it.
         if (incarnation !== this.ownChoice) this.found = incarnation;
