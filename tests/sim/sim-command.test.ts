@@ -103,7 +103,7 @@ test("in the scenario split-vote, a term has several candidates and no leader", 
   const { stderr } = sim("--scenario", "split-vote");
   const contested = stderr.matchAll(/requests votes in term (\d+)\n.* requests votes in term \1\n/g);
   assert.ok(
-    contested.some(([, term]) => !stderr.includes(`becomes the leader in term ${term}\n`)),
+    [...contested].some(([, term]) => !stderr.includes(`becomes the leader in term ${term}\n`)),
     stderr,
   );
 });
