@@ -50,7 +50,7 @@ export class Browser {
     });
   }
 
-  /** Starts the browser with an empty page. */
+  /** Starts the browser with an empty page. It resolves every name under `.test` to 127.0.0.1. */
   static async start(): Promise<Browser> {
     const profile = scratch();
     const flags = [
@@ -59,6 +59,7 @@ export class Browser {
       "--disable-gpu",
       "--no-first-run",
       "--remote-debugging-pipe",
+      "--host-resolver-rules=MAP *.test 127.0.0.1",
     ];
     const quiet = ["--disable-background-networking", "--disable-component-update", "--disable-sync"];
     const { child } = new Subprocess(

@@ -7,6 +7,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
+import { ConsulServer } from "@quorate/consul";
 import { join } from "@quorate/quorate";
 import { handshake } from "@quorate/testkit/fixtures/server/auth-json-server";
 import { ask } from "@quorate/testkit/fixtures/server/http-fixture";
@@ -37,7 +38,7 @@ const attempts = `async (url) => {
   return fetch(url + "/v3/maintenance/snapshot", { method: "POST", body: "{}" }).then(({ ok }) => ok, () => false);
 }`;
 
-test("under --cors * a page can use keys, but administers only if its origin is listed", {
+test("a page of another origin gets nothing, unless --cors allows it", {
   skip: noChromium,
   timeout: 200_000,
 }, async (context) => {
@@ -54,14 +55,10 @@ test("under --cors * a page can use keys, but administers only if its origin is 
     const services = server.registry.directory.services("default").length;
     return { keys: store.figures().keys, roles: auth.view.roles().length, services, snapshot };
   };
-  assert.deepEqual(await effects(["*"]), { keys: 2, roles: 0, services: 0, snapshot: false });
-  assert.deepEqual(await effects(["https://admin.example"]), {
-    keys: 0,
-    roles: 0,
-    services: 0,
-    snapshot: false,
-  });
-  assert.deepEqual(await effects([origin]), { keys: 2, roles: 2, services: 2, snapshot: true });
+  for (const corsOrigins of [[], ["https://admin.example"]])
+    assert.deepEqual(await effects(corsOrigins), { keys: 0, roles: 0, services: 0, snapshot: false });
+  for (const corsOrigins of [["*"], [origin]])
+    assert.deepEqual(await effects(corsOrigins), { keys: 2, roles: 2, services: 2, snapshot: true });
 
   for (const server of [undefined, { corsOrigins: [origin] }]) {
     const cluster = await join({ clientPort: 0, server });
@@ -74,6 +71,46 @@ test("under --cors * a page can use keys, but administers only if its origin is 
       "join() needs a named origin",
     );
   }
+});
+
+/** Runs in the page: whether a script loads. It has no `Origin`, and with that policy no `Referer`. */
+const loads = `(src, referrerPolicy) => new Promise((resolve) => document.head.append(Object.assign(
+  document.createElement("script"), { src, referrerPolicy, onload: () => resolve(true), onerror: () => resolve(false) })))`;
+
+// Under these names Chromium sends no Sec-Fetch headers, as with any plain HTTP beyond loopback.
+test("with the defaults, the dashboard works under the member's name, and other pages read nothing", {
+  skip: noChromium,
+  timeout: 200_000,
+}, async (context) => {
+  const browser = await Browser.start();
+  context.after(() => browser.stop());
+  const server = await startTestServer(
+    await singleSettings({ advertiseClientUrls: ["http://member.test:2379"] }),
+  );
+  const consul = await ConsulServer.listen({ urls: ["http://127.0.0.1:0"] });
+  context.after(() => consul.stop());
+  await consul.open(server);
+  const [url = "", consulUrl = ""] = [server.urls[0], consul.urls[0]];
+  const under = (name: string, address: string): string => address.replace("127.0.0.1", name);
+  await ask(`${consulUrl}/v1/kv/password`, "PUT", "hunter2");
+
+  await browser.open(under("other.test", await servePage(context)));
+  await browser.sees(/a page/);
+  for (const name of ["127.0.0.1", "member.test"]) {
+    for (const policy of ["origin", "no-referrer"]) {
+      const src = `${under(name, consulUrl)}/v1/kv/password`;
+      assert.equal(await browser.evaluate(`(${loads})("${src}", "${policy}")`), false, `${name} ${policy}`);
+    }
+  }
+
+  await browser.evaluate(`location.href = "${under("member.test", url)}/dashboard#keys"`);
+  await browser.sees(/consul\//, ".keys");
+  assert.equal(await browser.evaluate(`fetch("/dashboard/cluster").then(({ status }) => status)`), 200);
+
+  await browser.open(`${under("rebound.test", consulUrl)}/v1/kv/password?raw`);
+  await browser.sees(/Permission denied/);
+  const read = `fetch("/v1/kv/password?raw&token=junk").then((response) => response.text())`;
+  assert.match(await browser.evaluate<string>(read), /not a known name/);
 });
 
 const range = JSON.stringify({ key: btoa("a") });
@@ -100,13 +137,16 @@ test("join() rejects foreign and DNS-rebound pages, and serves its own, listed o
 
 test("a member warns of origins allowed only by *, until authentication is enabled", async () => {
   const warned: unknown[] = [];
-  const server = await startTestServer(await singleSettings({ corsOrigins: ["*", "http://named.example"] }), {
-    log: {
-      write(level, _message, line) {
-        if (level === "warn" && line?.["event"] === "foreign-page-allowed") warned.push(line["origin"]);
+  const server = await startTestServer(
+    await singleSettings({ corsOrigins: ["*", "http://named.example"], hostWhitelist: ["*"] }),
+    {
+      log: {
+        write(level, _message, line) {
+          if (level === "warn" && line?.["event"] === "foreign-page-allowed") warned.push(line["origin"]);
+        },
       },
     },
-  });
+  );
   const [url = ""] = server.urls;
   const read = (headers: Readonly<Record<string, string>>) =>
     ask(`${url}/v3/kv/range`, "POST", range, headers);

@@ -205,16 +205,22 @@ export class ConsulServer {
     const { wallNow, random, fillRandom } = this.seams;
     const agent = new Agent(storeMember, datacenter, node, this.seams);
     const lines = new LineLimit(() => this.clock.now());
+    const callerOf = async (request: ConsulRequest) => (await admit(callers, request, true)).registry;
+    const admitToStore = (request: ConsulRequest) => admit(callers, request);
     const environment = {
       datacenter,
       knowsLeader: () => agent.knowsLeader,
       lastContactMs: () => agent.lastContactMs,
       isOpen: () => !storeMember.auth.view.enabled,
-      refusalOfPage: ({ method, allowsAnyOrigin }: Route, head: RequestHead) =>
-        // No CORS headers are sent here, so a page of another origin cannot read what a GET returns.
-        method === "GET" || allowsAnyOrigin === true
-          ? callers.origins.refusalOfKeys(head)
-          : callers.origins.refusalOfAct(head),
+      refusalOfPage: ({ headers }: RequestHead) => callers.origins.refusalOfPage(headers),
+      refusalOfHost: async (route: Route, { head, path, credentials }: ConsulRequest) => {
+        const refusal = callers.origins.refusalOfHost({ headers: head.headers, socket: head });
+        // These two verify the credentials themselves.
+        const isVerified = callers.needsLogin && (route.admit === callerOf || route.admit === admitToStore);
+        if (refusal === null || isVerified) return null;
+        const outside = { what: `${head.method} ${path}`, credentials, peer: head.peer, isForRegistry: true };
+        return (await callers.isUser(outside)) ? null : refusal;
+      },
       onUnknownFields: ({ path }: Route, { peer }: RequestHead, fields: readonly string[]) => {
         if (lines.take(`${path} ${fields[0]}`) === null) return;
         log("request-fields-ignored", "ignored unknown fields in a request of Consul's API", {
@@ -225,8 +231,6 @@ export class ConsulServer {
       },
       report: (path: string, error: unknown) => this.report(requestFailed, error, { path }),
     };
-    const callerOf = async (request: ConsulRequest) => (await admit(callers, request, true)).registry;
-    const admitToStore = (request: ConsulRequest) => admit(callers, request);
     const services = openServices({
       clock: this.clock,
       cluster: agent,
@@ -257,7 +261,7 @@ export class ConsulServer {
     ];
     this.served = [
       ...own.map((route) => (publicPaths.has(route.path) ? route : { ...route, admit: callerOf })),
-      ...keyRoutes.map((route) => ({ ...route, allowsAnyOrigin: true, admit: admitToStore })),
+      ...keyRoutes.map((route) => ({ ...route, admit: admitToStore })),
       ...routes,
     ];
     this.keys = keys;

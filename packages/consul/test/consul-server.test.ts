@@ -192,3 +192,20 @@ it("a read under a host name that is not in the whitelist is rejected, although 
     [403, 200, 200],
   );
 });
+
+it("without authentication, a foreign host name is rejected by default, whatever token is sent", async () => {
+  const consul = await listen();
+  await consul.open(await startTestServer(await singleSettings()));
+  const host = "rebound.example";
+  for (const method of ["GET", "PUT"]) {
+    for (const headers of [
+      { host },
+      { host, "x-consul-token": "junk" },
+      { host, authorization: "Bearer a:b" },
+    ]) {
+      const { status, text } = await ask(`${consul.urls[0]}/v1/kv/a`, method, null, headers);
+      assert.equal(status, 403);
+      assert.match(text, /--host-whitelist/);
+    }
+  }
+});

@@ -34,7 +34,7 @@ let consul: ConsulServer;
 let url = "";
 
 before(async () => {
-  guarded = await startGuardedServer({ corsOrigins: ["*", named] });
+  guarded = await startGuardedServer({ corsOrigins: [named] });
   consul = await ConsulServer.listen({
     urls: ["http://127.0.0.1:0"],
     dns: { addresses: [{ host: "127.0.0.1", port: 0 }] },
@@ -69,6 +69,21 @@ describe("access", () => {
       assert.equal((await ask(`${url}${path}`, "GET", null, { "x-consul-token": guarded.rita })).status, 200);
   });
 
+  test("under a foreign host name, only a user is served", { timeout }, async () => {
+    const host = "sidecar.example";
+    for (const headers of [{ host }, { host, "x-consul-token": "wrong" }]) {
+      const open = await routesWhere(
+        async ({ method, path }) => (await ask(`${url}${path}`, method, null, headers)).status !== 403,
+      );
+      assert.deepEqual(open, []);
+    }
+    for (const path of ["/v1/agent/self", "/v1/status/leader"])
+      assert.equal(
+        (await ask(`${url}${path}`, "GET", null, { host, "x-consul-token": guarded.rita })).status,
+        200,
+      );
+  });
+
   test("a caller without a user is rejected before it has sent its body", { timeout }, async () => {
     const waited = await routesWhere(async ({ method, path }) => {
       if (method !== "PUT") return false;
@@ -81,17 +96,21 @@ describe("access", () => {
     assert.deepEqual(waited, []);
   });
 
-  test("a web page needs an explicitly allowed origin for all writes except keys and sessions", {
+  test("a web page needs a listed origin for every route", {
     timeout,
   }, async () => {
     const rejecting = (headers: Readonly<Record<string, string>>) =>
       routesWhere(async ({ method, path }) =>
         /--cors|--host-whitelist/.test((await ask(`${url}${path}`, method, null, headers)).text),
       );
-    const changes = consul.routes.map(lineOf).filter((line) => !/^GET | \/v1\/(?:kv|txn|session)/.test(line));
-    assert.ok(changes.includes("PUT /v1/agent/check/register"));
-    assert.deepEqual(await rejecting({ origin: "https://other.example" }), changes);
-    assert.deepEqual(await rejecting({ origin: "http://rebound.example", host: "rebound.example" }), changes);
+    for (const page of [
+      { origin: "https://other.example" },
+      { origin: "null" },
+      { origin: "http://rebound.example", host: "rebound.example" },
+      { "sec-fetch-site": "cross-site" },
+    ])
+      assert.deepEqual(await rejecting(page), consul.routes.map(lineOf));
+    assert.equal((await ask(`${url}/v1/kv/a`, "OPTIONS", null, { origin: "null" })).status, 403);
     assert.deepEqual(await rejecting({ origin: named }), []);
   });
 });

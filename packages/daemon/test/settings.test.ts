@@ -44,8 +44,8 @@ test("the default settings are etcd's, with Quorate's timing", () => {
     dashboard: true,
     leaseCheckpointMs: 0,
     promptLeaseExpiry: false,
-    corsOrigins: ["*"],
-    hostWhitelist: ["*"],
+    corsOrigins: [],
+    hostWhitelist: [],
     metrics: "basic",
     pprof: false,
     scrubIntervalMs: 21_600_000,
@@ -508,4 +508,13 @@ test("feature gates: a malformed gate stops the start", () => {
       `--feature-gates ${gate}: "${gate}" must be NAME=true or NAME=false, as in InitialCorruptCheck=true`,
     );
   }
+});
+
+test("an empty --cors or --host-whitelist is the default, and only a typed * allows everything", () => {
+  const lists = (value: string) => {
+    const { corsOrigins, hostWhitelist } = server(`--cors=${value} --host-whitelist=${value}`);
+    return [corsOrigins, hostWhitelist];
+  };
+  assert.deepEqual(lists(""), [[], []]);
+  assert.deepEqual(lists("*"), [["*"], ["*"]]);
 });

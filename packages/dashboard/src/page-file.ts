@@ -43,7 +43,8 @@ function withHeaders(html: string): Page {
       "content-type": "text/html; charset=utf-8",
       "content-security-policy": policy.join("; "),
       "x-frame-options": "DENY",
-      "referrer-policy": "no-referrer",
+      // Over plain HTTP, only `Referer` shows the member that a GET comes from its own page.
+      "referrer-policy": "same-origin",
       "cross-origin-resource-policy": "same-origin",
       "cache-control": "no-cache",
     },

@@ -86,8 +86,12 @@ export type ServerSettings = HandedSettings &
     readonly gateway: boolean;
     /** Whether `/dashboard` is served. Default true. */
     readonly dashboard?: boolean;
-    /** Origins whose web pages may call. `*` lets every page use keys; an empty list allows only the member's own pages. */
+    /** Origins whose web pages may call. `*` allows every page. Default: none, so only the member's own pages may call. */
     readonly corsOrigins: readonly string[];
+    /**
+     * Host names that HTTP requests without credentials may use, besides addresses and the member's own names. `*` accepts all.
+     * Default: none, and only browsers and requests on loopback are checked. With a list, all clients are.
+     */
     readonly hostWhitelist: readonly string[];
     readonly watchProgressIntervalMs: number;
     /**
@@ -127,7 +131,8 @@ export type ServerSettings = HandedSettings &
 export type BaseSettings = Pick<
   ServerSettings,
   "auth" | "electionMaxMs" | "quotaBytes" | "corsOrigins" | "hostWhitelist" | "advertiseClientUrls"
->;
+> &
+  Partial<Pick<ServerSettings, "advertisePeerUrls" | "listenClientUrls" | "listenClientHttpUrls">>;
 
 /** The quota in bytes, as it is shown; negative: none. */
 export function effectiveQuotaBytes({ quotaBytes }: Pick<ServerSettings, "quotaBytes">): number {

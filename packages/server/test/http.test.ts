@@ -171,8 +171,9 @@ describe("health routes", () => {
 });
 
 describe("browsers", () => {
-  test("any origin is allowed by default", async () => {
-    const { url } = await serveHttp();
+  test("any origin is allowed by *", async () => {
+    const origins = new OriginGuard({ corsOrigins: ["*"], hostWhitelist: [] });
+    const { url } = await serveHttp({}, { parts: { origins } });
     const preflight = await ask(`${url}/v3/kv/range`, "OPTIONS", null, { origin: "http://a.example" });
     assert.equal(preflight.status, 200);
     assert.equal(preflight.headers["access-control-allow-origin"], "*");
@@ -180,7 +181,10 @@ describe("browsers", () => {
   });
 
   test("only listed origins are allowed if there is a list", async () => {
-    const { url } = await serveHttp({}, { parts: { origins: new OriginGuard(["http://a.example"], []) } });
+    const { url } = await serveHttp(
+      {},
+      { parts: { origins: new OriginGuard({ corsOrigins: ["http://a.example"], hostWhitelist: [] }) } },
+    );
     const good = await ask(`${url}/version`, "GET", null, { origin: "http://a.example" });
     assert.equal(good.headers["access-control-allow-origin"], "http://a.example");
     const bad = await ask(`${url}/version`, "GET", null, { origin: "http://b.example" });
@@ -188,7 +192,10 @@ describe("browsers", () => {
   });
 
   test("only listed host names are served, to prevent DNS rebinding", async () => {
-    const { url } = await serveHttp({}, { parts: { origins: new OriginGuard([], ["etcd.example"]) } });
+    const { url } = await serveHttp(
+      {},
+      { parts: { origins: new OriginGuard({ corsOrigins: [], hostWhitelist: ["etcd.example"] }) } },
+    );
     const status = async (host: string): Promise<number> =>
       (await ask(`${url}/version`, "GET", null, { host })).status;
     assert.equal(await status("etcd.example:2379"), 200);

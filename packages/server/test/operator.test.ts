@@ -189,7 +189,7 @@ describe("a cluster of three", async () => {
     const act = async (headers: Record<string, string>): Promise<number> =>
       (await ask(server, "/nodes/a/status", { body: { status: "active" }, headers })).status;
     assert.equal(await act({ origin: `http://${host}` }), 200);
-    assert.equal(await act({ origin: "http://evil.example" }), 403, "though --cors is *");
+    assert.equal(await act({ origin: "http://evil.example" }), 403);
     assert.equal(await act({ origin: "null" }), 403);
     const rebound = `evil.example:${port}`;
     assert.equal(await act({ origin: `http://${rebound}`, host: rebound }), 403);

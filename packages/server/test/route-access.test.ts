@@ -14,9 +14,10 @@ import {
   handshake,
   startGuardedServer,
 } from "@quorate/testkit/fixtures/server/auth-json-server";
+import { passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
 import { ask } from "@quorate/testkit/fixtures/server/http-fixture";
+import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { accessRule } from "../src/auth/access-table.ts";
-import { OriginGuard } from "../src/auth/origin-guard.ts";
 import { shownCommandLine } from "../src/http/debug-variables.ts";
 import { httpRoutes } from "../src/http/http-route-table.ts";
 
@@ -25,10 +26,6 @@ const json = { "content-type": "application/json" };
 const named = "https://admin.example";
 const foreign = "https://other.example";
 const isOriginError = (text: string): boolean => /--cors|--host-whitelist/.test(text);
-
-/** What `*` lets every page call. Any other method needs an origin that is allowed by name. */
-const openToPages =
-  /^\/(?:etcdserverpb\.(?:KV\/(?!Compact)|Watch\/|Lease\/|Cluster\/MemberList|Maintenance\/Status|Auth\/(?:Authenticate|AuthStatus))|v3lockpb\.|v3electionpb\.|grpc\.health\.|.*Registry\/(?:List|Follow|Compare)|.*Encryption\/Status|.*Archive\/Wait)/;
 
 /** The methods that reject a page. They must be the same by gRPC, by POST and by WebSocket. */
 async function rejectedMethods(
@@ -63,38 +60,90 @@ async function rejectedMethods(
   return rejected.flat();
 }
 
-describe("with --cors *", () => {
-  const administrative = allMethods.map(({ path }) => path).filter((path) => !openToPages.test(path));
+const all = allMethods.map(({ path }) => path);
+const isMonitoring = (path: string): boolean => /^\/(?:metrics|health|livez|readyz)/.test(path);
+
+describe("with one listed origin", () => {
   let guarded: GuardedServer;
 
   before(async () => {
-    guarded = await startGuardedServer({ corsOrigins: ["*", named] });
+    guarded = await startGuardedServer({ corsOrigins: [named] });
   });
 
-  test("a page of any origin may use keys, but not administer or register", { timeout }, async () => {
-    assert.deepEqual(await rejectedMethods(guarded, { origin: foreign }), administrative);
+  /** The paths of the HTTP routes that reject these headers. */
+  async function rejectedRoutes(headers: Readonly<Record<string, string>>): Promise<readonly string[]> {
+    const rejected = new Set<string>();
+    for (const { path, methods } of httpRoutes) {
+      const verdicts = new Set<boolean>();
+      for (const method of methods)
+        verdicts.add(
+          isOriginError(
+            (
+              await ask(`${guarded.url}${path.replace(":check", "serializable_read")}`, method, null, {
+                ...json,
+                ...headers,
+              })
+            ).text,
+          ),
+        );
+      assert.equal(verdicts.size, 1, path);
+      if (verdicts.has(true)) rejected.add(path);
+    }
+    return [...rejected];
+  }
+  const paths = httpRoutes.map(({ path }) => path).filter((path) => !isMonitoring(path));
+
+  test("a page of another origin may call nothing, even with a token", { timeout }, async () => {
+    for (const origin of [foreign, "null"]) {
+      const page = { origin, authorization: guarded.root };
+      assert.deepEqual(await rejectedMethods(guarded, page), all);
+      assert.deepEqual(await rejectedRoutes(page), paths);
+      const { status, headers } = await ask(`${guarded.url}/v3/kv/range`, "OPTIONS", null, { origin });
+      assert.deepEqual([status, headers["access-control-allow-origin"]], [403, undefined]);
+    }
   });
 
   test("a DNS-rebound host name does not count as the member's own origin", { timeout }, async () => {
     const page = { origin: "http://rebound.example", host: "rebound.example" };
-    assert.deepEqual(await rejectedMethods(guarded, page), administrative);
+    assert.deepEqual(await rejectedMethods(guarded, page), all);
   });
 
   test("a listed origin and the member's own may call everything", { timeout }, async () => {
-    for (const origin of [named, guarded.url])
+    for (const origin of [named, guarded.url]) {
       assert.deepEqual(await rejectedMethods(guarded, { origin }), []);
+      assert.deepEqual(await rejectedRoutes({ origin }), []);
+    }
   });
 
-  test("HTTP routes that need a user, and /debug, need a listed origin", { timeout }, async () => {
-    for (const { path, methods, access } of httpRoutes) {
-      for (const method of methods) {
-        const send = (origin: string) => ask(`${guarded.url}${path}`, method, null, { ...json, origin });
-        const isClosed = access !== "public" || path.startsWith("/debug/");
-        const { status, text } = await send(foreign);
-        assert.equal(status === 403 && isOriginError(text), isClosed, `${method} ${path}`);
-        if (isClosed) assert.ok(!isOriginError((await send(named)).text), `${method} ${path}`);
+  test("another site may link to the static pages, and load nothing else", { timeout }, async () => {
+    const pages = ["/", "/dashboard", "/dashboard/", "/dashboard/playground"];
+    assert.deepEqual(
+      await rejectedRoutes({ "sec-fetch-site": "cross-site" }),
+      paths.filter((path) => !pages.includes(path)),
+    );
+  });
+
+  test("under a foreign host name only a user is served, besides health and metrics", {
+    timeout,
+  }, async () => {
+    const host = "sidecar.example";
+    for (const { path, methods } of httpRoutes.filter(({ path }) => !path.includes(":"))) {
+      for (const headers of [{ host }, { host, authorization: "junk" }]) {
+        const { status } = await ask(`${guarded.url}${path}`, methods[0], null, { ...json, ...headers });
+        assert.equal(status === 200, isMonitoring(path), path);
       }
     }
+    const post = (path: string, body: object, headers = {}) =>
+      ask(`${guarded.url}/v3/${path}`, "POST", JSON.stringify(body), { host, ...headers });
+    const login = await post("auth/authenticate", { name: "rita", password: passwordOf("rita") });
+    const { token: authorization } = JSON.parse(login.text) as { token: string };
+    assert.equal((await post("kv/range", { key: btoa("a") }, { authorization })).status, 200);
+    assert.match(
+      (await post("kv/range", { key: btoa("a") }, { authorization: "junk" })).text,
+      /invalid auth token/,
+    );
+    assert.equal((await post("auth/status", {}, { authorization: "junk" })).status, 421);
+    assert.equal((await ask(`${guarded.url}/version`, "GET", null, { host, authorization })).status, 200);
   });
 
   test("each HTTP route requires the user that the route table specifies", { timeout }, async () => {
@@ -165,11 +214,31 @@ describe("with --cors *", () => {
   });
 });
 
-test("without * in --cors, pages of unlisted origins may call nothing", { timeout }, async () => {
-  const guarded = await startGuardedServer({ corsOrigins: [named] });
-  const all = allMethods.map(({ path }) => path);
-  assert.deepEqual(await rejectedMethods(guarded, { origin: foreign }), all);
-  assert.deepEqual(await rejectedMethods(guarded, { origin: "null" }), all);
+test("with --cors *, a page of any origin may call everything, as in etcd", { timeout }, async () => {
+  assert.deepEqual(
+    await rejectedMethods(await startGuardedServer({ corsOrigins: ["*"] }), { origin: foreign }),
+    [],
+  );
+});
+
+test("without authentication, no credentials lift the host check, from which gRPC is exempt", async () => {
+  const [url = ""] = (await startTestServer(await singleSettings())).urls;
+  const host = "rebound.example";
+  for (const headers of [
+    { host },
+    { host, authorization: "junk" },
+    { host, authorization: `Basic ${btoa("root:x")}` },
+  ]) {
+    assert.equal((await ask(`${url}/v3/kv/range`, "POST", '{"key":"YQ=="}', headers)).status, 421);
+    assert.equal((await ask(`${url}/dashboard/cluster`, "GET", null, headers)).status, 421);
+    assert.equal(await handshake(`${url}/v3/watch`, headers), 403);
+  }
+  const client = new TestClient(url);
+  closeLater(() => client.close());
+  const status = await client.send("/etcdserverpb.Maintenance/Status", frameOf(new Uint8Array()), {
+    ":authority": host,
+  });
+  assert.equal(status.code, RpcCode.ok);
 });
 
 test("/debug/vars hides the values of secret flags while authentication is disabled, too", () => {
@@ -193,18 +262,4 @@ test("/debug/vars hides the values of secret flags while authentication is disab
     "--cors",
     "*",
   ]);
-});
-
-test("an allowed origin may be written as copied from an address bar", () => {
-  const named = ["https://Admin.example/", "https://b.example:443", "https://c.example/app", "file:///"];
-  const guard = new OriginGuard(named, []);
-  const sent = [
-    "https://admin.example",
-    "https://b.example",
-    "https://c.example",
-    "http://b.example",
-    "null",
-  ];
-  const allowed = sent.filter((origin) => guard.refusalOfAct({ headers: { origin } }) === null);
-  assert.deepEqual(allowed, ["https://admin.example", "https://b.example"]);
 });

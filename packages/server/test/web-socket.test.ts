@@ -118,12 +118,15 @@ describe("a WebSocket", () => {
 
   test("takes credentials from the subprotocol or a cookie", async () => {
     const told: (string | null)[] = [];
-    const { url } = await serveHttp({
-      range: (_request, context) => {
-        told.push(context.metadata("authorization"));
-        return RangeResponse.create();
+    const { url } = await serveHttp(
+      {
+        range: (_request, context) => {
+          told.push(context.metadata("authorization"));
+          return RangeResponse.create();
+        },
       },
-    });
+      { parts: { origins: new OriginGuard({ corsOrigins: ["*"], hostWhitelist: [] }) } },
+    );
     const { socket, opened, ended } = open(url, "/v3/kv/range", ["Bearer", "abc.123"]);
     await opened;
     assert.equal(socket.protocol, "Bearer");
@@ -225,7 +228,9 @@ describe("a WebSocket", () => {
   test("is rejected for origins that --cors does not allow", async () => {
     const { url } = await serveHttp(
       {},
-      { parts: { origins: new OriginGuard(["https://good.example"], ["*"]) } },
+      {
+        parts: { origins: new OriginGuard({ corsOrigins: ["https://good.example"], hostWhitelist: ["*"] }) },
+      },
     );
     const expected: readonly [Readonly<Record<string, string>>, string][] = [
       [{}, "101"],
@@ -237,7 +242,10 @@ describe("a WebSocket", () => {
     for (const [headers, status] of expected) {
       assert.equal(await new RawSocket(url, "/v3/watch", headers).status(), status, JSON.stringify(headers));
     }
-    const named = await serveHttp({}, { parts: { origins: new OriginGuard(["*"], ["db.example"]) } });
+    const named = await serveHttp(
+      {},
+      { parts: { origins: new OriginGuard({ corsOrigins: ["*"], hostWhitelist: ["db.example"] }) } },
+    );
     const rebound = new RawSocket(named.url, "/v3/watch", { Host: "evil.example" });
     assert.equal(await rebound.status(), "403");
     assert.equal(await new RawSocket(url, "/v3/watch", { "Sec-WebSocket-Key": "short" }).status(), "400");

@@ -21,8 +21,10 @@ export type Environment = {
   readonly lastContactMs: () => number;
   /** Whether anonymous clients may do anything. */
   readonly isOpen: () => boolean;
-  /** Why a request that may come from a web page is rejected; null: it is not. Default: none is. */
-  readonly refusalOfPage?: (route: Route, head: RequestHead) => string | null;
+  /** Why the web page that sent a request is rejected; null: it is not. Default: none is. */
+  readonly refusalOfPage?: (head: RequestHead) => string | null;
+  /** Why a request is rejected under its host name; null: it is not. Default: none is. */
+  readonly refusalOfHost?: (route: Route, request: ConsulRequest) => Promise<string | null>;
   /** Called with the fields of a request body that were ignored. */
   readonly onUnknownFields?: (route: Route, head: RequestHead, fields: readonly string[]) => void;
   /** Called with unexpected errors. */
@@ -52,21 +54,19 @@ export class Api {
   /** Returns the request's route, for which the body must be read, or a response that needs no body. */
   find(head: RequestHead): Found | ConsulResponse {
     try {
+      deny(this.environment.refusalOfPage?.(head));
       return this.routes.find(head.method, splitUrl(head.url).path);
     } catch (error) {
       return this.complete(this.failure(head, error));
     }
   }
 
-  /** Checks the origin and the caller of a request before its body is read. Returns the rejection, or null. */
+  /** Checks the host name and the caller of a request before its body is read. Returns the rejection, or null. */
   async admit({ route, name }: Found, head: RequestHead): Promise<ConsulResponse | null> {
     try {
-      // A page whose name was rebound to this member sends no `Origin` with a GET. It cannot reach a Unix socket, which has no port.
-      const mayBeRebound = head.method === "GET" && this.environment.isOpen() && !head.peer.endsWith(":0");
-      const isPage = head.headers["origin"] !== undefined || mayBeRebound;
-      const refusal = isPage ? (this.environment.refusalOfPage?.(route, head) ?? null) : null;
-      if (refusal !== null) throw new ConsulError(403, `Permission denied: ${refusal}`);
-      await route.admit?.(new ConsulRequest(head, name, new Uint8Array()));
+      const request = new ConsulRequest(head, name, new Uint8Array());
+      deny(await this.environment.refusalOfHost?.(route, request));
+      await route.admit?.(request);
       return null;
     } catch (error) {
       return this.complete(this.failure(head, error));
@@ -144,6 +144,10 @@ export class Api {
     this.environment.report(splitUrl(head.url).path, error);
     return new ConsulError(500, "this request failed with an internal server error; see the server's log");
   }
+}
+
+function deny(refusal: string | null = null): void {
+  if (refusal !== null) throw new ConsulError(403, `Permission denied: ${refusal}`);
 }
 
 /** Converts a member error, stating whether the request may have taken effect. */

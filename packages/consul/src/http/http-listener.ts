@@ -128,6 +128,7 @@ function headOf(request: HttpRequest, response: HttpResponse): RequestHead {
     headers,
     peer: remoteAddress.includes(":") ? `[${remoteAddress}]:${remotePort}` : `${remoteAddress}:${remotePort}`,
     connection: socket,
+    localAddress: socket.localAddress,
     onClose: (callback) => {
       // The client may have left while its request waited for something else.
       if (response.destroyed) callback();

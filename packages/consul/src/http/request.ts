@@ -20,6 +20,8 @@ export type RequestHead = {
   readonly peer: string;
   /** The same for all requests of one connection. */
   readonly connection: object;
+  /** The address at which the request arrived. A Unix socket has none. @internal */
+  readonly localAddress?: string | undefined;
   /** Calls back when the client disconnects. */
   readonly onClose: (callback: () => void) => void;
   /** The request's part of the memory budget. @internal */

@@ -19,8 +19,6 @@ export type Route = {
    * @throws ConsulError; RpcError; MemberError
    */
   readonly admit?: (request: ConsulRequest) => Promise<unknown>;
-  /** Whether `--cors *` lets any web page call it. Default false: a page needs an origin that is allowed by name. */
-  readonly allowsAnyOrigin?: boolean;
   /** Whether it keeps sessions or instances alive, so that other traffic must not delay it. Default false. @internal */
   readonly isEssential?: boolean;
   /** A longer body is rejected with 413. The default is enough for registrations. */

@@ -450,16 +450,15 @@ export const schema = [
     {
       name: "cors",
       kind: "list",
-      default: "*",
+      default: "none",
       feeds: "corsOrigins",
-      help: "origins allowed to make cross-origin requests, or none; empty or * allows every origin to use keys, but not to administer",
+      help: "origins whose web pages may call this member, or none; * allows every page",
     },
     {
       name: "host-whitelist",
       kind: "list",
-      default: "*",
       feeds: "hostWhitelist",
-      help: "host names accepted in HTTP Host headers; * accepts all",
+      help: "host names accepted in HTTP requests without credentials, besides the member's own; * accepts all; if empty, only browsers and loopback are checked",
     },
     {
       name: "grpc-keepalive-min-time",

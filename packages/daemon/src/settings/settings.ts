@@ -247,13 +247,12 @@ function readInitialCluster(values: FlagValues, self: Addresses, hasData: boolea
 
 function readListenerOptions(values: FlagValues) {
   const keepaliveTimeoutMs = timerMs(values.durationMs("grpc-keepalive-timeout"));
-  const everything = (list: readonly string[]): readonly string[] => (list.length === 0 ? ["*"] : list);
   return {
     // A ping without a timeout would detect nothing.
     keepaliveIntervalMs: keepaliveTimeoutMs === 0 ? 0 : timerMs(values.durationMs("grpc-keepalive-interval")),
     keepaliveTimeoutMs,
-    corsOrigins: everything(values.list("cors")).filter((origin) => origin !== "none"),
-    hostWhitelist: everything(values.list("host-whitelist")),
+    corsOrigins: values.list("cors").filter((origin) => origin !== "none"),
+    hostWhitelist: values.list("host-whitelist"),
   };
 }
 

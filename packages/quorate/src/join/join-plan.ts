@@ -134,8 +134,6 @@ function serverSettingsOf(options: JoinOptions): JoinPlan["server"] {
       (server.heartbeatMs ?? server.electionMinMs ?? server.electionMaxMs) === undefined,
     ...(peers !== null && { autopilot: { ...times, ...server.autopilot } }),
     name: server.name ?? options.name ?? ownName,
-    corsOrigins: server.corsOrigins ?? [],
-    hostWhitelist: server.hostWhitelist ?? acceptedHosts(clientHost, server),
   };
 }
 
@@ -164,25 +162,6 @@ function placeOf(options: JoinOptions, settings: StartServerSettings): Place | n
     otherKeys: others.map(keyOf),
     program,
   };
-}
-
-/**
- * A page whose name is rebound to loopback sends no `Origin` with a GET, so only its host name gives it away. Beyond loopback the
- * port's names are unknown, and with TLS the browser checks the name itself.
- */
-function acceptedHosts(clientHost: string, server: NonNullable<JoinOptions["server"]>): readonly string[] {
-  const {
-    corsOrigins = [],
-    advertiseClientUrls = [],
-    listenClientUrls,
-    listenClientHttpUrls,
-    clientTls,
-  } = server;
-  const named = [corsOrigins, advertiseClientUrls].flat();
-  const hasOwnListeners = (listenClientUrls ?? listenClientHttpUrls ?? clientTls ?? null) !== null;
-  if (!isLoopback(clientHost) || hasOwnListeners || named.includes("*")) return ["*"];
-  // Containers reach their host's loopback under the last name, which no public DNS zone has.
-  return [...named.flatMap((url) => URL.parse(url)?.hostname ?? []), clientHost, "host.docker.internal"];
 }
 
 function isLoopback(place: string): boolean {

@@ -101,8 +101,7 @@ function mustServe({ gate }: CallEnvironment): void {
 function checkOrigin({ gate }: CallEnvironment, context: RequestContext): void {
   const origin = context.metadata("origin");
   if (origin === null) return;
-  const refusal =
-    gate.refusalOfPage?.(context.path, { origin, host: context.metadata(":authority") ?? "" }) ?? null;
+  const refusal = gate.refusalOfPage?.({ origin, host: context.metadata(":authority") ?? "" }) ?? null;
   if (refusal !== null) throw new RpcError(RpcCode.permissionDenied, refusal);
 }
 

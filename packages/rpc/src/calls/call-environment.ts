@@ -29,7 +29,7 @@ export type CallGate = {
   /** The admission check; null admits every call. Set it before calls are served. */
   gatekeeper: AdmissionCheck | null;
   /** Returns why a gRPC call with an `Origin` header is rejected, or null. By default none is rejected. */
-  refusalOfPage?: (path: string, headers: Readonly<Record<string, string>>) => string | null;
+  refusalOfPage?: (headers: Readonly<Record<string, string>>) => string | null;
   /** The open streams, so that the server can end them. */
   readonly streams: Set<{ readonly path: string; end(status: RpcError): void }>;
 };

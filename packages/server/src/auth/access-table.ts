@@ -295,17 +295,3 @@ export function usesLocalUsers(context: CallContext): boolean {
   const { path } = context;
   return registryPaths.has(path) || (path === outsidePath && context.metadata(outsideRegistryMark) !== null);
 }
-
-/** Changes to the registry make a member run health checks, or redirect other programs' calls. */
-const registryWrites: ReadonlySet<string> = new Set(
-  [registry.register, registry.deregister, registry.report, registry.drain, registry.setMaintenance].map(
-    ({ path }) => path,
-  ),
-);
-
-/** Whether a web page needs an origin that `--cors` names, rather than `*`, to call a method. */
-export function needsNamedOrigin(path: string): boolean {
-  const { need } = accessRule(path);
-  const isEncryption = path === encryption.seal.path || path === encryption.open.path;
-  return need === "root" || need === "own" || isEncryption || registryWrites.has(path);
-}

@@ -25,7 +25,6 @@ import {
   respondWrongMethod,
 } from "@quorate/rpc";
 import { snapshotBlobs } from "@quorate/store-member/node";
-import type { OriginGuard } from "../auth/origin-guard.ts";
 import type { Instruments } from "../metrics/instruments.ts";
 import type { MetricSet } from "../metrics/metric-set.ts";
 import { toRpcError } from "../protocol/error-table.ts";
@@ -112,17 +111,11 @@ export class Dashboard {
   }
 
   /** Handles the request if its path belongs to the dashboard. Returns false otherwise. */
-  handles(
-    path: string,
-    query: URLSearchParams,
-    request: HttpRequest,
-    response: HttpResponse,
-    origins: OriginGuard,
-  ): boolean {
+  handles(path: string, query: URLSearchParams, request: HttpRequest, response: HttpResponse): boolean {
     if (path !== prefix && !path.startsWith(`${prefix}/`)) return false;
     const name = path.slice(prefix.length + 1);
     if (name === "snapshot" && request.method === "POST") {
-      rejectOnFailure(response, this.serveSnapshot(request, response, origins));
+      rejectOnFailure(response, this.serveSnapshot(request, response));
       return true;
     }
     const answer = this.answers.get(name);
@@ -135,7 +128,7 @@ export class Dashboard {
     const served =
       answer === undefined
         ? servePage(response, name === "" ? dashboardPage : playgroundPage)
-        : this.serveJson(answer, query, request, response, origins);
+        : this.serveJson(answer, query, request, response);
     rejectOnFailure(response, served);
     return true;
   }
@@ -162,9 +155,7 @@ export class Dashboard {
     query: URLSearchParams,
     request: HttpRequest,
     response: HttpResponse,
-    origins: OriginGuard,
   ): Promise<void> {
-    rejectForeign(request, origins);
     const attached = this.needMember();
     const admitted = await this.admit(attached, request);
     const json = JSON.stringify(await answer({ ...attached, ...admitted, query }));
@@ -199,13 +190,8 @@ export class Dashboard {
   }
 
   /** The whole state as a file, like that of `quorate snapshot save`. */
-  private async serveSnapshot(
-    request: HttpRequest,
-    response: HttpResponse,
-    origins: OriginGuard,
-  ): Promise<void> {
+  private async serveSnapshot(request: HttpRequest, response: HttpResponse): Promise<void> {
     closeAfter(request, response);
-    rejectForeign(request, origins);
     if (!/^application\/json\s*(?:;|$)/i.test(String(request.headers["content-type"] ?? "")))
       throw new RpcError(RpcCode.invalidArgument, "this needs content-type: application/json");
     const { core, callers } = this.needMember();
@@ -293,15 +279,6 @@ async function servePage(response: HttpResponse, load: () => Promise<Page>): Pro
 
 function peerOf({ socket }: HttpRequest): string {
   return `${socket.remoteAddress}:${socket.remotePort}`;
-}
-
-/**
- * Rejects foreign pages, even those that `--cors` allows to call the API.
- * @throws RpcError
- */
-function rejectForeign(request: HttpRequest, origins: OriginGuard): void {
-  const refusal = origins.refusalOfAct(request);
-  if (refusal !== null) throw new RpcError(RpcCode.permissionDenied, refusal);
 }
 
 /**

@@ -46,9 +46,19 @@ export const httpRoutes: readonly HttpRoute[] = [
   { path: "/raft/stepdown", methods: ["GET", "POST"], access: "root" },
 ];
 
-const pattern = new RegExp(`^(?:${httpRoutes.map(({ path }) => path.replace(/:\w+/, "[^/]+")).join("|")})$`);
+function patternOf(routes: readonly HttpRoute[]): RegExp {
+  return new RegExp(`^(?:${routes.map(({ path }) => path.replace(/:\w+/, "[^/]+")).join("|")})$`);
+}
+
+const anyRoute = patternOf(httpRoutes);
+const closedRoute = patternOf(httpRoutes.filter(({ access }) => access !== "public"));
 
 /** Whether a path has a row. */
 export function isHttpRoute(path: string): boolean {
-  return pattern.test(path);
+  return anyRoute.test(path);
+}
+
+/** Whether a path's handler rejects all callers but users while authentication is enabled. */
+export function needsUser(path: string): boolean {
+  return closedRoute.test(path);
 }

@@ -3,6 +3,7 @@
  */
 
 import type { Duplex } from "node:stream";
+import { authService } from "@quorate/etcd-api";
 import type { Gateway, Router } from "@quorate/rpc";
 import {
   closeAfter,
@@ -18,11 +19,12 @@ import {
   type UpgradeHandler,
   wantsWebSocket,
 } from "@quorate/rpc";
+import { accessRule } from "../auth/access-table.ts";
 import type { OriginGuard } from "../auth/origin-guard.ts";
 import type { Dashboard } from "../dashboard/dashboard.ts";
 import type { HealthChecks } from "../health/health-checks.ts";
 import type { OperatorRoutes } from "../operator/operator-routes.ts";
-import { isHttpRoute } from "./http-route-table.ts";
+import { isHttpRoute, needsUser } from "./http-route-table.ts";
 import type { Profiles } from "./profiles.ts";
 
 /** The handlers of the routes. Null disables a route. */
@@ -41,6 +43,10 @@ export type HttpDeps = {
   readonly gateway: Gateway | null;
   readonly operator: OperatorRoutes | null;
   readonly origins: OriginGuard;
+  /** Whether authentication is enabled. */
+  readonly needsLogin: () => boolean;
+  /** Whether a request has the credentials of a user. Never rejects. */
+  readonly isUser: (request: HttpRequest) => Promise<boolean>;
   /** Distinguishes a call with the wrong content type from an unknown path. */
   readonly router: Router;
   /** Returns the error that calls currently fail with, or null while they are served. */
@@ -75,36 +81,62 @@ function isGatewayPath(path: string): boolean {
 /** Methods that the metrics name; clients may send any text. */
 const methods: ReadonlySet<string> = new Set(["GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS"]);
 
+/** Pages without data, to which any site may link. */
+const staticPages: ReadonlySet<string> = new Set(["/", "/dashboard", "/dashboard/", "/dashboard/playground"]);
+
 /** Creates the plain HTTP handler of the client URLs. */
 export function clientHttp(deps: HttpDeps): HttpHandler {
   return (request, response) => {
     const { path, query } = split(request);
+    const { headers, method } = request;
     const name = begin(deps, request, response, path);
-    if (deps.origins.handles(request, response)) return;
-    if (isHttpRoute(path) && serveRoute(deps, path, query, request, response)) return;
     const route = deps.gateway?.find(path);
-    if (route !== undefined) {
-      name.handler = route.method.path;
-      const foreign = deps.origins.refusalOfCall(route.method.path, request);
-      if (foreign === null) deps.gateway?.serve(route, request, response);
-      else rejectOrigin(request, response, foreign);
+    if (route !== undefined) name.handler = route.method.path;
+    deps.origins.allowReading(headers, response);
+    // Health checks and metrics are served to everybody, as on the metrics URLs.
+    if (method !== "OPTIONS" && isHttpRoute(path) && serveStatus(deps, path, query, request, response))
+      return;
+    const isLink = staticPages.has(path) && headers["origin"] === undefined;
+    const foreignPage = isLink ? null : deps.origins.refusalOfPage(headers);
+    if (foreignPage !== null) {
+      closeAfter(request, response);
+      respondStatus(response, RpcCode.permissionDenied, foreignPage);
       return;
     }
-    closeAfter(request, response);
-    const refusal = deps.refusal();
-    if (refusal !== null && isGatewayPath(path)) {
-      respondStatus(response, refusal.code, refusal.message);
-    } else if (deps.router.find(path) !== undefined) {
-      respondText(response, 415, "gRPC needs content-type: application/grpc, over HTTP/2\n");
-    } else if (isGatewayPath(path) && deps.gateway === null) {
-      respondText(response, 404, `there is nothing at ${path}: the JSON gateway is turned off\n`);
-    } else {
-      respondText(response, 404, `there is nothing at ${path}\n`);
+    const serve = (): void => {
+      if (method === "OPTIONS") respondText(response, 200, "");
+      else if (route !== undefined) deps.gateway?.serve(route, request, response);
+      else if (!isHttpRoute(path) || !serveRoute(deps, path, query, request, response))
+        respondNotFound(deps, path, request, response);
+    };
+    const foreignHost = refusalOfHost(deps, path, request);
+    if (foreignHost === null) {
+      serve();
+      return;
     }
+    deps
+      .isUser(request)
+      .then((isUser) => {
+        if (response.destroyed) return undefined;
+        if (isUser) return serve();
+        closeAfter(request, response);
+        return respondText(response, 421, `${foreignHost}\n`);
+      })
+      .catch(() => response.destroy());
   };
 }
 
-/** Serves a route of the table; false: it is turned off. The dashboard and the operator's routes check origins themselves. */
+/** A route that verifies credentials itself needs no host check, and its error makes a client log in. */
+function refusalOfHost(deps: HttpDeps, path: string, request: HttpRequest): string | null {
+  const refusal = deps.origins.refusalOfHost(request);
+  if (refusal === null || !deps.needsLogin()) return refusal;
+  const method = deps.gateway?.find(path)?.method.path;
+  if (method === undefined) return needsUser(path) ? null : refusal;
+  const isLogin = method === authService.methods.authenticate.path;
+  return isLogin || accessRule(method).need !== "public" ? null : refusal;
+}
+
+/** Serves a route of the table; false: it is turned off. */
 function serveRoute(
   deps: HttpDeps,
   path: string,
@@ -112,22 +144,25 @@ function serveRoute(
   request: HttpRequest,
   response: HttpResponse,
 ): boolean {
-  const foreign = path.startsWith("/debug/") ? deps.origins.refusalOfAct(request) : null;
-  if (foreign !== null) {
-    rejectOrigin(request, response, foreign);
-    return true;
-  }
   return (
-    serveStatus(deps, path, query, request, response) ||
     serveAbout(deps, path, query, request, response) ||
-    deps.dashboard?.handles(path, query, request, response, deps.origins) === true ||
+    deps.dashboard?.handles(path, query, request, response) === true ||
     deps.operator?.handles(path, query, request, response) === true
   );
 }
 
-function rejectOrigin(request: HttpRequest, response: HttpResponse, reason: string): void {
+function respondNotFound(deps: HttpDeps, path: string, request: HttpRequest, response: HttpResponse): void {
   closeAfter(request, response);
-  respondStatus(response, RpcCode.permissionDenied, reason);
+  const refusal = deps.refusal();
+  if (refusal !== null && isGatewayPath(path)) {
+    respondStatus(response, refusal.code, refusal.message);
+  } else if (deps.router.find(path) !== undefined) {
+    respondText(response, 415, "gRPC needs content-type: application/grpc, over HTTP/2\n");
+  } else if (isGatewayPath(path) && deps.gateway === null) {
+    respondText(response, 404, `there is nothing at ${path}: the JSON gateway is turned off\n`);
+  } else {
+    respondText(response, 404, `there is nothing at ${path}\n`);
+  }
 }
 
 /** WebSockets on the paths of the gateway. */
@@ -139,7 +174,7 @@ export function clientUpgrade(deps: HttpDeps): UpgradeHandler {
     if (gateway === null || route === undefined || !wantsWebSocket(request)) return false;
     const startedAt = deps.now();
     const note = (status: number): void => observe(route.method.path, "GET", status, deps.now() - startedAt);
-    const refusal = origins.refusalOfCall(route.method.path, request);
+    const refusal = origins.refusalOfPage(request.headers) ?? refusalOfHost(deps, path, request);
     if (refusal !== null) {
       rejectUpgrade(socket, "403 Forbidden", refusal);
       note(403);
@@ -147,7 +182,7 @@ export function clientUpgrade(deps: HttpDeps): UpgradeHandler {
     }
     if (rest.length > 0) socket.unshift(rest);
     try {
-      if (gateway.serveSocket(route, request, socket, origins.refusalOfAct(request) === null)) {
+      if (gateway.serveSocket(route, request, socket, origins.acceptsCookie(request.headers))) {
         socket.once("close", () => note(101));
         return true;
       }

@@ -10,7 +10,7 @@ import { packagedBuild } from "@quorate/foundation/packaged-build";
 import type { Member } from "@quorate/member";
 import type { HttpContext, HttpHandlers, RpcEventSink, RpcServer } from "@quorate/rpc";
 import { Gateway, type HttpHandler, type HttpRequest, RpcCode, RpcError, respondText } from "@quorate/rpc";
-import { originGuardOf } from "../auth/origin-guard.ts";
+import { OriginGuard } from "../auth/origin-guard.ts";
 import { BackupMetrics } from "../backups/backup-metrics.ts";
 import { Dashboard } from "../dashboard/dashboard.ts";
 import { HealthChecks } from "../health/health-checks.ts";
@@ -133,8 +133,8 @@ export class ServerHttp {
       });
     }
     this.calls.foresee(() => router.all());
-    const origins = originGuardOf(settings, (origin) => this.callers?.warnOfForeignPage(origin));
-    environment.gate.refusalOfPage = (path, headers) => origins.refusalOfCall(path, { headers });
+    const origins = new OriginGuard(settings, (origin) => this.callers?.warnOfForeignPage(origin));
+    environment.gate.refusalOfPage = (headers) => origins.refusalOfPage(headers);
     const deps: HttpDeps = {
       now: () => clock.now(),
       health: new HealthChecks(health, this.process.observeHealth),
@@ -155,7 +155,6 @@ export class ServerHttp {
       operator: new OperatorRoutes({
         clock,
         service: () => this.operator,
-        origins,
         report: () => ({
           log: this.recentLog(),
           limits: this.dashboard.limits(),
@@ -165,6 +164,8 @@ export class ServerHttp {
         admit: (admitted) => this.administer(admitted),
       }),
       origins,
+      needsLogin: () => this.callers?.needsLogin === true,
+      isUser: async (request) => (await this.callers?.isUser(outsideRequestOf(request))) === true,
       router,
       refusal: () => environment.gate.refusal,
       observe: this.process.observeRequest,
@@ -202,7 +203,7 @@ export class ServerHttp {
   }
 
   private async admitRoot(request: HttpRequest): Promise<void> {
-    const what = `${request.method} ${request.url?.replace(/\?.*/s, "")}`;
+    const { what } = outsideRequestOf(request);
     await this.asRoot(request, what, (callers, outside) => callers.admitRoot(outside));
   }
 
@@ -226,10 +227,8 @@ export class ServerHttp {
     if (this.callers === null) {
       throw new RpcError(RpcCode.unavailable, "the server is starting and cannot authorize requests yet");
     }
-    const { headers, socket } = request;
     const certificateName = this.settings.clientTls?.clientCertAuth ? certificateNameOf(request) : null;
-    const credentials = credentialsOf(headers.authorization);
-    const peer = `${socket.remoteAddress}:${socket.remotePort}`;
+    const { credentials, peer } = outsideRequestOf(request);
     try {
       return await authorize(this.callers, { what, credentials, certificateName, peer });
     } catch (error) {
@@ -262,6 +261,14 @@ export class ServerHttp {
       "raft.status": shownStatus(this.health.status(), isOpen),
     };
   }
+}
+
+function outsideRequestOf({ method, url, headers, socket }: HttpRequest): OutsideRequest {
+  return {
+    what: `${method} ${url?.replace(/\?.*/s, "")}`,
+    credentials: credentialsOf(headers.authorization),
+    peer: `${socket.remoteAddress}:${socket.remotePort}`,
+  };
 }
 
 /** The last common name of the client's certificate. Null if a browser or a proxy may have sent the request for someone else. */

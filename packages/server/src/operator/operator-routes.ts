@@ -29,7 +29,6 @@ import {
   respondJson,
   respondWrongMethod,
 } from "@quorate/rpc";
-import type { OriginGuard } from "../auth/origin-guard.ts";
 import { OperatorError, type OperatorService } from "./operator-service.ts";
 
 /** The dependencies of {@link OperatorRoutes}. */
@@ -37,7 +36,6 @@ export type OperatorDeps = {
   readonly clock: MemberClock;
   /** Null while the server starts. */
   readonly service: () => OperatorService | null;
-  readonly origins: OriginGuard;
   /** The body of `/debug/report`. */
   readonly report: () => object;
   /**
@@ -171,24 +169,17 @@ export class OperatorRoutes {
     path: string,
     run: (service: OperatorService) => Promise<object>,
   ): Promise<object> {
-    this.demandOrigin(request);
     const service = this.service();
     return this.deps.admit({ request, what: `GET ${path}`, isChange: false, run: async () => run(service) });
   }
 
   private async act(request: HttpRequest, read: (fields: Fields) => Change): Promise<object> {
-    this.demandOrigin(request);
     if (!/^application\/json\s*(;|$)/i.test(String(request.headers["content-type"] ?? ""))) {
       throw new OperatorError(415, "not-json", "this needs content-type: application/json");
     }
     const service = this.service();
     const { run, ...change } = read(parseFields(await readBody(request, this.deps.clock)));
     return this.deps.admit({ request, ...change, isChange: true, run: (by) => run(service, by) });
-  }
-
-  private demandOrigin(request: HttpRequest): void {
-    const refusal = this.deps.origins.refusalOfAct(request);
-    if (refusal !== null) throw new OperatorError(403, "foreign-origin", refusal);
   }
 
   private service(): OperatorService {

@@ -11,7 +11,7 @@ import type { CallContext } from "@quorate/rpc";
 import type { Result } from "@quorate/store";
 import type { StoreCallOptions } from "@quorate/store-member";
 import { outsidePath, outsideRegistryMark } from "../auth/access-table.ts";
-import { type OriginGuard, originGuardOf } from "../auth/origin-guard.ts";
+import { OriginGuard } from "../auth/origin-guard.ts";
 import { splitCredentials } from "../auth/password-logins.ts";
 import { etcdError, rejectionError } from "../protocol/error-table.ts";
 import { LineLimit } from "../rpc-log.ts";
@@ -67,7 +67,7 @@ export class Callers {
     this.core = core;
     this.log = log;
     this.lines = new LineLimit(() => core.clock.now());
-    this.origins = originGuardOf(core.settings, (origin) => this.warnOfForeignPage(origin));
+    this.origins = new OriginGuard(core.settings, (origin) => this.warnOfForeignPage(origin));
   }
 
   /**
@@ -78,8 +78,28 @@ export class Callers {
     if (this.core.access.view.enabled || this.lines.take("") === null) return;
     this.log(
       "foreign-page-allowed",
-      "a web page of another origin called this member, and can read and write all keys; set --cors to the origins that you trust or to none, or enable authentication",
+      "a web page of another origin called this member, and can read and write all keys; replace * in --cors with the origins that you trust, or enable authentication",
       { origin: origin.slice(0, originCharsMax) },
+    );
+  }
+
+  /**
+   * Whether authentication is enabled.
+   * @internal
+   */
+  get needsLogin(): boolean {
+    return this.core.access.view.enabled;
+  }
+
+  /**
+   * Whether a request's credentials are those of a user. None are while authentication is disabled.
+   * @internal
+   */
+  async isUser(request: OutsideRequest): Promise<boolean> {
+    if (!this.needsLogin || request.credentials === null) return false;
+    return this.admit(request).then(
+      ({ user }) => user !== null,
+      () => false,
     );
   }
 

@@ -144,17 +144,13 @@ export const probeOrigins: Probe = async (visit) => {
   const isListed = machine.flags.get("cors") === listedOrigin;
   const origin = random.pick([listedOrigin, "http://foreign.test"]);
   const isNamed = isListed && origin === listedOrigin;
-  const { headers } = await visit.expect(200, {
+  const { headers } = await visit.expect(isNamed ? 200 : 403, {
     path: "/v3/kv/range",
     method: "OPTIONS",
     headers: { origin },
   });
   const allowed = headers["access-control-allow-origin"];
-  visit.check(
-    allowed === (isNamed ? origin : isListed ? undefined : "*"),
-    "XH6",
-    `${origin} is allowed as ${allowed}`,
-  );
+  visit.check(allowed === (isNamed ? origin : undefined), "XH6", `${origin} is allowed as ${allowed}`);
 
   const root = visit.as("root");
   const token = await logIn(visit, "root");
@@ -162,7 +158,7 @@ export const probeOrigins: Probe = async (visit) => {
     ...request,
     headers: { ...more, origin },
   });
-  await visit.expect(isNamed || !isListed ? 200 : 403, from(random.pick(userCalls), token), "XH6");
+  await visit.expect(isNamed ? 200 : 403, from(random.pick(userCalls), token), "XH6");
   if (isNamed) await visit.expect(200, from({ path: "/nodes" }, root));
   else {
     await visit.expect(
@@ -180,7 +176,7 @@ export const probeOrigins: Probe = async (visit) => {
   await visit.expect(200, { path: "/nodes", headers: { ...root, origin: machine.clientUrl } });
 };
 
-/** A page whose name was pointed at the server cannot administer it, and with a list of names it gets nothing. */
+/** A page whose name was pointed at the server gets nothing. A program needs a known name only if there is a list. */
 export const probeHostNames: Probe = async (visit) => {
   const { machine } = visit;
   // With TLS the client rejects other names itself.
@@ -191,6 +187,11 @@ export const probeHostNames: Probe = async (visit) => {
     headers: { ...visit.as("root"), host, origin: `http://${host}` },
   });
   await visit.expect(isListed ? 421 : 200, { path: "/version", headers: { host: "foreign.test" } }, "XH6");
-  await visit.expect(isListed ? 421 : 403, pageAt("foreign.test:2379"), "XH6");
+  await visit.expect(
+    421,
+    { path: "/version", headers: { host: "foreign.test", "sec-fetch-site": "same-origin" } },
+    "XH6",
+  );
+  await visit.expect(403, pageAt("foreign.test:2379"), "XH6");
   await visit.expect(isListed ? 200 : 403, pageAt(`${listedHost}:2379`), "XH6");
 };
