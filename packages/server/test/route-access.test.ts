@@ -116,10 +116,10 @@ describe("with one listed origin", () => {
   });
 
   test("another site may link to the static pages, and load nothing else", { timeout }, async () => {
-    const pages = ["/", "/dashboard", "/dashboard/", "/dashboard/playground"];
+    const pages = new Set(["/", "/dashboard", "/dashboard/", "/dashboard/playground"]);
     assert.deepEqual(
       await rejectedRoutes({ "sec-fetch-site": "cross-site" }),
-      paths.filter((path) => !pages.includes(path)),
+      paths.filter((path) => !pages.has(path)),
     );
   });
 

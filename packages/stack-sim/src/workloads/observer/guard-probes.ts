@@ -9,7 +9,7 @@ import { Inconclusive, type Request } from "./http-session.ts";
 import type { Probe, Visit } from "./visit.ts";
 
 /** The values that a run may give to `--cors` and `--host-whitelist`. */
-export const listedOrigin = "http://listed.test";
+export const listedOrigin = "http://page.test";
 export const listedHost = "listed.test";
 
 const absent = "/nodes/absent";
