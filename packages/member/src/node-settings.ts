@@ -31,10 +31,15 @@ export type StartSettings<Result> = MemberSettings<Result> & {
   readonly tls?: TlsFiles;
   /**
    * A random text of at least 16 characters that all members know. It authenticates and encrypts their links, in place of `tls`.
-   * Joining by name needs one of the two, unless `listen` is a loopback address. Default: none.
+   * A member needs this, or `tls` with a `caFile`, unless all its addresses and peers are on loopback. Default: none.
    * Several, as an array or one per line, are all accepted; see "Rotating secrets" in docs/security.md.
    */
   readonly secret?: string | readonly string[];
+  /**
+   * Lets anybody who reaches the peer port act as a member. Beside `secret`, links with and without the secret are accepted, so that
+   * a running cluster can get one; see "The cluster secret" in docs/security.md. Default false.
+   */
+  readonly insecure?: boolean;
   /** Limits of the peer links. */
   readonly linkLimits?: Partial<TcpLimits>;
   /** Size of a log segment in bytes, a multiple of 512. Default 64 MiB. */
@@ -77,6 +82,7 @@ export const nodeSettingNames = {
   awaitsInit: true,
   init: true,
   secret: true,
+  insecure: true,
   signal: true,
   startTimeoutMs: true,
   origin: true,

@@ -34,6 +34,7 @@ import type { Member } from "./member.ts";
 import { definiteError } from "./member-error.ts";
 import { type NodeSettings, nodeSettingNames, type StartSettings, type TlsFiles } from "./node-settings.ts";
 import { memberLimitsDefault } from "./options.ts";
+import { checkPeerCredentials, linkSecurityOf } from "./peer-credentials.ts";
 import { placeOfState } from "./repair/repairable-state.ts";
 import type { StateMachine } from "./replica/state-machine.ts";
 import { makeLifeCycle, Start, type StartPlan } from "./start.ts";
@@ -58,6 +59,7 @@ export { storedRoster } from "./replica/stored-roster.ts";
 export type { StartHooks } from "./start.ts";
 export type { NodeSettings, StartSettings, TlsFiles };
 export {
+  checkPeerCredentials,
   type Host,
   makeNodeHost,
   nodeSettingNames,
@@ -113,6 +115,7 @@ async function startStateMachine<Result>(
     ...nodeSettingNames,
     stateMachine: true,
   });
+  checkPeerCredentials(settings);
   const { durable = null } = settings.stateMachine;
   const state = durable && { isDamage: () => false, place: async () => placeOfState(durable) };
   const member = await startFromDirectory(host, settings, {
@@ -187,7 +190,7 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
       ? staticAddresses(settings, memberId)
       : { ...(await ownAddresses(host, settings, forming)), others: [] };
   checkAnyPort({ ...wanted, namesToJoin: forming?.names ?? [] });
-  const security = { tls: settings.tls ?? null, secret: settings.secret ?? null };
+  const security = linkSecurityOf(settings);
   const linkErrors = new LinkErrors();
   const isNew =
     forming !== null &&
@@ -308,7 +311,7 @@ function staticAddresses(
 /** Sends an anonymous inquiry to an address. This is rare, so the certificates are read each time. */
 async function inquireOnce(
   { sockets, clock, wallNow }: Host,
-  access: Pick<InquirerOptions, "clusterId" | "tls" | "secret">,
+  access: Pick<InquirerOptions, "clusterId" | "tls" | "secret" | "insecure">,
   address: string,
   question: Uint8Array,
 ): Promise<Inquired> {
@@ -341,6 +344,8 @@ export type LookUpSettings = Pick<LookUpQuestion, "addresses" | "self" | "onWait
   readonly tls?: TlsFiles;
   /** The members' shared secret, if they use one. */
   readonly secret?: string | readonly string[];
+  /** With `secret`, also asks members that have none. Default false. */
+  readonly insecure?: boolean;
   /** How long to keep retrying. Default 10 s. */
   readonly timeoutMs?: number;
 };
@@ -360,8 +365,7 @@ export async function lookUpMemberOn(host: Host, settings: LookUpSettings): Prom
   const { sockets, clock, wallNow } = host;
   const inquirer = await Inquirer.open({
     clusterId: settings.clusterId ?? clusterIdOf(settings.token ?? "quorate"),
-    tls: settings.tls ?? null,
-    secret: settings.secret ?? null,
+    ...linkSecurityOf(settings),
     sockets,
     clock,
     wallNow,

@@ -49,6 +49,11 @@ export type ServerSettings = HandedSettings &
      * one per line, are all accepted; see "Rotating secrets" in docs/security.md. Default: none.
      */
     readonly peerSecret?: string | readonly string[];
+    /**
+     * Lets a member with `join` listen beyond loopback without credentials. Beside `peerSecret`, links with and without the secret are
+     * accepted, so that a running cluster can get one. Default false.
+     */
+    readonly insecure?: boolean;
     readonly listenPeerUrls: readonly string[];
     readonly advertisePeerUrls: readonly string[];
     readonly listenClientUrls: readonly string[];

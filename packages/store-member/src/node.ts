@@ -6,6 +6,7 @@ import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { closeLinks, namesToJoin } from "@quorate/member";
 import { lostMajority } from "@quorate/member/lost-majority";
 import {
+  checkPeerCredentials,
   exitWith,
   type NodeSettings,
   nodeSettingNames,
@@ -77,6 +78,7 @@ export type StartStoreSettings = StoreMemberSettings &
  * @throws MemberError, StoreError, StorageError, TransportError; nothing is left running
  */
 export async function startStoreMember(given: StartStoreSettings): Promise<StoreMember> {
+  checkPeerCredentials(given);
   return startStoreMemberOn(makeNodeStoreHost(), given);
 }
 

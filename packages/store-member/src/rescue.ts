@@ -244,7 +244,9 @@ export async function forceNewCluster(
 export async function forceNewClusterOn(
   host: StoreHost,
   place: SurvivorPlace & Pick<NewClusterSettings, "bumpRevision">,
-  access: Pick<NodeSettings, "tls" | "secret" | "advertise"> & { readonly join?: readonly string[] } = {},
+  access: Pick<NodeSettings, "tls" | "secret" | "insecure" | "advertise"> & {
+    readonly join?: readonly string[];
+  } = {},
 ): Promise<StoreRescueReport | null> {
   const { disk } = host;
   const hasData = (await readMemberIdentityOn(disk, logOf(place))) !== null;

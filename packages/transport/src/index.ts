@@ -9,6 +9,7 @@ export {
   isAddress,
   isAnyPort,
   isLoopback,
+  isLoopbackAddress,
   isWildcard,
   parseAddress,
   parseListenAddress,

@@ -271,3 +271,66 @@ test("shared secret: an empty list, and one with a short secret, are rejected", 
   for (const secret of [[], [old, "hunter2"]])
     await assert.rejects(networkFor(context).add(1, { secret }), { code: "config" });
 });
+
+const both = { secret, insecure: true };
+
+for (const [what, own, other, isAccepted] of [
+  ["no secret", both, {}, true],
+  ["the same settings", both, both, true],
+  ["only the secret", both, { secret }, true],
+  ["only the second of its secrets", { secret: [old, next], insecure: true }, { secret: next }, true],
+  ["only another secret", both, { secret: old }, false],
+  ["another secret and insecure", both, { secret: old, insecure: true }, false],
+] as const)
+  test(`insecure beside a secret: ${isAccepted ? "connects to" : "rejects"} a node with ${what}`, {
+    timeout: 30_000,
+  }, async (context) => {
+    const network = networkFor(context);
+    const nodes = [await network.add(1, own), await network.add(2, other)] as const;
+    for (const [credentials, { address }] of [
+      [own, nodes[1]],
+      [other, nodes[0]],
+    ] as const) {
+      const seams = { clock: makeNodeClock(), wallNow: nodeWallClock };
+      const inquirer = await Inquirer.open({ clusterId, tls: null, ...credentials, ...seams });
+      assert.equal((await inquirer.ask(address, Uint8Array.of(1), 20_000)).ok, isAccepted);
+    }
+    for (const { transport } of nodes) transport.setPeers(network.addresses());
+    await until(() => {
+      for (const node of nodes) if (node.of("dial-failed").length > 0) void node.clock.advance(20);
+      return nodes.every((node) =>
+        isAccepted ? node.transport.stats(3 - node.id)?.connected : node.of("dial-failed").length > 4,
+      );
+    });
+    if (!isAccepted) return assert.deepEqual(nodes[0].of("connected").concat(nodes[1].of("connected")), []);
+    for (const { id, transport } of nodes) transport.send([heartbeat(id, 3 - id, 0)]);
+    await until(() => nodes.every(({ messages }) => messages.length === 1));
+  });
+
+for (const [what, options, expected] of [
+  ["only a secret never dials without TLS", { secret }, ["tls"]],
+  ["insecure beside a secret dials without TLS after a peer has ignored it", both, ["tls", "plain"]],
+] as const)
+  test(`a node with ${what}`, { timeout: 30_000 }, async (context) => {
+    const kinds: string[] = [];
+    const server = createTcpServer((socket) =>
+      socket.once("data", (bytes: Buffer) => {
+        kinds.push(bytes[0] === 22 ? "tls" : "plain");
+        socket.destroy();
+      }),
+    ).listen(0, "127.0.0.1");
+    context.after(() => server.close());
+    await once(server, "listening");
+    const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const seams = { clock: makeNodeClock(), wallNow: nodeWallClock };
+    const inquirer = await Inquirer.open({ clusterId, tls: null, ...options, ...seams });
+    await inquirer.ask(address, Uint8Array.of(1), 20_000);
+    assert.deepEqual(kinds.splice(0), expected);
+    const node = await networkFor(context).add(1, options);
+    node.transport.setPeers(new Map([[2, [address]]]));
+    await until(() => {
+      if (node.of("dial-failed").length > 0) void node.clock.advance(20);
+      return node.of("dial-failed").length > 4;
+    });
+    assert.deepEqual([...new Set(kinds)], expected);
+  });

@@ -21,6 +21,7 @@ export type TcpMemberOptions = ContractMemberOptions & {
   readonly clusterId?: bigint;
   readonly tls?: TlsOptions;
   readonly secret?: string | readonly string[];
+  readonly insecure?: boolean;
   readonly followsMoves?: boolean;
   readonly versions?: TcpTransportOptions["versions"];
   readonly isExpected?: TcpTransportOptions["isExpected"];
@@ -102,6 +103,7 @@ export class TcpNetwork implements ContractNetwork {
       ...(options.isExpected && { isExpected: options.isExpected }),
       tls: options.tls ?? null,
       secret: options.secret ?? null,
+      insecure: options.insecure ?? false,
       followsMoves: options.followsMoves ?? false,
       onEvent: (event) => events.push(event),
       ...(options.versions === undefined ? {} : { versions: options.versions }),

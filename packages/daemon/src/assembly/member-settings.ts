@@ -143,8 +143,10 @@ export async function findIdentity(
 export function peerAccess({
   peerTls,
   peerSecret,
-}: ServerSettings): Pick<StartStoreSettings, "tls" | "secret"> {
+  insecure,
+}: ServerSettings): Pick<StartStoreSettings, "tls" | "secret" | "insecure"> {
   return {
+    ...(insecure === true && { insecure }),
     ...(peerTls === null ? {} : { tls: peerFiles(peerTls) }),
     ...(peerSecret === undefined ? {} : { secret: peerSecret }),
   };

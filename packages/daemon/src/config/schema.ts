@@ -167,6 +167,13 @@ export const schema = [
         help: "file with a random secret of at least 16 characters that all members share; it authenticates and encrypts peer traffic in place of certificates",
       },
       {
+        name: "insecure",
+        kind: "switch",
+        default: "false",
+        option: "insecure",
+        help: "let a member with --join run without peer credentials; with --peer-secret-file, accept peer links with and without the secret",
+      },
+      {
         name: "leader-priority",
         kind: "whole",
         default: "0",

@@ -13,11 +13,11 @@ import {
   isWildcard,
   parseListenAddress,
   resolveName,
-  type TlsOptions,
 } from "@quorate/transport";
 import type { Host } from "../host.ts";
 import { definiteError } from "../member-error.ts";
 import type { NodeSettings } from "../node-settings.ts";
+import { lacksCredentials, linkSecurityOf, type PeerCredentials } from "../peer-credentials.ts";
 import { settingName } from "../terms.ts";
 import { Discovery, membersAmong, statusTimeoutMs } from "./discovery.ts";
 import { decodePromises } from "./messages.ts";
@@ -25,11 +25,9 @@ import { waitForOwnHost } from "./own-host.ts";
 import { advertisedMax, type Forming } from "./settings.ts";
 
 /** The settings for a node's addresses and authentication. */
-export type PeerAccess = {
+export type PeerAccess = PeerCredentials & {
   readonly listen?: string;
   readonly advertise?: readonly string[];
-  readonly tls?: TlsOptions;
-  readonly secret?: string | readonly string[];
 };
 
 const portDefault = 2380;
@@ -45,15 +43,15 @@ export async function newcomerId({ random }: Host, { joinRecord }: DataDirectory
 /** Where to listen, and what to advertise. @throws MemberError `invalid` if strangers could join */
 export async function ownAddresses(
   host: Host,
-  { listen = listenDefault, advertise, tls, secret, dataDir, signal, onEvent }: NodeSettings,
+  settings: NodeSettings,
   { names, expect }: Forming,
 ): Promise<{ readonly listen: string; readonly advertised: readonly string[] }> {
+  const { listen = listenDefault, advertise, dataDir, signal, onEvent } = settings;
   const bound = parseListenAddress(listen);
-  const isAuthenticated = secret !== undefined || (tls?.caFile ?? null) !== null;
-  if (!isAuthenticated && !isLoopback(bound.host) && host.isNetworkTrusted !== true) {
+  if (lacksCredentials(settings) && !isLoopback(bound.host) && host.isNetworkTrusted !== true) {
     throw definiteError(
       "invalid",
-      `any host that reaches ${listen} could join this cluster and read its data. Give all nodes a shared secret (--peer-secret-file, or the setting secret or peerSecret) or peer certificates with a CA, or listen on 127.0.0.1`,
+      `any host that reaches ${listen} could join this cluster and read its data. Give all nodes a shared secret (--peer-secret-file, or the setting secret or peerSecret) or peer certificates with a CA, or listen on 127.0.0.1. To do without, set --insecure, or the setting insecure`,
     );
   }
   const ownHost = async (): Promise<string> =>
@@ -80,22 +78,24 @@ export async function ownAddresses(
 /** The caller closes the result. Credentials are read at its first request. @internal */
 export function openDiscovery(
   host: Host,
-  { listen = listenDefault, advertise = [], tls, secret }: PeerAccess,
+  { listen = listenDefault, advertise = [], ...credentials }: PeerAccess,
   names: readonly string[],
   { clusterId, memberId }: Identity,
 ): Discovery {
   const { sockets, clock, wallNow, random } = host;
   const { port } = parseListenAddress(advertise[0] ?? listen);
-  const security = { tls: tls ?? null, secret: secret ?? null, anyHost: true };
+  const security = { ...linkSecurityOf(credentials), anyHost: true };
   let opening: Promise<Inquirer> | null = null;
   let isClosed = false;
   const open = (): Promise<Inquirer> => {
     opening ??= Inquirer.open({ clusterId, sockets, clock, wallNow, ...security });
     return opening;
   };
-  const isSecured = tls !== undefined || secret !== undefined;
+  const isSecured = security.tls !== null || security.secret !== null;
   /** Between TLS and plain TCP, a member ends the connection without a byte, as a proxy does. It responds to the other kind. */
   const respondsOtherwise = async (address: string): Promise<boolean> => {
+    // Such a node has tried both kinds already.
+    if (security.insecure && security.secret !== null) return false;
     const other = { tls: null, secret: isSecured ? null : "not the secret of any cluster" };
     const inquirer = await Inquirer.open({ clusterId: 0n, sockets, clock, wallNow, ...other });
     const response = await inquirer

@@ -23,7 +23,7 @@ export function peekHello(socket: Socket): Promise<Buffer> {
       receivedBytes += chunk.length;
       if (receivedBytes < neededBytes) return;
       const bytes = Buffer.concat(chunks.splice(0));
-      if (bytes[0] === handshakeRecord) neededBytes = recordHeaderBytes + bytes.readUInt16BE(3);
+      if (isTlsHello(bytes)) neededBytes = recordHeaderBytes + bytes.readUInt16BE(3);
       if (receivedBytes < neededBytes) chunks.push(bytes);
       else {
         socket.off("data", onData).pause().unshift(bytes);
@@ -31,7 +31,14 @@ export function peekHello(socket: Socket): Promise<Buffer> {
       }
     };
     socket.on("data", onData).once("close", () => resolve(Buffer.alloc(0)));
+    // An earlier peek has paused the socket.
+    socket.resume();
   });
+}
+
+/** Whether the first bytes of a connection are those of TLS. */
+export function isTlsHello(bytes: Buffer): boolean {
+  return bytes[0] === handshakeRecord;
 }
 
 /** Whether the binder of a ClientHello record was made with this external key (RFC 8446 §4.2.11.2, §7.1). */

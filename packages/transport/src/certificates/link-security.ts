@@ -19,6 +19,8 @@ export type LinkSecurity = {
   readonly acceptOptions: NodeTlsOptions;
   /** How many credentials a dialer can try, one per connection. Default 1. */
   readonly credentialCount?: number;
+  /** Whether plain links are accepted too, and dialed to a peer that speaks no TLS. Default false. */
+  readonly allowsPlain?: boolean;
   /** The options for dialing a host at `address`. Null stands for any member, whatever host its certificate names. */
   dialOptions(host: string | null, address: string): DialOptions;
   /** Sets the listener that is called when the credentials are replaced. */

@@ -14,15 +14,17 @@ type SecurityOptions = {
   readonly tls?: TlsOptions | null;
   /** A random text of at least 16 characters that all members know, in place of certificates. Of several, any is accepted. */
   readonly secret?: string | readonly string[] | null;
+  /** With a secret, allows plain links too. */
+  readonly insecure?: boolean;
 };
 
 /** Null for plain TCP. @throws TransportError `config` */
 export async function loadSecurity(
-  { tls = null, secret = null }: SecurityOptions,
+  { tls = null, secret = null, insecure }: SecurityOptions,
   seams: { readonly clock: Clock; readonly wallNow: WallClock; readonly emit: TransportEventSink },
 ): Promise<LinkSecurity | null> {
   if (secret === null) return tls === null ? null : TlsIdentity.load(tls, seams);
-  if (tls === null) return new SharedSecret(secret);
+  if (tls === null) return new SharedSecret(secret, insecure === true);
   const text = "members use either certificates or a shared secret with each other; remove one of the two";
   throw new TransportError("config", text, false);
 }

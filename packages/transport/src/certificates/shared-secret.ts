@@ -21,6 +21,7 @@ const remedy =
   'To change the secret, first add the new one (openssl rand -hex 32) as a second line on all members, then move it to the top, and only then remove the old one. If the old one is not hexadecimal, put the line "# secret" above it';
 
 export class SharedSecret implements LinkSecurity {
+  readonly allowsPlain: boolean;
   /** Private fields, so that logging a transport does not reveal the keys. */
   readonly #keys: readonly Buffer[];
   /** The key that each accepted connection has used, by its remote address. */
@@ -31,7 +32,8 @@ export class SharedSecret implements LinkSecurity {
   private readonly secureContext = createSecureContext({ ...suite, ca: [] });
 
   /** @throws TransportError `config` */
-  constructor(given: string | readonly string[]) {
+  constructor(given: string | readonly string[], allowsPlain = false) {
+    this.allowsPlain = allowsPlain;
     const secrets = readClusterSecrets(given);
     if (!Array.isArray(secrets) || secrets.length === 0 || !secrets.every(isSecret)) {
       const text = `the shared secret must be a text of ${secretLengthMin} to ${secretLengthMax} characters; create one with: openssl rand -hex 32`;
@@ -111,6 +113,11 @@ export class SharedSecret implements LinkSecurity {
 /** Whether a handshake has failed in TLS, and not because the connection has ended. */
 export function isKeyRejected({ code = "" }: NodeJS.ErrnoException): boolean {
   return code.startsWith("ERR_SSL_");
+}
+
+/** Whether a peer has ended a TLS handshake without a byte, as a member without credentials does. */
+export function isHandshakeIgnored({ code }: NodeJS.ErrnoException): boolean {
+  return code === "ECONNRESET" || code === "EPIPE";
 }
 
 function isSecret(secret: unknown): boolean {

@@ -7,6 +7,7 @@ import { connect as connectTls } from "node:tls";
 import type { NodeId } from "@quorate/raft";
 import { formatAddress, isLoopback, parseAddress } from "../address.ts";
 import type { LinkSecurity } from "../certificates/link-security.ts";
+import { isHandshakeIgnored } from "../certificates/shared-secret.ts";
 import type { DisconnectCause } from "../event.ts";
 import { connectOptions, type Destination, type Sockets } from "../sockets.ts";
 import { WireError } from "../transport-error.ts";
@@ -83,23 +84,46 @@ class Dial {
 
   /** @throws if the address is invalid or cannot be resolved */
   private async connect(): Promise<void> {
-    const { tls, clock, limits, sockets } = this.environment;
+    const { tls, clock, sockets } = this.environment;
     const named = parseAddress(this.target.address);
     const to = needsLookUp(sockets, named.host) ? await this.lookUp(named) : named;
     if (this.settled) return;
     this.beganAtMs = clock.now();
-    this.cancelTimer = this.armTimer(limits.dialTimeoutMs, `no connection to ${this.target.address}`);
+    this.awaitConnection();
     // Certificates that were replaced count for this connection.
     if (tls !== null) await tls.look();
-    if (this.settled) return;
-    const socket = openSocket(sockets, to, tls, () => this.sayHello(socket));
+    if (!this.settled) this.open(to, tls);
+  }
+
+  private awaitConnection(): void {
+    this.cancelTimer();
+    const lack = `no connection to ${this.target.address}`;
+    this.cancelTimer = this.armTimer(this.environment.limits.dialTimeoutMs, lack);
+  }
+
+  /** Every dial tries the credentials first, so a link is encrypted as soon as both ends have them. */
+  private open(to: Destination, tls: LinkSecurity | null): void {
+    let mayFallBack = tls?.allowsPlain === true;
+    const socket = openSocket(this.environment.sockets, to, tls, () => {
+      mayFallBack = false;
+      this.sayHello(socket);
+    });
     this.socket = socket;
     socket.setNoDelay(true);
     socket.setKeepAlive(true, this.environment.limits.keepAliveMs);
     socket.on("connect", () => this.onConnected());
     socket.on("data", (bytes: Buffer) => this.onData(bytes));
-    socket.on("error", (error: Error) => this.fail("error", tls?.explain(error) ?? error.message));
-    socket.on("close", () => this.fail("closed", "the peer closed the connection during the handshake"));
+    socket.on("error", (error: Error) => {
+      if (this.settled || this.socket !== socket) return;
+      if (!mayFallBack || !isHandshakeIgnored(error))
+        return this.fail("error", tls?.explain(error) ?? error.message);
+      socket.destroy();
+      this.awaitConnection();
+      this.open(to, null);
+    });
+    socket.on("close", () => {
+      if (this.socket === socket) this.fail("closed", "the peer closed the connection during the handshake");
+    });
   }
 
   /** A name server may list only ready members, and a member becomes ready only when its peers reach it. The handshake verifies the peer. */

@@ -7,6 +7,8 @@ import type { Server, Socket } from "node:net";
 import { createServer as createTlsServer, TLSSocket, type Server as TlsServer } from "node:tls";
 import { formatAddress } from "../address.ts";
 import { rejectionText } from "../certificates/certificate-rejection.ts";
+import { isTlsHello, peekHello } from "../certificates/client-hello.ts";
+import type { LinkSecurity } from "../certificates/link-security.ts";
 import { allowPartialChains } from "../certificates/partial-chains.ts";
 import {
   type Admission,
@@ -137,13 +139,18 @@ export class Acceptor {
     stranger.mayBeRetry = clock.now() - this.turnedAwayAtMs < limits.handshakeTimeoutMs;
     this.strangers.set(key, stranger);
     const { tls } = this.environment;
-    if (tls === null) {
-      stranger.listen(socket);
+    if (tls === null) stranger.listen(socket);
+    else void this.secure(socket, stranger, tls);
+  }
+
+  /** Begins TLS, unless plain links are allowed and the peer has begun one. */
+  private async secure(socket: Socket, stranger: PendingConnection, tls: LinkSecurity): Promise<void> {
+    if (tls.allowsPlain === true && !isTlsHello(await peekHello(socket))) {
+      stranger.listen(socket.resume());
       return;
     }
-    void tls.look(socket).then(() => {
-      if (!socket.destroyed) this.beginTls(socket);
-    });
+    await tls.look(socket);
+    if (!socket.destroyed) this.beginTls(socket);
   }
 }
 

@@ -43,6 +43,8 @@ export type InquirerOptions = {
   readonly tls: TlsOptions | null;
   /** The members' shared secret, if they use one. */
   readonly secret?: string | readonly string[] | null;
+  /** With `secret`, asks a member that has none over a plain connection. Default false. */
+  readonly insecure?: boolean;
   /** Accepts any member's certificate, for addresses from DNS, which certificates rarely name. Default false. */
   readonly anyHost?: boolean;
   readonly clock: Clock;
@@ -123,13 +125,14 @@ export class Inquirer {
     bytes: Uint8Array,
     timeoutMs: number,
     keep?: (socket: Socket) => void,
-    attemptsLeft = this.tls?.credentialCount ?? 1,
+    tls = this.tls,
+    attemptsLeft = tls?.credentialCount ?? 1,
   ): Promise<InquiryResponse> {
     const { clusterId, clock, sockets = nodeSockets, anyHost = false } = this.options;
     const question = encodeHandshake({ kind, clusterId, versions: protocolVersions, bytes });
     const to = await lookUpHost(sockets, clock, parseAddress(address));
     const { promise, resolve } = Promise.withResolvers<InquiryResponse>();
-    const socket = openSocket(sockets, to, this.tls, () => socket.write(question), anyHost ? null : to.host);
+    const socket = openSocket(sockets, to, tls, () => socket.write(question), anyHost ? null : to.host);
     let isConnected = false;
     let hasHeard = false;
     let mayRetry = false;
@@ -144,7 +147,7 @@ export class Inquirer {
     socket.on("connect", () => (isConnected = true));
     socket.on("error", (error: NodeJS.ErrnoException) => {
       mayRetry = attemptsLeft > 1 && isKeyRejected(error);
-      fail(this.tls?.explain(error) ?? error.message, "rejected", error.code);
+      fail(tls?.explain(error) ?? error.message, "rejected", error.code);
     });
     socket.on("close", () => fail("the connection was closed without a response", "rejected", "ECONNRESET"));
     listen(socket, (response) =>
@@ -154,7 +157,9 @@ export class Inquirer {
     cancel();
     if (response.ok && keep !== undefined) keep(socket);
     else socket.destroy();
-    return mayRetry ? this.exchange(kind, address, bytes, timeoutMs, keep, attemptsLeft - 1) : response;
+    if (mayRetry) return this.exchange(kind, address, bytes, timeoutMs, keep, tls, attemptsLeft - 1);
+    const mayFallBack = tls?.allowsPlain === true && !response.ok && response.sign === "mute";
+    return mayFallBack ? this.exchange(kind, address, bytes, timeoutMs, keep, null) : response;
   }
 
   /** Stops watching the certificate files. */

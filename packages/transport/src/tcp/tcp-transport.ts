@@ -55,6 +55,8 @@ export type TcpTransportOptions = {
   readonly tls?: TlsOptions | null;
   /** A random text of at least 16 characters that all members know. It authenticates and encrypts links in place of `tls`. Of several, any is accepted. */
   readonly secret?: string | readonly string[] | null;
+  /** With `secret`, also accepts plain links, and dials them to peers that have no secret. Default false. */
+  readonly insecure?: boolean;
   /** Whether a known peer is dialed at the addresses in its latest hello. Use it only if peers are authenticated. Default false. */
   readonly followsMoves?: boolean;
   /** Decides on a hello from an unknown ID, or from a known one at new addresses. A string says why it cannot decide yet, which rejects the hello too. Default: all are admitted. @internal */
