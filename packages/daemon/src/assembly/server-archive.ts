@@ -36,6 +36,7 @@ export function openArchiveOn(
     logDir: new DataPaths(settings).logDir,
     deployment: {
       secret: peerSecret,
+      insecure: settings.insecure === true,
       // The token of `join()` without peers only marks its directory. A server with the default token may continue its archive.
       token: clusterToken === "quorate-standalone" ? "etcd-cluster" : clusterToken,
       authorities: authoritiesOf(settings),
