@@ -12,7 +12,7 @@ import { declaredNames } from "./assembly/setting-names.ts";
 import { listenForInit, makeInitHandler } from "./init/init-listener.ts";
 import { defaultServerSettings } from "./settings/settings.ts";
 
-export { peerAccess, peerAddress } from "./assembly/member-settings.ts";
+export { peerAccess, peerAddress, standaloneToken } from "./assembly/member-settings.ts";
 export { returnMemoryAtRest } from "./assembly/memory-return.ts";
 export { saveCodeCache } from "./code-cache.ts";
 export { failureReasonOf } from "./failure-reason.ts";

@@ -2,6 +2,7 @@
  * Derives a member's settings from its server's.
  */
 
+import { randomBytes } from "node:crypto";
 import { clusterIdOf, type FormingSettings } from "@quorate/member";
 import {
   followOwnHost,
@@ -32,6 +33,9 @@ const envelopeBytes = 64 * 1024;
 const encryptionBytesMax = 16 * 1024;
 /** The transport's default limit on the size of a message. */
 const unitBytesDefault = 64 * 1024 * 1024;
+
+/** Marks the data of a member of `join()` that was started without peers. It is part of the stored format. */
+export const standaloneToken = "quorate-standalone";
 
 /** The suffix of a URL whose port the system chooses. */
 export const anyPort = /:0+\/?$/;
@@ -139,12 +143,15 @@ export async function findIdentity(
   return { id, clusterId, peers: members, join: true };
 }
 
-/** How this member authenticates to its peers. */
+/** How this member authenticates to its peers. A standalone member has none, so by default it takes a secret that nobody knows. */
 export function peerAccess({
   peerTls,
   peerSecret,
   insecure,
+  clusterToken,
 }: ServerSettings): Pick<StartStoreSettings, "tls" | "secret" | "insecure"> {
+  if (clusterToken === standaloneToken && (peerTls ?? peerSecret ?? null) === null && insecure !== true)
+    return { secret: randomBytes(32).toString("hex") };
   return {
     ...(insecure === true && { insecure }),
     ...(peerTls === null ? {} : { tls: peerFiles(peerTls) }),

@@ -10,7 +10,7 @@ import { clusterIdOf } from "@quorate/member";
 import type { Logger, ServerSettings } from "@quorate/server";
 import { DataPaths } from "@quorate/storage";
 import type { StoreHost } from "@quorate/store-member/node";
-import { peerAddress } from "./member-settings.ts";
+import { peerAddress, standaloneToken } from "./member-settings.ts";
 
 /** What an archive takes from its machine, besides the host. */
 export type ArchiveSeams = {
@@ -38,13 +38,13 @@ export function openArchiveOn(
       secret: peerSecret,
       insecure: settings.insecure === true,
       // The token of `join()` without peers only marks its directory. A server with the default token may continue its archive.
-      token: clusterToken === "quorate-standalone" ? "etcd-cluster" : clusterToken,
+      token: clusterToken === standaloneToken ? "etcd-cluster" : clusterToken,
       authorities: authoritiesOf(settings),
       peers: settings.join ?? addresses,
     },
     addresses,
     expectedClusterId:
-      isStatic && clusterToken !== "quorate-standalone"
+      isStatic && clusterToken !== standaloneToken
         ? undefined
         : (settings.joinClusterId ?? clusterIdOf(clusterToken)),
     place: isStatic ? `${hostName}:${resolve(dataDir)}` : "",

@@ -13,6 +13,7 @@ import {
   RecentLines,
   returnMemoryAtRest,
   saveCodeCache,
+  standaloneToken,
   startEmbeddedServer,
 } from "@quorate/daemon/embedded";
 import type { Clock } from "@quorate/foundation";
@@ -51,8 +52,6 @@ export type OwnerContext = ThreadData & {
   readonly reports: Reports;
 };
 
-/** Marks the data of a member that was started without peers. It is part of the stored format. */
-const standaloneToken = "quorate-standalone";
 const remindEveryMs = 1000;
 const checkSchedulesEveryMs = 10_000;
 const cleanUpEveryMs = 600_000;
