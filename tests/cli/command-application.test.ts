@@ -390,6 +390,8 @@ suite("the private socket", { timeout: 300_000 }, () => {
     const stop = new AbortController();
     const options = {
       peers: `127.0.0.1:${other}`,
+      secret,
+      host: "127.0.0.1",
       expect: 3,
       port,
       dataDir,

@@ -12,6 +12,8 @@ import { runCommand } from "../support/run-client-command.ts";
 
 const advice = /If this is the first start, run "npx quorate init" once; if not, check/;
 
+const access = { secret: "a secret of some length", host: "127.0.0.1" };
+
 function init(dataDir: string, ...args: string[]): ReturnType<typeof runCommand> {
   return runCommand(["init", `--endpoints=replica://${dataDir}`, ...args]);
 }
@@ -39,6 +41,7 @@ suite("init", { timeout: 240_000 }, () => {
     const peers = ports.map((port) => `127.0.0.1:${port}`);
     const dirOf = (at: number): string => joinPath(folder, `r${at}`);
     const optionsOf = (at: number): JoinOptions => ({
+      ...access,
       ...{ peers, expect: 3, port: ports[at] ?? 0, dataDir: dirOf(at), name: `r${at}` },
     });
     const [first, second] = [startReplica(context, optionsOf(0)), startReplica(context, optionsOf(1))];
@@ -102,6 +105,7 @@ suite("init", { timeout: 240_000 }, () => {
       peers: `127.0.0.1:${port}`,
       port,
       expect: 1,
+      insecure: true,
     });
     const refused = await init(dataDir, "--command-timeout=30s");
     assert.equal(refused.code, 1);

@@ -100,6 +100,7 @@ async function joinAll(context: TestContext, versions: readonly (typeof current)
     peers: ports.map((port) => `127.0.0.1:${port}`),
     expect: 3,
     bootstrap: "auto" as const,
+    secret: "a secret of some length",
     host: "127.0.0.1",
     // A change of the leader would leave the outcome of some writes unknown.
     server: { heartbeatMs: 200, electionMinMs: 2_000, electionMaxMs: 3_000 },

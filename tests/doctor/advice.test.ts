@@ -70,9 +70,10 @@ async function threeReplicas(context: TestContext) {
   const ports = await freePorts(3);
   const dirs = ports.map(() => scratch(context));
   const peers = ports.map((port) => `127.0.0.1:${port}`);
+  const access = { secret: "a secret of some length", host: "127.0.0.1" };
   const replicas = await Promise.all(
     ports.map((port, at) =>
-      join({ peers, expect: 3, bootstrap: "auto", port, dataDir: dirs[at], log: { write() {} } }),
+      join({ ...access, peers, expect: 3, bootstrap: "auto", port, dataDir: dirs[at], log: { write() {} } }),
     ),
   );
   context.after(() => replicas.forEach((replica) => replica.destroy()));

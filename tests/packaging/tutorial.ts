@@ -103,6 +103,8 @@ export async function followTutorial(
   };
   const nameOf = (terminal: Subprocess): string => `app-${terminals.get(terminal)?.split(" ").at(-1)}`;
 
+  // The tutorial of 0.6.0 has no secret.
+  if (steps[0]?.text.includes("secret")) await shell(next("sh"));
   for (const command of next("sh").split("\n")) open(command);
   // The tutorial of 0.6.0 has no such step.
   const isOrdered = steps[0]?.kind === "sh";
@@ -110,7 +112,7 @@ export async function followTutorial(
     await Promise.all([...terminals.keys()].map((terminal) => terminal.line(/quorate init/)));
     await shell(next("sh", /^npx quorate init$/));
   }
-  const leader = await appears(isOrdered ? null : /reason=awaits-init/);
+  const leader = await appears(isOrdered ? null : /reason=awaits-init|secret is missing/);
   await appears();
 
   await shell(next("sh").replace("PID", leader.pid));

@@ -203,7 +203,13 @@ suite("one replica", () => {
       assert.equal(statSync(dataDir).mode & 0o077, 0);
     }
     await assert.rejects(
-      join({ dataDir, peers: "127.0.0.1:1", expect: 3 }),
+      join({
+        dataDir,
+        peers: "127.0.0.1:1",
+        expect: 3,
+        secret: "a secret of some length",
+        host: "127.0.0.1",
+      }),
       /created by join\(\) without peers/,
     );
   });
@@ -227,6 +233,8 @@ suite("one replica", () => {
       peers: [`127.0.0.1:${port}`, `127.0.0.1:${absent}`],
       expect: 2,
       bootstrap: "auto" as const,
+      secret: "a secret of some length",
+      host: "127.0.0.1",
       port,
       dataDir: joinPath(root, "waits"),
     };

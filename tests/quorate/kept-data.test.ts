@@ -18,7 +18,15 @@ async function makePlace(context: TestContext): Promise<{ folder: string; option
   process.env["TMPDIR"] = folder;
   return {
     folder,
-    options: { peers: `127.0.0.1:${port}`, expect: 1, temporary: true, host: "127.0.0.1", port, log },
+    options: {
+      peers: `127.0.0.1:${port}`,
+      expect: 1,
+      temporary: true,
+      secret: "a secret of some length",
+      host: "127.0.0.1",
+      port,
+      log,
+    },
   };
 }
 

@@ -53,7 +53,14 @@ test("a member writes durably while the application blocks the thread pool", { s
 
 test("members elect leaders while the application blocks the thread pool", { skip }, async (context) => {
   const ports = await freePorts(3);
-  const common = { peers: ports.map((port) => `127.0.0.1:${port}`), expect: 3, temporary: true, log };
+  const common = {
+    peers: ports.map((port) => `127.0.0.1:${port}`),
+    expect: 3,
+    temporary: true,
+    secret: "a secret of some length",
+    host: "127.0.0.1",
+    log,
+  };
   const replicas = await Promise.all(ports.map((port) => join({ ...common, port })));
   context.after(() => Promise.all(replicas.map((replica) => replica.close())));
   const statuses = () => Promise.all(replicas.map(({ maintenance }) => maintenance.status()));

@@ -21,6 +21,18 @@ for (const [title, other, isSame] of [
     assert.deepEqual([hasLabel(other, labelOf(owner)), hasLabel(owner, labelOf(other))], [isSame, isSame]);
   });
 
+test("deployment: insecure beside a secret shares an archive with the deploys before and after it", () => {
+  const plain = node([], "app");
+  const secured = { ...plain, secret: "0a".repeat(32) };
+  const both = { ...secured, insecure: true };
+  for (const other of [plain, secured])
+    assert.deepEqual([hasLabel(both, labelOf(other)), hasLabel(other, labelOf(both))], [true, true]);
+  assert.deepEqual([hasLabel(plain, labelOf(secured)), hasLabel(secured, labelOf(plain))], [false, false]);
+  assert.equal(hasLabel({ ...plain, secret: "1b".repeat(32) }, labelOf(both)), false);
+  // Release 0.6 ignores the last word.
+  assert.equal(labelOf(both), `${labelOf(plain)} or:${labelOf(secured)}`);
+});
+
 test("deployment: a node with several secrets writes the label of the first, and accepts that of each", () => {
   const [old, next] = ["0a".repeat(32), "1b".repeat(32)];
   const having = (secret: string): Deployment => ({ ...node([], "app"), secret });

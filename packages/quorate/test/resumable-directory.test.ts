@@ -53,6 +53,14 @@ test("a temporary directory belongs to one deployment and one place", (context) 
   assert.deepEqual([placeFor({}), placeFor({ ...common, port: 0 })], [null, null]);
 });
 
+test("a temporary directory passes from no secret to a secret only through a start with insecure beside it", () => {
+  const { secret, ...rest } = { ...common, peers: "127.0.0.1:7101" };
+  const [plain, both, secured] = [{ insecure: true }, { secret, insecure: true }, { secret }].map(
+    (access) => placeFor({ ...rest, ...access }) ?? assert.fail(),
+  );
+  assert.deepEqual([both?.key, both?.otherKeys, secured?.otherKeys], [secured?.key, [plain?.key], []]);
+});
+
 test("a temporary directory passes over a link, a file, an open directory and another user's", (context) => {
   const folder = scratch(context);
   const obstacles = [

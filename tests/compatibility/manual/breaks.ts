@@ -17,6 +17,7 @@ export type Break = {
 
 const temporary = "Add `temporary: true` to `join({ peers })` without `dataDir` or `archive`.";
 const founding = 'Run `npx quorate init` once for a new cluster, or add `bootstrap: "auto"`.';
+const credentials = "Give `join({ peers })` a `secret`, or add `insecure: true`.";
 
 /** A deployment page's program is a fragment. */
 function onPage(name: string, step: string, option: string): Break {
@@ -30,6 +31,13 @@ export const breaks: readonly Break[] = [
   ),
   onPage("README.md#2", founding, 'bootstrap: "auto"'),
   { ...onPage("docs/tutorial.md#1", founding, 'bootstrap: "auto"'), error: /quorate init/ },
+  { ...onPage("docs/tutorial.md#1", credentials, "insecure: true"), error: /secret is missing/ },
+  {
+    name: "docs/embedding.md#2",
+    step: "`startMember()` and `startStoreMember()` need the same beyond loopback.",
+    edit: { from: 'dataDir: "./data/b",', to: 'dataDir: "./data/b", insecure: true,' },
+    error: null,
+  },
   {
     name: "examples/replicated-app/app.ts",
     step: "Leave out options that are undefined.",

@@ -68,14 +68,23 @@ export type JoinOptions = {
    */
   readonly recoverAfterMs?: number | undefined;
   /**
-   * A random text of at least 16 characters that authenticates and encrypts the links between replicas. Replicas beyond loopback
-   * need a secret or `server.peerTls`. To change the secret, give several, as an array or one per line; see
-   * docs/security.md#rotating-secrets. Default: none.
+   * A random text of at least 16 characters that authenticates and encrypts the links between replicas. With `peers`, you need a
+   * secret, or `server.peerTls` with a `caFile`, even on one machine. To change the secret, give several, as an array or one per line;
+   * see docs/security.md#rotating-secrets. Default: none.
    */
   readonly secret?: string | readonly string[] | undefined;
+  /**
+   * Lets anybody who reaches `port`, including other users of this machine, read and change all data. Beside `secret`, replicas with
+   * and without the secret are accepted, so that a running cluster can get one; see docs/security.md#the-cluster-secret. Default:
+   * `false`.
+   */
+  readonly insecure?: boolean | undefined;
   /** The port to which the other replicas connect. Default: 2380, or a free port without `peers`. */
   readonly port?: number | undefined;
-  /** The address on which `port` is opened. Default: all IPv4 interfaces with `peers` and a secret, otherwise 127.0.0.1. */
+  /**
+   * The address on which `port` is opened. Default: all IPv4 interfaces, but 127.0.0.1 without `peers`, or with `insecure` and only
+   * loopback addresses in `peers`.
+   */
   readonly host?: string | undefined;
   /**
    * This member's name, which must be unique in the cluster. The default name includes `port` if you set that option, and ends in a
@@ -134,6 +143,7 @@ const optionNames: OptionNames<JoinOptions> = {
     clientOnly: true,
     recoverAfterMs: true,
     secret: true,
+    insecure: true,
     port: true,
     host: true,
     name: true,
@@ -180,7 +190,7 @@ function checkTypes(options: JoinOptions): void {
     if (value !== undefined && (typeof value !== "string" || value === ""))
       reject(`${name} must be a string that is not empty`);
   }
-  for (const name of ["clientOnly", "temporary"] as const)
+  for (const name of ["clientOnly", "temporary", "insecure"] as const)
     if (options[name] !== undefined && typeof options[name] !== "boolean")
       reject(`${name} must be true or false`);
   if (![undefined, "manual", "auto"].includes(options.bootstrap))

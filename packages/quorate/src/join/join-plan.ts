@@ -10,6 +10,7 @@ import type { ClientOptions } from "@quorate/client";
 import { completePrefix, defaultPrefix } from "@quorate/client/key-layout";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
 import type { ServerLog } from "@quorate/server";
+import { isLoopback, isLoopbackAddress } from "@quorate/transport/address";
 import { readClusterSecrets } from "@quorate/transport/secrets";
 import { toServerLog } from "./application-log.ts";
 import { checkOptions, type JoinOptions, reject } from "./join-options.ts";
@@ -41,15 +42,30 @@ const keptRevisions = 10_000;
 export function planJoin(options: JoinOptions): JoinPlan {
   checkOptions(options);
   const server = serverSettingsOf(options);
+  const storage = storageOf(options, server);
+  checkCredentials(server);
   const { signal, startTimeoutMs, log, onError, onStatus } = options;
   return {
     server,
-    storage: storageOf(options, server),
+    storage,
     awaitsInit: awaitsInit(options, server),
     client: clientPlanOf(options),
     start: { signal, startTimeoutMs },
     reports: { log: (log && toServerLog(log)) ?? undefined, onError, onStatus },
   };
+}
+
+/** Loopback is no protection from other users of the machine. A lone member locks its own port, unless others are meant to reach it. */
+function checkCredentials(server: StartServerSettings): void {
+  const { join, initialCluster = [], clusterState, listenPeerUrls = [], peerTls, peerSecret } = server;
+  if (server.insecure === true || (peerSecret ?? peerTls?.caFile ?? null) !== null) return;
+  const isLocal = [listenPeerUrls].flat().every((url) => isLoopback(URL.parse(url)?.hostname ?? ""));
+  const isAlone = join === undefined && initialCluster.length <= 1 && clusterState !== "existing";
+  if (isAlone && isLocal && !peerTls) return;
+  const lack = peerTls ? "server.peerTls has no caFile, so it verifies nobody" : "secret is missing";
+  reject(
+    `${lack}: anybody who reaches a replica's port, such as another user of this machine, could read and change all data. Give all replicas and clientOnly scripts the same secret (create it with: openssl rand -hex 32), or server.peerTls with a caFile. To do without, set insecure: true. A running cluster gets its secret in two deploys: first beside insecure: true, then alone`,
+  );
 }
 
 function storageOf(options: JoinOptions, server: StartServerSettings): Storage {
@@ -105,12 +121,11 @@ function serverSettingsOf(options: JoinOptions): JoinPlan["server"] {
   const times = { ...(recoverAfterMs && { recoverAfterMs }), ...(startTimeoutMs && { startTimeoutMs }) };
   const peers = readPeers(options);
   const hasTls = (server.peerTls ?? null) !== null;
-  const isProtected = secret !== undefined || hasTls;
-  const { host = peers !== null && isProtected ? "0.0.0.0" : "127.0.0.1" } = options;
-  if (!isProtected && ![host, ...(peers ?? [])].every(isLoopback))
-    reject(
-      "secret is missing: replicas beyond this machine need a shared one. Create it with: openssl rand -hex 32",
-    );
+  const insecure = (server.insecure ?? options.insecure) === true;
+  // A port that admits anybody is opened no wider than the peers need.
+  const isProtected = hasTls || (secret !== undefined && !insecure);
+  const isLocal = peers === null || (!isProtected && peers.every(isLoopbackAddress));
+  const { host = isLocal ? "127.0.0.1" : "0.0.0.0" } = options;
   const peerUrls = [urlOf(hasTls, host, port ?? (peers === null ? 0 : 2380))];
   const clientUrls =
     clientPort === undefined ? [] : [urlOf((server.clientTls ?? null) !== null, clientHost, clientPort)];
@@ -129,6 +144,7 @@ function serverSettingsOf(options: JoinOptions): JoinPlan["server"] {
     autoCompaction: { mode: "revision", retention: keptRevisions, onQuota: true },
     promptLeaseExpiry: true,
     ...server,
+    ...(insecure && { insecure }),
     restWhenIdle:
       server.restWhenIdle ??
       (server.heartbeatMs ?? server.electionMinMs ?? server.electionMaxMs) === undefined,
@@ -141,7 +157,7 @@ function serverSettingsOf(options: JoinOptions): JoinPlan["server"] {
 function placeOf(options: JoinOptions, settings: StartServerSettings): Place | null {
   const { join, listenPeerUrls = [], archive, walDir = null } = settings;
   if (join === undefined || walDir !== null || /:0+\/?$/.test(String(listenPeerUrls))) return null;
-  const keyOf = (secret: string | undefined): string =>
+  const keyOf = (secret: string | undefined, urls: StartServerSettings): string =>
     JSON.stringify([
       [[join].flat().toSorted(), secret, settings.peerTls?.caFile],
       [
@@ -149,23 +165,27 @@ function placeOf(options: JoinOptions, settings: StartServerSettings): Place | n
         settings.joinClusterId?.toString(),
         typeof archive === "string" ? archive : archive?.url,
       ],
-      [hostname(), listenPeerUrls, settings.advertisePeerUrls, options.server?.name ?? options.name],
+      [hostname(), urls.listenPeerUrls, urls.advertisePeerUrls, options.server?.name ?? options.name],
     ]);
   const [first, ...others] = readClusterSecrets(settings.peerSecret ?? []);
+  // While a cluster gets its secret, a directory passes from the key without one to that of the next deploy, whose host may differ.
+  const isSecuring = first !== undefined && settings.insecure === true;
+  const next = isSecuring
+    ? serverSettingsOf({ ...options, server: { ...options.server, insecure: false } })
+    : settings;
   // One file may be both the server and its migration. The arguments may hold secrets, so only their hash is stored.
   const [, file = "", ...args] = process.argv;
   const program = basename(file) + (args.length === 0 ? "" : ` ${hash("sha256", JSON.stringify(args))}`);
   const folder = resolve(tmpdir());
   return {
     folder,
-    key: keyOf(first),
-    otherKeys: others.map(keyOf),
+    key: keyOf(first, next),
+    otherKeys: [
+      ...others.map((one) => keyOf(one, next)),
+      ...(isSecuring ? [keyOf(undefined, settings)] : []),
+    ],
     program,
   };
-}
-
-function isLoopback(place: string): boolean {
-  return /^(?:127\.|localhost\b|\[?::1\b)/.test(place);
 }
 
 function readPeers({ peers, expect, secret, clientOnly }: JoinOptions): readonly string[] | null {
