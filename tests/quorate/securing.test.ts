@@ -10,6 +10,7 @@ import * as current from "@quorate/quorate";
 import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
 import { Inquirer, makeNodeClock } from "@quorate/transport";
 import { type Acknowledged, assertKept, write } from "../support/acknowledged-writes.ts";
+import { onlyInDrills } from "../support/drill.ts";
 import { previousRelease, releasedLibrary } from "../support/previous-release.ts";
 
 type JoinOptions = current.JoinOptions;
@@ -45,62 +46,63 @@ for (const [kind, isReleased] of [
   ["temporary replicas", true],
   ["temporary replicas", false],
 ] as const)
-  test(
-    `securing: ${kind} of ${isReleased ? "0.6.0" : "this release"} keep serving, and keep every write`,
-    limit,
-    async (context) => {
-      const replicas: current.JoinedCluster[] = [];
-      context.after(() => Promise.allSettled(replicas.map((one) => one.close())));
-      const first = isReleased ? await releasedLibrary(context) : current;
-      const [folder, ports] = [useFolder(context), await freePorts(3)];
-      const peers = ports.map((port) => `127.0.0.1:${port}`);
-      const archive = {
-        url: scratch(context),
-        secret: "the archive's own secret",
-        autoRecover: true,
-      };
-      const writes: Acknowledged[] = [];
-      const start = async (at: number, access: JoinOptions, { join } = current) => {
-        const storage = {
-          "replicas with a dataDir": { dataDir: joinPath(folder, `${at}`) },
-          "replicas with an archive": { archive },
-          "temporary replicas": { temporary: true },
-        }[kind];
-        const cluster = await join({
-          ...{ peers, expect: 3, bootstrap: "auto", host: "127.0.0.1", port: ports[at], log },
-          server: { electionMinMs: 1000, electionMaxMs: 2000, autopilot: { stableMs: 500 } },
-          ...{ signal: context.signal, ...storage, ...access },
-        });
-        replicas[at] = cluster;
-        const acknowledged: Acknowledged = new Map();
-        const stopped = new AbortController();
-        const signal = AbortSignal.any([stopped.signal, context.signal]);
-        const writing = write(cluster, `${writes.push(acknowledged)}`, acknowledged, signal);
-        return { cluster, acknowledged, stopWriting: () => (stopped.abort(), writing) };
-      };
-      const writers = await Promise.all(
-        [0, 1, 2].map((at) => start(at, isReleased ? {} : { insecure: true }, first)),
-      );
-      const untilWritten = (through: typeof writers) => {
-        const wanted = through.map(({ acknowledged }) => acknowledged.size + 5);
-        return until(() => through.every(({ acknowledged }, at) => acknowledged.size >= (wanted[at] ?? 0)));
-      };
-      for (const access of deploys)
-        for (const [at, old] of writers.entries()) {
-          await until(() => replicas.every((one) => one.status().failureTolerance === 1));
-          await old.cluster.close();
-          await old.stopWriting();
-          await untilWritten(writers.toSpliced(at, 1));
-          writers[at] = await start(at, access);
-          await untilWritten(writers);
-          assert.equal(await respondsToStranger(peers[at] ?? ""), "insecure" in access);
-          await using script = await current.join({ peers, clientOnly: true, log, ...access });
-          await script.put("script", "ran");
-        }
-      await Promise.all(writers.map(({ stopWriting }) => stopWriting()));
-      for (const [at, replica] of replicas.entries()) await assertKept(replica, `replica ${at}`, writes);
-    },
-  );
+  test(`securing: ${kind} of ${isReleased ? "0.6.0" : "this release"} keep serving, and keep every write`, {
+    ...limit,
+    skip:
+      (!isReleased || kind === "replicas with an archive") &&
+      onlyInDrills("other tests here take these steps too"),
+  }, async (context) => {
+    const replicas: current.JoinedCluster[] = [];
+    context.after(() => Promise.allSettled(replicas.map((one) => one.close())));
+    const first = isReleased ? await releasedLibrary(context) : current;
+    const [folder, ports] = [useFolder(context), await freePorts(3)];
+    const peers = ports.map((port) => `127.0.0.1:${port}`);
+    const archive = {
+      url: scratch(context),
+      secret: "the archive's own secret",
+      autoRecover: true,
+    };
+    const writes: Acknowledged[] = [];
+    const start = async (at: number, access: JoinOptions, { join } = current) => {
+      const storage = {
+        "replicas with a dataDir": { dataDir: joinPath(folder, `${at}`) },
+        "replicas with an archive": { archive },
+        "temporary replicas": { temporary: true },
+      }[kind];
+      const cluster = await join({
+        ...{ peers, expect: 3, bootstrap: "auto", host: "127.0.0.1", port: ports[at], log },
+        server: { electionMinMs: 1000, electionMaxMs: 2000, autopilot: { stableMs: 500 } },
+        ...{ signal: context.signal, ...storage, ...access },
+      });
+      replicas[at] = cluster;
+      const acknowledged: Acknowledged = new Map();
+      const stopped = new AbortController();
+      const signal = AbortSignal.any([stopped.signal, context.signal]);
+      const writing = write(cluster, `${writes.push(acknowledged)}`, acknowledged, signal);
+      return { cluster, acknowledged, stopWriting: () => (stopped.abort(), writing) };
+    };
+    const writers = await Promise.all(
+      [0, 1, 2].map((at) => start(at, isReleased ? {} : { insecure: true }, first)),
+    );
+    const untilWritten = (through: typeof writers) => {
+      const wanted = through.map(({ acknowledged }) => acknowledged.size + 5);
+      return until(() => through.every(({ acknowledged }, at) => acknowledged.size >= (wanted[at] ?? 0)));
+    };
+    for (const access of deploys)
+      for (const [at, old] of writers.entries()) {
+        await until(() => replicas.every((one) => one.status().failureTolerance === 1));
+        await old.cluster.close();
+        await old.stopWriting();
+        await untilWritten(writers.toSpliced(at, 1));
+        writers[at] = await start(at, access);
+        await untilWritten(writers);
+        assert.equal(await respondsToStranger(peers[at] ?? ""), "insecure" in access);
+        await using script = await current.join({ peers, clientOnly: true, log, ...access });
+        await script.put("script", "ran");
+      }
+    await Promise.all(writers.map(({ stopWriting }) => stopWriting()));
+    for (const [at, replica] of replicas.entries()) await assertKept(replica, `replica ${at}`, writes);
+  });
 
 test("securing: a temporary replica that is killed at each step resumes its data", limit, async (context) => {
   const released = joinPath(previousRelease(context), "packages/quorate/src/index.ts");

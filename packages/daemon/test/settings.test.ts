@@ -55,6 +55,7 @@ test("the default settings are etcd's, with Quorate's timing", () => {
     autoCompaction: { mode: "off" },
     watchProgressIntervalMs: 600_000,
     strictReconfigCheck: true,
+    insecure: false,
     corruptCheckMs: 3_600_000,
     autoRepair: true,
     initialCorruptCheck: false,
