@@ -30,8 +30,8 @@ export type ServeRequest =
   | ({ readonly wants: "server" } & Given);
 
 /**
- * The command line overrides the environment. A configuration file, named by either, overrides both. Notices name what was
- * overridden.
+ * The command line overrides the environment. A configuration file, named by either, overrides both, but
+ * `--root-password-file` only by setting it. Notices name what was overridden.
  * @throws DaemonError
  */
 export function readGiven(
@@ -45,8 +45,18 @@ export function readGiven(
   const variables = readEnvironment(environment);
   const file = line.assignments.get("config-file") ?? variables.assignments.get("config-file");
   if (file !== undefined) {
+    const assignments = new Map(readConfigFile(readText(file.text), file.text));
+    // The image and the unit set it, and a file that was written without it must not open a new cluster.
+    const login =
+      line.assignments.get("root-password-file") ?? variables.assignments.get("root-password-file");
+    if (login !== undefined && !assignments.has("root-password-file"))
+      assignments.set("root-password-file", login);
     const ignored = [...line.assignments.values(), ...variables.assignments.values()]
-      .filter(({ flag }) => flag.name !== "config-file")
+      .filter(
+        ({ flag, text }) =>
+          flag.name !== "config-file" &&
+          (flag.name !== "root-password-file" || text !== assignments.get(flag.name)?.text),
+      )
       .map(({ spelling }) => spelling);
     const notices: Notice[] =
       ignored.length === 0
@@ -57,14 +67,14 @@ export function readGiven(
               text: `${file.text} overrides all flags and environment variables, as in etcd; ignored: ${ignored.join(", ")}`,
             },
           ];
-    return { wants: "server", assignments: readConfigFile(readText(file.text), file.text), notices };
+    return { wants: "server", assignments, notices };
   }
   const assignments = new Map(line.assignments);
   const notices = [...variables.notices];
   for (const [name, assignment] of variables.assignments) {
     const winner = assignments.get(name);
     if (winner === undefined) assignments.set(name, assignment);
-    else notices.push(shadowed(assignment.spelling, winner.spelling));
+    else if (winner.text !== assignment.text) notices.push(shadowed(assignment.spelling, winner.spelling));
   }
   return { wants: "server", assignments, notices };
 }

@@ -146,10 +146,10 @@ export type MemberSeams = {
   readonly guard?: IdentityGuard;
   /**
    * Called on every founder of an empty cluster, before the first state is captured. Temporary members all get the same time in
-   * microseconds, and others null.
+   * microseconds, and others null. All get the same `isLocked`: whether the state is to admit no client until it has been set up.
    * @internal
    */
-  readonly onFounding?: (foundedAtUs: number | null) => void;
+  readonly onFounding?: (foundedAtUs: number | null, isLocked: boolean) => void;
   /** Absent if lost members are never given up without an operator. @internal */
   readonly lostMajority?: LostMajorityPlugIn | undefined;
   /** Absent if the member does not repair itself. @internal */
@@ -222,6 +222,7 @@ async function assemble<Result>(
     if (isIsolated) seams.transport.isolate(true);
     seams.transport.setPeers(addressesOf(infos, id));
     const nonce = seams.random.below(Number.MAX_SAFE_INTEGER);
+    const { foundsLocked = false, foundingRefusal: refusal = null } = settings;
     const bootstrap = new Bootstrap({
       self: id,
       transport: seams.transport,
@@ -229,6 +230,7 @@ async function assemble<Result>(
       nonce,
       listed: infos,
       origin: settings.origin?.content ?? "",
+      foundsLocked,
       life,
       isJoining: settings.join === true,
       signal: settings.signal,
@@ -251,6 +253,8 @@ async function assemble<Result>(
           new Newcomer({
             ...forming,
             isIdGiven: settings.id !== undefined,
+            foundsLocked,
+            refusal: forming.expect === 0 ? null : refusal,
             life,
             clock,
             random,
@@ -265,6 +269,7 @@ async function assemble<Result>(
       : {
           ...(await openLog(seams, settings, bootstrap, gate, onWaiting)),
           founders: settings.join === true ? null : infos,
+          isLocked: foundsLocked,
         };
     log = opened.log;
     for (const { kind, file, offset, what } of log.warnings) {
@@ -277,9 +282,9 @@ async function assemble<Result>(
     if (!isOld && opened.founders !== null) {
       const incarnation = opened.incarnation ?? unnumbered;
       const foundedAtUs = foundingTimeOf(incarnation);
-      if (origin === null) seams.onFounding?.(foundedAtUs);
+      if (origin === null) seams.onFounding?.(foundedAtUs, opened.isLocked);
       if (foundedAtUs !== null) emit({ source: "member", event: { kind: "started-empty" } });
-      await makeFirstState(replica, log, opened.founders, incarnation, origin);
+      await makeFirstState(replica, log, opened.founders, incarnation, origin, opened.isLocked);
     }
     const graceMs = forming?.placement.recoverAfterMs ?? Number.POSITIVE_INFINITY;
     const mayRest = settings.restWhenIdle === true && timing.heartbeatTicks * tickMs < restMs;
@@ -393,7 +398,7 @@ async function assemble<Result>(
  */
 async function openLog<Result>(
   seams: MemberSeams,
-  { stateMachine, join, origin, signal }: MemberSettings<Result>,
+  { stateMachine, join, origin, signal, foundingRefusal }: MemberSettings<Result>,
   bootstrap: Bootstrap,
   gate: Gate,
   onWaiting: (step: Decision) => void,
@@ -405,11 +410,16 @@ async function openLog<Result>(
     if (origin === undefined) checkNewMember(stateMachine);
     else checkOrigin(stateMachine.durable ?? null, origin);
     const empty = origin === undefined ? life : undefined;
+    const refusal = empty === undefined || join === true ? undefined : foundingRefusal;
+    // Only the archive could still show that a cluster exists.
+    if (refusal !== undefined && empty?.settings.autoRecover !== true)
+      throw definiteError("refused", refusal);
     const found = await whileEmpty(empty, signal, async () => {
       gate.noteEmpty(bootstrap);
       const incarnation = await bootstrap.find();
       if (empty !== undefined && join !== true)
         await untilMayFound(empty, incarnation, seams, onWaiting, signal);
+      if (refusal !== undefined && empty?.next().kind === "found") throw definiteError("refused", refusal);
       return incarnation;
     });
     return { log: log ?? (await place.create()), incarnation: found, isNew: true };
@@ -422,6 +432,7 @@ async function openLog<Result>(
 type OpenedLog = Awaited<ReturnType<typeof openLog>> & {
   /** The first members, if this one has to create the cluster's first state. */
   readonly founders: readonly FirstMember[] | null;
+  readonly isLocked: boolean;
 };
 
 /** Opens the log of a self-forming member. A node that has never taken part first founds a cluster or joins one. */
@@ -435,7 +446,7 @@ async function openOrEnter<Result>(
   const log = await logPlace.open();
   const isEntering = promises && decodePromises(promises).id === id;
   if (log !== null && !(isEntering && isUntouched(log)))
-    return { log, incarnation: null, isNew: false, founders: null };
+    return { log, incarnation: null, isNew: false, founders: null, isLocked: false };
   await log?.close();
   checkNewMember(stateMachine);
   gate.noteNewcomer(newcomer);
@@ -448,6 +459,7 @@ async function openOrEnter<Result>(
     isNew: true,
     founders:
       "founders" in entrance ? entrance.founders.map((founder) => ({ ...founder, isVoter: true })) : null,
+    isLocked: "founders" in entrance && entrance.isLocked === true,
   };
 }
 
@@ -459,7 +471,7 @@ function ownsAllData(life: LifeCycle | undefined): life is LifeCycle {
 /** A member with data may be started with an incomplete list. Without its data, it would bootstrap another cluster from that list. */
 function namesAllVoters<Result>(infos: readonly FirstMember[], { roster }: Replica<Result>): boolean {
   const voters = infos.flatMap(({ id, isVoter }) => (isVoter ? [id] : []));
-  return roster.hadVoters(voterListId(voters));
+  return roster.hadVoters(voterListId(voters, roster.origin));
 }
 
 /** Whether a member stopped between making its log and its first state. */

@@ -42,3 +42,9 @@ function hash64(text: string): bigint {
   hash = ((hash ^ (hash >> 33n)) * 0xc4ce_b9fe_1a85_ec53n) & mask;
   return hash ^ (hash >> 33n);
 }
+
+/**
+ * What a cluster that began locked records in place of a backup's identity. Its first state differs from an empty one, so its founders
+ * must be told apart from others in the same way.
+ */
+export const lockedOrigin = "locked";

@@ -81,6 +81,8 @@ export const nodeSettingNames = {
   replica: true,
   awaitsInit: true,
   init: true,
+  foundsLocked: true,
+  foundingRefusal: true,
   secret: true,
   insecure: true,
   signal: true,

@@ -74,6 +74,8 @@ test("a node without data passes on the poll of a member as a sign of life, but 
   const node = nodeBeside(null);
   const start = new AbortController();
   const newcomer = new Newcomer({
+    foundsLocked: false,
+    refusal: null,
     ...node,
     ...{ self, expect: 3, replica: undefined, timing: autopilotTimingDefault, signal: start.signal },
     ...{ emit: ignore, onWaiting: ignore, random: { below: () => 0 }, isIdGiven: false },
@@ -163,6 +165,8 @@ const addressOf = (id: number): string => `10.0.0.${id}:2380`;
 
 function newcomerOn(node: ReturnType<typeof nodeAmong>, placement: Candidate["placement"]): Newcomer {
   return new Newcomer({
+    foundsLocked: false,
+    refusal: null,
     ...node,
     ...{
       self: { ...self, placement },

@@ -39,7 +39,9 @@ export {
   type TokenSettings,
 } from "./auth/auth-settings.ts";
 export { inlinePasswords } from "./auth/inline-passwords.ts";
+export { passwordBytesMax } from "./auth/password-job.ts";
 export { type PasswordThread, WorkerThread } from "./auth/password-thread.ts";
+export { untilRootExists } from "./auth/root-user.ts";
 export { type BackupFiles, nodeBackupFiles } from "./backups/backup-files.ts";
 export { type BackupEvent, Backups } from "./backups/backups.ts";
 export { type KeySource, parseKeys, readKeyFileText } from "./encryption/key-file.ts";

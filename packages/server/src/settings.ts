@@ -24,7 +24,7 @@ export type HandedSettings = Required<
 
 /** All settings of one server. Times are in milliseconds and sizes in bytes. */
 export type ServerSettings = HandedSettings &
-  Omit<FormingSettings, "replica" | "awaitsInit" | "init"> & {
+  Omit<FormingSettings, "replica" | "awaitsInit" | "init" | "foundsLocked" | "foundingRefusal"> & {
     /**
      * The number of founders and voters, from 1 to 9, as `bootstrapExpect`. With this setting alone, empty servers found a cluster
      * only when somebody runs `quorate init`. Default 0: this server only joins.
@@ -51,7 +51,7 @@ export type ServerSettings = HandedSettings &
     readonly peerSecret?: string | readonly string[];
     /**
      * Lets a member with `join` listen beyond loopback without credentials. Beside `peerSecret`, links with and without the secret are
-     * accepted, so that a running cluster can get one. Default false.
+     * accepted, so that a running cluster can get one. It also lifts the requirements of `rootPassword`. Default false.
      */
     readonly insecure?: boolean;
     readonly listenPeerUrls: readonly string[];
@@ -121,6 +121,12 @@ export type ServerSettings = HandedSettings &
     readonly metrics: "basic" | "extensive";
     readonly pprof: boolean;
     readonly auth: AuthSettings;
+    /**
+     * The password of the user root in a cluster that this server founds, of 1 to 72 bytes. That cluster has authentication enabled from its
+     * first moment. An existing cluster is not changed. With this setting, a server founds no cluster without `peerSecret` or peer
+     * certificates, and with null it founds none at all, unless `insecure` is set. Default: a new cluster admits everybody, as in etcd.
+     */
+    readonly rootPassword?: string | null;
     readonly slowRequestMs: number;
     /** Regular backups of this member's state. Default null: none are made. */
     readonly backups?: BackupSettings | null;

@@ -142,7 +142,8 @@ export async function assembleStoreMember(
     const machine = new StoreMachine(store, timer);
     const stateMachine = seams.observeMachine?.(machine) ?? machine;
     // Revisions are fencing tokens, and must be above those of earlier clusters, of which no data is left.
-    const onFounding = (foundedAtUs: number | null): void => {
+    const onFounding = (foundedAtUs: number | null, isLocked: boolean): void => {
+      if (isLocked) store.beginLocked();
       if (foundedAtUs !== null) beginCluster(store, { skip: foundedAtUs });
       else if (seams.isReplica === true) beginCluster(store, "clock");
     };

@@ -3,6 +3,7 @@
  */
 
 import { compareBytes } from "@quorate/bytes";
+import { rootName } from "./auth/auth-state.ts";
 import { Authorizer, type AuthView } from "./auth/authorizer.ts";
 import { type Backend, type BackendSizes, changesOf } from "./backend/backend.ts";
 import { largeCommitRecords, pacedCommitRecords, recoverCommit } from "./backend/large-commit.ts";
@@ -747,6 +748,20 @@ export class Store {
   setStartRecord(record: StartRecord): void {
     this.assertUsable();
     this.state.start.set(record);
+  }
+
+  /**
+   * Enables authentication before any user exists, so that no client is admitted until the system adds root. No command leads to this state.
+   * Like {@link leap}, it is only for the first state of a cluster.
+   * @internal
+   */
+  beginLocked(): void {
+    this.assertUsable();
+    const { auth } = this.state;
+    // It raises the auth revision, from which on the log records who has sent a command.
+    auth.execute({ kind: "auth-role-add", name: rootName });
+    auth.meta.enabled = true;
+    this.placeMoved = true;
   }
 
   /** Takes time from every lease, as a checkpoint does. Like {@link leap}, it is only for the first state of a cluster. @internal */

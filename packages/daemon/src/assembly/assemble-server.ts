@@ -51,6 +51,7 @@ import {
   startRegistry,
   Teardown,
   toRpcError,
+  untilRootExists,
 } from "@quorate/server";
 import type { Disk, Volume } from "@quorate/storage";
 import type { EncryptionSettings, StoreMember, StoreMemberSettings } from "@quorate/store-member";
@@ -265,6 +266,9 @@ async function assemble(
     registerAudited(router, core, (target) => registerRegistry(target, core, registry.api));
     await catchUp(storeMember, clock, electionsToWait * settings.electionMaxMs, log, options.signal);
     if (archiver !== null) await untilLeased(archiver, storeMember, { clock, log, health }, options);
+    const { rootPassword } = settings;
+    if (rootPassword !== undefined)
+      await untilRootExists({ storeMember, login: core.login, clock, log }, rootPassword, options.signal);
     health.attach(storeMember, core.requestTimeoutMs);
     rpc.open(makeAdmissionCheck(core));
     // Followers can connect only now.

@@ -13,10 +13,12 @@ import {
   type TlsFiles,
   waitForOwnHost,
 } from "@quorate/member/node";
+import { settingName } from "@quorate/member/terms";
 import {
   effectiveQuotaBytes,
   loggerFor,
   nodeInterfaceAddresses,
+  passwordBytesMax,
   requestTimeoutMs,
   type ServerOptions,
   type ServerSettings,
@@ -53,6 +55,7 @@ export function memberSettings(settings: ServerSettings): StartStoreSettings {
   return {
     ...peerAccess(settings),
     ...formingOf(settings),
+    ...foundingOf(settings),
     name: settings.name,
     token: settings.clusterToken,
     dataDir: settings.dataDir,
@@ -156,6 +159,33 @@ export function peerAccess({
     ...(insecure === true && { insecure }),
     ...(peerTls === null ? {} : { tls: peerFiles(peerTls) }),
     ...(peerSecret === undefined ? {} : { secret: peerSecret }),
+  };
+}
+
+/** The peer port gives the same access as root, so a login is worth nothing without credentials for the peers. */
+function foundingOf({
+  rootPassword,
+  peerSecret,
+  peerTls,
+  insecure,
+}: ServerSettings): Pick<FormingSettings, "foundsLocked" | "foundingRefusal"> {
+  if (rootPassword === undefined) return {};
+  if (rootPassword === "" || Buffer.byteLength(rootPassword ?? "") > passwordBytesMax)
+    throw new Error(`rootPassword must have 1 to ${passwordBytesMax} bytes`);
+  if (insecure === true) return { foundsLocked: rootPassword !== null };
+  const hasPeerCredentials = peerSecret !== undefined || (peerTls?.caFile ?? null) !== null;
+  const missing = [
+    ...(rootPassword === null
+      ? [`a root password (the file of ${settingName("--root-password-file")} does not exist)`]
+      : []),
+    ...(hasPeerCredentials
+      ? []
+      : [`a peer secret (${settingName("--peer-secret-file")}) or peer certificates`]),
+  ];
+  if (missing.length === 0) return { foundsLocked: true };
+  return {
+    foundsLocked: true,
+    foundingRefusal: `this member has no data, and founds no cluster without ${missing.join(", nor without ")}. If this is the first start, create each file with "openssl rand -hex 32 > FILE" and restart the member, or pass --insecure to admit anybody who reaches its ports; if not, check the volumes`,
   };
 }
 

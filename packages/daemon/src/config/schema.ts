@@ -48,7 +48,7 @@ export const schema = [
     {
       name: "config-file",
       kind: "path",
-      help: "YAML file to read all settings from; other flags and their environment variables are then ignored",
+      help: "YAML file to read all settings from; other flags and their environment variables are then ignored, except --root-password-file",
     },
     {
       name: "listen-client-http-urls",
@@ -171,7 +171,7 @@ export const schema = [
         kind: "switch",
         default: "false",
         option: "insecure",
-        help: "let a member with --join run without peer credentials; with --peer-secret-file, accept peer links with and without the secret",
+        help: "let a member found a cluster without the credentials that --root-password-file requires, and use --join without peer credentials; with --peer-secret-file, accept peer links with and without the secret",
       },
       {
         name: "leader-priority",
@@ -851,6 +851,13 @@ export const schema = [
     },
   ]),
   ...section("Authentication", [
+    {
+      name: "root-password-file",
+      kind: "path",
+      support: "quorate",
+      feeds: "rootPassword",
+      help: "file with the password of the user root for a new cluster, which then requires a login from the start; if the file or the peers' credentials are missing, this member founds no cluster. An existing cluster is not changed",
+    },
     {
       name: "auth-token",
       kind: "text",

@@ -164,7 +164,7 @@ const memberLines: Table<EventOf<"member">> = {
         ]
       : [
           "bootstrap-mismatch",
-          `cannot bootstrap: ${otherList.join(", ")} started with a different member list; all members need the same --initial-cluster and, if restored, the same snapshot`,
+          `cannot bootstrap: ${otherList.join(", ")} started with a different member list; all members need the same --initial-cluster and, if restored, the same snapshot. All or none need a --root-password-file`,
           { peer: otherList[0], unheard },
         ],
   "join-waiting": ({ reason, cause }) => [

@@ -7,7 +7,9 @@ import { parseDurationMs } from "@quorate/foundation";
 import {
   type AuthSettings,
   type JwtSettings,
+  passwordBytesMax,
   readJwtKeys,
+  type ServerSettings,
   type SignMethod,
   signMethods,
   type TokenSettings,
@@ -38,6 +40,38 @@ export function readAuth(values: FlagValues, readFile: ReadFile): AuthSettings {
     userRequestsPerSecond: values.number("user-rate-limit"),
     connectionRequestsPerSecond: values.number("connection-rate-limit"),
   };
+}
+
+/** Only a founder needs the password, so a missing file is no error here. @throws DaemonError */
+export function readRootPassword(
+  values: FlagValues,
+  readFile: ReadFile,
+): Pick<ServerSettings, "rootPassword"> {
+  const path = values.text("root-password-file");
+  if (path === "") return {};
+  const fail = (why: string): never => {
+    throw configError(
+      `${values.shown("root-password-file")}: ${why}; create it with: openssl rand -hex 32 > FILE`,
+    );
+  };
+  let rootPassword: string;
+  try {
+    rootPassword = decodeSecret(readFile(path));
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    return code === "ENOENT" ? { rootPassword: null } : fail(`the file cannot be read (${code})`);
+  }
+  if (rootPassword === "") fail("the file is empty");
+  if (/[\p{Cc}\ufffd]/u.test(rootPassword)) fail("the file must be one line of text");
+  if (Buffer.byteLength(rootPassword) > passwordBytesMax)
+    fail(`a password may have at most ${passwordBytesMax} bytes`);
+  return { rootPassword };
+}
+
+/** The text of a file with a secret, without a byte order mark and the white space around it. */
+export function decodeSecret(bytes: Uint8Array): string {
+  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe;
+  return new TextDecoder(isUtf16 ? "utf-16le" : "utf-8").decode(bytes).trim();
 }
 
 /** @throws DaemonError */

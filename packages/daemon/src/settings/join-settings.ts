@@ -9,7 +9,7 @@ import type { Assignments } from "../config/assignment.ts";
 import { type FlagName, flagNamed } from "../config/flag-table.ts";
 import { FlagValues } from "../config/flag-values.ts";
 import { configError } from "../daemon-error.ts";
-import type { ReadFile } from "./auth-settings.ts";
+import { decodeSecret, type ReadFile } from "./auth-settings.ts";
 import { isHttps } from "./urls.ts";
 
 type Joining = Pick<
@@ -115,12 +115,13 @@ export function readPeerSecret(
   try {
     bytes = readFile(path);
   } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === "ENOENT" && values.isOn("insecure")) return {};
     throw configError(
-      `${shown}: the file cannot be read (${(error as NodeJS.ErrnoException).code}); ${remedy}`,
+      `${shown}: the file cannot be read (${code}); ${remedy}${code === "ENOENT" ? ". To run without a secret, pass --insecure" : ""}`,
     );
   }
-  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe;
-  const peerSecret = new TextDecoder(isUtf16 ? "utf-16le" : "utf-8").decode(bytes).trim();
+  const peerSecret = decodeSecret(bytes);
   if (peerSecret.length < secretLengthMin || peerSecret.length > secretLengthMax)
     throw configError(
       `${shown}: the secret must have ${secretLengthMin} to ${secretLengthMax} characters; ${remedy}`,

@@ -13,7 +13,13 @@ import type { Environment } from "../config/environment.ts";
 import { checkChoices, checkWriting, describe, FlagValues, parseSwitch } from "../config/flag-values.ts";
 import { configError } from "../daemon-error.ts";
 import { readArchive } from "./archive-settings.ts";
-import { type AuditTarget, type ReadFile, readAuditTarget, readAuth } from "./auth-settings.ts";
+import {
+  type AuditTarget,
+  type ReadFile,
+  readAuditTarget,
+  readAuth,
+  readRootPassword,
+} from "./auth-settings.ts";
 import { readConsul } from "./consul-settings.ts";
 import { dataDirOf } from "./data-directory.ts";
 import { readEncryption } from "./encryption-settings.ts";
@@ -104,9 +110,12 @@ export function readSettings(
     backups: readBackups(values),
     ...readArchive(values, readFile),
     auth: readAuth(values, readFile),
+    ...readRootPassword(values, readFile),
     ...readRegistry(values),
     ...readEncryption(values),
   };
+  if (server.rootPassword === null && !hasData(dataDir, walDir))
+    notices.push({ level: "info", text: `${values.shown("root-password-file")}: the file does not exist` });
   return {
     server,
     log: readLogSettings(values),

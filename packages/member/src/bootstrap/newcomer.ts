@@ -47,6 +47,9 @@ export type NewcomerDeps = {
   readonly isIdGiven: boolean;
   /** The number of founders; 0 to join only; `all` for one per address that the names stand for. */
   readonly expect: number | "all";
+  readonly foundsLocked: boolean;
+  /** Why this node founds no cluster; null if it may. */
+  readonly refusal: string | null;
   readonly replica: ReplicaRole | undefined;
   readonly timing: AutopilotTiming;
   readonly emit: (event: MemberEvent) => void;
@@ -123,8 +126,9 @@ export class Newcomer {
 
   /** The response to another node; null if this one cannot respond yet. */
   answer(question: Question): NewcomerStatus | null {
-    const { vote, expect, seen } = this;
-    const { self, discovery, replica, clock, expiry, life } = this.deps;
+    const { vote, seen } = this;
+    const { self, discovery, replica, clock, expiry, life, foundsLocked, refusal } = this.deps;
+    const expect = refusal === null ? this.expect : 0;
     if (vote === null || question.ask !== "status") return null;
     discovery.mention(question.at.slice(0, 1));
     if (question.incarnation !== undefined)
@@ -133,6 +137,7 @@ export class Newcomer {
       stage: "newcomer",
       node: self,
       ...(life.awaitsInit ? { expect: 0, expectOnOrder: expect } : { expect }),
+      ...(foundsLocked && { foundsLocked }),
       vote,
       hasSeenCluster: seen !== null || this.isRemovedSeed,
       ...(expiry && { heard: expiry.report(clock.now()) }),
@@ -270,7 +275,9 @@ export class Newcomer {
       addresses: poll.listed.map((address) => describeAddress(poll, address, this.deps.self)),
       mayBeTruncated: poll.mayBeTruncated || poll.scope.addresses.length >= addressesPolledMax,
       shortage:
-        this.findDisagreement(peers) ?? (this.quorumForMs === null ? this.describeWait(poll, peers) : null),
+        this.deps.refusal ??
+        this.findDisagreement(peers) ??
+        (this.quorumForMs === null ? this.describeWait(poll, peers) : null),
     });
   }
 
@@ -490,18 +497,22 @@ export class Newcomer {
    * founding if this node is a founder, or else the reason for waiting.
    */
   private async found(poll: Poll, step: Decision): Promise<Founding | string> {
-    const { self, clock, random, wallNow, life } = this.deps;
+    const { self, clock, random, wallNow, life, foundsLocked, refusal } = this.deps;
     const peers = newcomersIn(poll);
     const nowMs = clock.now();
     const objection =
-      step.kind === "found"
-        ? this.findDisagreement(peers)
-        : step.text + (step.reason === "unidentified-peer" ? "" : describeFailures(poll.failures));
+      refusal !== null && (step.kind === "found" || step.reason === "awaits-init")
+        ? refusal
+        : step.kind === "found"
+          ? this.findDisagreement(peers)
+          : step.text + (step.reason === "unidentified-peer" ? "" : describeFailures(poll.failures));
     const isFirst = [...peers].every(([id, { expect }]) => expect === 0 || self.id < id);
     const own = this.vote ?? noVote;
     // With nothing to propose or to finish, a ballot would only interrupt that of the node that has the order.
     const isIdle =
-      (step.reason === "awaits-init" || (step.reason === "silent-peers" && this.keepsData(poll))) &&
+      (refusal !== null ||
+        step.reason === "awaits-init" ||
+        (step.reason === "silent-peers" && this.keepsData(poll))) &&
       [own, ...[...peers.values()].map(({ vote }) => vote)].every(({ accepted }) => accepted === null);
     if (isIdle) this.postponeBallot();
     const order = objection === null && this.quorumForMs !== null ? life.foundingOrder : null;
@@ -528,6 +539,7 @@ export class Newcomer {
         return {
           founders: founders.map((one) => ({ ...one })),
           incarnation: isDated ? datedIncarnation(random, wallNow()) : randomIncarnation(random),
+          ...(foundsLocked && { isLocked: true }),
         };
       },
     });
@@ -576,9 +588,13 @@ export class Newcomer {
   }
 
   private findDisagreement(peers: ReadonlyMap<NodeId, NewcomerStatus>): string | null {
-    const other = [...peers.values()].find(({ expect }) => expect !== 0 && expect !== this.expect);
-    if (other === undefined || this.expect === 0) return null;
-    return `${other.node.name} expects ${other.expect} founders and this node ${this.expect}; give all the same number`;
+    const founders = [...peers.values()].filter(({ expect }) => expect !== 0 && this.expect !== 0);
+    const other = founders.find(({ expect }) => expect !== this.expect);
+    if (other !== undefined)
+      return `${other.node.name} expects ${other.expect} founders and this node ${this.expect}; give all the same number`;
+    const unlike = founders.find(({ foundsLocked = false }) => foundsLocked !== this.deps.foundsLocked);
+    if (unlike === undefined) return null;
+    return `only one of ${unlike.node.name} and this node has a root password; give all founders ${settingName("--root-password-file")}`;
   }
 
   private describeWait({ named, failures }: Poll, peers: ReadonlyMap<NodeId, NewcomerStatus>): string {

@@ -15,7 +15,8 @@
  *   the number before the incarnation started, which proves that no earlier process of this member took part in it.
  *
  * A member that was given a different voter list counts for no rule, because two lists allow two disjoint
- * majorities. Likewise, members restored from different backups, or from none, cannot bootstrap together.
+ * majorities. Likewise, members restored from different backups, or from none, cannot bootstrap together. Nor can
+ * members of which only some begin locked.
  *
  * A member that was passed over may have data after all. Every message carries the incarnation, so a member with data of
  * another one is rejected (`incarnation-guard.ts`).
@@ -28,7 +29,7 @@ import { type Transport, TransportError } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import type { MemberEvent } from "../event.ts";
 import { ByteReader, FormatError } from "../format.ts";
-import { voterListId } from "../ids.ts";
+import { lockedOrigin, voterListId } from "../ids.ts";
 import type { LifeCycle } from "../life-cycle/life-cycle.ts";
 import { definiteError, type MemberError } from "../member-error.ts";
 import { requestKind } from "../peer-requests.ts";
@@ -141,6 +142,8 @@ export type BootstrapDeps = {
   readonly listed: readonly FirstMember[];
   /** Identifies the backup that this member was restored from; empty if none. */
   readonly origin: string;
+  /** Whether its first state is locked, unless it was restored. */
+  readonly foundsLocked?: boolean;
   /** Whether this member was added to a running cluster, and so must not bootstrap one. */
   readonly isJoining: boolean;
   readonly life: Pick<LifeCycle, "foundingOrder" | "noteSilent" | "notePeers"> | undefined;
@@ -183,7 +186,9 @@ export class Bootstrap {
     this.isVoter = voters.includes(deps.self);
     this.otherVoters = new Set(voters.filter((id) => id !== deps.self));
     this.polled = deps.listed.filter(({ id, isVoter }) => id !== deps.self && (isVoter || this.needsAll));
-    this.list = deps.isJoining ? 0 : voterListId(voters, deps.origin);
+    this.list = deps.isJoining
+      ? 0
+      : voterListId(voters, deps.origin || (deps.foundsLocked === true ? lockedOrigin : ""));
   }
 
   /** Whether this member may bootstrap a cluster, but only with the response of every listed member. */

@@ -80,8 +80,12 @@ export type Lineage = {
   readonly changes: readonly { readonly index: number; readonly atMs: number }[];
 };
 
-/** What the founders agree on: the first voters, and the cluster incarnation. */
-export type Founding = { readonly founders: readonly Candidate[]; readonly incarnation: number };
+/** What the founders agree on: the first voters, the cluster incarnation, and whether the first state is locked. */
+export type Founding = {
+  readonly founders: readonly Candidate[];
+  readonly incarnation: number;
+  readonly isLocked?: boolean;
+};
 
 /** No two nodes use the same ballot, because an ID belongs to one disk. */
 export type Ballot = { readonly round: number; readonly leader: NodeId };
@@ -100,6 +104,8 @@ export type NewcomerStatus = {
   readonly expect: number;
   /** The same number, if it needs an order. A node that does not know this field thus never counts it as a founder. */
   readonly expectOnOrder?: number;
+  /** Whether its cluster would begin locked. It founds none with a node that lacks this field. */
+  readonly foundsLocked?: boolean;
   readonly vote: Vote;
   /** Whether it knows of a cluster that may still exist. */
   readonly hasSeenCluster: boolean;
@@ -269,7 +275,7 @@ const candidate = shape<Candidate>({
     },
   }),
 });
-const founding = shape<Founding>({ founders: list(candidate), incarnation: whole });
+const founding = shape<Founding>({ founders: list(candidate), incarnation: whole, isLocked: flag });
 const ballot = shape<Ballot>({ round: whole, leader: whole });
 const vote = shape<Vote>({ promised: ballot, accepted: nullable(shape({ ballot, founding })) });
 const shortage = shape<Shortage>({
@@ -301,7 +307,14 @@ const statusQuestion = shape<StatusQuestion>({
 });
 const newcomerStatus = shape<NewcomerStatus>({
   ...{ ...ofAnyNode, stage: oneOf("stage", "newcomer"), node: candidate },
-  ...{ expect: whole, expectOnOrder: maybeWhole, vote, hasSeenCluster: truth, isClient: flag },
+  ...{
+    expect: whole,
+    expectOnOrder: maybeWhole,
+    foundsLocked: flag,
+    vote,
+    hasSeenCluster: truth,
+    isClient: flag,
+  },
 });
 const memberStatus = shape<MemberStatusResponse>({
   ...{ ...ofAnyNode, stage: () => "member", node: location, founding: nullable(founding), isRemoved: truth },

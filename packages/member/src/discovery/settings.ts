@@ -52,6 +52,10 @@ export type FormingSettings = {
   readonly awaitsInit?: boolean | undefined;
   /** The source of such orders. @internal */
   readonly init?: InitHandler | undefined;
+  /** Whether a cluster that this node founds begins locked; see `MemberSeams.onFounding`. Also for a static list. @internal */
+  readonly foundsLocked?: boolean;
+  /** Why this node founds no cluster, with the remedy. It still joins one. Also for a static list. @internal */
+  readonly foundingRefusal?: string;
 };
 
 /** What distinguishes a replica of an application from a server. @internal */

@@ -91,7 +91,7 @@ export class ClaimWatch {
   }
 
   isRestoredAlone({ hasHadLeader, roster }: GuardedState): boolean {
-    return !hasHadLeader && roster.autopilot === null && roster.origin !== "" && roster.list().length === 1;
+    return !hasHadLeader && roster.autopilot === null && roster.isRestored && roster.list().length === 1;
   }
 
   /** Whether a member of the same cluster incarnation belongs to a copy of this cluster, or this one to a copy of that. */

@@ -11,6 +11,7 @@ import {
   type StatusQuestion,
 } from "../discovery/messages.ts";
 import { findShortage } from "../discovery/shortage.ts";
+import { lockedOrigin } from "../ids.ts";
 import type { Engine } from "../loop/engine.ts";
 import { MemberError } from "../member-error.ts";
 import type { Candidate } from "../replica/roster.ts";
@@ -140,7 +141,11 @@ export function describeMembership(engine: Engine, question: StatusQuestion): Me
     ...(known && { requester: { name: known.name, addresses: known.addresses, acknowledged, departedAt } }),
     node: { id, addresses: advertised ?? [] },
     founding: founders.some((founder) => founder.id === question.id)
-      ? { founders, incarnation: roster.incarnation }
+      ? {
+          founders,
+          incarnation: roster.incarnation,
+          ...(roster.origin === lockedOrigin && { isLocked: true }),
+        }
       : null,
     isRemoved: roster.provesRemoval(question.id, question.memberAt),
     shortage: findShortage(engine),

@@ -4,6 +4,7 @@
  * The state machines are empty at that point unless all were restored from the same backup, the cluster's *origin*.
  */
 
+import { lockedOrigin } from "../ids.ts";
 import { definiteError } from "../member-error.ts";
 import type { MemberLog } from "../member-log.ts";
 import type { Replica } from "./replica.ts";
@@ -29,6 +30,7 @@ export async function makeFirstState<Result>(
   members: readonly FirstMember[],
   incarnation: number,
   origin: ClusterOrigin | null,
+  isLocked = false,
 ): Promise<void> {
   const sorted = members.toSorted((one, other) => one.id - other.id);
   const confState = {
@@ -45,7 +47,13 @@ export async function makeFirstState<Result>(
       : { index: durable.appliedIndex, term: durable.appliedTerm };
   const { index, term } = place;
   replica.beginAt(index, term);
-  replica.roster.begin(confState, sorted, place, incarnation, origin?.content);
+  replica.roster.begin(
+    confState,
+    sorted,
+    place,
+    incarnation,
+    origin?.content ?? (isLocked ? lockedOrigin : ""),
+  );
   const draft = await log.beginSnapshot({ index, term, confState });
   if (origin === null || durable === null) {
     const reader = replica.snapshot();

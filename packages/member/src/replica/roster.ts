@@ -17,7 +17,7 @@ import {
   type NodeId,
 } from "@quorate/raft";
 import { decodeText, FormatError } from "../format.ts";
-import { voterListId } from "../ids.ts";
+import { lockedOrigin, voterListId } from "../ids.ts";
 import { definiteError, type MemberError } from "../member-error.ts";
 import { describeMember } from "../terms.ts";
 
@@ -175,8 +175,7 @@ export class Roster {
   private activeIds = new Set<NodeId>();
   private versions: ConfigVersion[] = [];
   private incarnationNumber = 0;
-  /** Identifies the backup that the cluster started from; empty if there was none. */
-  /** Identifies the snapshot that the cluster began with; empty if there was none. @internal */
+  /** Identifies the first state: a snapshot, or {@link lockedOrigin}. Empty for an empty state. @internal */
   origin = "";
   private former: readonly bigint[] = [];
 
@@ -186,6 +185,11 @@ export class Roster {
    */
   get incarnation(): number {
     return this.incarnationNumber;
+  }
+
+  /** Whether the cluster began with a snapshot. @internal */
+  get isRestored(): boolean {
+    return this.origin !== "" && this.origin !== lockedOrigin;
   }
 
   /** Clusters whose place this one took when their majority was lost. */
@@ -261,10 +265,10 @@ export class Roster {
   hadVoters(list: number): boolean {
     // Without the oldest configurations, the result is unknown.
     if (this.versions[0]?.version !== 1) return true;
-    const { origin } = this;
+    const origins = this.isRestored ? [this.origin, "", lockedOrigin] : [this.origin];
     return this.versions.some(({ config: { voters, learners } }) =>
-      [voters, [...voters, ...learners]].some(
-        (ids) => voterListId(ids) === list || voterListId(ids, origin) === list,
+      [voters, [...voters, ...learners]].some((ids) =>
+        origins.some((origin) => voterListId(ids, origin) === list),
       ),
     );
   }

@@ -330,7 +330,7 @@ async function checkDataDirectory({ settings }: OwnerContext): Promise<void> {
   if (known === null || (known.clusterId === clusterIdOf(standaloneToken)) === isStandalone) return;
   // A snapshot that was restored as a single member has the cluster ID that the operator chose.
   const roster = isStandalone ? await storedRoster(host, logDir, known).catch(() => null) : null;
-  if (roster?.origin && roster.autopilot === null && roster.list().length === 1) return;
+  if (roster?.isRestored && roster.autopilot === null && roster.list().length === 1) return;
   throw new Error(
     isStandalone
       ? `${dataDir} belongs to a member of a cluster; set peers, or choose another dataDir`
