@@ -1,4 +1,4 @@
-# Three members of Quorate. See ../README.md for the image, the secret, and "quorate init" after the first start.
+# Three members of Quorate. See ../README.md for the image, the secrets, and "quorate init" after the first start.
 #
 # Each member is a service with a named volume. Replicas of one service would share a named volume, and lose anonymous ones at
 # `docker compose down`.
@@ -9,13 +9,14 @@ x-member: &member
     - --join=quorate
     - --expect=3
     - --peer-secret-file=/run/secrets/peer-secret
+    - --root-password-file=/run/secrets/root-password
     - --data-dir=/var/lib/quorate/member
     - --listen-client-urls=http://0.0.0.0:2379
     - --cors=none
   restart: unless-stopped
   # For the handover, and the last upload to an archive.
   stop_grace_period: 30s
-  secrets: [peer-secret]
+  secrets: [peer-secret, root-password]
   # The name "quorate" stands for all members.
   networks: { default: { aliases: [quorate] } }
   # Each container gets a free port of the host.
@@ -33,3 +34,4 @@ volumes:
 
 secrets:
   peer-secret: { file: ./peer-secret }
+  root-password: { file: ./root-password }

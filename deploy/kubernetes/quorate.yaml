@@ -1,4 +1,4 @@
-# Three members of Quorate: kubectl apply -f quorate.yaml. For its secret, first start, scaling and upgrades, see ../README.md
+# Three members of Quorate: kubectl apply -f quorate.yaml. For its secrets, first start, scaling and upgrades, see ../README.md
 #
 # For members to find each other. Their names must be known before they are ready: they become ready by finding each other.
 apiVersion: v1
@@ -101,6 +101,9 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - name: NODE_NAME
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
+            # A new cluster requires this login. One that exists keeps its users, and runs without the file.
+            - name: QUORATE_ROOT_PASSWORD_FILE
+              value: /etc/quorate/root-password
           ports:
             - { name: clients, containerPort: 2379 }
             - { name: peers, containerPort: 2380 }
@@ -126,7 +129,14 @@ spec:
                   - -c
                   - |
                     end=$(( $(date +%s) + 120 ))
-                    while quorate member isolate "$POD_NAME" --dry-run; [ $? -eq 8 ] && [ "$(date +%s)" -lt "$end" ]; do sleep 2; done
+                    check() {
+                      if [ -z "$QUORATE_USER" ] && [ -f "$QUORATE_ROOT_PASSWORD_FILE" ]; then
+                        quorate member isolate "$POD_NAME" --dry-run --user root < "$QUORATE_ROOT_PASSWORD_FILE"
+                      else
+                        quorate member isolate "$POD_NAME" --dry-run
+                      fi
+                    }
+                    while check; [ $? -eq 8 ] && [ "$(date +%s)" -lt "$end" ]; do sleep 2; done
                     sleep 5
           resources:
             requests: { cpu: 250m, memory: 512Mi }
@@ -137,9 +147,9 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /var/lib/quorate }
             - { name: temporary, mountPath: /tmp }
-            - { name: peer-secret, mountPath: /etc/quorate, readOnly: true }
+            - { name: secrets, mountPath: /etc/quorate, readOnly: true }
       volumes:
-        - name: peer-secret
+        - name: secrets
           secret: { secretName: quorate-peers }
         - name: temporary
           emptyDir: {}

@@ -18,6 +18,16 @@ const deploy = resolve(import.meta.dirname, "../../deploy");
 const read = (file: string): string => readFileSync(join(deploy, file), "utf8");
 const { version } = JSON.parse(read("../package.json")) as { version: string };
 const ready = /ready to serve client requests/;
+const credentials = { username: "root", password: "the password of root" };
+/** As a Windows editor saves it. */
+const passwordFile = `\ufeff${credentials.password}\r\n`;
+/** The variables that the image sets in every container. */
+const imageVariables = Object.fromEntries(
+  [...read("container/Dockerfile").matchAll(/^ENV (\w+)=(.*)$/gm)].map(([, name = "", value = ""]) => [
+    name,
+    value,
+  ]),
+);
 
 /** The manifest fields that the tests read. */
 type Manifest = {
@@ -38,7 +48,8 @@ type Container = {
   readonly args: readonly string[];
   readonly env: readonly {
     readonly name: string;
-    readonly valueFrom: { readonly fieldRef: { readonly fieldPath: string } };
+    readonly value?: string;
+    readonly valueFrom?: { readonly fieldRef: { readonly fieldPath: string } };
   }[];
   readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
   readonly livenessProbe: Probe;
@@ -78,6 +89,25 @@ async function assertRejectsForeignPages(member: Subprocess | undefined): Promis
   const headers = { origin: "http://other.example" };
   const response = await fetch(`${url}/v3/kv/range`, { method: "POST", headers, body: '{"key":"YQ=="}' });
   assert.match(await response.text(), /are not allowed; list that origin in --cors/);
+}
+
+/** Anonymous callers get health checks and metrics, and no keys. Root logs in as the README shows. */
+async function assertRequiresLogin(context: TestContext, members: readonly Subprocess[]): Promise<void> {
+  const urls = members.map(
+    ({ stderr }) => /listening for clients at (http:[\d/.:]+)/.exec(stderr.join("\n"))?.[1],
+  );
+  for (const url of urls) {
+    const response = await fetch(`${url}/v3/kv/range`, { method: "POST", body: '{"key":"YQ=="}' });
+    assert.match(await response.text(), /user name is empty/);
+    for (const path of ["/health", "/metrics"])
+      assert.equal((await fetch(`${url}${path}`)).status, 200, path);
+  }
+  const file = join(scratch(context), "root-password");
+  writeFileSync(file, passwordFile);
+  const command = `"${process.execPath}" "${program}" --endpoints ${urls.join()} --user root endpoint status < "${file}"`;
+  const status = new Subprocess(["sh", "-c", command], { test: context });
+  assert.equal((await status.ended).code, 0, status.stderr.join("\n"));
+  for (const { stderr } of members) assert.ok(!stderr.join().includes(credentials.password));
 }
 
 describe("kubernetes", () => {
@@ -133,6 +163,7 @@ describe("kubernetes", () => {
     writeFileSync(command, `#!/bin/sh\nexec "${process.execPath}" "${program}" "$@"\n`, { mode: 0o755 });
     writeFileSync(join(dir, "sleep"), "#!/bin/sh\nexec /bin/sleep 0.1\n", { mode: 0o755 });
     writeFileSync(join(dir, "secret"), "the secret of the pods");
+    writeFileSync(join(dir, "root-password"), passwordFile);
     const ports = await portsFor(replicas);
     const nameOf = (ordinal: number): string => `quorate-${ordinal}`;
     const hosts = new Map(ports.map((own, at) => [`${nameOf(at)}.${set.serviceName}.default.svc`, own]));
@@ -141,16 +172,19 @@ describe("kubernetes", () => {
       "metadata.namespace": () => "default",
       "spec.nodeName": (ordinal) => `node-${ordinal}`,
     };
+    const variablesOf = (ordinal: number): ReadonlyMap<string, string> =>
+      new Map([
+        ...Object.entries(imageVariables),
+        ...container.env.map(({ name, value, valueFrom }): [string, string] => [
+          name,
+          value?.replace("/etc/quorate", dir) ?? fields[valueFrom?.fieldRef.fieldPath ?? ""]?.(ordinal) ?? "",
+        ]),
+      ]);
     return {
       endpoints: ports.map((own) => `http://127.0.0.1:${own.get(2379)}`),
       start(ordinal) {
         const own = ports[ordinal] as Ports;
-        const variables = new Map(
-          container.env.map(({ name, valueFrom }) => [
-            name,
-            fields[valueFrom.fieldRef.fieldPath]?.(ordinal) ?? "",
-          ]),
-        );
+        const variables = variablesOf(ordinal);
         const args = container.args.map((arg) =>
           here(
             arg
@@ -181,7 +215,7 @@ describe("kubernetes", () => {
         const { command } = container.lifecycle.preStop.exec;
         const env = {
           PATH: `${dir}:${process.env["PATH"]}`,
-          POD_NAME: nameOf(ordinal),
+          ...Object.fromEntries(variablesOf(ordinal)),
           // In a pod, the member listens at the default client endpoint.
           QUORATE_ENDPOINTS: `http://127.0.0.1:${ports[ordinal]?.get(2379)}`,
         };
@@ -207,11 +241,12 @@ describe("kubernetes", () => {
     const unknown = running.flatMap(({ stderr }) => stderr.filter((line) => /has no effect/.test(line)));
     assert.deepEqual(unknown, []);
     await assertRejectsForeignPages(running[0]);
+    await assertRequiresLogin(context, running);
 
     // The first pod is killed. Kubernetes still restarts the last pod first, whose hook waits for it.
     running[0]?.signal("SIGKILL");
     await running[0]?.ended;
-    await using client = await connect({ endpoints });
+    await using client = await connect({ endpoints, credentials });
     const stopWriting = keepWriting(client, 4);
     for (const ordinal of [...running.keys()].toReversed()) {
       const pod = running[ordinal] as Subprocess;
@@ -251,7 +286,11 @@ test("the containers of the Compose file form a cluster, which keeps its data ov
   /** Containers get their addresses in the order in which they start. Only named volumes are kept. */
   const up = async (order: readonly Service[], isFirst = false): Promise<Subprocess[]> => {
     const containers = order.map(({ hostname, command, secrets, volumes, networks }, at) => {
-      for (const name of secrets) writeFileSync(join(dir, name), "the secret of the containers");
+      for (const name of secrets)
+        writeFileSync(
+          join(dir, name),
+          name === "root-password" ? passwordFile : "the secret of the containers",
+        );
       const [volume = "", target = ""] = volumes[0].split(":");
       assert.ok(volume in file.volumes, `${hostname} has no named volume`);
       assert.ok(command.some((arg) => arg.startsWith(`--data-dir=${target}/`)));
@@ -274,12 +313,13 @@ test("the containers of the Compose file form a cluster, which keeps its data ov
 
   const containers = await up(services, true);
   await assertRejectsForeignPages(containers[0]);
-  await using before = await connect({ endpoints });
+  await assertRequiresLogin(context, containers);
+  await using before = await connect({ endpoints, credentials });
   await before.put("written", "before down");
   for (const container of containers) container.signal("SIGTERM");
   for (const container of containers) await container.ended;
   await up([...services.slice(1), ...services.slice(0, 1)]);
-  await using after = await connect({ endpoints });
+  await using after = await connect({ endpoints, credentials });
   assert.equal((await after.get("written"))?.text(), "before down");
 });
 
@@ -312,9 +352,10 @@ describe("systemd", () => {
     const [command = "", ...args] = setting("ExecStart").split(" ");
     assert.equal(command, "/usr/local/bin/quorate");
     writeFileSync(join(dir, "peer-secret"), "the secret of the machines");
+    writeFileSync(join(dir, "root-password"), passwordFile);
     const members = names.map((name, at) => {
       // As an operator adapts them: name and own address.
-      const lines = read("systemd/quorate.env")
+      const lines = `${setting("Environment")}\n${read("systemd/quorate.env")}`
         .split("\n")
         .filter((line) => /^\w+=/.test(line))
         .map((line) => (/JOIN=/.test(line) ? line : line.replaceAll("10.0.0.1", `10.0.0.${at + 1}`)))
@@ -336,6 +377,7 @@ describe("systemd", () => {
     await init(context, members);
     for (const member of members) await member.line(ready);
     await assertRejectsForeignPages(members[0]);
+    await assertRequiresLogin(context, members);
     const wrong = quorate(context, [...args, "--no-such-flag"]);
     assert.equal(
       String((await wrong.ended).code),
@@ -345,7 +387,7 @@ describe("systemd", () => {
   });
 });
 
-test("the container's command serves, passes its health check and stops gracefully", async (context) => {
+test("the container's command founds no cluster without its files, and with them serves, passes its health check and stops gracefully", async (context) => {
   const lines = read("container/Dockerfile").replaceAll("\\\n", " ").split("\n");
   const listOf = (pattern: RegExp): readonly string[] => {
     const found = lines.map((line) => pattern.exec(line)?.[1]).find((list) => list !== undefined);
@@ -355,18 +397,40 @@ test("the container's command serves, passes its health check and stops graceful
   const [own] = (await portsFor(1)) as [Ports];
   const hosts = new Map(["0.0.0.0", "127.0.0.1", "localhost"].map((host) => [host, own]));
   assert.deepEqual(listOf(/^ENTRYPOINT (.*)$/), ["quorate"]);
-  const args = listOf(/^CMD (.*)$/).map((arg) => here(arg.replace("/var/lib/quorate", dir), hosts));
+  const args = listOf(/^CMD (.*)$/).map((arg) =>
+    here(arg.replace("/var/lib/quorate", dir).replace("/run/secrets", dir), hosts),
+  );
   const peer = `http://127.0.0.1:${own.get(2380)}`;
   // A container has its own network and can use the default ports, but this test cannot.
-  const member = quorate(context, [
-    ...args,
-    "--listen-peer-urls",
-    peer,
-    "--initial-advertise-peer-urls",
-    peer,
-  ]);
+  args.push("--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer);
+  const variables = Object.fromEntries(
+    Object.entries(imageVariables).map(([name, value]) => [name, value.replace("/run/secrets", dir)]),
+  );
+  const config = join(dir, "config.yaml");
+  const flags = args.slice(1, -4).filter((arg) => !arg.startsWith("--root-password-file"));
+  writeFileSync(
+    config,
+    [...flags, `--listen-peer-urls=${peer}`].map((flag) => flag.slice(2).replace("=", ": ")).join("\n"),
+  );
+  for (const line of [
+    args,
+    args.filter((arg) => !arg.startsWith("--root-password-file")),
+    ["serve", "--config-file", config],
+  ]) {
+    const refusing = quorate(context, line, variables);
+    assert.equal((await refusing.ended).code, 1);
+    assert.match(
+      refusing.stderr.join("\n"),
+      /founds no cluster without.*--root-password-file.*--peer-secret-file.*--insecure/,
+    );
+  }
+  writeFileSync(join(dir, "root-password"), passwordFile);
+  writeFileSync(join(dir, "peer-secret"), "the secret of the container");
+  const member = quorate(context, args, { ...variables, QUORATE_PEER_SECRET_FILE: join(dir, "peer-secret") });
   await member.line(ready);
+  assert.doesNotMatch(member.stderr.join("\n"), /has no effect/);
   await assertRejectsForeignPages(member);
+  await assertRequiresLogin(context, [member]);
   const [node = "", ...check] = listOf(/^HEALTHCHECK .*? CMD (.*)$/);
   assert.equal(node, "node");
   const command = [process.execPath, ...check.map((part) => here(part, hosts))];
