@@ -2,7 +2,7 @@
  * An administrator who enables authentication and changes a user, its roles and their permissions, while that user makes requests.
  */
 
-import type { Round, Workload } from "../../run/round.ts";
+import { type Round, users, type Workload } from "../../run/round.ts";
 import { Administrator } from "./administrator.ts";
 import { Prober } from "./prober.ts";
 import { checkTokens } from "./tokens.ts";
@@ -22,6 +22,13 @@ export const authOperator: Workload = {
     XA6: "the client renews an expired token",
   },
   async prepare({ features, streams, testbed }) {
+    if (features.auth === "on" && testbed.isSimulated && streams.stream("root password").chance(300_000))
+      for (const machine of testbed.machines) {
+        const path = `${machine.directory}/root-password`;
+        await machine.writeFile(path, `${users.root.password}\n`);
+        // Simulated peers have no credentials.
+        machine.flags.set("root-password-file", path).set("insecure", "true");
+      }
     if (features.auth === "off" || !streams.stream("auth setup").chance(500_000)) return;
     for (const { flags } of testbed.machines) flags.set("auth-token-ttl", testbed.isSimulated ? "2" : "10");
   },
