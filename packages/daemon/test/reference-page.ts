@@ -20,7 +20,7 @@ Flags marked † exist only in Quorate. Flags marked ‡ also work with the pref
 
 | source | example | precedence |
 |---|---|---|
-| YAML file (\`--config-file\`) | \`snapshot-count: 5000\` | if a file is given, the other sources are ignored |
+| YAML file (\`--config-file\`) | \`snapshot-count: 5000\` | if a file is given, the other sources are ignored, except for \`--root-password-file\` |
 | command line | \`--snapshot-count 5000\` | overrides the environment |
 | environment | \`QUORATE_SNAPSHOT_COUNT=5000\` | overrides the \`ETCD_\` variable |
 | environment, etcd's names | \`ETCD_SNAPSHOT_COUNT=5000\` | lowest |
