@@ -112,3 +112,42 @@ test(
     await assert.rejects(stranger.map("config"), denied);
   },
 );
+
+const quiet = { log: { write() {} }, clientPort: 0 };
+
+/** The status of an anonymous write to the client port. */
+async function anonymousPut({ urls }: JoinedCluster): Promise<number> {
+  const body = JSON.stringify({ key: btoa("key"), value: btoa("value") });
+  const { port } = new URL(urls[0] ?? "");
+  return (await fetch(`http://127.0.0.1:${port}/v3/kv/put`, { method: "POST", body })).status;
+}
+
+test("join(): a store that starts empty opens no client port without a root password", limit, async () => {
+  const refusal = { code: "bad-configuration", message: /server\.rootPassword.*insecure: true/ };
+  await assert.rejects(join({ ...quiet, clientHost: "0.0.0.0" }), refusal);
+  await assert.rejects(join({ ...quiet, server: { listenClientUrls: ["http://[::]:0"] } }), refusal);
+  await assert.rejects(join({ ...quiet, credentials: root }), refusal);
+
+  await using cluster = await join({ ...quiet, credentials: root, server: { rootPassword: root.password } });
+  assert.equal(await anonymousPut(cluster), 400);
+  assert.equal(await cluster.mutex("ledger").run(() => "ran"), "ran");
+  await using open = await join({ ...quiet, credentials: root, insecure: true });
+  assert.equal(await anonymousPut(open), 200);
+});
+
+test(
+  "join(): a client port beyond loopback needs a root password only for a new dataDir",
+  limit,
+  async (context) => {
+    const dataDir = scratch(context);
+    const exposed = { ...quiet, dataDir, clientHost: "0.0.0.0", credentials: root };
+    await assert.rejects(join(exposed), { message: /server\.rootPassword.*insecure: true/ });
+    {
+      await using founder = await join({ ...exposed, server: { rootPassword: root.password } });
+      await founder.put("key", "kept");
+    }
+    await using again = await join(exposed);
+    assert.equal(await anonymousPut(again), 400);
+    assert.equal((await again.get("key"))?.text(), "kept");
+  },
+);

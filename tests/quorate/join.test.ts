@@ -299,12 +299,3 @@ test("an application without peers starts again and again from a restored snapsh
     assert.equal((await restored.get("key"))?.text(), "saved");
   }
 });
-
-test("a temporary replica with credentials warns if its client port is open to anyone", async () => {
-  const lines: string[] = [];
-  await using _ = await join({
-    ...{ clientPort: 0, credentials: { username: "root", password: "secret" } },
-    log: { write: (level: string, message: string) => void lines.push(`${level} ${message}`) },
-  });
-  await until(() => lines.some((line) => line.startsWith("warn authentication is off")));
-});

@@ -7,6 +7,7 @@ const joinOptions = {
   "--join": "peers",
   "--expect": "the option expect",
   "--peer-secret-file": "secret",
+  "--insecure": "insecure: true",
   "--root-password-file": "server.rootPassword",
   "--archive-secret-file": "archive.secret",
   "--force-new-cluster": "server: { forceNewCluster: true }",

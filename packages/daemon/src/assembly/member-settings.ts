@@ -168,16 +168,17 @@ function foundingOf({
   peerSecret,
   peerTls,
   insecure,
+  clusterToken,
 }: ServerSettings): Pick<FormingSettings, "foundsLocked" | "foundingRefusal"> {
   if (rootPassword === undefined) return {};
   if (rootPassword === "" || Buffer.byteLength(rootPassword ?? "") > passwordBytesMax)
     throw new Error(`rootPassword must have 1 to ${passwordBytesMax} bytes`);
   if (insecure === true) return { foundsLocked: rootPassword !== null };
-  const hasPeerCredentials = peerSecret !== undefined || (peerTls?.caFile ?? null) !== null;
+  const hasPeerCredentials =
+    peerSecret !== undefined ||
+    (peerTls === null ? clusterToken === standaloneToken : peerTls.caFile !== null);
   const missing = [
-    ...(rootPassword === null
-      ? [`a root password (the file of ${settingName("--root-password-file")} does not exist)`]
-      : []),
+    ...(rootPassword === null ? [`a root password (${settingName("--root-password-file")})`] : []),
     ...(hasPeerCredentials
       ? []
       : [`a peer secret (${settingName("--peer-secret-file")}) or peer certificates`]),
@@ -185,7 +186,7 @@ function foundingOf({
   if (missing.length === 0) return { foundsLocked: true };
   return {
     foundsLocked: true,
-    foundingRefusal: `this member has no data, and founds no cluster without ${missing.join(", nor without ")}. If this is the first start, create each file with "openssl rand -hex 32 > FILE" and restart the member, or pass --insecure to admit anybody who reaches its ports; if not, check the volumes`,
+    foundingRefusal: `this member has no data, and founds no cluster without ${missing.join(", nor without ")}. If this is the first start, create each with "openssl rand -hex 32" and restart the member, or pass ${settingName("--insecure")} to admit anybody who reaches its ports; if not, check the volumes`,
   };
 }
 

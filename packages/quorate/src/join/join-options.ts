@@ -74,7 +74,7 @@ export type JoinOptions = {
    */
   readonly secret?: string | readonly string[] | undefined;
   /**
-   * Lets anybody who reaches `port`, including other users of this machine, read and change all data. Beside `secret`, replicas with
+   * Lets anybody who reaches `port` or `clientPort`, including other users of this machine, read and change all data. Beside `secret`, replicas with
    * and without the secret are accepted, so that a running cluster can get one; see docs/security.md#the-cluster-secret. Default:
    * `false`.
    */
@@ -99,8 +99,8 @@ export type JoinOptions = {
    */
   readonly clientPort?: number | undefined;
   /**
-   * The address on which `clientPort` is opened. Enable authentication before you open the port to other machines. Temporary
-   * replicas lose their users when the store starts empty, so protect their port with client certificates. Default: 127.0.0.1.
+   * The address on which `clientPort` is opened. Beyond loopback, a new cluster needs `server.rootPassword`, client certificates or
+   * `insecure`. Default: 127.0.0.1.
    */
   readonly clientHost?: string | undefined;
   /**

@@ -46,7 +46,7 @@ export function planJoin(options: JoinOptions): JoinPlan {
   checkCredentials(server);
   const { signal, startTimeoutMs, log, onError, onStatus } = options;
   return {
-    server,
+    server: { ...server, ...loginOf(options, server) },
     storage,
     awaitsInit: awaitsInit(options, server),
     client: clientPlanOf(options),
@@ -66,6 +66,29 @@ function checkCredentials(server: StartServerSettings): void {
   reject(
     `${lack}: anybody who reaches a replica's port, such as another user of this machine, could read and change all data. Give all replicas and clientOnly scripts the same secret (create it with: openssl rand -hex 32), or server.peerTls with a caFile. To do without, set insecure: true. A running cluster gets its secret in two deploys: first beside insecure: true, then alone`,
   );
+}
+
+/**
+ * Users are part of the store, so a new store has none. If other machines reach the client port, a new store needs a root password.
+ * Replicas that can start empty at any time need it from the start, and also on loopback if their `credentials` show that a login is meant.
+ */
+function loginOf(
+  options: JoinOptions,
+  server: StartServerSettings,
+): Pick<StartServerSettings, "rootPassword"> {
+  if (options.clientOnly === true || server.insecure === true || "rootPassword" in server) return {};
+  const urls = [server.listenClientUrls ?? [], server.listenClientHttpUrls ?? []].flat();
+  const isOpen = (url: string): boolean =>
+    url.startsWith("http:") || (url.startsWith("https:") && (server.clientTls?.caFile ?? null) === null);
+  const open = urls.filter(isOpen);
+  const isExposed = open.some((url) => !isLoopback(URL.parse(url)?.hostname ?? ""));
+  if (server.dataDir !== undefined || (server.archive ?? null) !== null)
+    return isExposed ? { rootPassword: null } : {};
+  if (isExposed || (open.length > 0 && options.credentials !== undefined))
+    reject(
+      `a store that starts empty has no users, so anybody who reaches ${open.join(", ")} could read and change all data. Set server.rootPassword, and log in with credentials; or replace clientPort with server.listenMetricsUrls. To do without a login, set insecure: true`,
+    );
+  return {};
 }
 
 function storageOf(options: JoinOptions, server: StartServerSettings): Storage {

@@ -119,8 +119,6 @@ async function start(plan: JoinPlan): Promise<JoinedCluster> {
   }
   const { urls, shareDir } = ready;
   if (shareDir !== null) await record.open(shareDir);
-  if (isTemporary && plan.client.options.credentials !== undefined && urls.length > 0)
-    void warnOfOpenPort(client, member, urls);
   const destroy = client.destroy.bind(client);
   const close = client.close.bind(client);
   const schedule = client.schedule.bind(client);
@@ -181,13 +179,6 @@ async function start(plan: JoinPlan): Promise<JoinedCluster> {
       void stopMember();
     },
   });
-}
-
-/** Users are part of the store, so an empty start turns authentication off. Never rejects. */
-async function warnOfOpenPort(client: Client, member: MemberHandle, urls: readonly string[]): Promise<void> {
-  if ((await client.auth.status().catch(() => null))?.enabled !== false) return;
-  const text = `authentication is off, as after every empty start, so anyone who reaches ${urls.join(", ")} can read and write. Enable it at each start, or replace clientPort with server.listenMetricsUrls`;
-  member.log("warn", text, { event: "configuration-warning" });
 }
 
 async function createClient(
