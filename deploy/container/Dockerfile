@@ -25,4 +25,4 @@ HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=6 \
 
 # Lists, so that no shell stands between: it would not pass on the order to stop.
 ENTRYPOINT ["quorate"]
-CMD ["serve", "--data-dir=/var/lib/quorate/member", "--listen-client-urls=http://0.0.0.0:2379", "--advertise-client-urls=http://localhost:2379", "--cors=none", "--root-password-file=/run/secrets/root-password"]
+CMD ["serve", "--data-dir=/var/lib/quorate/member", "--listen-client-urls=http://0.0.0.0:2379", "--advertise-client-urls=http://localhost:2379", "--root-password-file=/run/secrets/root-password"]

@@ -12,7 +12,6 @@ x-member: &member
     - --root-password-file=/run/secrets/root-password
     - --data-dir=/var/lib/quorate/member
     - --listen-client-urls=http://0.0.0.0:2379
-    - --cors=none
   restart: unless-stopped
   # For the handover, and the last upload to an archive.
   stop_grace_period: 30s

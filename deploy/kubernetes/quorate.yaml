@@ -86,7 +86,6 @@ spec:
             - --initial-advertise-peer-urls=http://$(POD_NAME).quorate-members.$(POD_NAMESPACE).svc:2380
             - --listen-client-urls=http://0.0.0.0:2379
             - --advertise-client-urls=http://$(POD_NAME).quorate-members.$(POD_NAMESPACE).svc:2379
-            - --cors=none
             - --listen-metrics-urls=http://0.0.0.0:2381
             - --initial-cluster-token=quorate
             - --join=quorate-members.$(POD_NAMESPACE).svc:2380
