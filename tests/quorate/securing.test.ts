@@ -186,7 +186,8 @@ test("startMember() and startStoreMember() reject any address beyond loopback wi
 test("join() without peers has a peer port that serves no stranger", async (context) => {
   const [port] = await freePorts(1);
   for (const insecure of [false, true]) {
-    await using _cluster = await current.join({ dataDir: scratch(context), port, insecure, log });
+    await using cluster = await current.join({ dataDir: scratch(context), port, insecure, log });
     assert.equal(await respondsToStranger(`127.0.0.1:${port}`, "quorate-standalone"), insecure);
+    await cluster.put("serves", "its own process");
   }
 });
