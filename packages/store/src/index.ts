@@ -88,6 +88,7 @@ export {
   writeAgreement,
 } from "./encryption/encryption-state.ts";
 export { EventType, type RevisionChanges, type WatchEvent } from "./keys/change.ts";
+export { clockRevisionMin } from "./keys/key-space.ts";
 export type { KeyValue } from "./keys/key-value.ts";
 export { clampLeaseTtl, type Lease } from "./keys/lessor.ts";
 export type { StorageTuning } from "./keys/storage-tuning.ts";

@@ -4,7 +4,7 @@
 
 import type { Client } from "@quorate/client";
 import { bytesOf, SharedKnowledge } from "@quorate/sim";
-import { type OperationResponse, putRequest, rangeRequest } from "@quorate/store";
+import { clockRevisionMin, type OperationResponse, putRequest, rangeRequest } from "@quorate/store";
 import type { Round } from "../../run/round.ts";
 import { type Call, CallCheck, describeRequest, type Request, revisionsRead } from "./call-check.ts";
 import { isEnvironmental, isRejection, rejectionOf } from "./errors.ts";
@@ -38,6 +38,8 @@ export class Ledger {
   readonly history = new History();
   /** Its `revision` is the highest that any user has seen. */
   readonly known = new SharedKnowledge();
+  /** The round's first revision, if the cluster has skipped revisions before it. Otherwise 0. */
+  skippedBelow = 0;
   readonly watches: WatchRecord[] = [];
   /** The watches that must catch up before the round ends. */
   readonly openWatches = new Set<WatchRecord>();
@@ -71,6 +73,7 @@ export class Ledger {
     // The prefix is new, so it was empty at all earlier revisions.
     this.history.restart([], 1, revision);
     known.revision = revision;
+    if (revision >= clockRevisionMin) this.skippedBelow = revision;
     this.observing = this.observe();
     const grants = [1, 2].map(() => round.attempt(client.lease({ ttlSeconds: leaseTtlSeconds })));
     for (const grant of await Promise.all(grants)) if (grant.kind === "ok") known.noteLease(grant.value.id);

@@ -110,8 +110,12 @@ export class Watcher {
     if (outcome.kind === "ok") return;
     const { error } = outcome;
     round.note(`${name} failed: ${error.message}`);
-    if (error.code === "compacted" && error.compactRevision > (record === null ? 0 : positionOf(record)))
+    const position = record === null ? 0 : positionOf(record);
+    if (error.code === "compacted" && error.compactRevision > position)
       ledger.noteUnavailable(error.compactRevision - 1);
+    // The revisions that a restore has skipped count as compacted, although earlier ones are kept.
+    else if (error.code === "compacted" && position > 1 && position <= ledger.skippedBelow)
+      ledger.noteUnavailable(position - 1);
     else if (!isEnvironmental(error) && !(isEmpty && error.serverText === emptyRangeText))
       ledger.fail("XW5", `${name} failed: ${error.message}`);
   }
