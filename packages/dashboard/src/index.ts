@@ -14,7 +14,9 @@ export type {
   LimitView,
   LinkView,
   LockKeysView,
+  LogoutView,
   LostLeaderView,
   MemberView,
   PageName,
 } from "./view.ts";
+export { portTokenFragment, portTokenHeader } from "./view.ts";

@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { generateKeyPairSync, randomBytes } from "node:crypto";
+import { generateKeyPairSync, hash, randomBytes } from "node:crypto";
 import { describe, it } from "node:test";
 import { type JsonAnswer, JsonServer } from "@quorate/testkit/fixtures/server/auth-json-server";
 import { passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
@@ -18,6 +18,10 @@ import {
 import { SignedTokens } from "../src/auth/signed-tokens.ts";
 
 const claims = { user: "rita", revision: 7, passwordMark: "mark" };
+const verified = (token: string) => ({
+  ...claims,
+  tokenName: hash("sha256", token.split(".", 2).join("."), "base64"),
+});
 const rsa = generateKeyPairSync("rsa", { modulusLength: 2048 });
 const ed = generateKeyPairSync("ed25519");
 const curve = (namedCurve: string) => generateKeyPairSync("ec", { namedCurve });
@@ -59,26 +63,26 @@ describe("a signed token", () => {
   ];
   for (const [method, files] of cases) {
     it(`with ${method} yields its claims at another member`, async () => {
-      const token = await tokensOf(method, files).make(claims);
-      assert.deepEqual(await tokensOf(method, files).check(token), claims);
+      const token = await tokensOf(method, files).make(claims, "id");
+      assert.deepEqual(await tokensOf(method, files).check(token), verified(token));
     });
   }
 
   it("can be verified, but not issued, with only the public key", async () => {
     const { publicKey, privateKey } = filesOf(ed);
-    const token = await tokensOf("EdDSA", { privateKey }).make(claims);
+    const token = await tokensOf("EdDSA", { privateKey }).make(claims, "id");
     const verifier = tokensOf("EdDSA", { publicKey });
-    assert.deepEqual(await verifier.check(token), claims);
-    await assert.rejects(verifier.make(claims), { code: 2, message: /verify-only key/ });
+    assert.deepEqual(await verifier.check(token), verified(token));
+    await assert.rejects(verifier.make(claims, "id"), { code: 2, message: /verify-only key/ });
   });
 
   it("expires after its TTL plus a clock skew allowance, even if cached", async () => {
     const clock = { nowMs: 1_800_000_000_000 };
     const tokens = tokensOf("EdDSA", filesOf(ed), clock);
-    const token = await tokens.make(claims);
+    const token = await tokens.make(claims, "id");
     clock.nowMs += 64_000;
-    assert.deepEqual(await tokens.check(token), claims);
-    assert.deepEqual(tokens.recall(token), claims);
+    assert.deepEqual(await tokens.check(token), verified(token));
+    assert.deepEqual(tokens.recall(token), verified(token));
     clock.nowMs += 2000;
     assert.equal(tokens.recall(token), undefined);
     assert.equal(await tokens.check(token), null);
@@ -86,12 +90,12 @@ describe("a signed token", () => {
 
   it("is rejected with a wrong key, a wrong or missing algorithm, or missing claims", async () => {
     const tokens = tokensOf("EdDSA", filesOf(ed));
-    const token = await tokens.make(claims);
+    const token = await tokens.make(claims, "id");
     const [head, body, signature] = token.split(".");
     const none = Buffer.from('{"alg":"none"}').toString("base64url");
-    const other = await tokensOf("EdDSA", filesOf(generateKeyPairSync("ed25519"))).make(claims);
-    const rs = await tokensOf("RS256", filesOf(rsa)).make(claims);
-    const nobody = await tokens.make({ ...claims, user: "" });
+    const other = await tokensOf("EdDSA", filesOf(generateKeyPairSync("ed25519"))).make(claims, "id");
+    const rs = await tokensOf("RS256", filesOf(rsa)).make(claims, "id");
+    const nobody = await tokens.make({ ...claims, user: "" }, "id");
     const forged = [`${none}.${body}.`, `${head}.${body}.AAAA`, `${head}.x${body}.${signature}`];
     for (const wrong of [...forged, other, rs, nobody, "a.b.c", "", "x".repeat(10_000)])
       assert.equal(await tokens.check(wrong), null, wrong.slice(0, 40));
@@ -100,7 +104,7 @@ describe("a signed token", () => {
   it("is verified when many arrive concurrently", async () => {
     const tokens = tokensOf("EdDSA", filesOf(ed));
     const many = await Promise.all(
-      Array.from({ length: 20 }, (_unused, revision) => tokens.make({ ...claims, revision })),
+      Array.from({ length: 20 }, (_unused, revision) => tokens.make({ ...claims, revision }, "id")),
     );
     const told = await Promise.all(many.map((token) => tokens.check(token)));
     assert.deepEqual(
@@ -150,6 +154,25 @@ describe("a server with signed tokens", () => {
     await server.addUsers();
     return server;
   }
+
+  it("ends a token and its watch at a logout, in every spelling of its signature, and no other login", async () => {
+    const server = await started();
+    const url = server.server.urls[0];
+    const [gone, kept] = await Promise.all([server.login("rita"), server.login("rita")]);
+    // The last character has unused bits.
+    const respelled = gone.slice(0, -1) + String.fromCharCode(gone.charCodeAt(gone.length - 1) + 1);
+    const read = async (token: string) => (await server.call("kv/range", { key: "YQ==" }, token)).status;
+    assert.deepEqual([await read(gone), await read(respelled)], ["ok", "ok"]);
+    const asGone = { method: "POST", headers: { authorization: gone } };
+    const watch = await fetch(`${url}/v3/watch`, { ...asGone, body: '{"create_request":{"key":"YQ=="}}' });
+    const lines = (watch.body ?? assert.fail()).pipeThrough(new TextDecoderStream()).getReader();
+    assert.match((await lines.read()).value ?? "", /"created":true/);
+    assert.deepEqual(await (await fetch(`${url}/dashboard/logout`, asGone)).json(), { isSigned: true });
+    assert.match((await lines.read()).value ?? "", /"canceled":true.*invalid auth token/);
+    await lines.cancel();
+    const invalid = "16 etcdserver: invalid auth token";
+    assert.deepEqual([await read(gone), await read(respelled), await read(kept)], [invalid, invalid, "ok"]);
+  });
 
   it("rejects outdated tokens for key requests, but lets root keep administering", async () => {
     const server = await started();

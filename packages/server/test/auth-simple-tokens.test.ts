@@ -7,6 +7,7 @@ import { describe, it } from "node:test";
 import fc from "fast-check";
 import {
   digestOf,
+  nameOf,
   newLetters,
   type ReadToken,
   readSimpleToken,
@@ -26,10 +27,15 @@ function lettersOf(number: number): string {
   });
 }
 
+const parsed = (letters: string, index: number): ReadToken => ({ name: nameOf(digestOf(letters)), index });
+
 describe("simple tokens", () => {
   it("round-trip through text, and malformed text is rejected", () => {
     const token = { letters: lettersOf(12_345), index: 678 };
-    assert.deepEqual(readSimpleToken(tokenText(token)), token);
+    assert.deepEqual(
+      readSimpleToken(tokenText(token.letters, token.index)),
+      parsed(token.letters, token.index),
+    );
     const long = `${"a".repeat(16)}.${"1".repeat(16)}`;
     for (const wrong of [
       "",
@@ -47,15 +53,19 @@ describe("simple tokens", () => {
     const tokens = new SimpleTokens({ now: () => 0 }, ttlMs);
     const count = 100_000;
     for (let index = 0; index < count; index++) tokens.add(digestOf(lettersOf(index)), index, "u");
-    assert.equal(tokens.find({ letters: lettersOf(0), index: 0 }), "u");
+    assert.equal(tokens.find(parsed(lettersOf(0), 0)), "u");
     tokens.add(digestOf(lettersOf(count)), count, "u");
     assert.equal(tokens.size, count);
-    assert.equal(tokens.find({ letters: lettersOf(0), index: 0 }), "u");
-    assert.equal(tokens.find({ letters: lettersOf(1), index: 1 }), null);
+    assert.equal(tokens.find(parsed(lettersOf(0), 0)), "u");
+    assert.equal(tokens.find(parsed(lettersOf(1), 1)), null);
   });
 
   it("expire as in a simple reference model", () => {
-    type Listed = { readonly token: ReadToken; readonly user: string; endMs: number };
+    type Listed = {
+      readonly token: { readonly letters: string; readonly index: number };
+      readonly user: string;
+      endMs: number;
+    };
     const step = fc.oneof(
       fc.record({ kind: fc.constant("add" as const), token: fc.nat(9), user: fc.constantFrom("u", "v") }),
       fc.record({ kind: fc.constant("find" as const), token: fc.nat(9), shift: fc.constantFrom(0, 0, 0, 1) }),
@@ -78,10 +88,7 @@ describe("simple tokens", () => {
             const letters = lettersOf(each.token);
             const found = listed.find(({ token, endMs }) => token.letters === letters && endMs > nowMs);
             const isRight = found !== undefined && each.shift === 0;
-            assert.equal(
-              tokens.find({ letters, index: each.token + each.shift }),
-              isRight ? found.user : null,
-            );
+            assert.equal(tokens.find(parsed(letters, each.token + each.shift)), isRight ? found.user : null);
             if (isRight) found.endMs = nowMs + ttlMs;
           } else if (each.kind === "wait") nowMs += each.byMs;
           else if (each.kind === "end") {

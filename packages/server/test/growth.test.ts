@@ -244,7 +244,7 @@ describe("work is at most linear in the request size", () => {
           name: `${method} ${path}`,
           send: (headers: Headers) =>
             ask(`${url}${path}`, method, null, {
-              authorization: rita,
+              authorization: path === "/dashboard/logout" ? guarded.spare : rita,
               "content-type": "application/json",
               ...headers,
             }),

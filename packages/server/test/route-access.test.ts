@@ -163,7 +163,8 @@ describe("with one listed origin", () => {
             assert.match(text, /authentication is enabled|permission denied|user name is empty/, path);
           return status === 200;
         };
-        const served = [await isServed({}), await isServed({ authorization: guarded.rita })];
+        const authorization = path === "/dashboard/logout" ? guarded.spare : guarded.rita;
+        const served = [await isServed({}), await isServed({ authorization })];
         assert.deepEqual(served, [access === "public", access !== "root"], `${method} ${path}`);
       }
     }

@@ -136,7 +136,14 @@ export class AuthCalls {
 
   /** Forwards events about users and roles. Called inside apply. */
   note(event: StoreEvent): void {
-    if (event.kind !== "auth-changed" && event.kind !== "auth-token" && event.kind !== "restored") return;
+    const { kind } = event;
+    if (
+      kind !== "auth-changed" &&
+      kind !== "auth-token" &&
+      kind !== "auth-token-ended" &&
+      kind !== "restored"
+    )
+      return;
     const told = event.kind === "restored" ? ({ kind: "restored" } as const) : event;
     for (const listener of [...this.listeners]) listener(told);
   }

@@ -16,4 +16,5 @@ export {
 export { findRegistryBackup, registryBackupHead } from "./registry-backup.ts";
 export { StoreMember } from "./store-member.ts";
 export type { MeasuredWork, StoreStatus } from "./store-status.ts";
+export { canEndTokens } from "./token-end.ts";
 export type { OpenWatch } from "./watch-pump.ts";

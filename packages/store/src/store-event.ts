@@ -25,7 +25,8 @@ export type AuthEvent =
       readonly name: string;
       readonly authRevision: number;
       readonly tokenDigest: Uint8Array;
-    };
+    }
+  | { readonly kind: "auth-token-ended"; readonly tokenDigest: Uint8Array };
 
 /** An event of the store. */
 export type StoreEvent =

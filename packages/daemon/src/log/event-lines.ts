@@ -323,6 +323,7 @@ const storeLines: Table<StoreEvent> = {
   },
   "auth-changed": null,
   "auth-token": null,
+  "auth-token-ended": null,
   "lease-changed": null,
   "lease-removed": null,
   "encryption-changed"({ encryption: { prefixes, keys, isSwept } }) {

@@ -15,6 +15,8 @@ export type Identity = {
    * The user's password hash at authentication. A password change invalidates the identity. Null for certificates.
    */
   readonly passwordHash: Uint8Array | null;
+  /** The Base64 digest of the caller's token, by which a logout ends the identity. Null without a token. */
+  readonly tokenName: string | null;
   /** The version of the users and roles against which the identity was last checked. */
   readonly version: number;
 };

@@ -50,7 +50,7 @@ export class AccessControl {
     this.deps = deps;
   }
 
-  /** Changes with every change of users and roles. */
+  /** Changes with every change of users and roles, and with every logout. */
   get version(): number {
     return this.changes;
   }

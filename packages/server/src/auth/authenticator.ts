@@ -9,8 +9,8 @@ import type { CallContext, Identity, IdentityProof } from "@quorate/rpc";
 import type { AuthEvent, AuthView } from "@quorate/store";
 import { etcdError } from "../protocol/error-table.ts";
 import { credentialsOf, type PasswordLogins } from "./password-logins.ts";
-import { passwordMarkOf, type SignedTokens, type TokenClaims } from "./signed-tokens.ts";
-import { readSimpleToken, type SimpleTokens } from "./simple-tokens.ts";
+import { passwordMarkOf, type SignedTokens, type VerifiedClaims } from "./signed-tokens.ts";
+import { nameOf, readSimpleToken, type SimpleTokens } from "./simple-tokens.ts";
 
 /** The dependencies of {@link Authenticator}. */
 export type AuthenticatorDeps = {
@@ -25,9 +25,14 @@ export type AuthenticatorDeps = {
   readonly signed: SignedTokens | null;
 };
 
+/** Logouts that are remembered. Beyond it, the oldest is forgotten. */
+const endedMax = 100_000;
+
 /** Authenticates callers. */
 export class Authenticator {
   private readonly deps: AuthenticatorDeps;
+  /** The names of tokens that were logged out. A signed token verifies all the same, and a stream outlives its token's entry. */
+  private readonly ended = new Set<string>();
 
   constructor(deps: AuthenticatorDeps) {
     this.deps = deps;
@@ -62,18 +67,24 @@ export class Authenticator {
 
   /**
    * Refreshes an identity after a change of users and roles.
-   * @throws RpcError `invalid auth token` if the user was deleted or its password changed
+   * @throws RpcError `invalid auth token` if the user was deleted, its password changed, or the token was logged out
    */
   renew(identity: Identity, version: number): Identity {
     if (identity.version === version) return identity;
-    const { user, by, passwordHash } = identity;
+    const { user, by, passwordHash, tokenName } = identity;
     if (by !== "certificate" && !areSame(passwordHash, this.deps.view.passwordHash(user)))
       throw etcdError("invalidAuthToken");
-    return this.identity(user, by, version);
+    return this.identity(user, by, version, tokenName);
+  }
+
+  /** Whether this member has applied a logout of the token. */
+  hasEnded(tokenName: string): boolean {
+    return this.ended.has(tokenName);
   }
 
   /** Records a change. Called during apply, so it must not block. */
   note(event: AuthEvent | { readonly kind: "restored" }): void {
+    if (event.kind === "auth-token-ended") return this.end(nameOf(event.tokenDigest));
     const { simple } = this.deps;
     if (simple === null) return;
     if (event.kind === "auth-token") simple.add(event.tokenDigest, event.index, event.name);
@@ -81,18 +92,25 @@ export class Authenticator {
     else if (event.endedUsers.length > 0) simple.endUsers(new Set(event.endedUsers));
   }
 
+  private end(tokenName: string): void {
+    this.deps.simple?.end(tokenName);
+    const [oldest] = this.ended;
+    if (this.ended.size >= endedMax && oldest !== undefined) this.ended.delete(oldest);
+    this.ended.add(tokenName);
+  }
+
   private bySimpleToken(token: string, version: number): Identity | Promise<Identity> {
     const { simple, appliedIndex, confirm } = this.deps;
     const parsed = readSimpleToken(token);
     if (simple === null || parsed === null) throw etcdError("invalidAuthToken");
     const user = simple.find(parsed);
-    if (user !== null) return this.identity(user, "token", version);
+    if (user !== null) return this.identity(user, "token", version, parsed.name);
     if (parsed.index <= appliedIndex()) throw etcdError("invalidAuthToken");
     // Another member issued the token, and this member has not applied it yet.
     return confirm().then(() => {
       const owner = simple.find(parsed);
       if (owner === null) throw etcdError("invalidAuthToken");
-      return this.identity(owner, "token", version);
+      return this.identity(owner, "token", version, parsed.name);
     });
   }
 
@@ -110,23 +128,30 @@ export class Authenticator {
     });
   }
 
-  private ofClaims(claims: TokenClaims, version: number, countsRevision: boolean): Identity {
-    const { user, revision, passwordMark } = claims;
+  private ofClaims(claims: VerifiedClaims, version: number, countsRevision: boolean): Identity {
+    const { user, revision, passwordMark, tokenName } = claims;
     const hash = this.deps.view.passwordHash(user);
     if (passwordMark !== null && (hash === null || passwordMarkOf(hash) !== passwordMark))
       throw etcdError("invalidAuthToken");
-    const identity = this.identity(user, "jwt", version);
+    const identity = this.identity(user, "jwt", version, tokenName);
     if (!countsRevision) return identity;
     return { ...identity, principal: { ...identity.principal, authRevision: revision } };
   }
 
-  private identity(user: string, by: IdentityProof, version: number): Identity {
+  private identity(
+    user: string,
+    by: IdentityProof,
+    version: number,
+    tokenName: string | null = null,
+  ): Identity {
+    if (tokenName !== null && this.hasEnded(tokenName)) throw etcdError("invalidAuthToken");
     const { view } = this.deps;
     return {
       user,
       by,
       principal: { kind: "user", name: user, authRevision: view.revision },
       passwordHash: by === "certificate" ? null : view.passwordHash(user),
+      tokenName,
       version,
     };
   }

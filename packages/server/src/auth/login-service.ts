@@ -62,7 +62,7 @@ export class LoginService {
     prepareIfNeeded();
     // This callback runs during apply and must not block.
     auth.subscribe(({ kind }) => {
-      if (kind !== "auth-token") clock.defer(prepareIfNeeded);
+      if (kind === "auth-changed" || kind === "restored") clock.defer(prepareIfNeeded);
     });
   }
 
@@ -87,7 +87,7 @@ export class LoginService {
       this.verify(name, password, attempt),
     );
     const principal = { kind: "user", name, authRevision: view.revision } as const;
-    return { user: name, by: "password", principal, passwordHash, version: -1 };
+    return { user: name, by: "password", principal, passwordHash, tokenName: null, version: -1 };
   }
 
   /**
@@ -152,11 +152,14 @@ export class LoginService {
     timeoutMs: number,
   ): Promise<string | null> {
     const { storeMember, signed, random } = this.deps;
+    const letters = newLetters((bound) => random.below(bound));
     if (signed !== null) {
-      const token = await signed.make({ user, revision, passwordMark: passwordMarkOf(passwordHash) });
+      const token = await signed.make(
+        { user, revision, passwordMark: passwordMarkOf(passwordHash) },
+        letters,
+      );
       return storeMember.auth.view.revision === revision ? token : null;
     }
-    const letters = newLetters((bound) => random.below(bound));
     const command = {
       kind: "auth-authenticate",
       name: user,
@@ -170,6 +173,6 @@ export class LoginService {
     }
     const { response } = outcome;
     if (response.kind !== "auth-token") throw new Error(`a login returned ${response.kind}`);
-    return tokenText({ letters, index: response.index });
+    return tokenText(letters, response.index);
   }
 }

@@ -12,6 +12,7 @@ import type { AuditSink } from "./audit.ts";
 import { AuditTrail } from "./audit-trail.ts";
 import { Authenticator } from "./authenticator.ts";
 import { LoginService } from "./login-service.ts";
+import { LogoutService } from "./logout-service.ts";
 import { PasswordLogins } from "./password-logins.ts";
 import type { PasswordThread } from "./password-thread.ts";
 import { SignedTokens } from "./signed-tokens.ts";
@@ -34,6 +35,7 @@ export type AuthServices = {
   readonly access: AccessControl;
   readonly audit: AuditTrail;
   readonly login: LoginService;
+  readonly logout: LogoutService;
 };
 
 /** How long a registry request waits for this member to learn the newest users: it may have just lost its quorum. */
@@ -53,22 +55,23 @@ export function makeAuth(base: AuthBase, requestTimeoutMs: number): AuthServices
   const catchUp = async (): Promise<void> => {
     if (member.lead !== 0) await storeMember.confirm({ timeoutMs: catchUpMs }).catch(() => undefined);
   };
+  const authenticator = new Authenticator({
+    view: auth.view,
+    appliedIndex: () => member.appliedIndex,
+    confirm,
+    passwords: new PasswordLogins({
+      view: auth.view,
+      login,
+      confirm,
+      catchUp,
+      fillRandom: base.fillRandom,
+    }),
+    simple,
+    signed,
+  });
   const access = new AccessControl({
     view: auth.view,
-    authenticator: new Authenticator({
-      view: auth.view,
-      appliedIndex: () => member.appliedIndex,
-      confirm,
-      passwords: new PasswordLogins({
-        view: auth.view,
-        login,
-        confirm,
-        catchUp,
-        fillRandom: base.fillRandom,
-      }),
-      simple,
-      signed,
-    }),
+    authenticator,
     confirm,
     catchUp,
     role() {
@@ -82,5 +85,6 @@ export function makeAuth(base: AuthBase, requestTimeoutMs: number): AuthServices
     connectionLimit: limit(connectionRequestsPerSecond),
   });
   auth.subscribe((event) => access.note(event));
-  return { access, audit: new AuditTrail(base.auditSink), login };
+  const logout = new LogoutService({ storeMember, authenticator, simple, signed, clock });
+  return { access, audit: new AuditTrail(base.auditSink), login, logout };
 }

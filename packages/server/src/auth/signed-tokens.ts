@@ -4,7 +4,7 @@
  *
  * The claims are etcd's: `username`, `revision` (the auth revision at issue) and `exp`. Quorate adds `pwd`, a
  * fingerprint of the password, so that a password change invalidates the token even where the revision is not
- * checked. Tokens that other issuers sign with the same key may omit it.
+ * checked. It also adds `jti`, so that a logout ends only one login. Other issuers with the same key may omit both.
  *
  * Signatures are verified in Node's thread pool, so few verifications run at once and a valid token is cached until
  * it expires.
@@ -24,7 +24,10 @@ export type TokenClaims = {
   readonly passwordMark: string | null;
 };
 
-type Known = { readonly claims: TokenClaims; readonly expiresAtMs: number };
+/** The claims of a verified token, and the Base64 digest by which a logout names it. */
+export type VerifiedClaims = TokenClaims & { readonly tokenName: string };
+
+type Known = { readonly claims: VerifiedClaims; readonly expiresAtMs: number };
 
 const tokenLengthMax = 8192;
 const knownMax = 10_000;
@@ -54,16 +57,17 @@ export class SignedTokens {
   }
 
   /**
-   * Issues a token.
+   * Issues a token. `id` distinguishes it from all others.
    * @throws RpcError on a member that only verifies
    */
-  async make({ user, revision, passwordMark }: TokenClaims): Promise<string> {
+  async make({ user, revision, passwordMark }: TokenClaims, id: string): Promise<string> {
     const { signKey, method, ttlMs } = this.settings;
     if (signKey === null)
       throw new RpcError(RpcCode.unknown, "auth: token signing attempted with verify-only key");
     const claims = {
       username: user,
       revision,
+      jti: id,
       exp: Math.floor((this.wallNow() + ttlMs) / 1000),
       ...(passwordMark === null ? {} : { pwd: passwordMark }),
     };
@@ -72,7 +76,7 @@ export class SignedTokens {
   }
 
   /** Returns the cached claims of a token, or undefined if it must be verified. */
-  recall(token: string): TokenClaims | undefined {
+  recall(token: string): VerifiedClaims | undefined {
     const known = this.known.get(token);
     if (known === undefined) return undefined;
     if (known.expiresAtMs > this.wallNow()) return known.claims;
@@ -84,7 +88,7 @@ export class SignedTokens {
    * Verifies a token and returns its claims, or null if it is invalid.
    * @throws RpcError if the queue is full
    */
-  async check(token: string): Promise<TokenClaims | null> {
+  async check(token: string): Promise<VerifiedClaims | null> {
     if (token.length > tokenLengthMax) return null;
     await this.enter();
     try {
@@ -94,7 +98,7 @@ export class SignedTokens {
     }
   }
 
-  private async verify(token: string): Promise<TokenClaims | null> {
+  private async verify(token: string): Promise<VerifiedClaims | null> {
     const { verifyKey, method, leewayMs } = this.settings;
     const { jwtVerify } = await this.jose;
     let payload: Record<string, unknown>;
@@ -114,7 +118,16 @@ export class SignedTokens {
     if (typeof username !== "string" || username === "") return null;
     if (typeof revision !== "number" || !Number.isSafeInteger(revision) || typeof exp !== "number")
       return null;
-    const claims = { user: username, revision, passwordMark: typeof pwd === "string" ? pwd : null };
+    // Without the signature, which has several valid spellings.
+    const tokenName = createHash("sha256")
+      .update(token.slice(0, token.lastIndexOf(".")))
+      .digest("base64");
+    const claims = {
+      user: username,
+      revision,
+      passwordMark: typeof pwd === "string" ? pwd : null,
+      tokenName,
+    };
     this.remember(token, { claims, expiresAtMs: exp * 1000 + leewayMs });
     return claims;
   }

@@ -13,7 +13,11 @@ import { hash } from "node:crypto";
 import type { MemberClock } from "@quorate/member";
 
 /** A parsed token. */
-export type ReadToken = { readonly letters: string; readonly index: number };
+export type ReadToken = {
+  /** The Base64 digest of the letters. A lookup by it reveals nothing, through timing, about how much of a guess was right. */
+  readonly name: string;
+  readonly index: number;
+};
 
 type Entry = { readonly user: string; readonly index: number; expiresAtMs: number };
 
@@ -31,14 +35,16 @@ export function newLetters(below: (bound: number) => number): string {
 }
 
 /** The token as the client gets it. */
-export function tokenText({ letters: word, index }: ReadToken): string {
+export function tokenText(word: string, index: number): string {
   return `${word}.${index}`;
 }
 
 /** Parses a token. Returns null if it is malformed. */
 export function readSimpleToken(token: string): ReadToken | null {
   const match = form.exec(token);
-  return match === null ? null : { letters: match[1] as string, index: Number(match[2]) };
+  return match === null
+    ? null
+    : { name: hash("sha256", match[1] as string, "base64"), index: Number(match[2]) };
 }
 
 /** The digest that the log and the table hold in place of the letters. */
@@ -73,9 +79,7 @@ export class SimpleTokens {
   }
 
   /** Returns a token's user and extends its lifetime. Null if it is unknown or expired. */
-  find({ letters: word, index }: ReadToken): string | null {
-    // Looking up a digest reveals nothing, through timing, about how much of a guess was right.
-    const name = hash("sha256", word, "base64");
+  find({ name, index }: ReadToken): string | null {
     const entry = this.entries.get(name);
     if (entry === undefined || entry.index !== index) return null;
     const nowMs = this.clock.now();
@@ -84,6 +88,11 @@ export class SimpleTokens {
     entry.expiresAtMs = nowMs + this.ttlMs;
     this.entries.set(name, entry);
     return entry.user;
+  }
+
+  /** Invalidates one token. */
+  end(name: string): void {
+    this.entries.delete(name);
   }
 
   /** Invalidates all tokens of these users. */
@@ -109,6 +118,7 @@ export class SimpleTokens {
   }
 }
 
-function nameOf(digest: Uint8Array): string {
+/** A token's digest as the tables hold it. */
+export function nameOf(digest: Uint8Array): string {
   return Buffer.from(digest).toString("base64");
 }

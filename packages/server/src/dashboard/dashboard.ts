@@ -10,6 +10,7 @@ import {
   dashboardPage,
   type FindingView,
   type LimitView,
+  type LogoutView,
   lazyPage,
   type Page,
 } from "@quorate/dashboard";
@@ -20,6 +21,7 @@ import {
   type HttpResponse,
   RpcCode,
   RpcError,
+  respondJson,
   respondStatus,
   respondText,
   respondWrongMethod,
@@ -114,15 +116,18 @@ export class Dashboard {
   handles(path: string, query: URLSearchParams, request: HttpRequest, response: HttpResponse): boolean {
     if (path !== prefix && !path.startsWith(`${prefix}/`)) return false;
     const name = path.slice(prefix.length + 1);
-    if (name === "snapshot" && request.method === "POST") {
-      rejectOnFailure(response, this.serveSnapshot(request, response));
+    const isPosted = name === "snapshot" || name === "logout";
+    if (isPosted && request.method === "POST") {
+      const served =
+        name === "logout" ? this.serveLogout(request, response) : this.serveSnapshot(request, response);
+      rejectOnFailure(response, served);
       return true;
     }
     const answer = this.answers.get(name);
-    if (name !== "" && name !== "playground" && name !== "snapshot" && answer === undefined) return false;
-    if (name === "snapshot" || (request.method !== "GET" && request.method !== "HEAD")) {
+    if (name !== "" && name !== "playground" && !isPosted && answer === undefined) return false;
+    if (isPosted || (request.method !== "GET" && request.method !== "HEAD")) {
       closeAfter(request, response);
-      respondWrongMethod(response, name === "snapshot" ? "POST" : "GET");
+      respondWrongMethod(response, isPosted ? "POST" : "GET");
       return true;
     }
     const served =
@@ -187,6 +192,20 @@ export class Dashboard {
         mayRead: (key) => core.access.view.authorizeKeys(principal, [key], "read") === null,
       },
     }));
+  }
+
+  /** Ends the token that the request carries. */
+  private async serveLogout(request: HttpRequest, response: HttpResponse): Promise<void> {
+    closeAfter(request, response);
+    const { core } = this.needMember();
+    const token = this.credentialsOf(request.headers["authorization"]);
+    if (token === null)
+      throw new RpcError(
+        RpcCode.unauthenticated,
+        "while authentication is enabled, a logout needs the token that it ends",
+      );
+    await core.logout.end(token, core.requestTimeoutMs);
+    respondJson(response, 200, { isSigned: core.settings.auth.token.kind === "jwt" } satisfies LogoutView);
   }
 
   /** The whole state as a file, like that of `quorate snapshot save`. */

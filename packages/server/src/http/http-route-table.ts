@@ -29,6 +29,7 @@ export const httpRoutes: readonly HttpRoute[] = [
     "/dashboard/locks",
     "/dashboard/coordination",
   ),
+  { path: "/dashboard/logout", methods: ["POST"], access: "user" },
   { path: "/dashboard/snapshot", methods: ["POST"], access: "root" },
   ...get(
     "root",

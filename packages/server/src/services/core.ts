@@ -13,6 +13,7 @@ import type { AccessControl } from "../auth/access-control.ts";
 import type { AuditSink } from "../auth/audit.ts";
 import type { AuditTrail } from "../auth/audit-trail.ts";
 import type { LoginService } from "../auth/login-service.ts";
+import type { LogoutService } from "../auth/logout-service.ts";
 import { makeAuth } from "../auth/make-auth.ts";
 import type { PasswordThread } from "../auth/password-thread.ts";
 import type { FillRandom } from "../encryption/value-cipher.ts";
@@ -55,6 +56,7 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
   readonly access: AccessControl;
   readonly audit: AuditTrail;
   readonly login: LoginService;
+  readonly logout: LogoutService;
   /** How long the server itself waits for what a request needs. */
   readonly requestTimeoutMs: number;
   /** Streams the registry section of a snapshot. Set when the registry has started. */
@@ -74,10 +76,11 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
     this.clusterId = deps.clusterId;
     this.memberId = BigInt(deps.storeMember.member.id);
     this.requestTimeoutMs = requestTimeoutMs(deps.settings);
-    const { access, audit, login } = makeAuth(deps, this.requestTimeoutMs);
+    const { access, audit, login, logout } = makeAuth(deps, this.requestTimeoutMs);
     this.access = access;
     this.audit = audit;
     this.login = login;
+    this.logout = logout;
   }
 
   /** The current revision. */

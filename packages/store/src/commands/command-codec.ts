@@ -69,6 +69,10 @@ const Kind = {
   skip: 68,
 } as const;
 
+/** The revision of the skip that carries a `token-end`, and the format of what follows it. */
+const tokenEndMark = -1;
+const tokenEndFormat = 1;
+
 /** Kinds of principals. The numbers are stored. */
 const PrincipalKind = { system: 1, user: 2 } as const;
 
@@ -174,6 +178,10 @@ function writeCommand(writer: ByteWriter, command: Exclude<Command, AuthCommand>
         .u8(Kind.skip)
         .signed(0)
         .block(encodeStartRecord({ ...command, due: null }));
+      break;
+    case "token-end":
+      // Release 0.6.0 may meet this entry after a rollback. Like the start record, it is a skip with trailing bytes.
+      writer.u8(Kind.skip).signed(tokenEndMark).u8(tokenEndFormat).block(command.tokenDigest);
       break;
     case "lease-grant":
       writer.u8(Kind.leaseGrant).u64be(command.id).signed(command.ttlSeconds);
@@ -379,6 +387,7 @@ function readCommand(reader: ByteReader): Command {
       return { kind: "compaction", revision: reader.signed(), raises: true };
     case Kind.skip: {
       const revision = reader.signed();
+      if (revision === tokenEndMark && reader.remaining > 0) return readTokenEnd(reader);
       if (revision !== 0 || reader.remaining === 0)
         return { kind: "compaction", revision, raises: true, keepsHistory: true };
       const { atMs, lostRevision } = decodeStartRecord(reader.keptBlock());
@@ -411,6 +420,16 @@ function readCommand(reader: ByteReader): Command {
       return operation;
     }
   }
+}
+
+function readTokenEnd(reader: ByteReader): Command {
+  const format = reader.u8();
+  if (format !== tokenEndFormat)
+    throw new StoreError(
+      "format",
+      `a logout has format ${format}, but this version supports ${tokenEndFormat}`,
+    );
+  return { kind: "token-end", tokenDigest: reader.keptBlock() };
 }
 
 function readCheckpoint(reader: ByteReader): { readonly id: bigint; readonly remainingTtlSeconds: number } {

@@ -40,6 +40,7 @@ export function checkCommand(command: Command): RejectionCode | null {
     case "lease-revoke":
     case "lease-checkpoint":
     case "start-record":
+    case "token-end":
     case "reseal":
       return null;
     case "encryption-set":

@@ -255,6 +255,13 @@ export type AuthAuthenticateRequest = {
   readonly tokenDigest: Uint8Array;
 };
 
+/** Ends a token on all members. Like a login, it changes no replicated state. Needs peer protocol 7 on all members. @internal */
+export type TokenEndCommand = {
+  readonly kind: "token-end";
+  /** Opaque data of the server; the store does not keep it. */
+  readonly tokenDigest: Uint8Array;
+};
+
 /** A command that changes users, roles or authentication. */
 export type AuthChangeCommand =
   | AuthEnableRequest
@@ -285,6 +292,7 @@ export type Command =
   | EncryptionSetCommand
   | ReencryptCommand
   | StartRecordCommand
+  | TokenEndCommand
   | AuthCommand;
 
 /** The caller of a request; null means an anonymous client. */

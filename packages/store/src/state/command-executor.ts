@@ -128,6 +128,9 @@ export class CommandExecutor {
         this.setStartRecord({ atMs: command.atMs, lostRevision: command.lostRevision, due: null });
         this.sink({ kind: "start-recorded", atMs: command.atMs });
         return done({ kind: "compaction", revision: this.keys.revision });
+      case "token-end":
+        this.sink({ kind: "auth-token-ended", tokenDigest: command.tokenDigest.slice() });
+        return done({ kind: "auth", revision: this.keys.revision, authRevision: this.auth.meta.revision });
       case "auth-authenticate":
         return this.authenticate(command, index);
       default:
@@ -139,7 +142,10 @@ export class CommandExecutor {
   private alarmRefusal(command: Command): RejectionCode | null {
     const on = (type: number): boolean => this.meta.alarms.some(({ alarm }) => alarm === type);
     const administrative =
-      command.kind === "alarm" || command.kind === "lease-checkpoint" || isAuthCommand(command);
+      command.kind === "alarm" ||
+      command.kind === "lease-checkpoint" ||
+      command.kind === "token-end" ||
+      isAuthCommand(command);
     if (on(AlarmType.corrupt) && !administrative) return "corrupt";
     return on(AlarmType.noSpace) && commandCostBytes(command) > 0 ? "no-space" : null;
   }

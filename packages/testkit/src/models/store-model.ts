@@ -367,7 +367,11 @@ type Known = Extract<
 function isKnown(command: Command): command is Known {
   const { kind } = command;
   return (
-    !kind.startsWith("auth-") && kind !== "encryption-set" && kind !== "reseal" && kind !== "start-record"
+    !kind.startsWith("auth-") &&
+    kind !== "encryption-set" &&
+    kind !== "reseal" &&
+    kind !== "start-record" &&
+    kind !== "token-end"
   );
 }
 

@@ -25,6 +25,8 @@ export type VersionRange = { readonly min: number; readonly max: number };
 
 /** The protocol versions that this release supports. Release 0.6.0 speaks version 6. See "Versions" in the README. */
 export const protocolVersions: VersionRange = { min: 6, max: 7 };
+/** The first version whose members apply the command that ends a token. */
+export const tokenEndVersion = 7;
 
 /** The dialer introduces itself. */
 export type Hello = {

@@ -43,6 +43,14 @@ export async function checkTokens(round: Round, administrator: Administrator): P
     `${letters}.${Number(index) + round.random.pick([-1, 1, 1_000_000])}`,
     "a token with another index",
   );
+  if (round.random.chance(300_000)) {
+    // Without a response, or with a member of an earlier release, nothing is promised.
+    if ((await present(application, issuer, token, "/dashboard/logout")) !== 200) return;
+    await round.insist(() => client.get("none", { endpoint: other.clientUrl }));
+    await rejects(token, "a token that was logged out");
+    round.mark("token logged out");
+    return;
+  }
   const ttlMs = 1000 * Number(other.flags.get("auth-token-ttl") ?? Infinity);
   if (ttlMs <= ttlMsMax) {
     await round.sleep(ttlMs + 200);
@@ -61,8 +69,13 @@ export async function checkTokens(round: Round, administrator: Administrator): P
 }
 
 /** Makes a request that any user may make, and returns the HTTP status; 0 if there is no response. */
-function present({ host }: Application, { clientUrl }: ServerMachine, token: string): Promise<number> {
-  const url = new URL("/v3/maintenance/status", clientUrl);
+function present(
+  { host }: Application,
+  { clientUrl }: ServerMachine,
+  token: string,
+  path = "/v3/maintenance/status",
+): Promise<number> {
+  const url = new URL(path, clientUrl);
   const createConnection = () => host.sockets.connect({ host: url.hostname, port: Number(url.port) });
   return new Promise((resolve) => {
     const options = { method: "POST", headers: { authorization: token }, createConnection };

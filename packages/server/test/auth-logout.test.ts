@@ -1,0 +1,92 @@
+/**
+ * A logout ends one token, and its streams, on all members.
+ */
+
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { kvService, leaseService, watchService } from "@quorate/etcd-api";
+import { authKit, loginAs } from "@quorate/testkit/fixtures/server/auth-kit";
+import { failureOf, type ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
+import type { CallOptions } from "@quorate/testkit/fixtures/server/test-call";
+import { bytesOf } from "@quorate/testkit/text";
+import { create } from "./watch-messages.ts";
+
+const { range } = kvService.methods;
+const key = bytesOf("a1");
+const names = ["a", "b", "c"];
+const invalid = "16 etcdserver: invalid auth token";
+
+function logOut(kit: ServerKit, server: TestServer, who: CallOptions): Promise<void> {
+  return kit.time.run(server.core.logout.end(String(who.metadata?.["token"]), 5000));
+}
+
+describe("a logout", () => {
+  it("ends the token on all members, and no other login of the user", async () => {
+    const kit = await authKit({ names });
+    const follower = kit.followers[0] ?? assert.fail();
+    const [gone, kept] = [await loginAs(follower, "rita"), await loginAs(follower, "rita")];
+    for (const server of kit.servers.values()) await server.call(range, { key }, gone);
+    await logOut(kit, follower, gone);
+    for (const server of kit.servers.values()) {
+      await server.call(range, { key }, kept);
+      assert.equal(await server.failure(range, { key }, gone), invalid);
+    }
+    const { appliedIndex } = follower.storeMember.member;
+    await logOut(kit, follower, gone);
+    assert.equal(follower.storeMember.member.appliedIndex, appliedIndex);
+  });
+
+  it("ends the token's watches and keep-alives on another member, also when they have outlived it", async () => {
+    const kit = await authKit({ names });
+    const [here, there] = [kit.server("a"), kit.server("b")];
+    const rita = await loginAs(there, "rita");
+    const { id } = await there.call(leaseService.methods.leaseGrant, { ttl: 1000 }, rita);
+    const watch = there.stream(watchService.methods.watch, rita).send(create({ key }));
+    const keepAlive = there.stream(leaseService.methods.leaseKeepAlive, rita).send({ id });
+    assert.equal((await kit.take(watch))[0]?.canceled, false);
+    await kit.take(keepAlive);
+    await kit.time.advance(310_000);
+    await logOut(kit, here, rita);
+    assert.match((await kit.take(watch))[0]?.cancelReason ?? "", /invalid auth token/);
+    keepAlive.send({ id });
+    assert.equal((await kit.time.run(keepAlive.ended))?.message, "etcdserver: invalid auth token");
+  });
+
+  it("works while a member is partitioned, which applies it later", async () => {
+    const kit = await authKit({ names });
+    const { leader } = kit;
+    const absent = kit.followers[0] ?? assert.fail();
+    const rita = await loginAs(absent, "rita");
+    kit.cutOff(absent);
+    await kit.time.advance(5000);
+    await logOut(kit, leader, rita);
+    const { appliedIndex } = leader.storeMember.member;
+    kit.heal();
+    await kit.until(() => absent.storeMember.member.appliedIndex >= appliedIndex);
+    assert.equal(await absent.failure(range, { key }, rita), invalid);
+  });
+
+  it("is not written while a member's release is unknown", async () => {
+    const kit = await authKit({ names });
+    const { leader } = kit;
+    const { member } = leader.storeMember;
+    const rita = await loginAs(leader, "rita");
+    await kit.time.advance(6000);
+    await kit.time.run(member.addMember({ id: 99, name: "d", addresses: ["d:2380"] }, { as: "learner" }));
+    const { appliedIndex } = member;
+    assert.match(await failureOf(logOut(kit, leader, rita)), /^9 a member runs release 0.6.0, or has not/);
+    assert.equal(member.appliedIndex, appliedIndex);
+  });
+
+  it("of made-up tokens is limited, and does not hold up that of a real one", async () => {
+    const kit = await authKit();
+    const server = kit.server();
+    const rita = await loginAs(server, "rita");
+    const madeUp = (letter: string) => logOut(kit, server, { metadata: { token: `${letter.repeat(16)}.1` } });
+    assert.equal(await failureOf(madeUp("?")), invalid);
+    for (const letter of "abcdefghij") await madeUp(letter);
+    assert.equal(await failureOf(madeUp("k")), "8 etcdserver: too many requests");
+    await logOut(kit, server, rita);
+    assert.equal(await server.failure(range, { key }, rita), invalid);
+  });
+});

@@ -1,0 +1,13 @@
+/**
+ * When the command `token-end` may be proposed.
+ */
+
+import type { Member } from "@quorate/member";
+import { tokenEndVersion } from "@quorate/transport";
+
+/** Whether every member is known to apply it. One of release 0.6.0 would skip it, and still accept the token. */
+export function canEndTokens(member: Member<unknown>): boolean {
+  return member
+    .status()
+    .peers.every(({ id, protocolVersion }) => id === member.id || (protocolVersion ?? 0) >= tokenEndVersion);
+}
