@@ -4,9 +4,8 @@
 
 import { defaultPrefix } from "@quorate/client/key-layout";
 import { errorMessage } from "@quorate/foundation";
-import { bytesOf, toBase64 } from "./bytes.ts";
+import { portTokenFragment, portTokenHeader } from "../view.ts";
 
-const tokenName = "quorate-token";
 const timeoutMs = 5000;
 
 /** A failed request. `status` is 0 if there was no response. */
@@ -22,11 +21,11 @@ export class ApiError extends Error {
 
 /** Sends requests to the member on behalf of one user. */
 export class Api {
-  /** The value of the `authorization` header: a token that is kept until the tab is closed. */
-  private shown = sessionStorage.getItem(tokenName);
+  /** The value of the header `authorization`; null before a login. */
+  readonly authorization: string | null;
 
-  get hasToken(): boolean {
-    return this.shown !== null;
+  constructor(authorization: string | null) {
+    this.authorization = authorization;
   }
 
   /** Fetches JSON. @throws ApiError */
@@ -44,35 +43,6 @@ export class Api {
     return (await this.send(path, this.json({}), null)).blob();
   }
 
-  /**
-   * Obtains a token. Tokens cannot be issued without a leader, which is when an administrator is needed most. The name
-   * and password are then sent with each request, and are kept only in this object.
-   * @throws ApiError
-   */
-  async logIn(name: string, password: string): Promise<void> {
-    try {
-      const { token } = await this.post<{ token: string }>(
-        "/v3/auth/authenticate",
-        { name, password },
-        15_000,
-      );
-      this.shown = token;
-      sessionStorage.setItem(tokenName, token);
-    } catch (error) {
-      if (!(error instanceof ApiError) || (error.status !== 0 && error.status < 500)) throw error;
-      this.shown = `Basic ${toBase64(bytesOf(`${name}:${password}`))}`;
-      await this.get("/dashboard/cluster").catch(() => {
-        this.shown = null;
-        throw error;
-      });
-    }
-  }
-
-  logOut(): void {
-    this.shown = null;
-    sessionStorage.removeItem(tokenName);
-  }
-
   private json(body: object): RequestInit {
     return { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
   }
@@ -82,8 +52,16 @@ export class Api {
     request: RequestInit,
     limitMs: number | null = timeoutMs,
   ): Promise<Response> {
+    // The gateway takes only tokens.
+    if (path.startsWith("/v3/") && this.authorization?.startsWith("Basic ") === true)
+      throw new ApiError(
+        503,
+        "The login is completed when the cluster has a leader. This works from then on.",
+      );
     const headers = new Headers(request.headers);
-    if (this.shown !== null) headers.set("authorization", this.shown);
+    if (this.authorization !== null) headers.set("authorization", this.authorization);
+    const portToken = sessionStorage.getItem(portTokenHeader);
+    if (portToken !== null) headers.set(portTokenHeader, portToken);
     let response: Response;
     try {
       const signal = limitMs === null ? null : AbortSignal.timeout(limitMs);
@@ -102,6 +80,17 @@ export class Api {
     const text = await response.text().catch(() => "");
     throw new ApiError(response.status, errorMessageIn(text) || `${response.status} ${response.statusText}`);
   }
+}
+
+/**
+ * Moves the token of `quorate dashboard` from the address to the tab's session storage. Unlike a cookie, that is not shared
+ * with other ports. Returns whether the address had a token.
+ */
+export function takePortToken(): boolean {
+  if (!location.hash.startsWith(portTokenFragment)) return false;
+  sessionStorage.setItem(portTokenHeader, location.hash.slice(portTokenFragment.length));
+  history.replaceState(null, "", location.pathname);
+  return true;
 }
 
 /** Extracts the error message, which the gateway and the operator routes put in different fields. */

@@ -14,7 +14,6 @@ import type {
 } from "../view.ts";
 import { type Api, ApiError } from "./api.ts";
 
-const pollMs = 1000;
 /** Histories and findings change slowly. */
 const slowPolls = 5;
 const keptMs = 3_600_000;
@@ -26,12 +25,12 @@ const clockStepMs = 500;
 /** The state of the page's connection to its member. */
 export type Contact =
   | { readonly kind: "first-look" | "live" | "login" }
-  | { readonly kind: "starting" | "lost"; readonly message: string };
+  | { readonly kind: "starting" | "lost" | "denied"; readonly message: string };
 
 /** A member's history, with its times on the browser's clock. */
 export type MemberHistory = { readonly samples: SamplesView; readonly events: readonly EventView[] };
 
-/** The data of one page. */
+/** The data of one login. */
 export class Feed {
   contact: Contact = { kind: "first-look" };
   cluster: ClusterView | null = null;
@@ -45,10 +44,13 @@ export class Feed {
   private readonly ahead = new Map<string, number>();
   private readonly api: Api;
   private readonly onNews: () => void;
+  private readonly onRejected: () => void;
   private polls = 0;
   private isAsking = false;
 
-  constructor(api: Api, onNews: () => void) {
+  /** `onRejected` is called when the member asks for a login. */
+  constructor(api: Api, onNews: () => void, onRejected: () => void) {
+    this.onRejected = onRejected;
     this.api = api;
     this.onNews = onNews;
   }
@@ -56,13 +58,6 @@ export class Feed {
   /** Whether {@link cluster} may be out of date. Nothing may then be concluded from it. */
   get isStale(): boolean {
     return this.contact.kind !== "live" || Date.now() - this.answeredAtMs > staleAfterMs;
-  }
-
-  /** Starts polling. */
-  start(): void {
-    setInterval(() => this.poll(), pollMs);
-    document.addEventListener("visibilitychange", () => this.poll());
-    this.poll();
   }
 
   /** Reloads everything immediately, after an action. */
@@ -85,13 +80,13 @@ export class Feed {
     }
   }
 
-  private poll(): void {
+  /** Call it once a second. */
+  poll(): void {
     // Ages grow with or without a response. A background tab does not poll, but its title is visible.
     this.onNews();
     if (document.hidden || this.isAsking) return;
     this.isAsking = true;
-    const isOutside = this.contact.kind === "login" && !this.api.hasToken;
-    void (isOutside ? this.pollHealth() : this.pollCluster()).finally(() => {
+    void (this.contact.kind === "login" ? this.pollHealth() : this.pollCluster()).finally(() => {
       this.isAsking = false;
       this.onNews();
     });
@@ -126,18 +121,19 @@ export class Feed {
   private async pollHealth(): Promise<void> {
     this.health = await this.api.get("/health").then(
       () => "This member is healthy.",
-      (error: unknown) => `This member is not healthy: ${errorMessage(error)}`,
+      (error: unknown) => {
+        if (error instanceof ApiError && error.status === 403) this.noteFailure(error);
+        return `This member is not healthy: ${errorMessage(error)}`;
+      },
     );
   }
 
   private noteFailure(error: unknown): void {
     const status = error instanceof ApiError ? error.status : 0;
-    if (status === 401) {
-      this.api.logOut();
+    if (status === 401) this.onRejected();
+    else if (status === 403) {
       this.cluster = null;
-      this.past.clear();
-      this.findings = null;
-      this.contact = { kind: "login" };
+      this.contact = { kind: "denied", message: errorMessage(error) };
     } else if (status === 503) {
       this.answeredAtMs = Date.now();
       this.contact = { kind: "starting", message: errorMessage(error) };

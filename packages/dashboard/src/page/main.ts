@@ -5,16 +5,18 @@
 import { errorMessage } from "@quorate/foundation";
 import { judge, nameOf, spanText } from "../assessment.ts";
 import { Actions } from "./actions.ts";
-import { Api } from "./api.ts";
+import { takePortToken } from "./api.ts";
 import { Coordination } from "./coordination.ts";
 import { type Child, draw, h, type View, valueOf } from "./dom.ts";
 import { Feed, staleAfterMs } from "./feed.ts";
 import { levelSign } from "./formatting.ts";
 import { Keys } from "./keys.ts";
 import { Overview } from "./overview.ts";
+import { Session } from "./session.ts";
 import { Configurations, Leases, Services, searchEvent } from "./tables.ts";
 import { Timelines } from "./timelines.ts";
 
+const feedPollMs = 1000;
 const pollMs = 2000;
 const themeName = "quorate-theme";
 const themes = ["auto", "light", "dark"] as const;
@@ -22,15 +24,10 @@ type Theme = (typeof themes)[number];
 
 /** The whole page. */
 class Page {
-  private readonly api = new Api();
-  private readonly feed = new Feed(this.api, () => this.redraw());
-  private readonly actions = new Actions(
-    this.api,
+  private readonly session = new Session(
     () => this.redraw(),
-    () => this.feed.refresh(),
+    () => this.startOver(),
   );
-  private readonly timelines = new Timelines(this.feed, () => this.redraw());
-  private readonly overview = new Overview(this.feed, this.timelines, this.actions, () => this.redraw());
   private parts = this.createParts();
   private readonly names = {
     overview: "Overview",
@@ -47,12 +44,28 @@ class Page {
 
   start(): void {
     this.applyTheme();
-    addEventListener("hashchange", () => this.goTo(location.hash.slice(1)));
+    addEventListener("hashchange", () => {
+      // The address of a restarted `quorate dashboard` differs only in its fragment, so the browser does not reload.
+      if (takePortToken()) this.startOver();
+      this.goTo(location.hash.slice(1));
+    });
+    takePortToken();
     this.goTo(location.hash.slice(1));
-    this.feed.start();
+    const poll = (): void => {
+      this.session.poll();
+      this.parts.feed.poll();
+    };
+    setInterval(poll, feedPollMs);
+    document.addEventListener("visibilitychange", poll);
+    poll();
     setInterval(() => {
       const { place, parts } = this;
-      if (document.hidden || this.feed.contact.kind !== "live" || place === "overview" || place === "keys")
+      if (
+        document.hidden ||
+        this.parts.feed.contact.kind !== "live" ||
+        place === "overview" ||
+        place === "keys"
+      )
         return;
       if (place === "coordination") parts.coordination.poll();
       else parts[place].open("reload");
@@ -60,10 +73,15 @@ class Page {
     addEventListener(searchEvent, () => this.redraw());
   }
 
-  /** The sections that are loaded on demand. Each login gets new ones, without what the previous user has read. */
+  /** Everything that holds data. Each login and logout replaces it, so late responses reach only parts that are no longer shown. */
   private createParts() {
-    const { api, feed } = this;
+    const { api } = this.session;
     const redraw = (): void => this.redraw();
+    const feed = new Feed(api, redraw, () => {
+      if (api === this.session.api) this.session.logOut();
+    });
+    if (this.session.isLoggedOut) feed.contact = { kind: "login" };
+    const actions = new Actions(api, redraw, () => feed.refresh());
     const keys = new Keys(api, redraw);
     const browse = (prefix: Uint8Array): void => {
       keys.go(prefix);
@@ -71,12 +89,22 @@ class Page {
     };
     const nowMs = (): number => Date.now() + feed.aheadMs(feed.cluster?.self ?? "");
     return {
+      feed,
+      actions,
+      overview: new Overview(feed, new Timelines(feed, redraw), actions, redraw),
       coordination: new Coordination({ api, redraw, nowMs, browse }),
       keys,
       leases: new Leases(api, redraw),
       services: new Services(api, redraw),
       configurations: new Configurations(api, redraw),
     };
+  }
+
+  /** Drops all data, and loads what the current user may see. */
+  private startOver(): void {
+    this.parts = this.createParts();
+    this.parts.feed.poll();
+    this.goTo(this.place);
   }
 
   /** Schedules one redraw for all changes in this event-loop iteration. */
@@ -87,12 +115,10 @@ class Page {
       this.isDrawing = false;
       draw(document.body, [
         this.header(),
-        h("main", { key: "main" }, this.content()),
-        this.actions.view(),
-        this.feed.contact.kind !== "login" && [
-          this.parts.keys.editor.view(),
-          this.parts.coordination.dialog.view(),
-        ],
+        h("main", { key: "main" }, this.logoutNotice(), this.content()),
+        this.parts.actions.view(),
+        this.parts.keys.editor.view(),
+        this.parts.coordination.dialog.view(),
       ]);
     });
   }
@@ -100,18 +126,18 @@ class Page {
   private goTo(name: string): void {
     const known = Object.keys(this.names).find((one) => one === name) as keyof Page["names"] | undefined;
     this.place = known ?? "overview";
-    if (this.place !== "overview" && this.feed.contact.kind !== "login") this.parts[this.place].open();
+    if (this.place !== "overview" && this.parts.feed.contact.kind !== "login") this.parts[this.place].open();
     this.redraw();
   }
 
   private header(): View {
-    const { cluster, contact } = this.feed;
+    const { cluster, contact } = this.parts.feed;
     const self = cluster?.members.find(({ id }) => id === cluster.self);
     const isIn = contact.kind !== "login" && cluster !== null;
     const sign =
-      cluster === null || this.feed.isStale
+      cluster === null || this.parts.feed.isStale
         ? "? "
-        : { good: "", warning: "! ", critical: "✕ " }[judge(cluster, this.feed.findings ?? []).level];
+        : { good: "", warning: "! ", critical: "✕ " }[judge(cluster, this.parts.feed.findings ?? []).level];
     document.title = isIn ? `${sign}${self?.name || "?"} · Quorate` : "Quorate";
     return h(
       "header",
@@ -147,7 +173,7 @@ class Page {
           cluster?.user !== undefined &&
           h(
             "button",
-            { key: "logout", type: "button", onclick: () => this.logOut() },
+            { key: "logout", type: "button", onclick: () => this.session.logOut() },
             `Log out ${cluster.user}`,
           ),
         h(
@@ -171,12 +197,32 @@ class Page {
 
   /** The indicator that shows whether the data are current. The key browser shows one revision, so it has none. */
   private contact(): Child {
-    return !this.feed.isStale && this.place !== "keys" && h("span", { class: "contact live" }, "live");
+    return !this.parts.feed.isStale && this.place !== "keys" && h("span", { class: "contact live" }, "live");
+  }
+
+  private logoutNotice(): Child {
+    const { notice } = this.session;
+    return (
+      notice !== "" &&
+      h(
+        "section",
+        { key: "logout", class: "verdict warning logout", role: "status" },
+        levelSign("warning"),
+        h("div", {}, notice),
+      )
+    );
   }
 
   private content(): Child {
-    const { contact, cluster, answeredAtMs } = this.feed;
+    const { contact, cluster, answeredAtMs } = this.parts.feed;
     if (contact.kind === "login") return this.loginView();
+    if (contact.kind === "denied")
+      return h(
+        "section",
+        { key: "denied", class: "lost", role: "alert" },
+        levelSign("critical"),
+        h("div", {}, h("h2", {}, "Access denied"), h("p", {}, contact.message)),
+      );
     if (contact.kind === "starting")
       return h(
         "section",
@@ -185,7 +231,7 @@ class Page {
         h("div", {}, h("h1", { role: "status" }, "This member is starting"), h("p", {}, contact.message)),
       );
     const silentMs = Date.now() - answeredAtMs;
-    const isLost = contact.kind === "first-look" ? silentMs > staleAfterMs : this.feed.isStale;
+    const isLost = contact.kind === "first-look" ? silentMs > staleAfterMs : this.parts.feed.isStale;
     if (cluster === null)
       return isLost
         ? this.lost(silentMs)
@@ -195,13 +241,13 @@ class Page {
       h(
         "div",
         { key: "part", class: isLost ? "stale" : "" },
-        this.place === "overview" ? this.overview.view(cluster) : this.parts[this.place].view(),
+        this.place === "overview" ? this.parts.overview.view(cluster) : this.parts[this.place].view(),
       ),
     ];
   }
 
   private lost(silentMs: number): View {
-    const { cluster } = this.feed;
+    const { cluster } = this.parts.feed;
     const others = (cluster?.members ?? []).filter(({ id }) => id !== cluster?.self);
     const addresses = others.flatMap(({ id, clientUrls }) =>
       clientUrls
@@ -251,7 +297,7 @@ class Page {
       { key: "login", class: "login", "aria-labelledby": "login-title" },
       h("h1", { id: "login-title" }, "Log in"),
       h("p", {}, "Authentication is enabled. What you can see depends on your permissions."),
-      h("p", { class: "quiet" }, this.feed.health),
+      h("p", { class: "quiet" }, this.parts.feed.health),
       h(
         "form",
         {
@@ -279,21 +325,13 @@ class Page {
     login.failure = "";
     this.redraw();
     try {
-      await this.api.logIn(login.name, login.password);
+      await this.session.logIn(login.name, login.password);
       login.password = "";
-      this.parts = this.createParts();
-      this.feed.refresh();
-      if (this.place !== "overview") this.parts[this.place].open();
     } catch (error) {
       login.failure = errorMessage(error);
     }
     login.isWaiting = false;
     this.redraw();
-  }
-
-  private logOut(): void {
-    this.api.logOut();
-    this.feed.refresh();
   }
 
   private applyTheme(): void {
