@@ -10,6 +10,7 @@ import { join as joinPath, resolve } from "node:path";
 import { suite, type TestContext, test } from "node:test";
 import { type JoinOptions, join, startServer } from "@quorate/quorate";
 import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
+import { handshake } from "@quorate/testkit/fixtures/server/auth-json-server";
 import { runCommand, startCommand } from "../support/run-client-command.ts";
 
 const root = resolve(import.meta.dirname, "../..");
@@ -332,18 +333,34 @@ suite("the private socket", { timeout: 300_000 }, () => {
     });
   });
 
-  test("carries the dashboard, which rejects a foreign page", async (context) => {
-    const { endpoints } = await alone(context);
+  test("carries the dashboard, but only with its token, and not for a foreign page", async (context) => {
+    const { cluster, endpoints } = await alone(context);
     const [port] = await freePorts(1);
+    const origin = `http://127.0.0.1:${port}`;
     const command = startCommand(["dashboard", `--port=${port}`, endpoints]);
     context.after(() => command.interrupt());
-    await command.printed((text) => text === `http://127.0.0.1:${port}/dashboard\n`);
-    const put = (headers = {}) =>
-      fetch(`http://127.0.0.1:${port}/v3/kv/put`, { method: "POST", body: '{"key":"YQ=="}', headers });
-    assert.deepEqual(
-      [(await put()).status, (await put({ origin: "http://example.com" })).status],
-      [200, 403],
-    );
+    let token = "";
+    await command.printed((text) => {
+      token = /#token=([\da-f]{32})\n$/.exec(text)?.[1] ?? "";
+      return text === `${origin}/dashboard#token=${token}\n`;
+    });
+    const own = { "quorate-dashboard-token": token };
+    const put = async (headers: Record<string, string>) =>
+      (await fetch(`${origin}/v3/kv/put`, { method: "POST", body: '{"key":"YQ=="}', headers })).status;
+    const wrong = { "quorate-dashboard-token": token.slice(1) };
+    for (const headers of [{}, wrong, { authorization: token }, { ...own, origin: "http://example.com" }])
+      assert.equal(await put(headers), 403);
+    for (const path of ["/", "/metrics", "/health", "/debug/vars", "/nodes", "/dashboard/cluster"]) {
+      assert.equal((await fetch(origin + path)).status, 403, path);
+      assert.equal((await fetch(origin + path, { headers: own })).status, 200, path);
+    }
+    assert.equal(await handshake(`${origin}/v3/watch`, {}), 403);
+    const overGrpc = await runCommand(["put", "a", "1", `--endpoints=${origin}`, "--command-timeout=1s"]);
+    assert.notEqual(overGrpc.code, 0);
+    assert.equal(await cluster.get("a"), null);
+    assert.equal(await put(own), 200);
+    assert.notEqual(await cluster.get("a"), null);
+    assert.ok(!(await (await fetch(`${origin}/dashboard`)).text()).includes(token));
     assert.match(
       (await runCommand(["dashboard", `--port=${port}`, endpoints])).stderr,
       /choose another --port/,

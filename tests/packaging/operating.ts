@@ -107,9 +107,13 @@ export function describeOperating(
 
     const serve = `exec ${remaining.shift()?.replace("npx ", "node_modules/.bin/")} --port ${dashboardPort}`;
     const dashboard = new Subprocess(["sh", "-c", serve], { cwd, env, test: context });
-    const url = await dashboard.line(/^http:.*\/dashboard$/);
+    const url = await dashboard.line(/^http:.*\/dashboard#token=\w+$/);
     assert.match(await (await fetch(url)).text(), /<title>/);
-    assert.match(await (await fetch(new URL("/metrics", url))).text(), /^etcd_server_has_leader\S* 1$/m);
+    const headers = { "quorate-dashboard-token": url.replace(/.*=/, "") };
+    assert.match(
+      await (await fetch(new URL("/metrics", url), { headers })).text(),
+      /^etcd_server_has_leader\S* 1$/m,
+    );
     await dashboard.stop("SIGINT");
 
     const steps = remaining.map((line) =>

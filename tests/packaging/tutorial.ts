@@ -24,10 +24,13 @@ function stepsOf(page: string, checkout = root): { readonly kind: string; readon
   }));
 }
 
-/** Matches the line that the page shows, with any process ID and column widths. */
+/** Matches the line that the page shows, with any process ID, token and column widths. The tutorial of 0.6.0 shows no token. */
 function patternOf(shown: string): RegExp {
   const words = shown.split(/ +/).map((word) => (word === "PID" ? "(\\d+)" : word.replaceAll(".", "\\.")));
-  return new RegExp(`^${words.join(" +")}$`, "m");
+  return new RegExp(
+    `^${words.join(" +").replace(/\/dashboard(#token=TOKEN)?$/, "/dashboard#token=\\w+")}$`,
+    "m",
+  );
 }
 
 /** Registers the tests. `install` puts the package into a project. */

@@ -1,9 +1,9 @@
 /**
- * `dashboard`: gives a replica of `join()` a client port on loopback, for as long as the command runs.
+ * `dashboard`: serves the dashboard of a replica of `join()` on loopback, for as long as the command runs.
  */
 
 import { once } from "node:events";
-import { type AddressInfo, createServer, type Socket } from "node:net";
+import type { AddressInfo } from "node:net";
 import type { Command } from "commander";
 import { defineCommand, rejectExtraArguments } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
@@ -16,9 +16,9 @@ export function addDashboardCommand(program: Command, io: CommandIo): void {
   defineCommand(program, io, {
     name: "dashboard",
     usage: "",
-    summary: "serve the dashboard and metrics of a running join() application on loopback",
-    details: `Runs until it is interrupted. Like the option clientPort, the port also serves etcd's API to every user of this
-machine. For a server, which has such a port, the command only prints the dashboard's URL.`,
+    summary: "serve the dashboard of a running join() application on loopback",
+    details: `Runs until it is interrupted. The printed address contains a new token, without which the port gives no
+access to the cluster. For a server, which has a client port, the command only prints the dashboard's URL.`,
     examples: ["quorate dashboard", "quorate dashboard --port 9000"],
     flags: { port: integer("port", 2390, "the port on 127.0.0.1; 0 chooses a free one") },
     isForApplications: true,
@@ -34,20 +34,15 @@ machine. For a server, which has such a port, the command only prints the dashbo
         const { urlOf } = await import("../connection.ts");
         return context.output.line(new URL("/dashboard", urlOf(endpoint, context.settings.usesTls)).href);
       }
-      const { splice } = await import("@quorate/quorate/local-replicas");
-      const sockets = new Set<Socket>();
+      const { createDashboardRelay } = await import("./dashboard-relay.ts");
       let reported = "";
-      const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
-        sockets.add(socket.on("error", () => undefined).once("close", () => sockets.delete(socket)));
-        context.openToReplica(endpoint).then(
-          (upstream) => splice(socket, upstream),
-          (error: unknown) => {
-            socket.destroy();
-            if (messageOf(error) !== reported) io.stderr.write(`Warning: ${messageOf(error)}\n`);
-            reported = messageOf(error);
-          },
-        );
-      });
+      const { server, path } = createDashboardRelay(
+        () => context.openToReplica(endpoint),
+        (message) => {
+          if (message !== reported) io.stderr.write(`Warning: ${message}\n`);
+          reported = message;
+        },
+      );
       await once(server.listen(port, "127.0.0.1"), "listening").catch((cause: unknown) => {
         throw new CommandFailure(clientExitCode.failure, `${messageOf(cause)}; choose another --port`, {
           cause,
@@ -55,12 +50,13 @@ machine. For a server, which has such a port, the command only prints the dashbo
       });
       const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
       const interrupt = interruptSignal(io);
-      context.output.line(`${origin}/dashboard`);
-      io.stderr.write(`The metrics are at ${origin}/metrics. Stop with Ctrl-C.\n`);
+      context.output.line(origin + path);
+      io.stderr.write(
+        "Keep this address private: its token gives access to the cluster. Stop with Ctrl-C.\n",
+      );
       await untilOver(interrupt.signal);
       interrupt.dispose();
-      server.close();
-      for (const socket of sockets) socket.destroy();
+      server.close().closeAllConnections();
     },
   });
 }

@@ -6,7 +6,6 @@ import { SharedDirectory } from "../directory/shared-directory.ts";
 import { requestConnection } from "./call-link.ts";
 
 export { requestConnection } from "./call-link.ts";
-export { splice } from "./operator-relay.ts";
 
 /** A running replica that this user may reach. */
 export type LocalReplica = {

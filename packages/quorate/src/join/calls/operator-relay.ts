@@ -60,7 +60,7 @@ async function relay(
 }
 
 /** Joins two sockets until either closes. What the other has buffered is still delivered. */
-export function splice(one: Socket, other: Socket): void {
+function splice(one: Socket, other: Socket): void {
   for (const [from, to] of [
     [one, other],
     [other, one],
