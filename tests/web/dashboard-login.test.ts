@@ -90,8 +90,10 @@ describe("the dashboard's login", { skip: noChromium, timeout: 400_000 }, () => 
       await browser.press(/Log out root/);
       assert.doesNotMatch(await browser.text(), /hunter2|flag|Log out|m1/);
       await browser.sees(/could not be ended[^]*may still be valid/, ".logout");
+      await browser.type("[name=name]", "ro");
       await first.serve();
       await confirmsLogout();
+      assert.equal(await browser.evaluate("document.activeElement.name"), "name");
       await isRejectedByAll(token);
     });
 

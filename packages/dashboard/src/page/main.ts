@@ -115,7 +115,8 @@ class Page {
       this.isDrawing = false;
       draw(document.body, [
         this.header(),
-        h("main", { key: "main" }, this.logoutNotice(), this.content()),
+        // The wrapper stays, so that the login form is not moved, which would take the focus from its field.
+        h("main", { key: "main" }, h("div", { key: "notice" }, this.logoutNotice()), this.content()),
         this.parts.actions.view(),
         this.parts.keys.editor.view(),
         this.parts.coordination.dialog.view(),
