@@ -48,7 +48,9 @@ export class Session {
     } catch (error) {
       if (!isTemporary(error)) throw error;
       const api = new Api(`Basic ${toBase64(bytesOf(`${name}:${password}`))}`);
-      await api.get("/dashboard/cluster").catch(() => Promise.reject(error));
+      await api.get("/dashboard/cluster").catch(() => {
+        throw error;
+      });
       this.use(api, { name, password });
     }
   }
