@@ -23,7 +23,7 @@ async function startFirst(context: TestContext) {
         expect: 1,
         secret: "a secret of some length",
       },
-      archive: { url, autoRecover: true },
+      archive: { url, autoRecover: true, encrypt: false },
       bootstrap: "auto",
       log: { write: (_level: string, message: string) => void lines.push(message) },
       ...{ signal: context.signal, ...options },
@@ -60,7 +60,7 @@ suite("temporary replicas with an archive", { concurrency: 2, timeout: 120_000 }
   test("a long hold and a batch of IDs are acknowledged only after a write of the head", async (context) => {
     const s3 = await S3StandIn.start(context);
     await using cluster = await join({
-      archive: { url: s3.url(), credentials, autoRecover: true },
+      archive: { url: s3.url(), credentials, autoRecover: true, encrypt: false },
       bootstrap: "auto",
       log: { write: () => undefined },
     });
@@ -82,7 +82,7 @@ suite("temporary replicas with an archive", { concurrency: 2, timeout: 120_000 }
     test(`close() archives the last write although one request fails: ${JSON.stringify(fault)}`, async (context) => {
       const s3 = await S3StandIn.start(context);
       const options = {
-        archive: { url: s3.url(), credentials, autoRecover: true },
+        archive: { url: s3.url(), credentials, autoRecover: true, encrypt: false },
         bootstrap: "auto" as const,
         log: { write: () => undefined },
       };
@@ -99,7 +99,7 @@ suite("temporary replicas with an archive", { concurrency: 2, timeout: 120_000 }
     const [port = 0] = await freePorts(1);
     const alone = {
       bootstrap: "auto" as const,
-      archive: { url: scratch(context), autoRecover: true },
+      archive: { url: scratch(context), autoRecover: true, encrypt: false },
       log: { write: () => undefined },
     };
     const first = await join(alone);

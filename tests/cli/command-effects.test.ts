@@ -387,7 +387,7 @@ describe("commands on a dedicated member", () => {
   effect("archive status, archive verify, archive restore", "bring a deleted key back", async (context) => {
     const dir = scratch(context);
     const [archive, file] = [join(dir, "archive"), join(dir, "export")];
-    const { shell, members } = await startCluster(["a"], { archive });
+    const { shell, members } = await startCluster(["a"], { archive: { url: archive, encrypt: false } });
     await shell.eventually(`archive status ${archive}`, /can restore/);
     const revision = revisionIn(await shell.ok("put k v -w fields"));
     await shell.ok("del k");
@@ -403,7 +403,10 @@ describe("commands on a dedicated member", () => {
   effect("doctor", "every command that it can suggest runs", async (context) => {
     const dir = scratch(context);
     const archive = join(scratch(), "archive");
-    const { shell, members } = await startCluster(["a"], { pprof: true, archive });
+    const { shell, members } = await startCluster(["a"], {
+      pprof: true,
+      archive: { url: archive, encrypt: false },
+    });
     await shell.eventually(`archive status ${archive}`, /can restore/);
     const sources = globSync(join(import.meta.dirname, "../../packages/doctor/src/**/*.ts"))
       // The remedies of why-slow have their own test.

@@ -34,13 +34,14 @@ async function makeMembers(context: TestContext, isSelfForming: boolean, flags: 
     const client = createClient({ endpoints: [url], requestTimeoutMs: 5000 });
     context.after(() => client.close());
     let running: Subprocess | null = null;
-    const launch = (launcher: string): Subprocess => (running = quorate(context, args, {}, "", launcher));
+    const launch = (launcher: string, more: readonly string[] = []): Subprocess =>
+      (running = quorate(context, [...args, ...more], {}, "", launcher));
     return {
       ...{ name, url, client, acknowledged: new Map<string, number>() },
       wipe: () => rmSync(join(dir, name), { recursive: true, force: true }),
       launch,
-      async start(launcher: string): Promise<void> {
-        await launch(launcher).line(/"event":"ready"/);
+      async start(launcher: string, more: readonly string[] = []): Promise<void> {
+        await launch(launcher, more).line(/"event":"ready"/);
       },
       async stop(signal: "SIGTERM" | "SIGKILL"): Promise<void> {
         running?.signal(signal);
@@ -154,6 +155,43 @@ test(
   { timeout: 600_000 },
   (context) => upgrade(context, launcherOf(context), true, true),
 );
+
+test("a plain archive of 0.6.0 gets a secret during a rolling upgrade", {
+  timeout: 300_000,
+}, async (context) => {
+  const [url, secretFile] = [scratch(context), join(scratch(context), "secret")];
+  writeFileSync(secretFile, "the secret of the archive\r\n");
+  const strict = ["--archive-secret-file", secretFile];
+  const both = [...strict, "--archive-encrypt=false"];
+  const flags = ["--archive", url, "--archive-auto-recover", "--archive-outage-limit", "8s"];
+  const members = await makeMembers(context, true, flags);
+  const endpoints = ["--endpoints", members.map((member) => member.url).join()];
+  const previous = launcherOf(context);
+  await Promise.all(members.map((member) => member.start(previous)));
+  const listed = (await runCommand(["member", "list", ...endpoints])).stdout.split("\n");
+  let keys = 0;
+  for (const changed of members) {
+    assert.match((await runCommand(["archive", "status", url])).stdout, /the unencrypted archive/);
+    await changed.stop("SIGTERM");
+    await changed.start(program, both);
+    for (const member of members) {
+      const id = listed.find((line) => line.includes(member.url))?.split(",")[0] ?? assert.fail();
+      await until(async () => (await runCommand(["move-leader", id, ...endpoints])).code === 0);
+      const { revision } = await member.client.put(`key-${keys++}`, "v");
+      await member.client.maintenance.waitForArchive(revision, { timeoutMs: 30_000 });
+    }
+    assert.match((await runCommand(["archive", "verify", url, ...both])).stdout, new RegExp(` ${keys} keys`));
+  }
+  await until(async () =>
+    /the encrypted archive/.test((await runCommand(["archive", "status", url, ...strict])).stdout),
+  );
+
+  await Promise.all(members.map((member) => member.stop("SIGKILL")));
+  const [first = assert.fail()] = members;
+  first.wipe();
+  await first.start(program, strict);
+  await until(async () => (await first.client.get(`key-${keys - 1}`).catch(() => null))?.text() === "v");
+});
 
 /** All members stop under writes, one of them by a crash. They then start with this checkout on the same disks. */
 async function upgradeStopped(context: TestContext, previous: string, isSelfForming: boolean): Promise<void> {

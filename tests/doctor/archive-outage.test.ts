@@ -35,7 +35,9 @@ async function findingsOf(shell: Shell): Promise<readonly Finding[]> {
 describe("an archive outage", { concurrency: true, timeout: 60_000 }, () => {
   test("shows in the dashboard, the status and the doctor, while the member stays ready", async (context) => {
     const archive = volume(context);
-    const { shell } = await startCluster(["a"], { archive: { url: archive.url, lagMs: 100 } });
+    const { shell } = await startCluster(["a"], {
+      archive: { url: archive.url, encrypt: false, lagMs: 100 },
+    });
     const view = async () => {
       const { text } = await ask(`${shell.endpoints}/dashboard/cluster`);
       return (JSON.parse(text) as ClusterView).members[0]?.view?.archive;
@@ -58,7 +60,9 @@ describe("an archive outage", { concurrency: true, timeout: 60_000 }, () => {
 
   test("that ends the lease fails the health checks, and root still gets the reason", async (context) => {
     const archive = volume(context);
-    const { shell } = await startCluster(["a"], { archive: { url: archive.url, ...recovering } });
+    const { shell } = await startCluster(["a"], {
+      archive: { url: archive.url, encrypt: false, ...recovering },
+    });
     const get = (path: string, headers = {}) => ask(`${shell.endpoints}${path}`, "GET", null, headers);
     await shell.ok("user add root:secret");
     await shell.ok("auth enable");
@@ -84,7 +88,7 @@ describe("an archive outage", { concurrency: true, timeout: 60_000 }, () => {
   test("that ends the lease is named by join()'s status and by the errors of its calls", async (context) => {
     const archive = volume(context);
     await using cluster = await joinCluster({
-      archive: { url: archive.url, ...recovering },
+      archive: { url: archive.url, encrypt: false, ...recovering },
       bootstrap: "auto",
       log: { write: () => undefined },
     });

@@ -20,7 +20,7 @@ const { verifyArchive } = require("quorate/operations");
 
 (async () => {
   require("node:fs").mkdirSync("embedded");
-  const archive = { url: "embedded", autoRecover: true };
+  const archive = { url: "embedded", autoRecover: true, encrypt: false };
   const cluster = await join({ archive, bootstrap: "auto" });
   await cluster.put("by", "join");
   await cluster.close();
@@ -85,7 +85,7 @@ export function describeArchive(
     });
 
     test("is written by quorate serve, with the package's version, and read by the commands", async () => {
-      await serveOneWrite("--archive=served");
+      await serveOneWrite("--archive=served", "--archive-encrypt=false");
       assert.match(loaded(), /aws4fetch/);
       writeFileSync(join(cwd, "loaded.txt"), "");
       const { version } = JSON.parse(

@@ -196,7 +196,7 @@ test("when all replicas exit, they resume with their data", async (context) => {
 });
 
 test("an exit uploads the last writes to the archive", async (context) => {
-  const archive = { url: scratch(context), autoRecover: true };
+  const archive = { url: scratch(context), autoRecover: true, secret: "the secret of the archive" };
   const { start, spawn } = await makeDeployment(context, 1);
   await end(spawn([0], 'cluster.put("last", "yes").then(() => process.exit())', { archive }));
   const next = await start(0, { archive, name: "without the directory" });
@@ -211,7 +211,7 @@ test("an exit keeps the directory of a replica without peers if the last upload 
     fs.renameSync(path, path + "-moved");
     fs.writeFileSync(path, "");
     cluster.put("last", "yes").then(() => process.exit(7));`;
-  const app = spawn([0], ending, { archive, peers: undefined });
+  const app = spawn([0], ending, { archive: { url: archive, encrypt: false }, peers: undefined });
   assert.equal(await end(app), 7);
   assert.match(app.output, /may not be archived. Its data are kept in/);
   assert.ok(readdirSync(folder).some((name) => name.startsWith("quorate-unsaved-")));

@@ -185,7 +185,7 @@ test(
   limit,
   async (context) => {
     const { start } = await makeDeployment(context, 1);
-    const archive = { url: scratch(context), autoRecover: true };
+    const archive = { url: scratch(context), autoRecover: true, secret: "the secret of the archive" };
     for (const [at, secret] of [old, ...steps].entries()) {
       await using replica = await start(0, { secret, archive, bootstrap: "auto" });
       assert.equal((await replica.get("step"))?.text(), at === 0 ? undefined : `${at - 1}`);

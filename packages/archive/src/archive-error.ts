@@ -9,7 +9,8 @@
  * - `no-bucket`: the bucket or the directory does not exist.
  * - `unsupported`: the server does not honour conditional writes.
  * - `damaged`: an object is missing or fails its checksum.
- * - `secret`: an object needs a secret that was not given, or is not encrypted although one was.
+ * - `secret`: an object needs a secret that was not given, or an unencrypted head has replaced an encrypted one.
+ * - `plain`: the settings do not allow plain text, but a new archive has no secret, or an object is not encrypted although there is one.
  * - `version`: a later release wrote an object.
  * - `out-of-span`: the archive does not hold the requested moment.
  * - `conflict`: another cluster owns the archive, or is writing to it.
@@ -22,6 +23,7 @@ export type ArchiveErrorCode =
   | "unsupported"
   | "damaged"
   | "secret"
+  | "plain"
   | "version"
   | "out-of-span"
   | "conflict";

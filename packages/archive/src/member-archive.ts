@@ -41,6 +41,7 @@ export class MemberArchive {
       bucket ?? openBucket(host, settings),
       settings.secrets,
       settings.keptSecrets,
+      settings.allowsPlain,
     );
     if (`${objects.bucket.name}${sep}`.startsWith(`${resolve(member.dataDir)}${sep}`))
       throw new ArchiveError(

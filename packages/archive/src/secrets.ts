@@ -2,6 +2,7 @@
  * Reads an archive's secrets from a text, which may be the contents of a file.
  */
 
+import { settingName } from "@quorate/member/terms";
 import { isCertainSecret, isWrappedSecret, secretLengthMin, secretLinesOf } from "@quorate/transport/secrets";
 import { ArchiveError } from "./archive-error.ts";
 import { formerHeadSecretsOf, formerSecretsOf } from "./secret-migration.ts";
@@ -54,11 +55,11 @@ function isBase64(line: string): boolean {
 /** Why the archive may be less protected than was intended; null if nothing suggests that. */
 export function doubtSecret(settings: {
   readonly secret?: Parameters<typeof readSecrets>[0];
+  readonly encrypt?: boolean | undefined;
 }): string | null {
-  if (settings.secret === undefined)
-    return "secret" in settings
-      ? "archive.secret is undefined or --archive-secret-file is empty, so the archive is not encrypted, and cannot be later. Set its variable and choose a new prefix, or leave the option out"
-      : null;
+  if (settings.secret === undefined) return null;
+  if (settings.encrypt === false)
+    return `the archive has a secret, but this member still accepts unencrypted objects. Remove ${settingName("--archive-encrypt=false")} when "quorate archive status" calls the archive encrypted`;
   const [first = ""] = [settings.secret].flat().flatMap(secretLinesOf);
   if (first.startsWith("-----BEGIN"))
     return "the archive's secret is in PEM form. If release 0.4 has begun this archive with such a file, only its fixed first line encrypts it. Choose a new prefix, and a secret from: openssl rand -hex 32";

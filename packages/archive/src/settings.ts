@@ -3,7 +3,8 @@
  */
 
 import { formatDuration } from "@quorate/foundation";
-import { describeUnknownOptions } from "@quorate/foundation/options";
+import { describeUnknownOptions, describeUnsetOption } from "@quorate/foundation/options";
+import { settingName } from "@quorate/member/terms";
 import { ArchiveError } from "./archive-error.ts";
 import { readSecrets, type Secrets } from "./secrets.ts";
 
@@ -23,9 +24,15 @@ export type ArchiveAccess = {
   readonly url: string;
   /**
    * A random text of at least 16 characters that encrypts the archive. You can give several, as an array or one per line: the first
-   * encrypts, and all decrypt. Default: no encryption.
+   * encrypts, and all decrypt. A new archive needs it, or `encrypt: false`. It may be left out, but not be `undefined`. Default: none.
    */
   readonly secret?: string | readonly string[] | undefined;
+  /**
+   * `false` allows an archive in plain text. Beside a `secret`, it lets an unencrypted archive continue until all members have that
+   * secret, and then encrypts it; see docs/archive.md#encrypt-an-existing-archive. Default: without a secret, only an existing archive
+   * may be unencrypted.
+   */
+  readonly encrypt?: boolean | undefined;
   /**
    * The keys of the S3 account. Default: `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, or else
    * `@aws-sdk/credential-provider-node` if it is installed.
@@ -55,6 +62,8 @@ export type ArchiveSettings = ArchiveAccess & {
 export type CompleteSettings = Secrets & {
   readonly url: string;
   readonly credentials: ArchiveCredentials | null;
+  /** Whether plain text was asked for by name. */
+  readonly allowsPlain: boolean;
   readonly lagMs: number;
   readonly retentionMs: number;
   /** The outage limit; 0 without automatic recovery. */
@@ -71,14 +80,21 @@ export const defaultLagMs = 5000;
 export function completeSettings(given: string | ArchiveSettings): CompleteSettings {
   const settings: ArchiveSettings = typeof given === "object" && given !== null ? given : { url: given };
   const [unknown] = describeUnknownOptions<ArchiveSettings>(settings, {
-    ...{ url: true, secret: true, lagMs: true, retentionMs: true, autoRecover: true, outageLimitMs: true },
+    ...{ url: true, secret: true, encrypt: true },
+    ...{ lagMs: true, retentionMs: true, autoRecover: true, outageLimitMs: true },
     credentials: { accessKeyId: true, secretAccessKey: true, sessionToken: true },
   });
   if (unknown !== undefined) throw invalid(`the archive has no option ${unknown}`);
-  const { url, secret, credentials = null, autoRecover = false } = settings;
+  const { url, secret, encrypt, credentials = null, autoRecover = false } = settings;
   if (typeof url !== "string" || url === "")
     throw invalid("the archive needs a URL, such as s3://bucket/prefix, or the path of a directory");
   if (typeof autoRecover !== "boolean") throw invalid("archive.autoRecover must be true or false");
+  const unset = describeUnsetOption(settings, ["secret"], "archive.");
+  if (unset !== null) throw invalid(unset);
+  if (encrypt !== undefined && typeof encrypt !== "boolean")
+    throw invalid("archive.encrypt must be true or false");
+  if (encrypt === true && secret === undefined)
+    throw invalid(`the archive cannot be encrypted without ${settingName("--archive-secret-file")}`);
   const secrets = readSecrets(secret);
   const isKey = (text: unknown): boolean => typeof text === "string" && text !== "";
   if (credentials !== null && !(isKey(credentials.accessKeyId) && isKey(credentials.secretAccessKey)))
@@ -95,6 +111,7 @@ export function completeSettings(given: string | ArchiveSettings): CompleteSetti
     url,
     credentials,
     ...secrets,
+    allowsPlain: encrypt === false,
     lagMs,
     retentionMs: duration("retention", settings.retentionMs ?? 7 * 24 * hourMs, 1000, 876_000 * hourMs),
     leaseMs,

@@ -28,7 +28,7 @@ const restoreProgram = `
 for (const [name, secret] of Object.entries({ plain: undefined, encrypted: "the secret of the fixture" })) {
   test(`format 1: the ${name} archive restores a server that continues it`, { timeout: 60_000 }, async () => {
     const directory = await temporaryDirectory();
-    const archive = { url: join(directory, "archive"), secret };
+    const archive = { url: join(directory, "archive"), ...(secret !== undefined && { secret }) };
     cpSync(join(import.meta.dirname, "fixtures", `format-1-${name}`), archive.url, { recursive: true });
     const verify = async (to: number): Promise<number> =>
       (await verifyArchive(archive, { to, scratchDir: directory })).keys;

@@ -383,7 +383,7 @@ scenario(
       [undefined, /encrypted with a secret/],
     ] as const) {
       const machine = site.add("b");
-      machine.archive = { secret: wrong };
+      machine.archive = wrong === undefined ? {} : { secret: wrong };
       await assertRestoreFails(site, message, machine);
       await assert.rejects(machine.start(), { message });
     }
@@ -406,7 +406,7 @@ scenario(
 scenario("secret: a plain archive is not accepted in place of an encrypted one", async (site) => {
   await lostCluster(site);
   await assert.rejects(ArchiveReader.open(site.host, { url, secret }, signal, site.bucket.client()), {
-    code: "secret",
+    code: "plain",
     message: /is not encrypted/,
   });
 });

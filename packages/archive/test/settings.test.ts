@@ -38,6 +38,11 @@ const invalid: readonly (readonly [unknown, RegExp])[] = [
   [{ url, secret: " ".repeat(20) }, /at least 16 characters/],
   [{ url, secret: "# a long enough comment\nshort" }, /at least 16 characters/],
   [{ url, secret: [] }, /at least 16 characters/],
+  [{ url, secret: "" }, /at least 16 characters/],
+  [{ url, secret: undefined }, /archive.secret is named but undefined/],
+  [{ url, secret: undefined, encrypt: false }, /archive.secret is named but undefined/],
+  [{ url, encrypt: "false" }, /encrypt must be true or false/],
+  [{ url, encrypt: true }, /cannot be encrypted without --archive-secret-file/],
   [{ url, secret: null }, /at least 16 characters/],
   [{ url, credentials: { accessKeyId: "hunter2" } }, /needs an accessKeyId and a secretAccessKey/],
   [{ url, credentials: "hunter2" }, /needs an accessKeyId and a secretAccessKey/],
@@ -75,7 +80,7 @@ test("settings: automatic recovery is rejected with a static member list, and an
   assert.doesNotThrow(() => new MemberArchive(host, "/data-archive", fixed));
 });
 
-test("settings: a doubtful location or an undefined secret is reported, and nothing else", () => {
+test("settings: a doubtful location or secret is reported, and nothing else", () => {
   const warningsFor = (given: string | ArchiveSettings): string => {
     const lines: string[] = [];
     void new MemberArchive(host, given, { ...member, log: (...line) => void lines.push(line[1]) });
@@ -92,7 +97,7 @@ test("settings: a doubtful location or an undefined secret is reported, and noth
   ])
     assert.match(warningsFor(text), /is taken for the directory/, text);
   assert.match(warningsFor({ url, secret: `-----BEGIN KEY-----\n${"a".repeat(16)}` }), /in PEM form/);
-  assert.match(warningsFor({ url, secret: undefined }), /not encrypted/);
+  assert.match(warningsFor({ url, secret: "a".repeat(16), encrypt: false }), /still accepts unencrypted/);
   assert.match(warningsFor({ url, secret: `#production-archive\n${"a".repeat(16)}` }), /taken for a comment/);
   for (const given of [url, "./archive", { url }, { url, secret: `#${"a".repeat(16)}` }, s3("s3://bucket")])
     assert.equal(warningsFor(given), "");

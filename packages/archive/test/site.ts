@@ -24,6 +24,7 @@ import type { Head } from "../src/format/head.ts";
 import { Objects } from "../src/format/objects.ts";
 import { parseKey, type RecordName } from "../src/format/records.ts";
 import {
+  type ArchiveAccess,
   ArchiveReader,
   type ArchiveSettings,
   type Bucket,
@@ -69,6 +70,10 @@ export function keysOf(store: Store): readonly string[] {
   return result.response.kvs.map(({ key, value }) => `${textOf(key)}=${textOf(value)}`);
 }
 
+function accessOf({ secret, encrypt }: Omit<ArchiveSettings, "url">): ArchiveAccess {
+  return secret === undefined ? { url } : { url, secret, encrypt };
+}
+
 export class Site {
   readonly seed: number;
   readonly testbed: SimulatedTestbed;
@@ -98,7 +103,13 @@ export class Site {
 
   /** The archive's format, on a client without faults. */
   get objects(): Objects {
-    return new Objects(this.host, this.bucket.client(), [this.archive.secret ?? []].flat());
+    return new Objects(
+      this.host,
+      this.bucket.client(),
+      [this.archive.secret ?? []].flat(),
+      [],
+      this.archive.encrypt === false,
+    );
   }
 
   get head(): Head {
@@ -162,7 +173,7 @@ export class Site {
   }
 
   open(bucket: Bucket = this.bucket.client()): Promise<ArchiveReader> {
-    return ArchiveReader.open(this.host, { url, secret: this.archive.secret }, signal, bucket);
+    return ArchiveReader.open(this.host, accessOf(this.archive), signal, bucket);
   }
 
   /** Rebuilds a moment. */
@@ -205,6 +216,8 @@ export class Machine {
   readonly flags: Map<string, string>;
   /** Null turns the archive off. */
   archive: Omit<ArchiveSettings, "url"> | null;
+  /** Whether settings without a secret get `encrypt: false`. */
+  asksForPlain = true;
   url = url;
   isTemporary = false;
   /** Whether it has reported at a stop that its data must be kept. */
@@ -356,10 +369,13 @@ export class Machine {
   restore(options: Partial<RestoreArchiveOptions> = {}) {
     const { name, dataDir, ip } = this;
     const host = this.toolHost();
-    return restoreArchive(
-      { url, secret: this.archive?.secret },
-      { name, dataDir, addresses: [`${ip}:2380`], host, ...options },
-    );
+    return restoreArchive(accessOf(this.archive ?? {}), {
+      name,
+      dataDir,
+      addresses: [`${ip}:2380`],
+      host,
+      ...options,
+    });
   }
 
   /** Restores the archive for nodes without disks. */
@@ -438,6 +454,7 @@ export class Machine {
       this.hasLastCopy ||= fields["lastCopy"] === true;
       if (gate.isAlive && level !== "debug") site.virtual.log(name, text);
     };
+    const plain = this.asksForPlain && archive?.secret === undefined && { encrypt: false };
     const started = Promise.withResolvers<void>();
     const onEvent = ({ event }: SourcedEvent): void => {
       if (event.kind === "join-waiting") write("info", event.reason);
@@ -446,7 +463,7 @@ export class Machine {
       start: (options) =>
         startSimulatedServer(
           host,
-          archive === null ? settings : { ...settings, archive: { url: this.url, ...archive } },
+          archive === null ? settings : { ...settings, archive: { url: this.url, ...plain, ...archive } },
           {
             ...options,
             ...(this.isTemporary && { replica: this.replica }),

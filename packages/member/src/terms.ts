@@ -10,6 +10,7 @@ const joinOptions = {
   "--insecure": "insecure: true",
   "--root-password-file": "server.rootPassword",
   "--archive-secret-file": "archive.secret",
+  "--archive-encrypt=false": "archive.encrypt: false",
   "--force-new-cluster": "server: { forceNewCluster: true }",
   "--auto-repair=false": "server: { autoRepair: false }",
   "--initial-cluster-id": "server.joinClusterId",

@@ -64,6 +64,11 @@ export type Tip = Moment & {
   readonly fingerprint: number | null;
 };
 
+/** Whether a restore of the latest moment is known to need an unencrypted object. */
+export function needsPlain({ secretIds }: { readonly secretIds?: readonly string[] | undefined }): boolean {
+  return secretIds?.includes("") === true;
+}
+
 /** The cluster ID in hexadecimal and the cluster incarnation. */
 export function clusterName(clusterId: bigint, incarnation: number): string {
   return `${clusterId.toString(16)}-${incarnation}`;

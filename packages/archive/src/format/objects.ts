@@ -8,6 +8,9 @@
  *
  * The cipher is AES-256-GCM, with a key and an ID from HKDF-SHA-256 of the secret. The checksum and the tag also cover the object's key
  * in the bucket, so an object is valid only under its own name.
+ *
+ * With a secret, plain objects are rejected unless they are allowed by name. A process without data cannot tell an archive that was
+ * never encrypted from one that somebody has replaced, so nothing in the bucket can give that permission.
  */
 
 import { createCipheriv, createDecipheriv, hkdfSync } from "node:crypto";
@@ -42,17 +45,22 @@ export class Objects {
   readonly host: Pick<StoreHost, "clock" | "wallNow" | "random">;
   private readonly keys: readonly Key[];
   private readonly keptKeys: readonly Key[];
-  private encrypting: Key | undefined;
+  private readonly allowsPlain: boolean;
+  private preferred: Key | undefined;
+  /** The form of the head, which new objects follow. It only advances. With `encrypting`, no encrypted head has been read yet. */
+  private form: "unknown" | "plain" | "encrypting" | "encrypted" = "unknown";
   /** A large buffer that lives for a whole request is freed only by a full garbage collection, so these are reused. */
   private readonly spare: Buffer[] = [];
 
-  /** See `Secrets`. */
+  /** See `Secrets` and `CompleteSettings`. */
   constructor(
     host: Objects["host"],
     bucket: Bucket,
     secrets: readonly string[],
     keptSecrets: readonly string[] = [],
+    allowsPlain = false,
   ) {
+    this.allowsPlain = allowsPlain;
     this.host = host;
     this.bucket = bucket;
     this.keys = secrets.map((secret) => {
@@ -60,18 +68,45 @@ export class Objects {
       return { id: derived.subarray(0, idBytes), key: derived.subarray(idBytes) };
     });
     this.keptKeys = this.keys.filter((_, at) => keptSecrets.includes(secrets[at] ?? ""));
-    this.encrypting = this.keys[0];
+    this.preferred = this.keys[0];
   }
 
-  /** The ID of the secret that encrypts; empty without one. */
+  private get encrypting(): Key | undefined {
+    return this.form === "plain" ? undefined : this.preferred;
+  }
+
+  /** The IDs of all secrets. */
+  get secretIds(): readonly string[] {
+    return this.keys.map(({ id }) => id.toString("hex"));
+  }
+
+  /** Stops continuing a plain archive in plain text, if `isShared` holds for the ID of the secret. */
+  encryptIf(isShared: (secretId: string) => boolean): void {
+    if (this.form === "plain" && this.preferred !== undefined && isShared(this.preferred.id.toString("hex")))
+      this.form = "encrypting";
+  }
+
+  /** Call when there is no head. An archive that was emptied while this process used it is not new. @throws ArchiveError `plain` */
+  checkMayBegin(): void {
+    if (this.keys.length > 0 || this.allowsPlain || this.form === "plain") return;
+    throw new ArchiveError(
+      "plain",
+      `there is no archive at ${this.bucket.name}, and a new one needs a secret. Create one with "openssl rand -hex 32", and give it with ${settingName("--archive-secret-file")}; or set ${settingName("--archive-encrypt=false")} to upload plain text. If the archive should exist, check its URL`,
+    );
+  }
+
+  /** The ID of the secret that encrypts; empty while objects are written in plain text. */
   get secretId(): string {
     return this.encrypting?.id.toString("hex") ?? "";
   }
 
   /** Whether the objects that were written with these values of {@link secretId} can be read. */
   hasSecrets(ids: readonly string[] = []): boolean {
-    const own = this.keys.length === 0 ? [""] : this.keys.map(({ id }) => id.toString("hex"));
-    return ids.every((id) => own.includes(id));
+    return ids.every((id) => (id === "" ? this.readsPlain : this.secretIds.includes(id)));
+  }
+
+  private get readsPlain(): boolean {
+    return this.keys.length === 0 || this.allowsPlain;
   }
 
   /** A name that no other writer chooses. */
@@ -137,6 +172,7 @@ export class Objects {
   /** The result is a view of `buffer`, if that is given. */
   encode(key: string, body: readonly Uint8Array[], buffer?: Buffer): Uint8Array {
     const first = this.encrypting;
+    if (key === headKey && this.form === "unknown") this.form = first === undefined ? "plain" : "encrypting";
     const bytes = buffer?.subarray(0, this.lengthOf(body)) ?? Buffer.alloc(this.lengthOf(body));
     let filled = 0;
     const add = (...pieces: readonly Uint8Array[]): void => {
@@ -160,7 +196,7 @@ export class Objects {
     return bytes;
   }
 
-  /** @throws ArchiveError `damaged`, `version`, `secret` */
+  /** @throws ArchiveError `damaged`, `version`, `secret`, `plain` */
   decode(key: string, stored: Uint8Array): Uint8Array {
     const bytes = Buffer.from(stored.buffer, stored.byteOffset, stored.length);
     const end = bytes.length - crcBytes;
@@ -174,12 +210,19 @@ export class Objects {
         `${place} has format ${bytes[magic.length]}, but this release supports only ${version}; upgrade it`,
       );
     if (bytes[magic.length + 1] === 0) {
-      if (this.keys.length === 0) return bytes.subarray(plainHeadBytes, end);
       // Otherwise anybody who can write to the bucket could supply the data of a restore.
-      throw new ArchiveError(
-        "secret",
-        `${place} is not encrypted; leave the secret out, or begin an encrypted archive at another URL`,
-      );
+      if (!this.readsPlain)
+        throw new ArchiveError(
+          "plain",
+          `${place} is not encrypted. If it dates from before the archive had a secret, set ${settingName("--archive-encrypt=false")} beside the secret; see docs/archive.md#encrypt-an-existing-archive. Otherwise somebody has replaced it`,
+        );
+      if (key === headKey && this.form === "encrypted")
+        throw new ArchiveError(
+          "secret",
+          `${place} is no longer encrypted, so somebody has replaced it; restrict writes to the bucket, and choose another prefix`,
+        );
+      if (key === headKey && this.form === "unknown") this.form = "plain";
+      return bytes.subarray(plainHeadBytes, end);
     }
     const id = bytes.subarray(plainHeadBytes, plainHeadBytes + idBytes);
     const found = this.keys.find((one) => one.id.equals(id));
@@ -194,7 +237,8 @@ export class Objects {
       decipher.setAAD(encodeText(key)).setAuthTag(bytes.subarray(end - tagBytes, end));
       const body = decipher.update(bytes.subarray(encryptedHeadBytes, end - tagBytes));
       decipher.final();
-      if (key === headKey && this.keptKeys.includes(found)) this.encrypting = found;
+      if (key === headKey) this.form = "encrypted";
+      if (key === headKey && this.keptKeys.includes(found)) this.preferred = found;
       return body;
     } catch {
       throw this.damaged(key, "was altered");
@@ -206,7 +250,7 @@ export class Objects {
   }
 
   private lengthOf(body: readonly Uint8Array[]): number {
-    const headBytes = this.keys.length === 0 ? plainHeadBytes : encryptedHeadBytes + tagBytes;
+    const headBytes = this.encrypting === undefined ? plainHeadBytes : encryptedHeadBytes + tagBytes;
     return body.reduce((sum, { length }) => sum + length, headBytes + crcBytes);
   }
 

@@ -8,7 +8,7 @@ import { findPredecessors, makeDirectory, type StoreHost } from "@quorate/store-
 import { hasCode } from "../archive-error.ts";
 import type { Bucket } from "../buckets/bucket.ts";
 import { openBucket } from "../buckets/open-bucket.ts";
-import { clusterIdIn, followsClock } from "../format/head.ts";
+import { clusterIdIn, followsClock, needsPlain } from "../format/head.ts";
 import { Objects } from "../format/objects.ts";
 import type { Moment } from "../format/records.ts";
 import { expiryMs } from "../ownership.ts";
@@ -33,6 +33,7 @@ type WaitOptions = {
 /** The contents of an archive. */
 export type ArchiveStatus = {
   readonly name: string;
+  /** Whether the latest moment is encrypted. Moments from before the archive got its secret stay in plain text until they expire. */
   readonly isEncrypted: boolean;
   readonly clusterId: bigint;
   /** Every moment within a span can be restored. They are in ascending order. Each restore begins a new generation. */
@@ -67,8 +68,14 @@ export class ArchiveReader {
     bucket?: Bucket,
   ): Promise<ArchiveReader> {
     const settings = completeSettings(access);
-    const { secrets, keptSecrets } = settings;
-    const objects = new Objects(host, bucket ?? openBucket(host, settings, signal), secrets, keptSecrets);
+    const { secrets, keptSecrets, allowsPlain } = settings;
+    const objects = new Objects(
+      host,
+      bucket ?? openBucket(host, settings, signal),
+      secrets,
+      keptSecrets,
+      allowsPlain,
+    );
     return new ArchiveReader(host, await readCatalog(objects, signal));
   }
 
@@ -77,7 +84,7 @@ export class ArchiveReader {
     const { head, headDamage, spans, objects } = catalog;
     return {
       name: objects.bucket.name,
-      isEncrypted: objects.secretId !== "",
+      isEncrypted: objects.secretId !== "" && !needsPlain(head.snapshot),
       clusterId: clusterIdIn(head.cluster),
       spans: spans.map(({ generation, from, to, snapshots, segments }) => ({
         ...{ generation, from, to },

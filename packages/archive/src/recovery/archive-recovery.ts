@@ -144,6 +144,7 @@ export class ArchiveRecovery implements Recovery {
           finding: "archive-needs-restore",
           text: `${objects.bucket.name} has a snapshot of a cluster but no head, so no empty one is bootstrapped. Start its members, restore it with quorate archive restore${this.isAutomatic ? " (without --data-dir if no member has a disk)" : ""}, or choose another archive`,
         };
+      objects.checkMayBegin();
       if (isFirst) await objects.probe();
       return { finding: "archive-empty" };
     } catch (cause) {

@@ -27,7 +27,8 @@ export function otherDeployment(
 ): string | null {
   if (!head.deployment || hasLabel(deployment, head.deployment)) return null;
   const url = shellWord(/^s3:/i.test(settings.url) ? settings.url : objects.bucket.name);
-  const secret = settings.secrets.length > 0 ? " --archive-secret-file archive-secret" : "";
+  const plain = settings.allowsPlain ? " --archive-encrypt=false" : "";
+  const secret = settings.secrets.length > 0 ? ` --archive-secret-file archive-secret${plain}` : "";
   const before = secret === "" ? "" : ", put the archive's secret in the file archive-secret,";
   return `${objects.bucket.name} belongs to a deployment with another cluster secret or token, or with another CA and other peers, so this node does not take it over. Give each deployment its own archive. To change the cluster secret, keep the old one as a second line. If you have changed these settings, stop the nodes that have the old ones${before} and run "quorate archive restore ${url}${secret} --despite-answers --yes"`;
 }

@@ -117,7 +117,10 @@ export class AccessCheck {
     const { objects } = this.deps.context;
     const cluster = this.deps.cluster();
     const head = await new Ownership(objects).readAsOwner(cluster, 0, false);
-    if (head === null) return objects.probe();
+    if (head === null) {
+      objects.checkMayBegin();
+      return objects.probe();
+    }
     if (head.cluster !== cluster)
       throw new ArchiveError(
         "conflict",
@@ -151,6 +154,7 @@ function codeOf(error: Error): ArchiveErrorCode {
 function suspectOf(code: ArchiveErrorCode): string {
   const suspects: Partial<Record<ArchiveErrorCode, string>> = {
     secret: settingName("--archive-secret-file"),
+    plain: `${settingName("--archive-secret-file")} and ${settingName("--archive-encrypt=false")}`,
     denied: "the credentials, and that they may get, put and list objects",
     "no-bucket": "the name of the bucket or directory",
     conflict: "the bucket prefix",

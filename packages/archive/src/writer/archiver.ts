@@ -10,7 +10,7 @@ import { systemPrincipal } from "@quorate/store";
 import { ArchiveGate, type StoreMember } from "@quorate/store-member";
 import { ArchiveError, hasCode } from "../archive-error.ts";
 import type { ArchiveContext } from "../context.ts";
-import { clusterName, withoutLease } from "../format/head.ts";
+import { clusterName, needsPlain, withoutLease } from "../format/head.ts";
 import type { Mark } from "../format/records.ts";
 import { Ownership } from "../ownership.ts";
 import { SurvivorWatch } from "../recovery/survivor-watch.ts";
@@ -142,6 +142,27 @@ export class Archiver {
       );
   }
 
+  /**
+   * Stops a rolling change at its first member if that would begin an archive without a secret, or has a secret for a plain archive. A
+   * bucket that does not respond prevents no start; the member then fails to write it.
+   * @throws ArchiveError `invalid`
+   */
+  async rejectPlainText(): Promise<void> {
+    const { objects, host, settings } = this.context;
+    if (settings.allowsPlain) return;
+    const over = new AbortController();
+    const check = async (): Promise<void> => {
+      if ((await new Ownership(objects).readAsOwner(this.cluster, 0, false)) === null)
+        objects.checkMayBegin();
+    };
+    const error = await Promise.race([
+      check().catch((cause: unknown) => cause),
+      pause(host.clock, briefReadMs, over.signal),
+    ]);
+    over.abort();
+    if (hasCode(error, "plain")) throw new ArchiveError("invalid", error.message);
+  }
+
   /** Begins to work. */
   start(registry: RegistrySource): void {
     const { context, storeMember, ownership, marks, progress, backlog, watch } = this;
@@ -166,9 +187,10 @@ export class Archiver {
     const deps = { context, storeMember, ownership, uploader, marks, progress, backlog, watch };
     const hasLease = (): boolean => (this.heldMs ?? 0) > 0 || this.leader.hasFollowerWithLease;
     const onWrite = (): void => this.access.noteWrite();
+    const isShared = (secretId: string): boolean => this.leader.isShared(secretId);
     this.parts = {
       uploader,
-      writer: new HeadWriter({ ...deps, hasLease, onWrite, cluster: () => this.cluster }),
+      writer: new HeadWriter({ ...deps, hasLease, isShared, onWrite, cluster: () => this.cluster }),
     };
     const { member } = storeMember;
     // A successor that has just joined lacks the entries before its snapshot, so a leader uploads them when it begins to hand over.
@@ -192,7 +214,7 @@ export class Archiver {
   }
 
   get isEncrypted(): boolean {
-    return this.context.objects.secretId !== "";
+    return this.context.objects.secretIds.length > 0 && !needsPlain(this.progress.archived);
   }
 
   /** The permitted lag, and the full length of a lease, which is 0 without automatic recovery. */

@@ -39,6 +39,8 @@ type HeadWriterDeps = {
   readonly cluster: () => string;
   /** Whether this member, or one that follows it, has a lease. */
   readonly hasLease: () => boolean;
+  /** Whether every other member has reported to this leader that it has the secret with this ID. */
+  readonly isShared: (secretId: string) => boolean;
   /** Called after each write of the head. */
   readonly onWrite: () => void;
 };
@@ -82,6 +84,7 @@ export class HeadWriter {
     const head = mustRead ? await this.load() : (cached ?? emptyHead(this.deps.cluster()));
     if (head === null) return false;
     if (mustRead && !isOwn(head) && head.leaseMs === 0) this.renewedAtMs = this.now();
+    context.objects.encryptIf(this.deps.isShared);
     uploader.startUploads(head, false);
     const { latest, archivedIndex } = marks;
     const isDue =
@@ -174,6 +177,7 @@ export class HeadWriter {
       this.suspectUntilMs = this.now() + deletionMs;
       return read();
     });
+    if (head === null) context.objects.checkMayBegin();
     // An emptied bucket has also lost the registry, and the parts of uploads that are in progress.
     if (head === null && this.hadHead) this.deps.uploader.reset();
     this.hadHead = head !== null;

@@ -28,6 +28,8 @@ type StatusRequest = {
   /** The member's own setting. A leader's query of a quiet voter has none of the following fields. */
   readonly retentionMs?: number;
   readonly access?: MemberAccess;
+  /** The IDs of the member's secrets. Release 0.6 does not send them. */
+  readonly secretIds?: readonly string[];
   /** The member cannot use the archive, and asks the leader to test whether it can. */
   readonly needsTest?: boolean;
 };
@@ -83,7 +85,10 @@ export class LeaderStatus {
   /** Whether each other member would serve without a lease on this archive, and when that was last learned or queried. */
   private readonly followers = new Map<number, { readonly isExempt: boolean; readonly atMs: number }>();
   /** What each other member has last reported about its access, and in which term. */
-  private readonly accesses = new Map<number, { readonly access: MemberAccess; readonly term: number }>();
+  private readonly accesses = new Map<
+    number,
+    { readonly access: MemberAccess; readonly secretIds: readonly string[]; readonly term: number }
+  >();
   private readonly comparison: HeadComparison;
 
   /** From here on the member responds. */
@@ -109,6 +114,15 @@ export class LeaderStatus {
   accessOf(id: number): MemberAccess | null {
     const report = this.accesses.get(id);
     return report?.term === this.deps.storeMember.term ? report.access : null;
+  }
+
+  /** For the leader: whether every other member has reported in this term that it has a secret. */
+  isShared(secretId: string): boolean {
+    const { member, term } = this.deps.storeMember;
+    return member.members().every(({ id }) => {
+      const report = this.accesses.get(id);
+      return id === member.id || (report?.term === term && report.secretIds.includes(secretId));
+    });
   }
 
   /** For the leader: queries the healthy voters that send no requests. One without an archive refuses. */
@@ -171,6 +185,7 @@ export class LeaderStatus {
       isExempt,
       retentionMs: context.settings.retentionMs,
       access: this.deps.access(),
+      secretIds: context.objects.secretIds,
     };
     try {
       const timeoutMs = Math.min(limits.requestTimeoutMs, 4 * context.settings.tickMs + 200);
@@ -244,11 +259,12 @@ export class LeaderStatus {
       isExempt = false,
       retentionMs,
       access = "unknown",
+      secretIds = [],
       needsTest = false,
     } = JSON.parse(decodeText(bytes) ?? "") as StatusRequest;
     this.noteFollower(peer, isExempt);
     if (retentionMs !== undefined) this.deps.retention.note(peer, retentionMs);
-    this.accesses.set(peer, { access, term: member.term });
+    this.accesses.set(peer, { access, secretIds, term: member.term });
     if (hasLoss === true) this.deps.onLoss();
     if (hasLease) {
       if (!this.hasFollowerWithLease) wake();

@@ -6,7 +6,14 @@ import { ByteWriter } from "@quorate/bytes";
 import { pause } from "@quorate/foundation";
 import type { StoreMember } from "@quorate/store-member";
 import { type Deployment, labelOf } from "../deployment.ts";
-import { ceilingsAbove, followsClock, type Head, releasedLeaseMs, type Tip } from "../format/head.ts";
+import {
+  ceilingsAbove,
+  followsClock,
+  type Head,
+  needsPlain,
+  releasedLeaseMs,
+  type Tip,
+} from "../format/head.ts";
 import { type Objects, reusedBytes } from "../format/objects.ts";
 import { encodeHeader, type Mark, notBefore, writeEntry } from "../format/records.ts";
 import {
@@ -79,6 +86,8 @@ export class Uploader {
   private registryAtMs = Number.NEGATIVE_INFINITY;
   private snapshotAtMs = Number.NEGATIVE_INFINITY;
   private snapshotFailedAtMs = Number.NEGATIVE_INFINITY;
+  /** The secret with which the background uploads have begun. */
+  private secretId: string | null = null;
   private readonly maintenance: Maintenance;
   /** Until then, a longer lease of an earlier writer may be in effect. */
   private longerLeaseUntilMs: number | null = null;
@@ -138,12 +147,18 @@ export class Uploader {
   startUploads(head: Head, isFinal: boolean): void {
     const { objects, registry, storeMember, wake } = this.deps;
     const nowMs = objects.host.clock.now();
+    // The parts that are uploaded so far may be in plain text.
+    if (objects.secretId !== (this.secretId ?? objects.secretId)) this.reset();
+    this.secretId = objects.secretId;
     // The response to the write that recorded it may have been lost.
     if (this.snapshot?.id === head.snapshot.id) this.snapshot = null;
     const isWanted = isFinal
       ? this.dependsOnSnapshot(head)
       : nowMs >= this.snapshotAtMs && this.needsSnapshot(head);
+    let mark: Mark | null = null;
     if (this.snapshot === null && isWanted) {
+      // A copy that is dated after the snapshot would keep the previous copy from expiring.
+      mark = this.markNow();
       this.snapshot = new StreamUpload(objects, (signal) => this.takeSnapshot(signal));
       void this.snapshot.ended.then(wake);
       // With a new copy, the latest moment depends on nothing older.
@@ -151,7 +166,7 @@ export class Uploader {
       this.registryAtMs = nowMs;
     }
     if (this.registry === null && !this.isRegistryArchived && (isFinal || nowMs >= this.registryAtMs)) {
-      const source = { mark: this.markNow(), term: storeMember.term, chunks: registry.read() };
+      const source = { mark: mark ?? this.markNow(), term: storeMember.term, chunks: registry.read() };
       const upload = new StreamUpload(objects, async () => source);
       this.registry = { upload, version: registry.version() };
       void upload.ended.then(wake);
@@ -280,6 +295,7 @@ export class Uploader {
       head.valueKeys.some(([, untilMs]) => untilMs !== null && untilMs >= snapshot.atMs);
     return (
       snapshot.release !== release ||
+      (objects.secretId !== "" && needsPlain(snapshot)) ||
       snapshot.segments >= segmentsMax ||
       snapshot.logBytes >= Math.max(logBytesMin, 4 * snapshot.bytes) ||
       (hasChanged && ageMs >= Math.min(dayMs, retentionMs / 2)) ||

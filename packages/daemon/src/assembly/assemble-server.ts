@@ -216,7 +216,8 @@ async function assemble(
     health.archive = archiver;
     options.onMember?.(storeMember.member);
     keyring?.attach(storeMember);
-    if (archiver !== null) await archiver.rejectSupersededRestore();
+    if (archiver !== null)
+      await Promise.all([archiver.rejectSupersededRestore(), archiver.rejectPlainText()]);
     const core = new ServerCore({
       storeMember,
       settings,

@@ -34,7 +34,7 @@ export function readEnvironment(environment: Environment): FromEnvironment {
     )) {
       if (!variable.startsWith(prefix) || text === undefined) continue;
       const suffix = variable.slice(prefix.length);
-      // An archive warns if its secret was meant to be set.
+      // An archive rejects a secret that was meant to be set.
       if (text === "" && variable !== "QUORATE_ARCHIVE_SECRET_FILE") continue;
       const flag = findVariable(suffix);
       if (flag === undefined) {

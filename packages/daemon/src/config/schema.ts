@@ -702,7 +702,14 @@ export const schema = [
         name: "archive-secret-file",
         kind: "path",
         feeds: "archive.secret",
-        help: "file with a random text that encrypts the archive; of several lines, the first encrypts and all decrypt",
+        help: "file with a random text that encrypts the archive, which a new archive needs; of several lines, the first encrypts and all decrypt",
+      },
+      {
+        name: "archive-encrypt",
+        kind: "switch",
+        default: "true",
+        feeds: "archive.encrypt",
+        help: "false allows a new archive without a secret; beside a secret, it lets an unencrypted archive continue until all members have that secret",
       },
       {
         name: "archive-lag",

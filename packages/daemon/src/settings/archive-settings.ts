@@ -11,6 +11,7 @@ import type { ReadFile } from "./auth-settings.ts";
 
 const dependentFlags = [
   "archive-secret-file",
+  "archive-encrypt",
   "archive-lag",
   "archive-retention",
   "archive-auto-recover",
@@ -28,6 +29,10 @@ export function readArchive(values: FlagValues, readFile: ReadFile): Pick<Server
     throw configError(`${values.shown(stray)} needs --archive with a bucket or a directory`);
   }
   const path = values.text("archive-secret-file");
+  if (path === "" && values.has("archive-secret-file"))
+    throw configError(
+      "--archive-secret-file or QUORATE_ARCHIVE_SECRET_FILE is empty, as if a variable were unset; give it the path of a file, or leave it out",
+    );
   let text: string | null = "";
   try {
     if (path !== "") text = decodeSavedText(readFile(path));
@@ -44,8 +49,8 @@ export function readArchive(values: FlagValues, readFile: ReadFile): Pick<Server
   return {
     archive: {
       url,
-      // An empty path usually comes from an unset variable, and an undefined secret gets a warning.
-      ...(path !== "" ? { secret: text } : values.has("archive-secret-file") && { secret: undefined }),
+      ...(path !== "" && { secret: text }),
+      ...(values.has("archive-encrypt") && { encrypt: values.isOn("archive-encrypt") }),
       lagMs: values.durationMs("archive-lag"),
       retentionMs: values.durationMs("archive-retention"),
       autoRecover: values.isOn("archive-auto-recover"),

@@ -7,11 +7,14 @@ import { decodeSavedText } from "@quorate/bytes";
 import { parseDaysMs } from "@quorate/foundation";
 import type { ArchiveAccess } from "@quorate/operations";
 import { badArguments, messageOf } from "../command-failure.ts";
-import { type FlagValues, text } from "../flags.ts";
+import { type FlagValues, text, toggle } from "../flags.ts";
 
 export const secretFlag = {
   "archive-secret-file": text("file", "file with the secrets of an encrypted archive, one per line", {
     isNeverEmpty: true,
+  }),
+  "archive-encrypt": toggle("with a secret, false also accepts objects from before the archive had one", {
+    initial: true,
   }),
 } as const;
 
@@ -40,7 +43,7 @@ export function accessOf(args: readonly string[], flags: FlagValues<typeof secre
   }
   if (contents === null)
     throw badArguments(`--archive-secret-file ${path} must be text, with one secret per line`);
-  return { url, secret: contents };
+  return { url, secret: contents, encrypt: flags["archive-encrypt"] };
 }
 
 /** A time needs its zone, because a wrong guess would restore another moment without an error. @throws CommandFailure */

@@ -20,15 +20,25 @@ export async function setArchiveFlags(
     const { flags, directory } = machine;
     flags.set("archive", "s3://memory/first");
     flags.set("archive-lag", `${lagMs}ms`).set("archive-retention", `${retentionMs}ms`);
-    if (!isEncrypted) continue;
     await machine.writeFile(`${directory}/archive-secret`, `${secret}\n`);
-    flags.set("archive-secret-file", `${directory}/archive-secret`);
+    if (isEncrypted) flags.set("archive-secret-file", `${directory}/archive-secret`);
+    else flags.set("archive-encrypt", "false");
   }
 }
 
+/** Gives a plain archive a secret, which each machine has from its next start on. Returns false if it has one already. */
+export function addArchiveSecret(round: Round): boolean {
+  if (flagOf(round, "archive-secret-file") !== "") return false;
+  round.note("the archive gets a secret");
+  for (const { flags, directory } of round.testbed.machines)
+    flags.set("archive-secret-file", `${directory}/archive-secret`);
+  return true;
+}
+
 export function archiveOf(round: Round): ArchiveAccess {
-  const isEncrypted = flagOf(round, "archive-secret-file") !== "";
-  return { url: flagOf(round, "archive"), secret: isEncrypted ? secret : undefined };
+  const url = flagOf(round, "archive");
+  if (flagOf(round, "archive-secret-file") === "") return { url };
+  return { url, secret, encrypt: flagOf(round, "archive-encrypt") !== "false" };
 }
 
 export function archiveMs(round: Round, flag: "lag" | "retention" | "outage-limit"): number {

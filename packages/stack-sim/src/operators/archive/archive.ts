@@ -10,7 +10,7 @@ import { untilHealed } from "../../run/until-healed.ts";
 import { keyFilesOf } from "../encryption/key-files.ts";
 import { differenceToCluster, WriteLedger, writeKeys } from "../recovery/write-ledger.ts";
 import { ArchiveCopy, archiveInvariants } from "./archive-copy.ts";
-import { archiveMs, bucketIsNeeded, setArchiveFlags, weekMs } from "./archive-flags.ts";
+import { addArchiveSecret, archiveMs, bucketIsNeeded, setArchiveFlags, weekMs } from "./archive-flags.ts";
 
 export const archiveOperator: Workload = {
   name: "archive",
@@ -21,6 +21,9 @@ export const archiveOperator: Workload = {
   async run(round) {
     const { random } = round;
     const auditor = new Auditor(round);
+    // The faults restart the members, one after another or together. With automatic recovery, a member that is left out would not serve.
+    const getsSecret =
+      !round.hasFlag("archive-auto-recover") && random.chance(500_000) && addArchiveSecret(round);
     const work = Promise.all([
       writeKeys(round, auditor.ledger, round.signal),
       auditor.keepWaiting(),
@@ -36,6 +39,8 @@ export const archiveOperator: Workload = {
     await work;
     await auditor.untilCaughtUp();
     round.noteEffect("archive");
+    if (getsSecret)
+      round.mark((await auditor.isEncrypted()) ? "encrypted in place" : "secret at some members");
     await auditor.audit();
   },
 };
@@ -113,6 +118,10 @@ class Auditor {
     if (status.spans.length > 1) round.mark("gap");
     if (fromMs > this.firstConfirmedAtMs) round.mark("old moments deleted");
     await this.checkMoment(copy, round.random.pick(status.spans));
+  }
+
+  async isEncrypted(): Promise<boolean> {
+    return (await new ArchiveCopy(this.round, this.application).status())?.isEncrypted === true;
   }
 
   private async checkMoment(copy: ArchiveCopy, { from, to }: ArchiveStatus["spans"][number]): Promise<void> {

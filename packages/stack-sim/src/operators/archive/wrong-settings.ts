@@ -7,6 +7,7 @@ import { settle } from "../self-forming/settling.ts";
 import type { RecoveringCluster } from "./recovering-cluster.ts";
 
 const flag = "archive-secret-file";
+const plainExit = /is not encrypted/;
 
 export async function changeSecretWrongly(cluster: RecoveringCluster): Promise<void> {
   const { round, session, limitMs } = cluster;
@@ -17,6 +18,8 @@ export async function changeSecretWrongly(cluster: RecoveringCluster): Promise<v
   round.note(`${machine.name} restarts with a wrong secret for the archive`);
   await machine.stop("gracefully");
   flags.set(flag, `${directory}/wrong-archive-secret`);
+  const isPlain = flags.delete("archive-encrypt");
+  if (isPlain) machine.expectedExits.add(plainExit);
   machine.start();
   for (const endMs = round.nowMs + 2 * limitMs; round.nowMs < endMs; await round.sleep(limitMs / 4))
     if (await session.passes(machine, "/readyz"))
@@ -27,6 +30,8 @@ export async function changeSecretWrongly(cluster: RecoveringCluster): Promise<v
   await machine.stop("gracefully");
   if (right === undefined) flags.delete(flag);
   else flags.set(flag, right);
+  if (isPlain) flags.set("archive-encrypt", "false");
+  machine.expectedExits.delete(plainExit);
   machine.start();
   await cluster.record.untilServing([machine]);
   await settle(session);

@@ -31,7 +31,7 @@ import type { Round } from "../../run/round.ts";
 const serviceName = "app.default.svc";
 
 /** Short enough that a recovery ends within the time that a pod has to become ready. */
-const podArchive = { url: "s3://memory/pods", autoRecover: true, outageLimitMs: 15_000 };
+const podArchive = { url: "s3://memory/pods", encrypt: false, autoRecover: true, outageLimitMs: 15_000 };
 
 /** How long `join()` holds up an exit. */
 const exitTimeoutMs = 5000;
