@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { ClientError } from "@quorate/client";
+import { LeaseGrantRequest, leaseService } from "@quorate/etcd-api";
 import { guarantee, hanging, type Machine, type Site, scenario, unreachable } from "./site.ts";
 
 const lagMs = 5000;
@@ -145,3 +146,36 @@ describe("writes with automatic recovery", () => {
     assert.equal(await leader.client.counter("ids").next(), 1);
   });
 });
+
+for (const disk of ["lost", "kept"])
+  scenario(
+    `a recovery gives a lease its full TTL, because it may have lost a renewal (a survivor's disk is ${disk})`,
+    async (site) => {
+      site.archive = { autoRecover: true };
+      const machines = site.addGroup("abc");
+      for (const { flags } of machines)
+        flags.set("enable-lease-checkpoint", "true").set("lease-checkpoint-interval", "100s");
+      await Promise.all(machines.map((machine) => machine.start()));
+      const leader = await site.leaderOf(machines);
+      const survivor = machines.find((one) => one !== leader) ?? assert.fail();
+      const { id } = await leader.client.rpc(
+        leaseService.methods.leaseGrant,
+        LeaseGrantRequest.create({ ttl: 600 }),
+      );
+      const checkpointOf = ({ running }: Machine): number | undefined =>
+        [...running.storeMember.store.leases.leases()].find((one) => one.id === id)?.remainingTtlSeconds;
+      await site.until(() => (checkpointOf(survivor) || 600) < 550, 300_000);
+      await survivor.client.maintenance.waitForArchive();
+      for (const machine of machines) machine.kill();
+      if (disk === "lost") await survivor.wipe();
+      void survivor.start();
+      await site.until(
+        () =>
+          site.head.generation === 2 &&
+          survivor.server !== null &&
+          site.head.tip.cluster === site.head.cluster,
+        200_000,
+      );
+      assert.equal(checkpointOf(survivor), 0);
+    },
+  );

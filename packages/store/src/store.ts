@@ -764,6 +764,13 @@ export class Store {
     this.placeMoved = true;
   }
 
+  /** Gives every lease its full TTL again. Like {@link leap}, it is only for the first state of a cluster. @internal */
+  clearLeaseCheckpoints(): void {
+    const { lessor } = this.state;
+    for (const lease of lessor.leases())
+      if (lease.remainingTtlSeconds !== 0) lessor.set({ ...lease, remainingTtlSeconds: 0 });
+  }
+
   /** Takes time from every lease, as a checkpoint does. Like {@link leap}, it is only for the first state of a cluster. @internal */
   ageLeases(seconds: number): void {
     const { lessor } = this.state;
