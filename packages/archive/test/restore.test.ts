@@ -638,3 +638,18 @@ scenario("an empty copy of the registry yields nothing to import", async (site) 
   });
   assert.deepEqual(chunks, []);
 });
+
+scenario("restore: the history stays, and the lost revisions count as compacted", async (site) => {
+  await lostCluster(site);
+  const next = site.add("b");
+  await next.restore({ to: 3 });
+  await next.start();
+  const { client } = next;
+  const { revision } = await client.put("d", "v");
+  assert.deepEqual(
+    [(await client.get("a", { revision: 2 }))?.text(), await client.get("b", { revision: 2 })],
+    ["v", null],
+  );
+  for (const lost of [4, revision - 2])
+    await assert.rejects(client.get("a", { revision: lost }), { code: "compacted" });
+});

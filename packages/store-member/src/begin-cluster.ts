@@ -7,7 +7,7 @@
  * | snapshot restore, rescue, force; a new cluster of `join()` | `clock`: the first leader's time in microseconds. The history stays |
  * | the first three, with an operator's number | `skip`: that number, as in etcd |
  * | temporary founders | `skip`: the time in microseconds |
- * | archive restore, archive continue | `ceiling`: from the archive's head, or the time in microseconds |
+ * | archive restore, archive continue | `ceiling`: from the archive's head, or the time in microseconds. An operator's restore keeps the history |
  * | best survivor | `ceiling`: the time in microseconds; in case that clock is slow, `skip`: 100,000 per second of the grace period |
  *
  * Data cannot know of a recovery that came after them, so only the clock orders repeated recoveries. The first state also marks the
@@ -21,7 +21,7 @@ import type { Store } from "@quorate/store";
 export type TokenFloor =
   | "clock"
   | { readonly skip: number }
-  | { readonly ceiling: number; readonly skip?: number };
+  | { readonly ceiling: number; readonly skip?: number; readonly keepsHistory?: boolean };
 
 /**
  * What predecessors may have acknowledged that the store lacks. With `recent-writes`, the batches of counters are not among it, because they
@@ -43,8 +43,8 @@ export function floorOf(bumpRevision: number | undefined): TokenFloor {
 }
 
 /**
- * Makes a store the first state of a successor. A number as the floor raises the revision and compacts the history, unless it is 0. The
- * change is in memory, and becomes durable with the successor's first snapshot. Returns the revision of the data.
+ * Makes a store the first state of a successor. A number as the floor raises the revision and compacts the history, unless it is 0 or
+ * `keepsHistory` is set. The change is in memory, and becomes durable with the successor's first snapshot. Returns the revision of the data.
  * @throws MemberError `invalid` if the floor is not a whole number, or too large
  * @internal
  */
@@ -81,7 +81,7 @@ function leapTo(store: Store, floor: Exclude<TokenFloor, "clock">): void {
       "invalid",
       `the revision cannot be bumped by ${revisions}: give a whole number from 0 to ${most}`,
     );
-  store.leap(revisions);
+  store.leap(revisions, "ceiling" in floor && floor.keepsHistory === true);
 }
 
 /** The sum of two times would be decades ahead, so that the next recovery from older data would lower the tokens. */

@@ -36,7 +36,7 @@ import { type Decryptor, keyMissing, makeDecryptor, type ValueKeys } from "./enc
 import { type EncryptionState, missingKey } from "./encryption/encryption-state.ts";
 import { findUnswept, isStale, type SweepPortion } from "./encryption/sweep.ts";
 import { generationPointerKey, sidecarKey } from "./keys/key-layout.ts";
-import { clockRevisionMin } from "./keys/key-space.ts";
+import { clockRevisionMin, isPassedOver } from "./keys/key-space.ts";
 import type { KeyValue } from "./keys/key-value.ts";
 import { type LessorView, leaseKeysJob } from "./keys/lessor.ts";
 import { changesForRows } from "./keys/row-tables.ts";
@@ -717,9 +717,10 @@ export class Store {
 
   /**
    * Skips revisions and discards all history, for a state restored from a backup. Clients that saw later revisions then
-   * never see the same numbers with different contents, and watches learn that they missed events.
+   * never see the same numbers with different contents, and watches learn that they missed events. With `keepsHistory`,
+   * a skip into the range of the clock discards nothing, and only the skipped revisions count as compacted.
    */
-  leap(revisions: number): void {
+  leap(revisions: number, keepsHistory = false): void {
     this.assertUsable();
     invariant(
       Number.isSafeInteger(revisions) && revisions > 0,
@@ -728,8 +729,14 @@ export class Store {
     );
     const { counters } = this.state.keys;
     counters.revision += revisions;
-    counters.compactRevision = counters.revision;
+    // Reads and watches recognize skipped revisions only in the range of the clock.
+    if (!keepsHistory || counters.revision < clockRevisionMin) counters.compactRevision = counters.revision;
     this.placeMoved = true;
+  }
+
+  /** Whether no key has changed since a skip of revisions, or since a compaction of the whole history. @internal */
+  get lacksPreviousRevision(): boolean {
+    return this.revision === this.compactRevision || isPassedOver(this.state.keys, this.revision - 1);
   }
 
   /**

@@ -128,8 +128,8 @@ export class Archiver {
   async rejectSupersededRestore(): Promise<void> {
     const { objects, host } = this.context;
     const { member, store } = this.storeMember;
-    // A restore raises the revision and compacts the history.
-    const isUnused = store.revision >= restoredRevisionMin && store.revision === store.compactRevision;
+    // A restore skips revisions.
+    const isUnused = store.revision >= restoredRevisionMin && store.lacksPreviousRevision;
     if (this.leaseMs !== null || !isUnused || member.members().length > 1) return;
     const over = new AbortController();
     const reading = objects.retrying(() => new Ownership(objects).read(), over.signal).catch(() => null);
