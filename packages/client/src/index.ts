@@ -37,6 +37,7 @@ export type {
   OwnerOptions,
 } from "./coordination/mutex.ts";
 export type { MutexOwner } from "./coordination/owned-locks.ts";
+export type { AcquireOptions, Permit } from "./coordination/permit.ts";
 export type { RateLimiter, RateLimitOptions, RateLimitResult } from "./coordination/rate-limiter.ts";
 export type { Job, JobContext } from "./coordination/schedule/local-run.ts";
 export type { Schedule } from "./coordination/schedule/schedule.ts";
@@ -51,7 +52,7 @@ export type { ScheduleRun } from "./coordination/schedule/schedule-state.ts";
 export type { ScheduleInfo, ScheduleStatus } from "./coordination/schedule/schedule-status.ts";
 export type { Schedules, StoredScheduleOptions } from "./coordination/schedule/schedules.ts";
 export type { ScheduleTime } from "./coordination/schedule/timing.ts";
-export type { AcquireOptions, Permit, Semaphore, SemaphoreOptions } from "./coordination/semaphore.ts";
+export type { Semaphore, SemaphoreOptions } from "./coordination/semaphore.ts";
 export type { MapChange, MapWriteOptions, SharedMap, SharedMapOptions } from "./coordination/shared-map.ts";
 export type {
   Singleton,

@@ -8,8 +8,8 @@
 import type { Compare } from "@quorate/etcd-api";
 import { onAbort } from "../abort.ts";
 import { ClientError } from "../client-error.ts";
+import type { Permit } from "./permit.ts";
 import type { Taken } from "./scoped-work.ts";
-import type { Permit } from "./semaphore.ts";
 
 /** The names of a mutex that this process holds together. Disposing of it releases them. */
 export type MultiPermit = AsyncDisposable & {

@@ -22,8 +22,8 @@ import { busyError, explain } from "./errors.ts";
 import { readRequest } from "./key-layout.ts";
 import { combinePermits, type MultiPermit, releaseAll, withFences } from "./multi-permit.ts";
 import { deleteLock, isLockOf, readFirstKeys, writeLocks } from "./owned-locks.ts";
+import { type AcquireOptions, type Permit, PermitSource } from "./permit.ts";
 import { lossOf, runScoped, type Scope, type Taken } from "./scoped-work.ts";
-import { type AcquireOptions, type Permit, Semaphore } from "./semaphore.ts";
 import { callTimeoutMsMin } from "./semaphore-queue.ts";
 
 /** Options of `mutex`. */
@@ -62,8 +62,6 @@ export type OwnerOptions = {
  */
 export type OwnedLock<Held = Permit> = Pick<Held, keyof Held & ("fencingToken" | "fencingTokens" | "held")>;
 
-type Part = { readonly prefix: string; readonly semaphore: Semaphore };
-
 /** The limits of one call, which all its names share. */
 type Wait = { readonly waitMs: number; readonly endMs: number; readonly signal: AbortSignal | undefined };
 
@@ -84,7 +82,7 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
   private readonly coordinator: Coordinator;
   private readonly isList: boolean;
   private readonly subject: string;
-  private readonly parts: readonly Part[];
+  private readonly parts: readonly PermitSource[];
   private readonly prefixes: readonly string[];
 
   /** Use `client.mutex`. */
@@ -95,10 +93,9 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
     const ttlSeconds = coordinator.ttlSeconds(options.ttlSeconds);
     this.coordinator = coordinator;
     this.subject = `mutex ${this.names.map((name) => `"${name}"`).join(", ")}`;
-    this.parts = this.names.map((name) => ({
-      prefix: `${coordinator.keyOf("semaphore", name)}/`,
-      semaphore: new Semaphore(coordinator, name, { limit: 1, ttlSeconds }, "mutex"),
-    }));
+    this.parts = this.names.map(
+      (name) => new PermitSource(coordinator, name, { kind: "mutex", limit: 1, ttlSeconds }),
+    );
     this.prefixes = this.parts.map(({ prefix }) => prefix);
   }
 
@@ -263,11 +260,11 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
       if (isRefused && next === passed) throw this.busy(wait);
       if (wait.waitMs === 0 && keys.some((key, at) => key !== null && !isOwn(key, at))) throw this.busy(wait);
       [passed, isRefused] = [next, false];
-      const part = this.parts[next] as Part;
+      const part = this.parts[next] as PermitSource;
       const ended = new AbortController();
       const shared = new AbortController();
       const watchQueue = async (): Promise<void> => {
-        if (await Semaphore.queueOf(part.semaphore).untilOwned(owner, revision, ended.signal)) shared.abort();
+        if (await part.queue.untilOwned(owner, revision, ended.signal)) shared.abort();
       };
       if (isReentrant)
         onAbort(
@@ -292,7 +289,7 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
 
   /** Waits for one name. Resolves to null if one of the `earlier` permits ends, or at the signal of `forOwner`. */
   private async takePart(
-    { semaphore }: Part,
+    part: PermitSource,
     wait: Wait,
     earlier: readonly Taken<Permit>[],
     scope: Scope | null,
@@ -310,7 +307,7 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
     const signal = canceled?.signal ?? wait.signal;
     const options: AcquireOptions = { waitMs: this.leftMs(wait), ...(signal && { signal }) };
     try {
-      return await Semaphore.take(semaphore, options, scope, forOwner?.owner);
+      return await part.take(options, scope, forOwner?.owner);
     } catch (error) {
       if (isTaken(error)) throw this.busy(wait);
       if (toClientError(error).code !== "canceled" || wait.signal?.aborted) throw error;

@@ -1,0 +1,155 @@
+/**
+ * The permits of one name, from the request to the release. A semaphore has one such name, and a mutex one or several.
+ */
+
+import { Cancellation, onAbort } from "../abort.ts";
+import { checkInteger, checkOptions, checkSignal, type Rules } from "../arguments.ts";
+import { canceledError } from "../calls/endpoint.ts";
+import { ClientError, closedError } from "../client-error.ts";
+import { type QueueKey, watchAfterMs } from "../locks/queue-key.ts";
+import type { Coordinator } from "./coordinator.ts";
+import { busyError, explain, lostError } from "./errors.ts";
+import { createHold, type Hold } from "./hold.ts";
+import type { Scope, Taken } from "./scoped-work.ts";
+import { callTimeoutMsMin, SemaphoreQueue } from "./semaphore-queue.ts";
+
+/** Options of `acquire` and `run`. */
+export type AcquireOptions = {
+  /** The number of permits to take at once, up to `limit`. Default: 1. */
+  readonly weight?: number;
+  /** How long to wait for other holders before the call fails with `busy`. 0 tries once. Default: no limit. */
+  readonly waitMs?: number;
+  /** Cancels the wait with ClientError `canceled`. Default: none. */
+  readonly signal?: AbortSignal;
+};
+
+/** Permits that this process holds. Disposing of them releases them. */
+export type Permit = Hold &
+  AsyncDisposable & {
+    /** The number of permits that were taken. */
+    readonly weight: number;
+    /** Gives the permits back. Never rejects: without a quorum, the client repeats the release until it succeeds. */
+    release(): Promise<void>;
+  };
+
+/** The checked settings of a {@link PermitSource}. */
+export type PermitSettings = {
+  readonly kind: "semaphore" | "mutex";
+  readonly limit: number;
+  readonly ttlSeconds: number;
+};
+
+const acquireOptionNames: Rules<AcquireOptions> = { weight: true, waitMs: true, signal: true };
+
+/** How long a closing client waits for the work of `run` to end. */
+const stopTimeoutMs = 5_000;
+
+/** See the top of this file. */
+export class PermitSource {
+  /** The start of the name's keys. */
+  readonly prefix: string;
+  readonly subject: string;
+  readonly queue: SemaphoreQueue;
+  private readonly coordinator: Coordinator;
+  private readonly limit: number;
+  private readonly ttlSeconds: number;
+
+  /** Throws ClientError `invalid`, `closed`. */
+  constructor(coordinator: Coordinator, name: string, { kind, limit, ttlSeconds }: PermitSettings) {
+    this.prefix = `${coordinator.keyOf("semaphore", name)}/`;
+    this.subject = `${kind} "${name}"`;
+    this.queue = coordinator.share(this.prefix, () => new SemaphoreQueue(coordinator, this.prefix));
+    this.coordinator = coordinator;
+    this.limit = limit;
+    this.ttlSeconds = ttlSeconds;
+  }
+
+  /** Waits for permits. `work` is null if the program releases them. Throws as `Semaphore.acquire` does. */
+  async take(options: AcquireOptions, work: Scope | null, owner?: string): Promise<Taken<Permit>> {
+    checkOptions("acquire", options, acquireOptionNames);
+    const { coordinator, queue, limit } = this;
+    const weight = checkInteger("weight", options.weight ?? 1, 1, limit);
+    const { waitMs = Number.POSITIVE_INFINITY, signal } = options;
+    checkSignal(signal);
+    if (waitMs !== Number.POSITIVE_INFINITY) checkInteger("waitMs", waitMs, 0);
+    const canceled = new Cancellation();
+    const acquired = Promise.withResolvers<Permit | null>();
+    let isReleased = false;
+    const remove = coordinator.add("rest", {
+      async stop() {
+        canceled.abort(closedError());
+        const permit = await acquired.promise;
+        if (permit !== null && work !== null)
+          work.wasCutShort = !(await coordinator.settlesWithin(work.finished, stopTimeoutMs)) && !isReleased;
+        await permit?.release();
+      },
+    });
+    const forget = onAbort(signal, () => signal && canceled.abort(canceledError(signal, null)));
+    try {
+      const queueKey = await queue.local.acquire({
+        recipe: queue.recipeFor({ weight, limit, ttlSeconds: this.ttlSeconds, owner }),
+        weight,
+        limit,
+        waitMs,
+        refusal: () => this.refusal(weight, waitMs),
+        timeoutMs: Math.min(coordinator.caller.settings.requestTimeoutMs, Math.max(callTimeoutMsMin, waitMs)),
+        cancellation: canceled,
+        hasSignal: Boolean(signal),
+      });
+      const permit = this.permitOf(queueKey, weight, canceled, () => {
+        isReleased = true;
+        remove();
+      });
+      acquired.resolve(permit);
+      queueKey.isVerified = work !== null;
+      queueKey.isScoped = work !== null;
+      return { permit, lateLoss: () => this.lateLoss(queueKey, work) };
+    } catch (cause) {
+      acquired.resolve(null);
+      remove();
+      throw canceled.reason ?? explain(cause, this.subject);
+    } finally {
+      forget();
+    }
+  }
+
+  private refusal(weight: number, waitMs: number): ClientError {
+    const permits = weight === 1 ? "a permit" : `${weight} permits`;
+    return busyError(
+      `${this.subject} is busy: ${permits} of ${this.limit} did not become free within ${waitMs} ms`,
+    );
+  }
+
+  private lateLoss(queueKey: QueueKey, work: Scope | null): ClientError | null {
+    if (queueKey.wasGone) return this.deletedError();
+    if (work?.wasCutShort !== true) return null;
+    const why = new Error(`its work ran for more than ${stopTimeoutMs} ms after the client began to close`);
+    return lostError(`a permit of ${this.subject}`, why);
+  }
+
+  private deletedError(): ClientError {
+    return lostError(`a permit of ${this.subject}`, new Error("its key was deleted"));
+  }
+
+  /** `closing` is aborted when the client closes. */
+  private permitOf(queueKey: QueueKey, weight: number, closing: Cancellation, finish: () => void): Permit {
+    const { key, createRevision, lease } = queueKey;
+    const subject = `a permit of ${this.subject}`;
+    const { hold, end } = createHold(subject, key, createRevision, lease);
+    let releasing: Promise<void> | null = null;
+    const release = (): Promise<void> => {
+      end(new ClientError("closed", `${subject} was released`));
+      releasing ??= queueKey.withdraw(false).then(finish);
+      return releasing;
+    };
+    queueKey.whenOutdated((reason) => end(lostError(subject, reason)));
+    queueKey.whenLost((reason) => {
+      end(lease.signal.aborted ? lostError(subject, reason) : this.deletedError());
+      void release();
+    });
+    const watchKey = (): void => void this.queue.watch(queueKey, hold.signal);
+    onAbort(hold.signal, this.coordinator.clock.setTimer(watchKey, watchAfterMs));
+    onAbort(closing.signal, () => end(closedError()));
+    return { ...hold, weight, release, [Symbol.asyncDispose]: release };
+  }
+}
