@@ -19,6 +19,7 @@ import { isFailing, isHung, newState, type ScheduleRules } from "./schedule-rule
 import { ScheduleRunner, type ScheduleSource } from "./schedule-runner.ts";
 import { dateOf, isSameTiming, type ScheduleState, scheduleKeys } from "./schedule-state.ts";
 import type { ScheduleKeys } from "./schedule-status.ts";
+import { writeTimeoutMs } from "./write-batcher.ts";
 
 /** What a declaration consists of. */
 export type DeclarationDeps = {
@@ -44,6 +45,8 @@ export class Declaration implements ScheduleSource {
   private readonly deps: DeclarationDeps;
   private readonly hub: ScheduleHub;
   private readonly subject: string;
+  private readonly listing: Listing;
+  private readonly withdrawn: Promise<void>;
   private readonly declaredAtMs: number;
   /** A removal after this revision applies to this declaration; 0 until it is known. */
   private declaredAt = 0;
@@ -64,10 +67,14 @@ export class Declaration implements ScheduleSource {
     this.declaredAtMs = coordinator.wallMs();
     const { ttlSeconds } = settings;
     const listing = new Listing({ coordinator, hub, prefix, ttlSeconds, onLost: () => this.runner.wake() });
+    const remove = coordinator.add("jobs", this);
+    this.listing = listing;
     this.runner = new ScheduleRunner({
       ...{ coordinator, hub, source: this, listing, owner, name, subject, prefix, settings },
+      ...{ shift: 0, doneMs: 0, handler: undefined },
       job: (context) => coordinator.jobs.call(owner, () => job(context)),
     });
+    this.withdrawn = this.runner.stopped.then(() => listing.withdraw()).then(remove);
     if (Declaration.running(coordinator, name).length > 0)
       emitWarning(
         `${subject} is already declared on this client, and each slot runs only one of the jobs: the latest, if they have the same times; stop the earlier schedule first, or use another name`,
@@ -95,6 +102,12 @@ export class Declaration implements ScheduleSource {
   /** The names that a client has declared. */
   static names(coordinator: Coordinator): Iterable<string> {
     return declarationsOf(coordinator).keys();
+  }
+
+  /** Implements `Schedule.stop`, and always waits for the jobs. */
+  async stop(): Promise<void> {
+    await this.runner.stop();
+    await this.withdrawn;
   }
 
   /** The record that this declaration would create. */
@@ -178,6 +191,18 @@ export class Declaration implements ScheduleSource {
   mayClaim(): boolean {
     const running = Declaration.running(this.deps.coordinator, this.deps.name);
     return running.findLast(({ rules }) => isSameTiming(rules, this.rules)) === this;
+  }
+
+  updateListing(isListed: boolean): Promise<void> | null {
+    return isListed === this.runner.isStopping ? this.setListed(!isListed) : null;
+  }
+
+  /** Puts or deletes this replica's candidate key, and waits until the mirror shows that. */
+  private async setListed(isListed: boolean): Promise<void> {
+    const { runner, listing } = this;
+    const candidate = await listing.setListed(isListed, runner.closed);
+    if (candidate !== null)
+      await runner.until(() => candidate.isListed === isListed || !candidate.lease.isHeld(), writeTimeoutMs);
   }
 
   private async checkName(): Promise<void> {

@@ -214,7 +214,7 @@ export class ScheduleHandler implements AsyncDisposable {
     const runner = new ScheduleRunner({
       ...{ coordinator, hub, listing, settings, name, prefix, owner: this, subject: `schedule "${name}"` },
       source: this.sourceOf(prefix, createRevision),
-      handler: { name: this.name, shift: hashOf(name), doneMs },
+      ...{ handler: this.name, shift: hashOf(name), doneMs },
       job: (context, { argument = null }) =>
         coordinator.jobs.call(this, () =>
           this.job({ ...context, name, argument: structuredClone(argument) }),
@@ -242,6 +242,7 @@ export class ScheduleHandler implements AsyncDisposable {
       keptMs: () => keptMs,
       isOver: () => (this.entries.get(prefix)?.dueAtMs ?? 0) > this.coordinator.wallMs(),
       mayClaim: () => true,
+      updateListing: () => null,
     };
   }
 

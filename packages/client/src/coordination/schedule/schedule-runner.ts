@@ -64,6 +64,8 @@ export type ScheduleSource = {
   isOver(state: ScheduleState | null, rules: ScheduleRules): boolean;
   /** Whether this runner may start runs. */
   mayClaim(): boolean;
+  /** Called between steps. Returns the change of the candidate key for which the runner waits, if any. Throws ClientError. */
+  updateListing(isListed: boolean): Promise<void> | null;
 };
 
 /** What the loop needs from its schedule. */
@@ -71,9 +73,14 @@ export type RunnerDeps = {
   readonly coordinator: Coordinator;
   readonly hub: ScheduleHub;
   readonly source: ScheduleSource;
+  /** The owner puts and withdraws the candidate key. */
   readonly listing: Listing;
-  /** Set for a stored schedule. The handler keeps the listing, and its schedules rotate the candidates by their `shift`. */
-  readonly handler?: { readonly name: string; readonly shift: number; readonly doneMs: number };
+  /** Rotates the order of the candidates. */
+  readonly shift: number;
+  /** The first value of `doneUntilMs`. */
+  readonly doneMs: number;
+  /** The handler's name in the reports of runs, if the schedule is stored. */
+  readonly handler: string | undefined;
   readonly name: string;
   readonly subject: string;
   readonly prefix: string;
@@ -94,13 +101,15 @@ const ranksMax = 3;
 export class ScheduleRunner {
   /** Aborted when the stop is complete, or the client closed. */
   readonly closed: AbortSignal;
+  /** Resolves when the stop is complete. The runner also stops by itself, when its schedule is over. */
+  readonly stopped: Promise<void>;
   private readonly deps: RunnerDeps & RunDeps;
   private readonly hub: ScheduleHub;
   private readonly closing = new AbortController();
   /** Attempts on this replica by ID, until they have ended here and in the record. */
   private readonly runs = new Map<string, LocalRun>();
   private readonly running: Promise<void>;
-  private readonly remove: () => void;
+  private readonly noteStopped: () => void;
   private readonly wakeups: Wakeups;
   private claims: Claims | null = null;
   private parsed: {
@@ -122,16 +131,15 @@ export class ScheduleRunner {
   /** The kind of the latest reported problem, which is not reported again until a write has succeeded. */
   private reported = "";
 
-  /** Throws ClientError `closed`, `busy`. */
   constructor(deps: RunnerDeps) {
     const { coordinator, subject, prefix, settings } = deps;
     const report = (error: unknown): void => coordinator.report(subject, error, settings.onError);
     this.closed = this.closing.signal;
     this.deps = { ...deps, closed: this.closed, report };
     this.hub = deps.hub;
-    this.doneMs = deps.handler?.doneMs ?? 0;
+    this.doneMs = deps.doneMs;
     this.wakeups = new Wakeups(coordinator.clock, this.closed);
-    this.remove = coordinator.add("jobs", this);
+    ({ promise: this.stopped, resolve: this.noteStopped } = Promise.withResolvers<void>());
     const unfollow = this.hub.follow(prefix, () => this.wake());
     const forget = onAbort(coordinator.caller.lifetime, () => this.closing.abort());
     onAbort(this.closed, () => {
@@ -154,6 +162,11 @@ export class ScheduleRunner {
   /** Makes the loop take a step. */
   wake(): void {
     this.wakeups.wake();
+  }
+
+  /** Resolves when the condition holds at a wake-up, or after the time. */
+  until(condition: () => boolean, timeoutMs: number): Promise<void> {
+    return this.wakeups.until(condition, timeoutMs);
   }
 
   /** Implements `Schedule.stop`, and always waits for the jobs. */
@@ -180,8 +193,7 @@ export class ScheduleRunner {
     this.closing.abort();
     abortRuns();
     await this.running;
-    if (this.deps.handler === undefined) await this.deps.listing.withdraw();
-    this.remove();
+    this.noteStopped();
   }
 
   private async run(): Promise<void> {
@@ -219,7 +231,7 @@ export class ScheduleRunner {
     const hasFailed = ownFailure !== null && parsed?.state.history.some((run) => runId(run) === ownFailure);
     if (hasFailed === true && candidate?.rivals.includes(this.deps.coordinator.replica) === true)
       return ranksMax;
-    return candidate?.rank(parsed?.failed ?? [], this.deps.handler?.shift ?? 0) ?? ranksMax;
+    return candidate?.rank(parsed?.failed ?? [], this.deps.shift) ?? ranksMax;
   }
 
   private get isBusy(): boolean {
@@ -240,7 +252,7 @@ export class ScheduleRunner {
   /** Does what is due, or waits for a change. Resolves to false when a stop is complete. */
   private async advance(): Promise<boolean> {
     const { hub } = this;
-    const { coordinator, prefix, source, listing, handler } = this.deps;
+    const { coordinator, prefix, source, listing } = this.deps;
     const hasNews = this.wakeups.since();
     if (!hub.isLoaded(prefix)) {
       if (this.stopping !== null) return false;
@@ -269,12 +281,15 @@ export class ScheduleRunner {
     const waitMs = this.waitBefore(step, state, rules);
     // The record of a date expires, so a late write that creates it could run the date again. The candidate key guards it.
     const needsListing = step.claimed !== null || (state === null && dateOf(rules) !== null);
-    if (waitMs <= 0 && (isListed || !needsListing)) await this.write(step, state, rules);
-    else if (handler === undefined && isListed !== (this.stopping === null)) await this.setListed(!isListed);
+    const change =
+      waitMs <= 0 && (isListed || !needsListing)
+        ? this.write(step, state, rules)
+        : source.updateListing(isListed);
+    if (change !== null) await change;
     else {
       this.checkClock(step.state, nowMs);
       const dueInMs = Math.min(waitMs, (step.wakeAtMs ?? Number.POSITIVE_INFINITY) - nowMs);
-      // A step that is due waits for the handler's listing.
+      // A step that is due waits for the owner's listing.
       const sleepMs = waitMs <= 0 ? sleepMsMax : Math.min(sleepMsMax, dueInMs);
       await this.until(hasNews, wallSleepMs(coordinator.clock, sleepMs));
     }
@@ -394,15 +409,8 @@ export class ScheduleRunner {
     const { coordinator, name, handler } = this.deps;
     const { onRun } = coordinator.caller.settings.coordination;
     if (onRun === undefined) return;
-    const call = async (): Promise<unknown> => onRun(name, toRun(structuredClone(run), handler?.name));
+    const call = async (): Promise<unknown> => onRun(name, toRun(structuredClone(run), handler));
     call().catch((error: unknown) => coordinator.report("coordination.onRun", error));
-  }
-
-  /** Puts or deletes this replica's candidate key, and waits until the mirror shows that. */
-  private async setListed(isListed: boolean): Promise<void> {
-    const candidate = await this.deps.listing.setListed(isListed, this.closed);
-    if (candidate !== null)
-      await this.until(() => candidate.isListed === isListed || !candidate.lease.isHeld(), writeTimeoutMs);
   }
 
   /** Starts the attempts that the record gives to this replica, and ends those that it no longer does. */
@@ -473,10 +481,6 @@ export class ScheduleRunner {
     const text = `${subject} is claimed up to ${new Date(cursor).toISOString()}, which is in this replica's future`;
     const remedy = `check the clocks of this replica and of ${history[0]?.replica ?? "the others"}; to start afresh, delete the key ${prefix}${scheduleKeys.state}`;
     this.reportOnce("clock", new ClientError("failed-precondition", text, { remedy }));
-  }
-
-  private until(condition: () => boolean, timeoutMs: number): Promise<void> {
-    return this.wakeups.until(condition, timeoutMs);
   }
 
   private reportOnce(kind: string, error: ClientError): void {

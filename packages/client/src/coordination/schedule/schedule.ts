@@ -95,9 +95,9 @@ export class Schedule implements AsyncDisposable {
    * of those jobs awaits this call, the call resolves at once. Never rejects.
    */
   stop(): Promise<void> {
-    const { runner } = this.declaration;
-    onAbort(runner.closed, () => this.stopped.abort());
-    return this.coordinator.jobs.waitUnlessAwaited(runner.stop(), this);
+    const { declaration } = this;
+    onAbort(declaration.runner.closed, () => this.stopped.abort());
+    return this.coordinator.jobs.waitUnlessAwaited(declaration.stop(), this);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
