@@ -98,7 +98,7 @@ export class Client implements AsyncDisposable {
       caller,
       watches: this.coordinator.watches,
       leasePool: new LeasePool(caller, this.coordinator.leases, "lock"),
-      beforeClose: (stop) => this.coordinator.add("rest", { stop }),
+      closing: this.coordinator.shutdown,
     };
     this.cluster = new Cluster(caller);
     this.maintenance = new Maintenance(caller);
@@ -120,6 +120,11 @@ export class Client implements AsyncDisposable {
   /** See `Caller.noteLoss`. @internal */
   static noteGap(client: Client, untilMs: number): void {
     client.caller.noteLoss(untilMs);
+  }
+
+  /** Whether a callback still runs under a hold. @internal */
+  static hasRunningWork(client: Client): boolean {
+    return !client.coordinator.shutdown.work.isEmpty;
   }
 
   /** @internal */
@@ -271,7 +276,7 @@ export class Client implements AsyncDisposable {
    * with the error of `work`, or with `lease-lost` if the lock was lost before `work` finished. An error of `work` is then the `cause`.
    */
   withLock<T>(name: Bytes, work: (lock: Lock) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
-    return withLock(this.deps, name, work, options);
+    return withLock(this.deps, this.coordinator.shutdown, name, work, options);
   }
 
   /** Joins a leader election and resolves when elected. Observers see `value` as the leader's value. */
@@ -409,14 +414,15 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Closes the client. Singletons, schedules and permits stop first, and pass to other replicas. Then watches end, and pending calls
-   * fail with `closed`. Leases from `lease`, held locks and leaderships are not released: they expire after their TTL. A job or a
-   * task may await this call, which then resolves when the other schedules and singletons have stopped.
+   * Closes the client. It starts nothing new, aborts the signals of singletons, permits and `withLock`, and waits for their work and for
+   * scheduled jobs. Each hold is renewed until its work ends, and then passes on. A permit from `acquire` is awaited for one TTL at most.
+   * Then watches end, and pending calls fail with `closed`. What `lease`, `lock` and `campaign` have returned expires after its TTL.
+   * A callback may await this call, which then resolves when all other work has ended.
    */
   async close(): Promise<void> {
     const stopping = this.coordinator.stop(this.deps.leasePool);
     if (stopping === null) return this.destroy();
-    await this.coordinator.jobs.waitUnlessAwaited(stopping.then(() => this.destroy()));
+    await this.coordinator.shutdown.work.waitUnlessAwaited(stopping.then(() => this.destroy()));
   }
 
   /**

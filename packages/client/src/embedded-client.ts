@@ -46,6 +46,11 @@ export function observe(client: Client, observer: Observer): void {
   Client.observe(client, observer);
 }
 
+/** Whether a callback still runs under a hold, as after a `stopTimeoutMs`. */
+export function hasRunningWork(client: Client): boolean {
+  return Client.hasRunningWork(client);
+}
+
 /** What a member knows of the validity of its clients' holds. */
 export type HoldNotice = {
   /** The cluster has skipped revisions: tokens below this one were issued before that, and outside resources may reject them. */

@@ -1,24 +1,23 @@
 /**
- * What the coordination primitives of one client share: their keys, their leases, error reports and shutdown.
+ * What the coordination primitives of one client share: their keys, their leases and error reports.
  */
 
 import { inspect } from "node:util";
-import { type Clock, isError, pause } from "@quorate/foundation";
+import { type Clock, isError } from "@quorate/foundation";
 import { checkFunction, checkInteger, checkText } from "../arguments.ts";
 import type { Random } from "../backoff.ts";
 import type { Caller } from "../calls/caller.ts";
 import { ClientError, closedError } from "../client-error.ts";
-import { hasFakeDate, waitClock } from "../fake-timers.ts";
+import { hasFakeDate } from "../fake-timers.ts";
 import { LeaseHub } from "../leases/lease.ts";
 import { SharedLeases } from "../leases/shared-leases.ts";
 import { LeasePool } from "../locks/lease-pool.ts";
-import { ShortLivedSet } from "../short-lived.ts";
 import { emitWarning } from "../warning.ts";
 import { WatchHub } from "../watches/watch-hub.ts";
 import { messageWithCauses } from "./errors.ts";
 import { HistoryLimit } from "./history-limit.ts";
 import { escapeName, type Kind } from "./key-layout.ts";
-import { type JobOwner, RunningJobs } from "./running-jobs.ts";
+import { Shutdown } from "./shutdown.ts";
 
 /** Receives the errors of background work. */
 export type ErrorListener = (error: Error) => unknown;
@@ -29,18 +28,13 @@ export type Observer = {
   readonly onUnhandled: (text: string, stack: string | undefined) => void;
   /** Called while a schedule's record shows that it is failing, and once when that ends. */
   readonly onScheduleHealth: (name: string, isFailing: boolean) => void;
+  /** Called, in place of a process warning, when a close has been waiting for some seconds. */
+  readonly onCloseWaits: (text: string) => void;
 };
-
-/** A primitive with background work, which ends before the client closes. `stop` never rejects. */
-export type Task = { stop(): Promise<void> };
-
-/** Jobs stop first, and may use the other primitives until they have ended. */
-type Phase = "jobs" | "rest";
 
 /** A holder gives up after this share of its TTL, so that its clock may run 5 % slower than the leader's. */
 export const trustedTtlShare = 0.95;
 export const nameLengthMax = 200;
-const tasksMax = 250_000;
 const sharedMax = 10_000;
 
 /** The context of a client's primitives. */
@@ -51,7 +45,7 @@ export class Coordinator {
   readonly sharedLeases: SharedLeases;
   readonly leasePool: LeasePool;
   readonly history: HistoryLimit;
-  readonly jobs: RunningJobs;
+  readonly shutdown: Shutdown;
   readonly clock: Clock;
   readonly random: Random;
   /** This process in the dashboard and in lists of holders and runs. */
@@ -60,8 +54,6 @@ export class Coordinator {
   /** When this client frees the brief locks that it has written for their owners, by lease; see `owned-locks.ts`. */
   readonly briefLocks = new Map<bigint, { readonly endMs: number; readonly cancel: () => void }>();
   private originAtMs: number | null = null;
-  private readonly tasks = { jobs: new ShortLivedSet<Task>(), rest: new ShortLivedSet<Task>() };
-  private readonly stopped = new Set<Phase>();
   /** Primitives whose state in memory is shared by all callers with the same arguments. */
   private readonly shared = new Map<string, object>();
   private readonly weaklyShared = new Map<string, WeakRef<object>>();
@@ -77,7 +69,10 @@ export class Coordinator {
     this.sharedLeases = new SharedLeases(caller, this.leases);
     this.leasePool = new LeasePool(caller, this.leases);
     this.history = new HistoryLimit(caller);
-    this.jobs = new RunningJobs(clock);
+    this.shutdown = new Shutdown(caller, (text) => {
+      if (this.observer === null) emitWarning(text, { code: "QUORATE_CLOSE_WAITS" });
+      else this.observer.onCloseWaits(text);
+    });
     this.clock = clock;
     this.random = random;
     this.replica = coordination.replica;
@@ -133,33 +128,17 @@ export class Coordinator {
     this.shared.clear();
   }
 
-  /** Registers background work, and returns the function that removes it. Throws ClientError `closed`, `busy`. */
-  add(phase: Phase, task: Task): () => void {
-    if (this.stopped.has(phase) || this.caller.lifetime.aborted) throw closedError();
-    const tasks = this.tasks[phase];
-    if (tasks.size >= tasksMax) {
-      const remedy = "release permits, and stop what is no longer needed";
-      throw new ClientError("busy", `this client has ${tasksMax} running primitives or permits`, { remedy });
-    }
-    tasks.add(task);
-    return () => tasks.delete(task);
-  }
-
   /** Stops all background work gracefully, and revokes unused leases, the locks' too. Returns null if there is nothing to do. */
   stop(lockLeases: LeasePool): Promise<void> | null {
     const leases = [this.sharedLeases, this.leasePool, lockLeases];
-    const hasWork =
-      this.tasks.jobs.size + this.tasks.rest.size > 0 || leases.some(({ hasUnused }) => hasUnused);
-    if (this.stopping === null && hasWork)
-      this.stopping = this.stopAll("jobs")
-        .then(() => this.stopAll("rest"))
-        .then(async () => void (await Promise.all(leases.map((each) => each.revokeUnused()))));
-    return this.stopping;
-  }
-
-  private async stopAll(phase: Phase): Promise<void> {
-    this.stopped.add(phase);
-    await Promise.all([...this.tasks[phase]].map((task) => task.stop()));
+    if (this.stopping !== null || !(this.shutdown.hasTasks || leases.some(({ hasUnused }) => hasUnused)))
+      return this.stopping;
+    // The listener of a signal may close the client again.
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.stopping = promise;
+    const revokeUnused = async () => void (await Promise.all(leases.map((each) => each.revokeUnused())));
+    resolve(this.shutdown.stopAll().then(revokeUnused));
+    return promise;
   }
 
   /** Passes an error to the listener. Without one it becomes a client event, or else a process warning. Never throws. */
@@ -177,22 +156,6 @@ export class Coordinator {
       emitWarning(text, { code: "QUORATE_COORDINATION", detail });
       this.observer?.onUnhandled(text, detail);
     }
-  }
-
-  /** Whether the promise settles within the time. */
-  async settlesWithin(promise: Promise<unknown>, timeoutMs: number): Promise<boolean> {
-    const settled = new AbortController();
-    const end = (): void => settled.abort();
-    promise.then(end, end);
-    await pause(waitClock(this.clock), timeoutMs, settled.signal);
-    return settled.signal.aborted;
-  }
-
-  /** Like {@link settlesWithin}, for the jobs of `owner`. The time for which the client's close has held one of them does not count. */
-  async jobsEndWithin(owner: JobOwner, ended: Promise<unknown>, timeoutMs: number): Promise<boolean> {
-    if (await this.settlesWithin(ended, timeoutMs)) return true;
-    const delayMs = await this.jobs.delayOf(owner);
-    return delayMs > 0 && this.settlesWithin(ended, Math.min(delayMs, timeoutMs));
   }
 }
 

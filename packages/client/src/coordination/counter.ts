@@ -72,8 +72,9 @@ export class Counter {
       throw busyError(`${this.subject} is busy: ${waitingMax} additions are waiting`);
     if (this.writing === null) {
       const { coordinator } = this;
-      const remove = coordinator.add("rest", {
-        stop: async () => void (await coordinator.settlesWithin(writing, stopTimeoutMs)),
+      const remove = coordinator.shutdown.add("rest", {
+        subject: this.subject,
+        stop: async () => void (await coordinator.shutdown.settlesWithin(writing, stopTimeoutMs)),
       });
       const writing = this.writeAll(remove);
       this.writing = writing;

@@ -111,7 +111,7 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
     if (hasOwner(options)) throw invalid("run cannot take a lock for an owner", "use acquire and release");
     checkOptions("run", options, waitNames);
     const wait = this.beginWait(options);
-    return runScoped((scope) => this.take(wait, scope), work);
+    return runScoped(this.coordinator.shutdown, this.subject, (scope) => this.take(wait, scope), work);
   }
 
   /**

@@ -41,9 +41,6 @@ export type PermitSettings = {
 
 const acquireOptionNames: Rules<AcquireOptions> = { weight: true, waitMs: true, signal: true };
 
-/** How long a closing client waits for the work of `run` to end. */
-const stopTimeoutMs = 5_000;
-
 /** See the top of this file. */
 export class PermitSource {
   /** The start of the name's keys. */
@@ -64,8 +61,8 @@ export class PermitSource {
     this.ttlSeconds = ttlSeconds;
   }
 
-  /** Waits for permits. `work` is null if the program releases them. Throws as `Semaphore.acquire` does. */
-  async take(options: AcquireOptions, work: Scope | null, owner?: string): Promise<Taken<Permit>> {
+  /** Waits for permits. `scope` is null if the program releases them. Throws as `Semaphore.acquire` does. */
+  async take(options: AcquireOptions, scope: Scope | null, owner?: string): Promise<Taken<Permit>> {
     checkOptions("acquire", options, acquireOptionNames);
     const { coordinator, queue, limit } = this;
     const weight = checkInteger("weight", options.weight ?? 1, 1, limit);
@@ -74,14 +71,15 @@ export class PermitSource {
     if (waitMs !== Number.POSITIVE_INFINITY) checkInteger("waitMs", waitMs, 0);
     const canceled = new Cancellation();
     const acquired = Promise.withResolvers<Permit | null>();
-    let isReleased = false;
-    const remove = coordinator.add("rest", {
-      async stop() {
+    const released = Promise.withResolvers<void>();
+    const { shutdown } = coordinator;
+    const remove = shutdown.add("permits", {
+      subject: this.subject,
+      stop: async () => {
         canceled.abort(closedError());
         const permit = await acquired.promise;
-        if (permit !== null && work !== null)
-          work.wasCutShort = !(await coordinator.settlesWithin(work.finished, stopTimeoutMs)) && !isReleased;
-        await permit?.release();
+        if (permit === null || scope !== null) return;
+        if (await shutdown.mayPassOn(released.promise, this.ttlSeconds)) await permit.release();
       },
     });
     const forget = onAbort(signal, () => signal && canceled.abort(canceledError(signal, null)));
@@ -97,13 +95,13 @@ export class PermitSource {
         hasSignal: Boolean(signal),
       });
       const permit = this.permitOf(queueKey, weight, canceled, () => {
-        isReleased = true;
         remove();
+        released.resolve();
       });
       acquired.resolve(permit);
-      queueKey.isVerified = work !== null;
-      queueKey.isScoped = work !== null;
-      return { permit, lateLoss: () => this.lateLoss(queueKey, work) };
+      queueKey.isVerified = scope !== null;
+      queueKey.isScoped = scope !== null;
+      return { permit, lateLoss: () => this.lateLoss(queueKey) };
     } catch (cause) {
       acquired.resolve(null);
       remove();
@@ -120,11 +118,11 @@ export class PermitSource {
     );
   }
 
-  private lateLoss(queueKey: QueueKey, work: Scope | null): ClientError | null {
-    if (queueKey.wasGone) return this.deletedError();
-    if (work?.wasCutShort !== true) return null;
-    const why = new Error(`its work ran for more than ${stopTimeoutMs} ms after the client began to close`);
-    return lostError(`a permit of ${this.subject}`, why);
+  /** A signal that a close has aborted does not show a later loss. */
+  private lateLoss({ wasGone, lostWith }: QueueKey): ClientError | null {
+    if (wasGone) return this.deletedError();
+    const loss = lostWith && lostError(`a permit of ${this.subject}`, lostWith);
+    return loss?.code === "lost" ? loss : null;
   }
 
   private deletedError(): ClientError {

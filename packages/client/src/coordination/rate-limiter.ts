@@ -644,7 +644,10 @@ export class RateLimiter {
     const ended = new AbortController();
     void this.endWhenIdle(ended);
     try {
-      onAbort(ended.signal, this.coordinator.add("rest", { stop: () => this.returnPermits() }));
+      onAbort(
+        ended.signal,
+        this.coordinator.shutdown.add("rest", { subject: this.subject, stop: () => this.returnPermits() }),
+      );
       const options = {
         key: `${this.prefix}reset`,
         startRevision,

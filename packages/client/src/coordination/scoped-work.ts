@@ -3,9 +3,10 @@
  */
 
 import { type ClientError, lossWithCause, toClientError } from "../client-error.ts";
+import type { Shutdown } from "./shutdown.ts";
 
-/** What a closing client knows of the work. It sets `wasCutShort` if it releases the permit before `finished`. */
-export type Scope = { readonly finished: Promise<void>; wasCutShort: boolean };
+/** Marks a permit that is released when its work ends. A closing client leaves that to the work. */
+export type Scope = "scoped";
 
 /** What the permits of one name and of several have in common. */
 export type Releasable = {
@@ -20,20 +21,42 @@ export type Taken<Held extends Releasable> = {
   readonly lateLoss: () => ClientError | null;
 };
 
+/**
+ * Makes the client's close wait for `action`, which takes a hold, passes its work to `call`, and releases the hold. Throws ClientError
+ * `closed`, `busy`, and what `action` throws.
+ */
+export async function delayClose<Result>(
+  shutdown: Shutdown,
+  subject: string,
+  action: (call: <Value>(work: () => Value | Promise<Value>) => Promise<Value>) => Promise<Result>,
+): Promise<Result> {
+  const ended = Promise.withResolvers<void>();
+  const task = { subject, stop: () => ended.promise };
+  const remove = shutdown.add("work", task);
+  try {
+    return await action((work) => shutdown.work.call("scoped", task, work));
+  } finally {
+    remove();
+    ended.resolve();
+  }
+}
+
 /** Takes a permit and runs the work. Throws ClientError `lost` if the permit was lost, and otherwise what `take` or `work` throws. */
-export async function runScoped<Held extends Releasable, Result>(
+export function runScoped<Held extends Releasable, Result>(
+  shutdown: Shutdown,
+  subject: string,
   take: (scope: Scope) => Promise<Taken<Held>>,
   work: (permit: Held) => Result | Promise<Result>,
 ): Promise<Result> {
-  const finished = Promise.withResolvers<void>();
-  let taken: Taken<Held>;
-  try {
-    taken = await take({ finished: finished.promise, wasCutShort: false });
-  } catch (error) {
-    finished.resolve();
-    throw error;
-  }
-  const { permit, lateLoss } = taken;
+  return delayClose(shutdown, subject, async (call) =>
+    runAndRelease(await take("scoped"), (permit) => call(() => work(permit))),
+  );
+}
+
+async function runAndRelease<Held extends Releasable, Result>(
+  { permit, lateLoss }: Taken<Held>,
+  work: (permit: Held) => Promise<Result>,
+): Promise<Result> {
   let outcome: { readonly result: Result } | { readonly thrown: unknown };
   try {
     outcome = { result: await work(permit) };
@@ -41,7 +64,6 @@ export async function runScoped<Held extends Releasable, Result>(
     outcome = { thrown };
   }
   const knownLoss = lossOf(permit);
-  finished.resolve();
   await permit.release();
   const loss = knownLoss ?? lateLoss();
   if ("thrown" in outcome) throw loss === null ? outcome.thrown : lossWithCause(loss, outcome.thrown);

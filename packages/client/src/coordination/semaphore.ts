@@ -50,7 +50,7 @@ export class Semaphore {
   }
 
   /**
-   * Waits for permits, which you must release. Closing the client releases them too. Permits are not reentrant.
+   * Waits for permits, which you must release. Closing the client aborts their signal, and waits up to one TTL for the release. Permits are not reentrant.
    * @throws {ClientError} `busy` after `waitMs`, or `no-quorum`, `canceled`, `closed` or `invalid`.
    */
   async acquire(options: AcquireOptions = {}): Promise<Permit> {
@@ -67,7 +67,12 @@ export class Semaphore {
     options: AcquireOptions = {},
   ): Promise<Result> {
     checkFunction("the work of a semaphore", work);
-    return runScoped((scope) => this.permits.take(options, scope), work);
+    return runScoped(
+      this.coordinator.shutdown,
+      this.permits.subject,
+      (scope) => this.permits.take(options, scope),
+      work,
+    );
   }
 
   /**

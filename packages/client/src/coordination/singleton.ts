@@ -18,6 +18,7 @@ import { type Coordinator, checkErrorListener, type ErrorListener } from "./coor
 import { explain, stoppedError } from "./errors.ts";
 import { createHold, type Hold, isCausedByAbort } from "./hold.ts";
 import { readReplica } from "./key-layout.ts";
+import { checkStopTimeout } from "./shutdown.ts";
 
 /** The work of a singleton. It must stop when the signal is aborted. */
 export type SingletonTask = (hold: Hold) => unknown;
@@ -34,7 +35,10 @@ export type SingletonOptions = {
    * to 30 s. Default: 500.
    */
   readonly restartDelayMs?: number;
-  /** How long `stop()` and `close()` wait for the task to end before another replica may take over. Default: 5,000. */
+  /**
+   * How long `stop()` and `close()` wait for the task to end. If it runs longer, another replica takes over only after the TTL. Default:
+   * no limit.
+   */
   readonly stopTimeoutMs?: number;
   /**
    * Receives the task's errors, and ClientErrors such as `lost` and `no-quorum`. Default: the client's `onEvent`, or else a process
@@ -75,7 +79,8 @@ export class Singleton implements AsyncDisposable {
   private readonly settings: Required<Omit<SingletonOptions, "onError">>;
   private readonly onError: ErrorListener | undefined;
   private readonly stopping = new AbortController();
-  private readonly running: Promise<void>;
+  /** Resolves when the role is handed over, or the task has exceeded `stopTimeoutMs`. */
+  private readonly stopped = Promise.withResolvers<void>();
   private position: QueuePosition | null = null;
   /** This replica's latest key in the queue. */
   private candidate: QueueKey | null = null;
@@ -92,11 +97,11 @@ export class Singleton implements AsyncDisposable {
     this.settings = {
       ttlSeconds: coordinator.ttlSeconds(options.ttlSeconds),
       restartDelayMs: checkInteger("restartDelayMs", options.restartDelayMs ?? 500, 1),
-      stopTimeoutMs: checkInteger("stopTimeoutMs", options.stopTimeoutMs ?? 5_000, 0),
+      stopTimeoutMs: checkStopTimeout(options.stopTimeoutMs),
     };
     this.onError = checkErrorListener(options.onError);
-    const remove = coordinator.add("jobs", { stop: () => this.end() });
-    this.running = this.run().finally(remove);
+    const remove = coordinator.shutdown.add("jobs", { subject: this.subject, stop: () => this.end() });
+    void this.run().finally(remove).finally(this.stopped.resolve);
   }
 
   /** Whether this replica is the holder now. The value stays correct after a pause of the process. */
@@ -136,10 +141,10 @@ export class Singleton implements AsyncDisposable {
 
   /**
    * Aborts the task's signal, waits for the task to end, and hands over to the next replica. If the task itself awaits this call,
-   * the call resolves at once. The handover then follows when the task has ended, or after `stopTimeoutMs`. Never rejects.
+   * the call resolves at once. The handover then follows when the task has ended. Never rejects.
    */
   stop(): Promise<void> {
-    return this.coordinator.jobs.waitUnlessAwaited(this.end(), this);
+    return this.coordinator.shutdown.work.waitUnlessAwaited(this.end(), this);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -164,7 +169,7 @@ export class Singleton implements AsyncDisposable {
 
   private end(): Promise<void> {
     this.stopping.abort();
-    return this.running;
+    return this.stopped.promise;
   }
 
   private async run(): Promise<void> {
@@ -219,7 +224,7 @@ export class Singleton implements AsyncDisposable {
     this.position = position;
     queueKey.isScoped = true;
     const call = (): unknown => position.isHeld() && !hold.signal.aborted && this.task(hold);
-    const finished = this.coordinator.jobs.call(this, call).catch((error: unknown) => {
+    const finished = this.coordinator.shutdown.work.call("task", this, call).catch((error: unknown) => {
       if (hold.signal.aborted && isCausedByAbort(error, hold.signal)) return;
       hasFailed = true;
       end(new ClientError("closed", `${this.subject} has failed`, { cause: error }));
@@ -229,23 +234,27 @@ export class Singleton implements AsyncDisposable {
     this.position = null;
     forget();
     if ((hold.signal.reason as ClientError).code === "lost") this.report(hold.signal.reason);
-    await this.awaitEnd(finished, stopped);
-    await leave({ timeoutMs: releaseTimeoutMs }).catch(() => undefined);
+    if (await this.awaitEnd(finished, stopped))
+      await leave({ timeoutMs: releaseTimeoutMs }).catch(() => undefined);
     return hasFailed;
   }
 
-  /** One process never runs the task twice at once, so only a stop gives up waiting for it. */
-  private async awaitEnd(finished: Promise<unknown>, stopped: AbortSignal): Promise<void> {
+  /** One process never runs the task twice at once, so only a stop gives up waiting for it. Resolves to whether to hand over. */
+  private async awaitEnd(finished: Promise<unknown>, stopped: AbortSignal): Promise<boolean> {
+    const { shutdown, caller } = this.coordinator;
     const stop = Promise.withResolvers<void>();
     const forget = onAbort(stopped, () => stop.resolve());
     await Promise.race([finished, stop.promise]);
     forget();
-    const { stopTimeoutMs } = this.settings;
-    if (await this.coordinator.jobsEndWithin(this, finished, stopTimeoutMs)) return;
+    const { stopTimeoutMs, ttlSeconds } = this.settings;
+    if (await shutdown.workEndsWithin(this, finished, stopTimeoutMs)) return true;
+    if (caller.lifetime.aborted) return false;
     const remedy = "make the task stop when its signal is aborted, or raise stopTimeoutMs";
     this.report(
       new ClientError("timeout", `${this.subject} still runs ${stopTimeoutMs} ms after its stop`, { remedy }),
     );
+    this.stopped.resolve();
+    return shutdown.mayPassOn(finished, ttlSeconds);
   }
 
   private report(error: unknown): void {

@@ -2,9 +2,12 @@
  * Distributed locks.
  */
 
+import { Cancellation } from "../abort.ts";
 import { checkFunction } from "../arguments.ts";
-import { type ClientError, lossWithCause, toClientError } from "../client-error.ts";
-import type { Bytes } from "../keys/selection.ts";
+import { type ClientError, closedError, lossWithCause, toClientError } from "../client-error.ts";
+import { delayClose } from "../coordination/scoped-work.ts";
+import type { Shutdown } from "../coordination/shutdown.ts";
+import { type Bytes, toBytes } from "../keys/selection.ts";
 import { onGuardedDeletion } from "../keys/txn.ts";
 import type { HeldPosition, QueuePosition } from "./position.ts";
 import { acquireFirstPosition, type QueueDeps, type QueueOptions } from "./queue.ts";
@@ -42,12 +45,32 @@ function toLock({ position, leave }: HeldPosition): Lock {
  */
 export async function withLock<T>(
   deps: QueueDeps,
+  shutdown: Shutdown,
   name: Bytes,
   work: (lock: Lock) => T | Promise<T>,
   options: LockOptions,
 ): Promise<T> {
   checkFunction("the work of withLock", work);
-  const acquired = await acquireFirstPosition(deps, name, null, options);
+  const subject = `the lock "${new TextDecoder().decode(toBytes(name, "the name of a lock or an election"))}"`;
+  return delayClose(shutdown, subject, async (call) => {
+    const closing = new Cancellation();
+    const remove = shutdown.add("permits", { subject, stop: async () => closing.abort(closedError()) });
+    try {
+      const acquired = await acquireFirstPosition(deps, name, null, options);
+      closing.listener = () => acquired.interrupt(closedError());
+      if (closing.reason !== null) closing.listener(closing.reason);
+      return await runAndRelease(deps, acquired, (held) => call(() => work(held)));
+    } finally {
+      remove();
+    }
+  });
+}
+
+async function runAndRelease<T>(
+  deps: QueueDeps,
+  acquired: HeldPosition,
+  work: (lock: Lock) => Promise<T>,
+): Promise<T> {
   const { queueKey } = acquired;
   queueKey.isVerified = true;
   queueKey.isScoped = true;
@@ -77,7 +100,9 @@ export async function withLock<T>(
       stopGuarding();
     }
     if (hasUnlocked) return result;
-    held.throwIfLost();
+    // A closing client aborts the signal, but keeps the lock.
+    if (!held.isHeld() && !isInterrupted(held)) held.throwIfLost();
+    if (queueKey.lostWith !== null) throw queueKey.lostWith;
     finalDeletion = latestDeletion;
   }
   if (!queueKey.wasGone) return result;
@@ -91,6 +116,10 @@ async function lossAfterFailure({ position, queueKey }: HeldPosition): Promise<C
   const isLost = !position.isHeld() && (queueKey.lostWith !== null || queueKey.isOutdated);
   await position[Symbol.asyncDispose]();
   if (!isLost) return queueKey.wasGone ? goneError(queueKey.key) : null;
-  const reason = toClientError(position.signal.reason);
+  const reason = (isInterrupted(position) && queueKey.lostWith) || toClientError(position.signal.reason);
   return reason.code === "lease-lost" ? reason : null;
+}
+
+function isInterrupted({ signal }: QueuePosition): boolean {
+  return toClientError(signal.reason).code === "closed";
 }

@@ -46,6 +46,8 @@ export type HeldPosition = {
   readonly position: QueuePosition;
   readonly queueKey: QueueKey;
   readonly leave: (options?: CallOptions) => Promise<void>;
+  /** Aborts the signal, and keeps the key. */
+  readonly interrupt: (reason: ClientError) => void;
 };
 
 /** The parts of a client that a position uses. */
@@ -111,7 +113,7 @@ export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueK
   };
   Object.defineProperty(plain, readLease, { value: expose, configurable: true });
   const position = Object.defineProperty(plain, "lease", leaseProperty) as QueuePosition;
-  return { position, queueKey, leave };
+  return { position, queueKey, leave, interrupt: (reason) => ended.abort(reason) };
 }
 
 /** Resolves to true when the key is deleted, and to false when the signal is aborted. Never throws. */

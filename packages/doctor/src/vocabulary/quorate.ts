@@ -164,6 +164,7 @@ const meanings: Meanings = {
   // --- the application of a replica
   "job-failed": routine,
   "job-missed": routine,
+  "close-waiting": routine,
   // --- certificates and encryption
   "certificate-reload-failed": ownCertificate,
   "certificate-warning": ownCertificate,

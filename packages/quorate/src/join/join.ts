@@ -31,7 +31,7 @@ export type JoinedCluster = Client & {
   /** Returns the health of the cluster, as this replica last saw it. The call needs no quorum. */
   status(): ClusterStatus;
   /**
-   * Stops this replica's schedules and singletons, releases its permits, hands its vote to another member, and stops its member. A
+   * Hands this replica's vote to another member, waits for its running work as `Client.close` does, and stops its member. A
    * temporary replica leaves the cluster. A replica with a `dataDir` stays a member unless `leave` is true. The handover may take 10
    * s for a replica that leaves, and 5 s for one that stays. The replica is closed even if the call rejects.
    * @throws JoinError `handover` if the replica has left with its vote, so that the others may have no quorum. The last temporary
@@ -158,8 +158,9 @@ async function start(plan: JoinPlan): Promise<JoinedCluster> {
       await close();
       // A job is awaiting this call. The client closes when that job has ended, and then stops the member.
       if (!isDestroyed) return;
-      // What the client could not release is left to the directory's next owner.
-      if (!wasDestroyed && leases.hasUsed()) record.markEnded();
+      const { hasRunningWork } = await import("@quorate/client/embedded");
+      // What the client could not release is left to the directory's next owner. The holds of running work expire.
+      if (!wasDestroyed && leases.hasUsed() && !hasRunningWork(client)) record.markEnded();
       await stopMember();
       const { handoverFailure } = member;
       member.handoverFailure = null;
@@ -227,6 +228,7 @@ async function createClient(
           ...(stack !== undefined && { stack }),
         });
     },
+    onCloseWaits: (text) => member.log("warn", text, { event: "close-waiting" }),
     onScheduleHealth: (schedule, isFailing) =>
       member.noteSchedule({ schedule, status: isFailing ? "failing" : "working", latenessMs: null }),
   });

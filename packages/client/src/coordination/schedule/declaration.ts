@@ -10,7 +10,7 @@ import { ClientError } from "../../client-error.ts";
 import { get } from "../../keys/kv.ts";
 import { emitWarning } from "../../warning.ts";
 import type { Coordinator } from "../coordinator.ts";
-import type { JobOwner } from "../running-jobs.ts";
+import type { WorkOwner } from "../running-work.ts";
 import { Listing } from "./listing.ts";
 import type { Job } from "./local-run.ts";
 import { ScheduleHub } from "./schedule-hub.ts";
@@ -30,7 +30,7 @@ export type DeclarationDeps = {
   /** The rules of the declared timing. */
   readonly rules: ScheduleRules;
   readonly job: Job;
-  readonly owner: JobOwner;
+  readonly owner: WorkOwner;
 };
 
 /** The guarantees assume that wall clocks agree within this time. */
@@ -67,12 +67,12 @@ export class Declaration implements ScheduleSource {
     this.declaredAtMs = coordinator.wallMs();
     const { ttlSeconds } = settings;
     const listing = new Listing({ coordinator, hub, prefix, ttlSeconds, onLost: () => this.runner.wake() });
-    const remove = coordinator.add("jobs", this);
+    const remove = coordinator.shutdown.add("jobs", { subject, stop: () => this.stop() });
     this.listing = listing;
     this.runner = new ScheduleRunner({
       ...{ coordinator, hub, source: this, listing, owner, name, subject, prefix, settings },
       ...{ shift: 0, doneMs: 0, handler: undefined },
-      job: (context) => coordinator.jobs.call(owner, () => job(context)),
+      job: (context) => job(context),
     });
     this.withdrawn = this.runner.stopped.then(() => listing.withdraw()).then(remove);
     if (Declaration.running(coordinator, name).length > 0)
@@ -106,8 +106,7 @@ export class Declaration implements ScheduleSource {
 
   /** Implements `Schedule.stop`, and always waits for the jobs. */
   async stop(): Promise<void> {
-    await this.runner.stop();
-    await this.withdrawn;
+    if (await this.runner.stop()) await this.withdrawn;
   }
 
   /** The record that this declaration would create. */

@@ -9,6 +9,7 @@ import type { Coordinator } from "../coordinator.ts";
 import { messageOf, messageWithCauses } from "../errors.ts";
 import { createHold, type Hold, isCausedByAbort, type OwnedHold } from "../hold.ts";
 import { encodeSmallJson } from "../json-value.ts";
+import type { WorkOwner } from "../running-work.ts";
 import type { ScheduleSettings } from "./schedule-options.ts";
 import type { RunOutcome, ScheduleRules } from "./schedule-rules.ts";
 import type { ActiveRun, RunStatus } from "./schedule-state.ts";
@@ -32,6 +33,7 @@ export type RunDeps = {
   readonly coordinator: Coordinator;
   readonly subject: string;
   readonly settings: ScheduleSettings;
+  readonly owner: WorkOwner;
   /** Aborted when the schedule has stopped. */
   readonly closed: AbortSignal;
   readonly report: (error: unknown) => void;
@@ -53,12 +55,13 @@ const detailLengthMax = 200;
 /** See the top of this file. */
 export class LocalRun {
   readonly run: ActiveRun;
-  /** Null until the job has returned or timed out. */
+  /** Null until the job has returned, or has been given up for a whole TTL. */
   outcome: RunOutcome | null = null;
   readonly finished: Promise<RunOutcome>;
   private readonly deps: RunDeps;
   private readonly lease: Lease;
   private readonly owned: OwnedHold;
+  private timeout: ClientError | null = null;
   private readonly resolve: (outcome: RunOutcome) => void;
 
   /** Calls the job. */
@@ -81,11 +84,20 @@ export class LocalRun {
     this.owned.end(reason);
   }
 
+  /** Aborts the signal, and ends the run after one TTL even if the job does not return. */
+  async giveUp(reason: ClientError): Promise<void> {
+    this.abort(reason);
+    const { coordinator, settings } = this.deps;
+    if (await coordinator.shutdown.mayPassOn(this.finished, settings.ttlSeconds)) this.finish("lost", "");
+  }
+
   private async call(job: Job): Promise<void> {
     const { deps, run } = this;
     const { hold } = this.owned;
     try {
-      const result: unknown = await job({ ...hold, slot: new Date(run.slot), attempt: run.attempt });
+      const context = { ...hold, slot: new Date(run.slot), attempt: run.attempt };
+      const { work } = deps.coordinator.shutdown;
+      const result: unknown = await work.call("job", deps.owner, () => job(context), this.finished);
       if (deps.settings.keepResult && result !== undefined) this.succeedWith(result);
       else this.finish("succeeded", "");
     } catch (error) {
@@ -106,25 +118,23 @@ export class LocalRun {
     }
   }
 
-  private finish(
-    status: RunStatus,
-    detail: string,
-    { reason, result }: { readonly reason?: ClientError; readonly result?: unknown } = {},
-  ): void {
+  private finish(status: RunStatus, detail: string, { result }: { readonly result?: unknown } = {}): void {
     if (this.outcome !== null) return;
     const { coordinator, subject, report } = this.deps;
     const { signal } = this.owned.hold;
     // Reading the clock aborts the signal of a lease that has expired.
     this.lease.isHeld();
+    const reason = signal.aborted ? (signal.reason as ClientError) : null;
+    const isLate = reason !== null && reason === this.timeout;
     this.outcome = {
       // A job that returns after an abort may have left its work unfinished.
-      status: signal.aborted ? "lost" : status,
-      detail: detail.slice(0, detailLengthMax),
+      status: isLate ? "failed" : reason === null ? status : "lost",
+      detail: (isLate ? reason.message : detail).slice(0, detailLengthMax),
       endedAt: coordinator.wallMs(),
-      ...(result !== undefined && !signal.aborted && { result }),
+      ...(result !== undefined && reason === null && { result }),
     };
-    if (signal.aborted && (signal.reason as ClientError).code !== "canceled") report(signal.reason);
-    this.abort(reason ?? new ClientError("closed", `this run of ${subject} has ended`));
+    if (reason !== null && !isLate && reason.code !== "canceled") report(reason);
+    this.abort(new ClientError("closed", `this run of ${subject} has ended`));
     this.resolve(this.outcome);
   }
 
@@ -136,9 +146,9 @@ export class LocalRun {
       `the run of ${this.deps.subject} for ${new Date(this.run.slot).toISOString()}`;
     if (timeoutMs !== undefined)
       return coordinator.clock.setTimer(() => {
-        const error = new ClientError("timeout", `${subject()} has exceeded timeoutMs, ${timeoutMs} ms`);
-        report(error);
-        this.finish("failed", error.message, { reason: error });
+        this.timeout = new ClientError("timeout", `${subject()} has exceeded timeoutMs, ${timeoutMs} ms`);
+        report(this.timeout);
+        void this.giveUp(this.timeout);
       }, timeoutMs);
     const nowMs = coordinator.wallMs();
     const nextMs = rules.overlap === "allow" ? null : rules.slots.next(nowMs);

@@ -97,7 +97,7 @@ export class ScheduleHandler implements AsyncDisposable {
       ttlSeconds: this.settings.ttlSeconds,
       onLost: wakeAll,
     });
-    const remove = coordinator.add("jobs", { stop: () => this.drain() });
+    const remove = coordinator.shutdown.add("jobs", { subject: this.subject, stop: () => this.drain() });
     const unfollow = hub.follow(hub.root, (changed) => {
       if (changed !== hub.root) this.update(changed);
       if (changed === hub.root || changed === prefix) wakeAll();
@@ -120,11 +120,11 @@ export class ScheduleHandler implements AsyncDisposable {
   }
 
   /**
-   * Stops the handler on this replica only. Running jobs get `stopTimeoutMs` to finish, and then their signals are aborted. If one of
+   * Stops the handler on this replica only, and waits for its running jobs, up to `stopTimeoutMs`. If one of
    * those jobs awaits this call, the call resolves at once. Never rejects.
    */
   stop(): Promise<void> {
-    return this.coordinator.jobs.waitUnlessAwaited(this.drain(), this);
+    return this.coordinator.shutdown.work.waitUnlessAwaited(this.drain(), this);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -133,13 +133,15 @@ export class ScheduleHandler implements AsyncDisposable {
 
   private drain(): Promise<void> {
     this.closing.abort();
-    this.stopping ??= Promise.all([
-      this.running,
-      ...[...this.runners.values()].map((runner) => runner.stop()),
-    ])
+    this.stopping ??= this.stopRunners([...this.runners.values()]);
+    return this.stopping;
+  }
+
+  private async stopRunners(runners: readonly ScheduleRunner[]): Promise<void> {
+    const withdrawn = Promise.all([this.running, ...runners.map(({ stopped }) => stopped)])
       .then(() => this.listing.withdraw())
       .then(this.finish);
-    return this.stopping;
+    if (!(await Promise.all(runners.map((runner) => runner.stop()))).includes(false)) await withdrawn;
   }
 
   private async run(): Promise<void> {
@@ -216,9 +218,7 @@ export class ScheduleHandler implements AsyncDisposable {
       source: this.sourceOf(prefix, createRevision),
       ...{ handler: this.name, shift: hashOf(name), doneMs },
       job: (context, { argument = null }) =>
-        coordinator.jobs.call(this, () =>
-          this.job({ ...context, name, argument: structuredClone(argument) }),
-        ),
+        this.job({ ...context, name, argument: structuredClone(argument) }),
     });
     runners.set(prefix, runner);
     onAbort(runner.closed, () => {

@@ -14,6 +14,7 @@ import {
 } from "../../arguments.ts";
 import { ClientError } from "../../client-error.ts";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "../coordinator.ts";
+import { checkStopTimeout } from "../shutdown.ts";
 import type { ScheduleRules } from "./schedule-rules.ts";
 import { dateOf, type Timing } from "./schedule-state.ts";
 import { Slots } from "./slots.ts";
@@ -54,13 +55,13 @@ export type ScheduleOptions = {
   /** How long a run still counts as running after its replica has died. Default: `coordination.ttlSeconds`, which is 10. */
   readonly ttlSeconds?: number;
   /**
-   * How long a run may take. After this time its signal is aborted, and the run is recorded as `failed`. Later slots can then start,
-   * even if the job ignores the signal. Default: no limit.
+   * How long a run may take. After this time its signal is aborted. The run is recorded as `failed`, and later slots can start, when
+   * the job has ended or after `ttlSeconds` more. Default: no limit.
    */
   readonly timeoutMs?: number;
   /**
-   * How long `stop()` and `close()` let a running job finish before they abort its signal. A job that returns after the abort is
-   * recorded as `lost`. Default: 5,000.
+   * How long `stop()` and `close()` let a running job finish before they abort its signal. The run is then `lost`. If the job goes on,
+   * other replicas wait for the TTL. Default: no limit.
    */
   readonly stopTimeoutMs?: number;
   /**
@@ -136,7 +137,7 @@ export function readSettings(coordinator: Coordinator, options: ScheduleHandlerO
     keepResult: Boolean(options.keepResult),
     ttlSeconds: coordinator.ttlSeconds(options.ttlSeconds),
     timeoutMs: options.timeoutMs === undefined ? undefined : checkInteger("timeoutMs", options.timeoutMs, 1),
-    stopTimeoutMs: checkInteger("stopTimeoutMs", options.stopTimeoutMs ?? 5_000, 0),
+    stopTimeoutMs: checkStopTimeout(options.stopTimeoutMs),
     onError: checkErrorListener(options.onError),
   };
 }

@@ -17,7 +17,7 @@ import { op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { explain, lostError, stoppedError } from "../errors.ts";
-import { type JobOwner } from "../running-jobs.ts";
+import type { WorkOwner } from "../running-work.ts";
 import { Claims } from "./claims.ts";
 import { type Candidate, type Listing, lastWriteMs } from "./listing.ts";
 import { type JobContext, LocalRun, type RunDeps } from "./local-run.ts";
@@ -86,7 +86,7 @@ export type RunnerDeps = {
   readonly prefix: string;
   readonly settings: ScheduleSettings;
   readonly job: (context: JobContext, run: ActiveRun) => unknown;
-  readonly owner: JobOwner;
+  readonly owner: WorkOwner;
 };
 
 /** The longest sleep, after which a change of the wall clock is noticed. */
@@ -101,7 +101,7 @@ const ranksMax = 3;
 export class ScheduleRunner {
   /** Aborted when the stop is complete, or the client closed. */
   readonly closed: AbortSignal;
-  /** Resolves when the stop is complete. The runner also stops by itself, when its schedule is over. */
+  /** Resolves when the claims may be withdrawn. The runner also stops by itself, when its schedule is over. */
   readonly stopped: Promise<void>;
   private readonly deps: RunnerDeps & RunDeps;
   private readonly hub: ScheduleHub;
@@ -127,7 +127,7 @@ export class ScheduleRunner {
   private doneMs: number;
   /** Since when a write has been due, on the monotonic clock. */
   private dueSinceMs: number | null = null;
-  private stopping: Promise<void> | null = null;
+  private stopping: Promise<boolean> | null = null;
   /** The kind of the latest reported problem, which is not reported again until a write has succeeded. */
   private reported = "";
 
@@ -169,31 +169,53 @@ export class ScheduleRunner {
     return this.wakeups.until(condition, timeoutMs);
   }
 
-  /** Implements `Schedule.stop`, and always waits for the jobs. */
-  stop(): Promise<void> {
+  /** Starts no further run, and waits for the jobs. Resolves to false if one has exceeded `stopTimeoutMs`, and so keeps its claim. */
+  stop(): Promise<boolean> {
     this.stopping ??= this.drain();
     return this.stopping;
   }
 
-  private async drain(): Promise<void> {
-    const { coordinator, subject, settings } = this.deps;
-    const { clock } = coordinator;
-    const { runs } = this;
-    const abortRuns = (): void => runs.forEach((run) => run.abort(stoppedError(subject)));
+  private async drain(): Promise<boolean> {
+    const { coordinator, subject, settings, owner } = this.deps;
+    const { clock, shutdown } = coordinator;
     const endMs = clock.now() + settings.stopTimeoutMs;
     // `stopping` must be set before the loop reads it.
     await Promise.resolve();
     this.wake();
+    await shutdown.settlesWithin(this.running, Math.min(lastWriteMs, settings.stopTimeoutMs));
     // A claim that is in flight may still start a job.
-    await coordinator.settlesWithin(this.running, Math.min(lastWriteMs, settings.stopTimeoutMs));
-    const jobs = Promise.all([...runs.values()].map(({ finished }) => finished));
-    await coordinator.jobsEndWithin(this.deps.owner, jobs, Math.max(0, endMs - clock.now()));
-    abortRuns();
-    if (runs.size > 0) await coordinator.settlesWithin(this.running, lastWriteMs);
+    while (this.runs.size > 0) {
+      const isLate = !(await shutdown.workEndsWithin(
+        owner,
+        this.jobsEnded(),
+        Math.max(0, endMs - clock.now()),
+      ));
+      for (const run of isLate ? this.working : []) void run.giveUp(stoppedError(subject));
+      await shutdown.settlesWithin(this.running, lastWriteMs);
+      if (isLate || this.working.length === 0) break;
+    }
+    const hasEnded = this.working.length === 0;
+    void this.finish();
+    return hasEnded;
+  }
+
+  private async finish(): Promise<void> {
+    const { coordinator, subject } = this.deps;
+    while (this.working.length > 0 && !this.closed.aborted) {
+      await Promise.all(this.working.map((run) => run.giveUp(stoppedError(subject))));
+      await coordinator.shutdown.settlesWithin(this.running, lastWriteMs);
+    }
     this.closing.abort();
-    abortRuns();
     await this.running;
     this.noteStopped();
+  }
+
+  private get working(): LocalRun[] {
+    return [...this.runs.values()].filter(({ outcome }) => outcome === null);
+  }
+
+  private jobsEnded(): Promise<unknown> {
+    return Promise.all(this.working.map(({ finished }) => finished));
   }
 
   private async run(): Promise<void> {

@@ -91,13 +91,13 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Stops the schedule on this replica only. Running jobs get `stopTimeoutMs` to finish, and then their signals are aborted. If one
+   * Stops the schedule on this replica only, and waits for its running jobs, up to `stopTimeoutMs`. If one
    * of those jobs awaits this call, the call resolves at once. Never rejects.
    */
   stop(): Promise<void> {
     const { declaration } = this;
     onAbort(declaration.runner.closed, () => this.stopped.abort());
-    return this.coordinator.jobs.waitUnlessAwaited(declaration.stop(), this);
+    return this.coordinator.shutdown.work.waitUnlessAwaited(declaration.stop(), this);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

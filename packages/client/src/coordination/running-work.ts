@@ -1,0 +1,162 @@
+/**
+ * The callbacks that run under a client's holds. It lets one of them await a stop, which would otherwise wait for that callback.
+ *
+ * V8's asynchronous stack trace of a function lists the functions that await it. Each callback is called by a function with a
+ * unique name, which a stop looks for in its own trace. Unlike AsyncLocalStorage, this costs other promises nothing. The trace
+ * ends at a promise that is awaited twice.
+ */
+
+import { type Clock, pause } from "@quorate/foundation";
+import { ShortLivedMap } from "../short-lived.ts";
+
+/** After this time a close reports what it waits for, and no longer waits for the callback that has called it. */
+export const patienceMs = 5_000;
+
+const checkEveryMsMax = 200;
+const othersPollMs = 20;
+let callCount = 0;
+
+/** A schedule, a singleton, or one call of `run` or `withLock`. */
+export type WorkOwner = { stop(): Promise<void> };
+
+/** A scheduled job, a singleton's task, or the work under a permit or a lock. */
+export type WorkKind = "job" | "task" | "scoped";
+
+type Callback = {
+  readonly kind: WorkKind;
+  readonly owner: WorkOwner;
+  /** Whether a callback that awaits the close goes on without it: it awaits the close too, or has used up its time to stop. */
+  isExcused: boolean;
+};
+
+/** See the top of this file. */
+export class RunningWork {
+  private readonly clock: Clock;
+  /** By the name of the calling function. */
+  private readonly callbacks = new ShortLivedMap<string, Callback>();
+  private readonly counts = { job: 0, task: 0, scoped: 0 };
+  /** The owners of callbacks that have awaited the client's close, and how long the others made them wait. */
+  private readonly closers = new Map<WorkOwner, Promise<number>>();
+  private readonly onJobsEnded: () => void;
+
+  /** `onJobsEnded` is called, perhaps repeatedly, when the only jobs and tasks left are those that await the close. */
+  constructor(clock: Clock, onJobsEnded: () => void) {
+    this.clock = clock;
+    this.onJobsEnded = onJobsEnded;
+  }
+
+  get isEmpty(): boolean {
+    return this.callbacks.size === 0;
+  }
+
+  /** Whether a scheduled job or a singleton's task runs. */
+  get hasJobs(): boolean {
+    return this.counts.job + this.counts.task > 0;
+  }
+
+  /** Whether a scheduled job has called the current function, or awaits it. */
+  isCalledByJob(): boolean {
+    return this.counts.job > 0 && this.callers().some(({ kind }) => kind === "job");
+  }
+
+  /** Calls the work at once. It counts as running until it returns, or until `givenUp` resolves. */
+  call<Result>(
+    kind: WorkKind,
+    owner: WorkOwner,
+    work: () => Result | Promise<Result>,
+    givenUp?: Promise<unknown>,
+  ): Promise<Result> {
+    const name = `quorateWork${++callCount}`;
+    const forget = (): void => {
+      if (this.callbacks.delete(name)) this.counts[kind]--;
+    };
+    const caller = async (): Promise<Result> => {
+      try {
+        return await work();
+      } finally {
+        forget();
+      }
+    };
+    this.callbacks.set(name, { kind, owner, isExcused: false });
+    this.counts[kind]++;
+    void givenUp?.then(forget);
+    return Object.defineProperty(caller, "name", { value: name })();
+  }
+
+  /** Resolves to the milliseconds that a job of `owner` has spent waiting for other work, which extend its time to stop. */
+  async delayOf(owner: WorkOwner): Promise<number> {
+    if (this.closers.has(owner))
+      for (const each of this.callbacks.values()) each.isExcused ||= each.owner === owner;
+    return this.closers.get(owner) ?? 0;
+  }
+
+  /**
+   * Resolves when `stopped` does, or earlier if a callback awaits the result: at once for a callback of `owner`, and without an `owner`
+   * when all other work has stopped.
+   */
+  async waitUnlessAwaited(stopped: Promise<void>, owner?: WorkOwner): Promise<void> {
+    const settled = new AbortController();
+    const end = (): void => settled.abort();
+    stopped.then(end, end);
+    const ownCallers = (): Callback[] =>
+      this.callers().filter((each) => owner === undefined || each.owner === owner);
+    const [startMs, direct] = [this.clock.now(), this.isEmpty ? [] : ownCallers()];
+    const others = new Map(this.callbacks.values().map((each) => [each.owner, each.kind]));
+    // A callback may await the result later than it has called, or in a way that no trace shows.
+    for (let delayMs = 1; !this.isEmpty; delayMs = Math.min(checkEveryMsMax, 2 * delayMs)) {
+      await pause(this.clock, delayMs, settled.signal);
+      if (settled.signal.aborted) break;
+      const awaiting = ownCallers();
+      if (awaiting.length === 0 && this.clock.now() - startMs >= patienceMs)
+        awaiting.push(...this.callbacks.values().filter((each) => direct.includes(each)));
+      if (awaiting.length === 0) continue;
+      if (owner !== undefined) return;
+      for (const each of awaiting) each.isExcused = true;
+      const waited = Promise.withResolvers<number>();
+      for (const each of awaiting)
+        if (!this.closers.has(each.owner)) this.closers.set(each.owner, waited.promise);
+      waited.resolve(this.waitForOthers(others));
+      await waited.promise;
+      return;
+    }
+    await stopped;
+  }
+
+  /** Callbacks that await the close too are not waited for. Resolves to the duration in milliseconds. */
+  private async waitForOthers(known: ReadonlyMap<WorkOwner, WorkKind>): Promise<number> {
+    const { clock, closers } = this;
+    const startMs = clock.now();
+    const seen = new Set<WorkOwner>();
+    const stopping = new Map<WorkOwner, WorkKind>();
+    const follow = (owner: WorkOwner, kind: WorkKind): void => {
+      if (seen.has(owner) || closers.has(owner)) return;
+      seen.add(owner);
+      stopping.set(owner, kind);
+      void owner.stop().then(() => stopping.delete(owner));
+    };
+    for (const [owner, kind] of known) follow(owner, kind);
+    for (; ; await pause(clock, othersPollMs)) {
+      const callbacks = this.callbacks.values();
+      for (const { owner, kind } of callbacks) follow(owner, kind);
+      const busy = [
+        ...[...stopping].flatMap(([owner, kind]) => (closers.has(owner) ? [] : kind)),
+        ...callbacks.flatMap(({ owner, kind, isExcused }) => (closers.has(owner) && !isExcused ? kind : [])),
+      ];
+      if (busy.every((kind) => kind === "scoped")) this.onJobsEnded();
+      if (busy.length === 0) return clock.now() - startMs;
+    }
+  }
+
+  /** The running callbacks that have called or await the current function. */
+  private callers(): Callback[] {
+    const saved = (["stackTraceLimit", "prepareStackTrace"] as const).map(
+      (name) => [name, Reflect.get(Error, name) as unknown] as const,
+    );
+    // Unlike an assignment, this does not throw if the intrinsics are frozen.
+    Reflect.set(Error, "stackTraceLimit", Number.POSITIVE_INFINITY);
+    Reflect.set(Error, "prepareStackTrace", undefined);
+    const { stack = "" } = new Error("trace");
+    for (const [name, value] of saved) Reflect.set(Error, name, value);
+    return (stack.match(/quorateWork\d+/g) ?? []).flatMap((name) => this.callbacks.get(name) ?? []);
+  }
+}
