@@ -10,7 +10,7 @@ import { Flag, FrameType, frame, headerBlock } from "@quorate/testkit/fixtures/r
 import { serveHttp } from "@quorate/testkit/fixtures/server/http-fixture";
 
 const body = Buffer.from(JSON.stringify({ key: "A".repeat(60_000) }));
-const request = { ":method": "POST", ":scheme": "http", ":path": "/v3/kv/range", ":authority": "test" };
+const request = { ":method": "POST", ":scheme": "http", ":path": "/v3/kv/range", ":authority": "localhost" };
 const head = headerBlock({ ...request, "content-length": String(body.length) });
 
 for (const [title, idleConnections, requests] of [
