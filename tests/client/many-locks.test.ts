@@ -90,22 +90,19 @@ test("a process keeps its locks although each event-loop iteration takes a tenth
   assert.equal(locks.filter(({ signal }) => signal.aborted).length, 0);
 });
 
-test("work that outlasts the close of its client learns that its permit was passed on", async (context) => {
+test("a close waits for work that has released its permit early", async (context) => {
   await using cluster = await startTestbed("quorate", { members: 1 });
   const client = await open(context, { endpoints: cluster.endpoints });
-  const [started, alsoStarted] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-  const closed = Promise.all([started.promise, alsoStarted.promise]).then(() => client.close());
-  const released = client.semaphore("released", { limit: 1 }).run(async (permit) => {
-    alsoStarted.resolve();
+  const started = Promise.withResolvers<void>();
+  const running = client.semaphore("released", { limit: 1 }).run(async (permit) => {
+    started.resolve();
     await once(permit.signal, "abort");
     await permit.release();
-    await closed;
+    for (let count = 0; count < 20; count++) await client.put("steps", String(count));
+    return "ended";
   });
-  const running = client.semaphore("slow", { limit: 1 }).run(() => {
-    started.resolve();
-    return closed;
-  });
-  await Promise.all([released, assert.rejects(running, { code: "lost" })]);
+  await started.promise;
+  assert.deepEqual(await Promise.all([client.close(), running]), [undefined, "ended"]);
 });
 
 test("a stall of the process does not make a semaphore report a lost quorum", async (context) => {

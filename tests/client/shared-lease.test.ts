@@ -231,12 +231,12 @@ onBothServers("shared leases", { timeout: 120_000 }, (start) => {
 
     test(`a client with a long queue for a ${kind} takes more places beside one that has many`, async (context) => {
       const [orderly, crowded] = [await open(context), await open(context)];
-      await acquire(orderly, "share");
+      const held = await acquire(orderly, "share");
       void Promise.allSettled(range(20).map(() => acquire(orderly, "share")));
       await untilKeys("share", 21);
       void Promise.allSettled(range(100).map(() => acquire(crowded, "share")));
       await untilKeys("share", 31);
-      await Promise.all([orderly.close(), crowded.close()]);
+      await Promise.all([orderly.close(), crowded.close(), held.release()]);
     });
 
     test(`a patient task with its own TTL gets a ${kind} that impatient tasks overload`, async (context) => {
@@ -550,15 +550,14 @@ onBothServers("shared leases", { timeout: 120_000 }, (start) => {
 
       test(`tasks that wait in the client for a ${kind} end with their signal, their waitMs or the close`, async (context) => {
         const client = await open(context);
-        await acquire(client, "ends");
+        const held = await acquire(client, "ends");
         const abort = new AbortController();
         const canceled = range(50).map(() => acquire(client, "ends", { signal: abort.signal }));
         const closed = assert.rejects(acquire(client, "ends"), { code: "closed" });
         await assert.rejects(acquire(client, "ends", { waitMs: 20 }), { code: refusal });
         abort.abort();
         await Promise.all(canceled.map((wait) => assert.rejects(wait, { code: "canceled" })));
-        await client.close();
-        await closed;
+        await Promise.all([client.close(), closed.then(() => held.release().catch(() => undefined))]);
       });
 
       test(`a failed release of a ${kind} is repeated, while others keep the lease alive`, async (context) => {
