@@ -192,15 +192,20 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     assert.deepEqual([runs, await statuses("response")], [1, ["succeeded"]]);
   });
 
-  test("a stop leaves no claim under a lease that lives on, even if the job ignores its signal", async (context) => {
+  test("a stop leaves the claim of a job that ignores its signal for one TTL, although its lease lives on", async (context) => {
     const { observer, keysOf } = await setUp(context);
-    observer.schedule("other", daily, () => undefined);
+    observer.schedule("other", daily, () => undefined, { ttlSeconds: 6 });
     const started = Promise.withResolvers<void>();
     const hang = (): Promise<void> => new Promise(() => started.resolve());
-    const schedule = observer.schedule("stuck", daily, hang, { stopTimeoutMs: 0 });
+    const schedule = observer.schedule("stuck", daily, hang, {
+      stopTimeoutMs: 0,
+      ttlSeconds: 6,
+      onError() {},
+    });
     await schedule.runNow();
     await started.promise;
     await schedule.stop();
+    assert.equal((await keysOf("stuck", "run")).length, 1);
     await until(
       async () => (await keysOf("stuck", "run")).length + (await keysOf("stuck", "candidate")).length === 0,
     );
