@@ -127,6 +127,7 @@ test("join(): a store that starts empty opens no client port without a root pass
   await assert.rejects(join({ ...quiet, clientHost: "0.0.0.0" }), refusal);
   await assert.rejects(join({ ...quiet, server: { listenClientUrls: ["http://[::]:0"] } }), refusal);
   await assert.rejects(join({ ...quiet, credentials: root }), refusal);
+  await assert.rejects(join({ server: { rootPassword: root.password } }), /credentials is missing/);
 
   await using cluster = await join({ ...quiet, credentials: root, server: { rootPassword: root.password } });
   assert.equal(await anonymousPut(cluster), 400);

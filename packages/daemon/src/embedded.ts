@@ -71,7 +71,7 @@ export function completeSettings(all: StartServerSettings): ServerSettings {
   });
   const unset = describeUnsetOption(all, [
     ...(["peers", "join", "initialCluster", "name", "clusterToken"] as const),
-    ...(["dataDir", "walDir", "archive", "rootPassword"] as const),
+    ...(["dataDir", "walDir", "archive", "rootPassword", "peerSecret"] as const),
   ]);
   if (unset !== null) throw new Error(`the setting ${unset}`);
   const server = defaultServerSettings();

@@ -47,3 +47,13 @@ test("startServer rejects a root password that is undefined or empty", () => {
   assert.throws(() => completeSettings({ rootPassword: undefined as never }), /rootPassword/);
   assert.throws(() => memberSettings(completeSettings({ rootPassword: "" })), /rootPassword must have/);
 });
+
+test("a secret's flag, variable or setting that is named but empty is rejected", () => {
+  for (const flag of ["root-password-file", "peer-secret-file"]) {
+    const variable = `QUORATE_${flag.toUpperCase().replaceAll("-", "_")}`;
+    for (const given of [{ args: `--${flag}=` }, { env: { [variable]: "" } }])
+      assert.match(refusal(given), new RegExp(`--${flag}.* is empty, as if a variable were unset`));
+  }
+  const unset: object = { peerSecret: undefined };
+  assert.throws(() => completeSettings(unset), /peerSecret is named but undefined/);
+});

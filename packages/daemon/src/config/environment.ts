@@ -34,8 +34,9 @@ export function readEnvironment(environment: Environment): FromEnvironment {
     )) {
       if (!variable.startsWith(prefix) || text === undefined) continue;
       const suffix = variable.slice(prefix.length);
-      // An archive rejects a secret that was meant to be set.
-      if (text === "" && variable !== "QUORATE_ARCHIVE_SECRET_FILE") continue;
+      // A secret that was meant to be set is rejected later.
+      if (text === "" && !/^QUORATE_(?:ARCHIVE_SECRET|PEER_SECRET|ROOT_PASSWORD)_FILE$/.test(variable))
+        continue;
       const flag = findVariable(suffix);
       if (flag === undefined) {
         if (!foreign.test(suffix) && !isClientVariable(prefix, suffix))

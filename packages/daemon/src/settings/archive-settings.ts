@@ -7,7 +7,7 @@ import type { ServerSettings } from "@quorate/server";
 import { flagNamed } from "../config/flag-table.ts";
 import type { FlagValues } from "../config/flag-values.ts";
 import { configError } from "../daemon-error.ts";
-import type { ReadFile } from "./auth-settings.ts";
+import { type ReadFile, secretPath } from "./auth-settings.ts";
 
 const dependentFlags = [
   "archive-secret-file",
@@ -28,11 +28,7 @@ export function readArchive(values: FlagValues, readFile: ReadFile): Pick<Server
     if (stray === undefined) return {};
     throw configError(`${values.shown(stray)} needs --archive with a bucket or a directory`);
   }
-  const path = values.text("archive-secret-file");
-  if (path === "" && values.has("archive-secret-file"))
-    throw configError(
-      "--archive-secret-file or QUORATE_ARCHIVE_SECRET_FILE is empty, as if a variable were unset; give it the path of a file, or leave it out",
-    );
+  const path = secretPath(values, "archive-secret-file");
   let text: string | null = "";
   try {
     if (path !== "") text = decodeSavedText(readFile(path));

@@ -47,7 +47,7 @@ export function readRootPassword(
   values: FlagValues,
   readFile: ReadFile,
 ): Pick<ServerSettings, "rootPassword"> {
-  const path = values.text("root-password-file");
+  const path = secretPath(values, "root-password-file");
   if (path === "") return {};
   const fail = (why: string): never => {
     throw configError(
@@ -66,6 +66,19 @@ export function readRootPassword(
   if (Buffer.byteLength(rootPassword) > passwordBytesMax)
     fail(`a password may have at most ${passwordBytesMax} bytes`);
   return { rootPassword };
+}
+
+/** The path of a file with a secret; empty if the flag is left out. @throws DaemonError if it is named but empty */
+export function secretPath(
+  values: FlagValues,
+  flag: "root-password-file" | "peer-secret-file" | "archive-secret-file",
+): string {
+  const path = values.text(flag);
+  if (path !== "" || !values.has(flag)) return path;
+  const variable = `QUORATE_${flag.toUpperCase().replaceAll("-", "_")}`;
+  throw configError(
+    `--${flag} or ${variable} is empty, as if a variable were unset; give it the path of a file, or leave it out`,
+  );
 }
 
 /** The text of a file with a secret, without a byte order mark and the white space around it. */

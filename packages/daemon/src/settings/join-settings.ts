@@ -9,7 +9,7 @@ import type { Assignments } from "../config/assignment.ts";
 import { type FlagName, flagNamed } from "../config/flag-table.ts";
 import { FlagValues } from "../config/flag-values.ts";
 import { configError } from "../daemon-error.ts";
-import { decodeSecret, type ReadFile } from "./auth-settings.ts";
+import { decodeSecret, type ReadFile, secretPath } from "./auth-settings.ts";
 import { isHttps } from "./urls.ts";
 
 type Joining = Pick<
@@ -105,7 +105,7 @@ export function readPeerSecret(
   listenPeerUrls: readonly string[],
   readFile: ReadFile,
 ): Pick<ServerSettings, "peerSecret"> {
-  const path = values.text("peer-secret-file");
+  const path = secretPath(values, "peer-secret-file");
   if (path === "") return {};
   const shown = values.shown("peer-secret-file");
   if (listenPeerUrls.some(isHttps))

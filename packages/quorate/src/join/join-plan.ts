@@ -76,6 +76,10 @@ function loginOf(
   options: JoinOptions,
   server: StartServerSettings,
 ): Pick<StartServerSettings, "rootPassword"> {
+  if (typeof server.rootPassword === "string" && options.credentials === undefined)
+    reject(
+      'server.rootPassword makes a new store require a login, but credentials is missing; give credentials: { username: "root", password }, also to clientOnly scripts',
+    );
   if (options.clientOnly === true || server.insecure === true || "rootPassword" in server) return {};
   const urls = [server.listenClientUrls ?? [], server.listenClientHttpUrls ?? []].flat();
   const isOpen = (url: string): boolean =>
