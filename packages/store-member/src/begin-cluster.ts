@@ -53,7 +53,7 @@ export function beginCluster(store: Store, floor: TokenFloor, loss: Loss = "any-
   if (floor !== "clock") leapTo(store, floor);
   else if (revision > 1) store.beginSkip();
   // The entry with which a renewal has cleared a checkpoint may be lost, while the holder still counts on the full TTL.
-  if (loss === "recent-writes") store.clearLeaseCheckpoints();
+  if (loss !== "nothing") store.clearLeaseCheckpoints();
   if (loss !== "nothing")
     store.setStartRecord({
       atMs: earlier.atMs,
