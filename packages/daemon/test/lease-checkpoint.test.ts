@@ -11,7 +11,7 @@ import { freePort, scratch, until } from "@quorate/testkit";
 import { settings } from "@quorate/testkit/fixtures/server/given";
 import { untilCurrent } from "../src/readiness.ts";
 
-test("lease checkpoints are off unless the flag or a feature gate enables them", () => {
+test("checkpoints of renewed leases are off unless the flag or a feature gate enables them", () => {
   const table: readonly (readonly [string, number])[] = [
     ["", 0],
     ["--enable-lease-checkpoint", 300_000],

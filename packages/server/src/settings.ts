@@ -100,8 +100,8 @@ export type ServerSettings = HandedSettings &
     readonly hostWhitelist: readonly string[];
     readonly watchProgressIntervalMs: number;
     /**
-     * How often the leader records the remaining TTL of leases whose TTL is longer than this, so that a leader election or a restart does
-     * not renew them in full. Default 0: never.
+     * How often the leader records the remaining TTL of renewed leases whose TTL is longer than this. That of leases that nobody renews is
+     * always recorded. Default 0: never.
      */
     readonly leaseCheckpointMs?: number;
     /** Revokes leases right at their deadlines, and adds no election timeout to them after an election. Default false, as in etcd. */

@@ -56,7 +56,7 @@ export type StoreMemberSettings = Omit<MemberSettings<Outcome>, "stateMachine"> 
   readonly compactHashCheck?: boolean;
   /** Whether this member compares its data with its peers' before it serves. Default false. */
   readonly initialCorruptCheck?: boolean;
-  /** How often the remaining time of long leases is written into the log; 0: never, the default. */
+  /** How often the remaining time of long leases is logged even if they are renewed; 0: never, the default. That of the others always is. */
   readonly leaseCheckpointMs?: number;
   /** Revokes leases right at their deadlines, and adds no election timeout to them after an election. Default false, as in etcd. */
   readonly promptLeaseExpiry?: boolean;

@@ -1,8 +1,8 @@
 /**
  * Lease expiry: the leader tracks the deadlines on its monotonic clock.
  *
- * The store records which leases exist. Only the leader knows their remaining time, which is not logged, so a renewal
- * needs no log entry. These rules make that safe:
+ * The store records which leases exist. Only the leader knows their remaining time, so a renewal needs no log entry. For
+ * leases that nobody renews, it logs that time as a checkpoint, from which the next leader continues. These rules make that safe:
  *
  * - A new leader first completes a read round of its term, so its state includes everything that earlier leaders did.
  *   Every lease then gets its full TTL (or less, if it has a checkpoint) plus an election timeout. That extra time
@@ -13,7 +13,8 @@
  *   in that term or never. So a deposed leader's idea of what has expired does no harm.
  * - A lease is not renewed once its revocation is proposed, because the entry may be committed at any time.
  * - A renewal does not wait for other clients' writes to be applied. It waits only if its own lease's grant or revocation is
- *   committed and not applied yet.
+ *   committed and not applied yet, or if its checkpoint must be cleared.
+ * - A lease is not renewed while the log may hold a checkpoint of it.
  */
 
 import { type Clock, pause } from "@quorate/foundation";
@@ -21,11 +22,13 @@ import { type Member, type MemberClock, MemberError, tickMs } from "@quorate/mem
 import {
   AlarmType,
   type Command,
+  type Lease,
   leaseChangedBy,
   type Outcome,
   type Store,
   type StoreEvent,
 } from "@quorate/store";
+import { CheckpointSchedule, checkpointLeasesMax } from "./checkpoint-schedule.ts";
 import { DeadlineQueue } from "./deadline-queue.ts";
 import { confirmLeadership, leaderTerm, leadsIn } from "./leader-term.ts";
 
@@ -41,14 +44,15 @@ const retryAfterMs = 1000;
 /** A pause of the process delays expiry by its own length, clamped to these bounds. */
 const pauseGraceMinMs = 100;
 const pauseGraceMaxMs = 1000;
-const checkpointLeasesMax = 1000;
+/** How long a batch of renewals waits for the checkpoints of some to be cleared. After that, only those are retried. */
+const clearWaitMs = 100;
 const roundTimeoutMs = 5000;
 
 /** The result of a renewal: the TTL, {@link leaseUnknown} or {@link leaseEnding}. */
 export type Renewal = number;
 /** There is no such lease. */
 export const leaseUnknown = 0;
-/** The lease is being revoked, or its grant is not applied here yet: retry. */
+/** The lease is being revoked, or its grant or the clearing of its checkpoint is not applied here yet: retry. */
 export const leaseEnding = -1;
 
 /** The dependencies of a {@link Lessor}. */
@@ -60,7 +64,7 @@ export type LessorDeps = {
   readonly electionTimeoutMs: number;
   /** Whether leases are revoked right at their deadlines, and a new leader adds nothing to their TTL. */
   readonly isPrompt: boolean;
-  /** How often remaining times are written into the log; 0: never. */
+  /** How often the remaining times of renewed leases, too, are written into the log; 0: never. */
   readonly checkpointMs: number;
   /** Encodes a command that the cluster itself issues. */
   readonly encode: (command: Command) => Uint8Array;
@@ -80,6 +84,10 @@ export class Lessor {
   private readonly waiting = new Map<bigint, number>();
   /** Leases that the log gives, or may be about to give, less than their full TTL after an election. */
   private readonly checkpointed = new Set<bigint>();
+  /** Leases whose checkpoint is being cleared. */
+  private readonly clearing = new Set<bigint>();
+  /** Null while no deadlines are tracked. */
+  private schedule: CheckpointSchedule | null = null;
   /** Leases whose grant or revocation is committed and was not applied when it was examined, with its index. */
   private readonly changing = new Map<bigint, number>();
   private examinedIndex = 0;
@@ -122,8 +130,19 @@ export class Lessor {
     if (this.term === 0) return;
     if (event.kind === "lease-removed") this.forget(event.id);
     else if (event.kind === "restored") this.endTerm();
-    else if (event.kind === "lease-changed" && this.deadlines.get(event.lease.id) === undefined) {
-      this.deadlines.set(event.lease.id, this.deps.clock.now() + event.lease.ttlSeconds * 1000);
+    else if (event.kind === "lease-changed") this.noteLease(event.lease);
+  }
+
+  private noteLease({ id, ttlSeconds, remainingTtlSeconds }: Lease): void {
+    const { clock } = this.deps;
+    if (this.deadlines.get(id) === undefined) {
+      this.deadlines.set(id, clock.now() + ttlSeconds * 1000);
+      this.schedule?.add(id);
+    } else if (remainingTtlSeconds !== 0 && !this.checkpointed.has(id)) {
+      // The checkpoint was meant for an earlier lease with this ID.
+      const { term } = this;
+      this.checkpointed.add(id);
+      clock.defer(() => void this.clearCheckpoints([id], term));
     }
   }
 
@@ -137,8 +156,9 @@ export class Lessor {
       const term = await confirmLeadership(this.deps.member, timeoutMs, false);
       if (term === 0 || term !== this.term) return null;
       this.findChanging();
-      const cleared = this.clearCheckpoints(ids, term, timeoutMs);
-      if (cleared !== null) await cleared;
+      for (const id of ids) this.schedule?.delete(id);
+      const cleared = this.clearCheckpoints(ids, term);
+      if (cleared !== null) await Promise.race([cleared, pause(this.deps.clock, clearWaitMs)]);
       return this.term === term ? ids.map((id) => this.renewOne(id)) : null;
     } finally {
       for (const id of ids) {
@@ -190,6 +210,7 @@ export class Lessor {
     if (lease === null) return leaseUnknown;
     // The renewal is late, but no client has seen the lease expire, so it succeeds unless a revocation has started.
     if (this.revoking.has(id)) return leaseEnding;
+    if (this.checkpointed.has(id)) return leaseEnding;
     // Right after an election a lease may last longer than that already.
     const deadlineMs = Math.max(this.deadlines.get(id) ?? 0, this.deps.clock.now() + lease.ttlSeconds * 1000);
     this.deadlines.set(id, deadlineMs);
@@ -233,10 +254,12 @@ export class Lessor {
     const electionTimeoutMs = this.deps.isPrompt ? 0 : this.deps.electionTimeoutMs;
     const nowMs = clock.now();
     this.term = term;
+    this.schedule = new CheckpointSchedule(clock, term, (ids) => this.checkpointUnrenewed(ids, term));
     for (const { id, ttlSeconds, remainingTtlSeconds } of store.leases.leases()) {
       // A checkpoint is rounded up, and includes its leader's extension. Without a cap, it would grow with every election.
       const seconds = remainingTtlSeconds === 0 ? ttlSeconds : Math.min(remainingTtlSeconds, ttlSeconds);
       if (remainingTtlSeconds !== 0) this.checkpointed.add(id);
+      this.schedule.add(id);
       this.deadlines.set(id, nowMs + seconds * 1000 + electionTimeoutMs);
     }
   }
@@ -246,22 +269,32 @@ export class Lessor {
     this.deadlines.clear();
     this.revoking.clear();
     this.checkpointed.clear();
+    this.clearing.clear();
+    this.schedule?.stop();
+    this.schedule = null;
   }
 
   private forget(id: bigint): void {
     this.deadlines.delete(id);
     this.revoking.delete(id);
     this.checkpointed.delete(id);
+    this.schedule?.delete(id);
   }
 
   // --- expiry
 
+  /** Revocations are rejected while the cluster is corrupt. */
+  private get isCorrupt(): boolean {
+    const { store } = this.deps;
+    return store.alarms.some(({ alarm }) => alarm === AlarmType.corrupt);
+  }
+
   private async expire(): Promise<void> {
-    const { member, clock, store } = this.deps;
+    const { member, clock } = this.deps;
     const { term } = this;
     if (term === 0 || this.isExpiring || clock.now() < this.notBeforeMs) return;
-    // Revocations are rejected while the cluster is corrupt, and must not fill the log.
-    if (store.alarms.some(({ alarm }) => alarm === AlarmType.corrupt)) return;
+    // Rejected revocations must not fill the log.
+    if (this.isCorrupt) return;
     const share = this.deps.isPrompt ? promptIntervalMsMin / pollIntervalMs : 1;
     const due = this.deadlines.takeDue(clock.now(), revokesPerPoll * share);
     if (due.length === 0) return;
@@ -309,7 +342,14 @@ export class Lessor {
 
   // --- checkpoints
 
-  /** Logs the remaining time of long leases, so that repeated elections do not extend them for ever. */
+  /** The reserve of a volume that is short of room is left to releases and deletes. */
+  private async checkpointUnrenewed(ids: readonly bigint[], term: number): Promise<void> {
+    const { member, clock } = this.deps;
+    if (this.isCorrupt || member.room.levelForWrites !== "enough" || clock.now() < this.yieldsUntilMs) return;
+    await this.proposeCheckpoints(ids, term);
+  }
+
+  /** Logs the remaining time of all long leases, also of those that are renewed. */
   private async checkpoint(): Promise<void> {
     const { clock, checkpointMs } = this.deps;
     const { term } = this;
@@ -339,11 +379,14 @@ export class Lessor {
 
   private async proposeCheckpoints(ids: readonly bigint[], term: number): Promise<void> {
     if (this.term !== term) return;
+    this.findChanging();
     const checkpoints = [];
     for (const id of ids) {
       const deadlineMs = this.deadlines.get(id);
       // The checkpoint of a lease that is being renewed would have to be cleared at once, without the renewal knowing.
-      if (deadlineMs === undefined || this.waiting.has(id)) continue;
+      if (deadlineMs === undefined || this.waiting.has(id) || this.clearing.has(id)) continue;
+      // The ID may belong to a new lease by the time that the checkpoint is applied.
+      if (this.revoking.has(id) || this.changing.has(id)) continue;
       this.checkpointed.add(id);
       const remainingTtlSeconds = Math.max(1, Math.ceil((deadlineMs - this.deps.clock.now()) / 1000));
       checkpoints.push({ id, remainingTtlSeconds });
@@ -355,16 +398,21 @@ export class Lessor {
    * A renewed lease has its full TTL again, even after an election, so its checkpoint is cleared before the response.
    * Returns null if there is nothing to clear.
    */
-  private clearCheckpoints(ids: readonly bigint[], term: number, timeoutMs: number): Promise<void> | null {
-    const stale = ids.filter((id) => this.checkpointed.has(id) && !this.revoking.has(id));
+  private clearCheckpoints(ids: readonly bigint[], term: number): Promise<void> | null {
+    if (this.term !== term) return null;
+    const stale = ids.filter(
+      (id) => this.checkpointed.has(id) && !this.clearing.has(id) && !this.revoking.has(id),
+    );
     if (stale.length === 0) return null;
+    for (const id of stale) this.clearing.add(id);
     const command: Command = {
       kind: "lease-checkpoint",
       checkpoints: stale.map((id) => ({ id, remainingTtlSeconds: 0 })),
     };
-    return this.deps.member.proposeInTerm(this.deps.encode(command), term, { timeoutMs }).then((outcome) => {
-      if (!outcome.ok || this.term !== term) return;
-      for (const id of stale) this.checkpointed.delete(id);
+    return this.proposeInTerm(command, term).then((outcome) => {
+      if (this.term !== term) return;
+      for (const id of stale) this.clearing.delete(id);
+      if (typeof outcome !== "string" && outcome.ok) for (const id of stale) this.checkpointed.delete(id);
     });
   }
 

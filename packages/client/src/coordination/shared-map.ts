@@ -29,8 +29,8 @@ export type SharedMapOptions<Value, Input = Value> = {
    */
   readonly schema?: StandardSchema<Input, Value>;
   /**
-   * How long an entry lives after its latest write. The timer does not run while the cluster is down. A failover or an exit without
-   * `close()` can restart the timer. Default: no limit.
+   * How long an entry lives after its latest write. The timer does not run while the cluster has no leader. A crash or an election
+   * adds at most 10 s and an election timeout, and 2 s for every 1,000 entries with a TTL. Default: no limit.
    */
   readonly ttlSeconds?: number;
   /**

@@ -608,7 +608,7 @@ export const schema = [
       default: "false",
       wasExperimental: true,
       feeds: "leaseCheckpointMs",
-      help: "record the remaining TTL of leases periodically, so that a leader election or restart does not renew them in full",
+      help: "also record the remaining TTL of renewed leases; that of leases that nobody renews always outlasts a leader election or restart",
     },
     {
       name: "lease-checkpoint-interval",
@@ -617,7 +617,7 @@ export const schema = [
       min: 100,
       support: "quorate",
       feeds: "leaseCheckpointMs",
-      help: "interval between lease checkpoints; leases with a shorter TTL are not checkpointed",
+      help: "interval between checkpoints of renewed leases; those with a shorter TTL get none",
     },
     {
       name: "prompt-lease-expiry",
