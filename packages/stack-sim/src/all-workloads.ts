@@ -24,6 +24,7 @@ import { consulKvWorkload } from "./workloads/consul/consul-kv.ts";
 import { coordinationWorkload } from "./workloads/coordination/coordination.ts";
 import { bulkKeysWorkload, keysWorkload } from "./workloads/keys/keys.ts";
 import { restartReadsWorkload } from "./workloads/keys/restart-reads.ts";
+import { expiryWorkload } from "./workloads/leases/expiry.ts";
 import { leasesWorkload } from "./workloads/leases/leases.ts";
 import { locksWorkload } from "./workloads/locks/locks.ts";
 import { observerWorkload } from "./workloads/observer/observer.ts";
@@ -45,6 +46,7 @@ export const allWorkloads: readonly Workload[] = [
   bulkKeysWorkload,
   restartReadsWorkload,
   leasesWorkload,
+  expiryWorkload,
   coordinationWorkload,
   membershipOperator,
   maintenanceOperator,

@@ -94,7 +94,7 @@ export const runKinds: readonly RunKind[] = [
   },
   { workloads: ["bulk-keys"], weight: 3, activeMs: 800, members: mostlyOne },
   { workloads: ["overload"], weight: 3, activeMs: 600, members: oneOrThree },
-  { workloads: ["restart-reads"], weight: 2, activeMs: 1000, members: three },
+  { workloads: ["restart-reads", "expiry"], weight: 2, activeMs: 1000, members: three },
   { workloads: ["consul-kv"], weight: 5, activeMs: 1500, members: mostlyOne },
   { workloads: ["consul-catalog"], weight: 4, activeMs: 400, members: oneOrThree },
   { workloads: ["locks"], weight: 6, activeMs: 2500, members: mostlyOne },

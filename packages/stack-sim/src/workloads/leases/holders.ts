@@ -225,7 +225,8 @@ export async function renewBeforeElection(ledger: LeaseLedger): Promise<void> {
   await ledger.inspect(client, grant);
 }
 
-async function renew(
+/** Sends one keep-alive, and records what its response promises. */
+export async function renew(
   ledger: LeaseLedger,
   { clock }: Application,
   client: Client,

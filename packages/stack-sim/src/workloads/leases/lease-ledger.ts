@@ -40,7 +40,7 @@ export class LeaseLedger {
   /** Whether a lease has been kept alive for longer than its time to live. */
   hasRenewed = false;
   /** What a new leader adds to each lease at most, in seconds. The shortest time to live is no longer. */
-  private readonly electionSeconds: number;
+  readonly electionSeconds: number;
 
   constructor(round: Round) {
     this.round = round;
