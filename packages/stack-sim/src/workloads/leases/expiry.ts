@@ -7,7 +7,8 @@ import type { Round, Workload } from "../../run/round.ts";
 import { renew } from "./holders.ts";
 import { type Grant, LeaseLedger } from "./lease-ledger.ts";
 
-const ttl = 600;
+/** The ledger allows 5 % of a TTL for clock drift, which must be less than what a stale checkpoint takes away. */
+const ttl = 120;
 /** What the guarantees allow each crash to add, besides an election timeout. */
 const addedSecondsMax = 10;
 
