@@ -106,6 +106,7 @@ test("the lease IDs of processes are positive, apart from each other, and above 
   assert.equal(leaseRange(5, "hold").high, leaseRange(5, "lock").low);
   assert.equal(leaseRange(5, "lock").high, leaseRange(6, "hold").low);
   const [leases, { low }] = [new ProcessLeases(5), leaseRange(5, "lock")];
+  assert.equal(leases.hasUsed(), false);
   assert.deepEqual([leases.next("lock"), leases.next("lock")], [low, low + 1n]);
-  assert.deepEqual([leases.hasUsed("lock"), leases.hasUsed("hold")], [true, false]);
+  assert.equal(leases.hasUsed(), true);
 });

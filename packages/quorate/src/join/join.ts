@@ -73,16 +73,13 @@ async function start(plan: JoinPlan): Promise<JoinedCluster> {
   const handsOver = !isClientOnly && (settings.join ?? settings.archive) !== undefined;
   const leases = new ProcessLeases(randomInt(tagsMax));
   const record = new ProcessRecord(leases.tag);
-  let delaysExit = false;
   const cancelExit = atExit({
     begin() {
       if (!leases.hasUsed()) record.remove();
-      const tag = leases.hasUsed("hold") ? leases.tag : null;
-      delaysExit = handsOver || (isClientOnly && tag !== null);
-      if (delaysExit) member.exit(tag);
+      if (handsOver) member.exit();
     },
     finish(timeoutMs) {
-      const hasFinished = !delaysExit || member.blockUntilEnded(timeoutMs);
+      const hasFinished = !handsOver || member.blockUntilEnded(timeoutMs);
       if (randomDir === null) return;
       const fate = decideFate({
         kind: "random",

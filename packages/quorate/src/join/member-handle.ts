@@ -113,10 +113,10 @@ export class MemberHandle {
     this.outbox.send({ kind: "depart", isPermanent });
   }
 
-  /** Begins a short handover, and has the holds with this tag freed when the process has ended. It needs no further task of this thread. */
-  exit(tag: number | null): void {
+  /** Begins a short handover. It needs no further task of this thread. */
+  exit(): void {
     this.worker.unref();
-    this.outbox.send({ kind: "exit", tag });
+    this.outbox.send({ kind: "exit" });
     this.outbox.flush();
   }
 

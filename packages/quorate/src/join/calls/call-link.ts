@@ -46,8 +46,6 @@ export type Note = {
   readonly sample?: ScheduleSample;
   /** The tag of a process that the caller knows to have ended, so that the member frees its holds. */
   readonly endedTag?: number;
-  /** The caller's own tag, when it exits. Its holds are freed when it closes this link. */
-  readonly exitingTag?: number;
   /** In a caller's first note: after the reply, the socket is a connection to this member's client API. See `operator-relay.ts`. */
   readonly connectTo?: string;
   /** In that reply: why there is no such connection, or empty if there is one. */

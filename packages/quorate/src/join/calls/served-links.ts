@@ -65,7 +65,6 @@ export class ServedLinks {
   accept(socket: Socket, kind: LinkKind | null): void {
     const peer = `${socket.remoteAddress ?? "same-directory"}:${socket.remotePort ?? ++this.count}`;
     const caller = this.router.connect((response) => link.send(response), peer);
-    let exitingTag: number | undefined;
     const link = new CallLink(socket, (message) => {
       if (message.kind === "note" && message.note.connectTo !== undefined && !this.links.has(link))
         void this.handOver(link, socket, message.note);
@@ -77,7 +76,6 @@ export class ServedLinks {
         if (message.note.declinesInvitations === true) this.declining.add(link);
         if (message.note.isLeaving === true) this.leaving.add(link);
         if (message.note.isClosing === true) this.closingUntilMs.set(link, this.clock.now() + closingValidMs);
-        exitingTag ??= message.note.exitingTag;
         this.onReport(message.note);
       } else if (message.kind !== "status") caller.receive(message);
     });
@@ -87,8 +85,6 @@ export class ServedLinks {
       if (this.links.delete(link) && kind === "guest") this.onGuest();
       this.all.delete(link);
       caller.close();
-      // A member that stops closes the links itself.
-      if (exitingTag !== undefined && !this.isDismissing) this.onReport({ endedTag: exitingTag });
     });
   }
 

@@ -35,8 +35,8 @@ export class ProcessLeases {
     this.tag = tag;
   }
 
-  hasUsed(kind?: LeaseKind): boolean {
-    return (kind ? [kind] : kinds).some((each) => this.counts[each] > 0n);
+  hasUsed(): boolean {
+    return kinds.some((each) => this.counts[each] > 0n);
   }
 
   /** An ID returns after four million others. The store rejects it if its lease still exists. */

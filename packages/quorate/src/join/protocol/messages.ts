@@ -70,13 +70,13 @@ export type CallResponse = { readonly id: number } & (
 /** What the application's schedules add to the member's metrics. */
 export type ScheduleSample = Parameters<Server["schedules"]["note"]>[0];
 
-/** `depart` begins the handover, and `stop` follows when the application has made its last call. `exit` stands for both, and has the tag of the holds to free. `give-up` precedes the stop of a failed start. */
+/** `depart` begins the handover, and `stop` follows when the application has made its last call. `exit` stands for both. `give-up` precedes the stop of a failed start. */
 export type ToThread =
   | CallRequest
   | { readonly kind: "depart"; readonly isPermanent: boolean }
   | { readonly kind: "schedule"; readonly sample: ScheduleSample }
   | { readonly kind: "stop" }
-  | { readonly kind: "exit"; readonly tag: number | null }
+  | { readonly kind: "exit" }
   | { readonly kind: "give-up" };
 
 /** The member's client URLs, and the folder `share` of its directory if another process can take that over. */

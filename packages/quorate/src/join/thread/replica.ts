@@ -6,13 +6,7 @@
 
 import { type Ending, supervise, untilCurrent } from "@quorate/daemon/embedded";
 import { type Clock, pause } from "@quorate/foundation";
-import {
-  InitHandler,
-  type Member,
-  type PeerStatus,
-  type ReplicaRole,
-  type SourcedEvent,
-} from "@quorate/member";
+import { InitHandler, type Member, type ReplicaRole, type SourcedEvent } from "@quorate/member";
 import type { Server, ServerOptions } from "@quorate/server";
 import type { Note, Report } from "../calls/call-link.ts";
 import type { CallRouter } from "../calls/call-router.ts";
@@ -125,12 +119,6 @@ export class Replica {
     if (sample === undefined) return;
     if (this.server === null) this.client?.report({ sample });
     else this.server.schedules.note(sample);
-  }
-
-  /** The peer addresses of the other members, the running ones first. */
-  get others(): readonly string[] {
-    const { member } = this;
-    return member === null ? (this.client?.members ?? []) : addressesOf(member, ({ id }) => id !== member.id);
   }
 
   /** Updates the metric of the schedules on which no process reports. Never rejects. */
@@ -381,11 +369,11 @@ export class Replica {
 }
 
 /** One address of each member that may be running, in the order in which to try them. */
-function addressesOf(member: Member<unknown>, applies: (peer: PeerStatus) => boolean = () => true): string[] {
+function addressesOf(member: Member<unknown>): string[] {
   const order = ["running", "stopping", "unreachable"];
   return member
     .status()
-    .peers.filter((peer) => applies(peer) && order.includes(stateOf(peer)))
+    .peers.filter((peer) => order.includes(stateOf(peer)))
     .toSorted((one, other) => order.indexOf(stateOf(one)) - order.indexOf(stateOf(other)))
     .flatMap(({ addresses }) => addresses.slice(0, 1));
 }

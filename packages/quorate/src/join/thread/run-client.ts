@@ -11,16 +11,14 @@ import { makeNodeHost, openDiscovery } from "@quorate/member/node";
 import { parseListenAddress, resolveName } from "@quorate/transport";
 import type { Report } from "../calls/call-link.ts";
 import type { CallRouter } from "../calls/call-router.ts";
-import { announceExit } from "../holds/exit-notice.ts";
 import { HoldTimeout } from "../holds/hold-timeout.ts";
 import type { ClusterStatus } from "../protocol/cluster-status.ts";
 import type { FromThread, Outbox, ThreadData } from "../protocol/messages.ts";
 import { ClientRole } from "./client-role.ts";
 
-/** How the application's news reach the members. The role that the process has at the moment sets both. */
+/** How the application's news reach the members. The role that the process has at the moment sets it. */
 export type Reports = {
   send: (report: Report) => void;
-  announceExit: (tag: number) => Promise<readonly unknown[]>;
 };
 
 const pollEveryMs = 500;
@@ -69,8 +67,6 @@ export async function runClient(
   role.acceptsInvitations = false;
   void data.departure.then(() => role.announceClose());
   reports.send = (report) => role.report(report);
-  reports.announceExit = (tag) =>
-    announceExit(tag, role.members, openOutsiderDiscovery(settings).openTunnel, systemClock);
   const search = async (): Promise<void> => {
     const { port } = parseListenAddress(listen);
     const listed = (await Promise.all(names.map((name) => resolveName(name, port).catch(() => [])))).flat();

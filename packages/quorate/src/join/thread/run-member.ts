@@ -48,20 +48,17 @@ const context: OwnerContext = {
   exit: exiting.signal,
   departure: departure.promise,
   signal: stopping.signal,
-  reports: { send: () => undefined, announceExit: async () => [] },
+  reports: { send: () => undefined },
 };
 const failureTimers = new Map<string, NodeJS.Timeout>();
-let exitLinks: Promise<readonly unknown[]> = Promise.resolve([]);
 const loadOwner = () => import("./run-owner.ts");
 
 parentPort.on("message", (requests: readonly ToThread[]) => {
   for (const request of requests) {
     // The replica must see a departure before the stop that follows it.
     if (request.kind === "stop") queueMicrotask(() => stopping.abort());
-    else if (request.kind === "exit") {
-      if (request.tag !== null) exitLinks = context.reports.announceExit(request.tag);
-      exit();
-    } else if (request.kind === "give-up") {
+    else if (request.kind === "exit") exit();
+    else if (request.kind === "give-up") {
       if (resumable?.isResumed === true) exit();
     } else if (request.kind === "depart") departure.resolve(request.isPermanent);
     else if (request.kind === "schedule") noteSample({ ...request.sample, prefix: data.prefix });
@@ -83,12 +80,10 @@ function noteSample(sample: ScheduleSample): void {
     );
 }
 
-process.on("exit", reportEnd);
-
-function reportEnd(): void {
+process.on("exit", () => {
   Atomics.store(data.ended, 0, 1);
   Atomics.notify(data.ended, 0);
-}
+});
 
 function exit(): void {
   application.close();
@@ -122,11 +117,6 @@ export async function runMember(): Promise<void> {
   }
   await directory.release();
   outbox.flush();
-  if ((await exitLinks).length > 0) {
-    reportEnd();
-    // The links must stay open until the process ends, and nothing else may run.
-    Atomics.wait(data.ended, 0, 1);
-  }
   // This ends only the thread.
   process.exit();
 }

@@ -30,7 +30,6 @@ import { decideFate } from "../directory/data-fate.ts";
 import { leaveDirectory } from "../directory/deletion.ts";
 import type { ResumableDirectory } from "../directory/resumable-directory.ts";
 import type { SharedDirectory } from "../directory/shared-directory.ts";
-import { announceExit } from "../holds/exit-notice.ts";
 import { RecordWatch } from "../holds/process-record.ts";
 import { findRecordsOfFormat1 } from "../holds/record-migration.ts";
 import type { ReplicaStatus } from "../protocol/cluster-status.ts";
@@ -203,7 +202,6 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
     return discovery.openTunnel(address).finally(() => discovery.close());
   };
   replica.serveCommands({ peers, folder: process.cwd(), prefix }, explainStart, openTunnel);
-  context.reports.announceExit = (tag) => announceExit(tag, replica.others, openTunnel, systemClock);
   const onGuest = (socket: Socket): void => replica.links.accept(socket, "guest");
   const error = await directory.listen(onGuest);
   directory.watch(() => endAsReplaced(context), onGuest);

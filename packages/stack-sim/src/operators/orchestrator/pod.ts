@@ -7,10 +7,8 @@ import { applyHoldNotice, createEmbeddedClient } from "@quorate/client/embedded"
 import { startSimulatedServer } from "@quorate/daemon/assembly";
 import { completeSettings } from "@quorate/daemon/embedded";
 import { pause } from "@quorate/foundation";
-import { clusterIdOf, type InitReport, type Member } from "@quorate/member";
-import { openDiscovery } from "@quorate/member/node";
+import { type InitReport, type Member } from "@quorate/member";
 import {
-  announceExit,
   CallRouter,
   type ClusterStatus,
   decideFate,
@@ -80,7 +78,6 @@ export class Pod {
   private readonly isResumed: boolean;
   private isUnarchived = false;
   private readonly replica: Replica;
-  private readonly announceExit: () => ReturnType<typeof announceExit>;
   private readonly running: Promise<string | null>;
 
   constructor(
@@ -189,11 +186,6 @@ export class Pod {
         applyHoldNotice(this.client, status.holds);
       },
     });
-    this.announceExit = () => {
-      const outsider = { clusterId: clusterIdOf(settings.clusterToken), memberId: 2 ** 48 };
-      const { openTunnel } = openDiscovery(host, { listen: this.address }, [], outsider);
-      return announceExit(this.leases.tag, this.replica.others, openTunnel, clock);
-    };
     this.running = this.replica.run();
     this.running.catch((error: unknown) => {
       if (application.isAlive()) round.fail("X4", `${name} failed: ${(error as Error).stack}`);
@@ -259,14 +251,11 @@ export class Pod {
   async exit(): Promise<void> {
     this.isClosing = true;
     this.client.destroy();
-    const announcing = this.announceExit();
     this.replica.exit();
     await Promise.race([
       this.running,
       pause(this.application.clock, exitTimeoutMs, new AbortController().signal),
     ]);
-    // The kernel closes these at the end of the process, but the simulated network does not.
-    for (const link of await announcing) link.close();
     await this.round.sleep(5);
   }
 
