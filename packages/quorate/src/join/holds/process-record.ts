@@ -5,8 +5,11 @@
  * | name | is | proves the end |
  * |---|---|---|
  * | `holds2.TAG.ended` | an empty file, written by `close()` | always, also in a copy |
- * | `holds2.TAG.PLACE` | on Linux, a socket of the application's thread | if the kernel refuses a connection to it |
+ * | `holds2.TAG.PLACE` | in the main thread on Linux, a socket | if the kernel refuses a connection to it |
  * | `holds2.TAG.PLACE.PID` | elsewhere, an empty file | if there is no such process |
+ *
+ * A worker thread's socket would close with the thread, while the rest of its process still works. So it writes its process ID. On Linux,
+ * its PLACE also has the PID namespace, because the ID means nothing in another container. Release 0.6 discards such an entry.
  *
  * PLACE is the kernel's boot ID, or else the host name, with the entry's own device and inode. An entry with another PLACE proves nothing:
  * it is a copy, or from another machine, and its process may still run. The directory's lock is no proof either, because it belongs to
@@ -18,6 +21,7 @@ import * as fs from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { hostname } from "node:os";
 import { join } from "node:path";
+import { isMainThread } from "node:worker_threads";
 import { namesIn } from "../directory/replica-directories.ts";
 import type { EndedProcess } from "./free-holds.ts";
 import { isTag } from "./process-leases.ts";
@@ -27,8 +31,9 @@ export type EndedRecord = EndedProcess & { readonly path: string };
 
 const prefix = "holds2.";
 const endedPlace = "ended";
-/** Containers reuse process IDs, so these prove nothing on Linux. Other systems also refuse a connection when the backlog is full. */
-const usesSockets = process.platform === "linux";
+const isLinux = process.platform === "linux";
+/** A socket is a proof across containers too. Other systems also refuse a connection when the backlog is full. */
+const usesSocket = isLinux && isMainThread;
 
 /** The entry of this process. No method throws: without an entry, the holds expire. */
 export class ProcessRecord {
@@ -48,9 +53,9 @@ export class ProcessRecord {
     this.stem = join(folder, prefix + this.tag.toString(16));
     this.path = join(folder, draft);
     try {
-      if (usesSockets) await atShortPath(folder, draft, (path) => this.listen(path));
+      if (usesSocket) await atShortPath(folder, draft, (path) => this.listen(path));
       else fs.writeFileSync(this.path, "");
-      const path = `${this.stem}.${placeOf(this.path)}${usesSockets ? "" : `.${process.pid}`}`;
+      const path = `${this.stem}.${placeOf(this.path)}${usesSocket ? "" : `.${process.pid}`}`;
       fs.renameSync(this.path, path);
       this.path = path;
     } catch {
@@ -121,7 +126,7 @@ export class RecordWatch {
       const [path, tag] = [join(this.folder, name), Number(`0x${tagText}`)];
       try {
         if (!isTag(tag) || (place !== endedPlace && place !== placeOf(path))) await fs.promises.rm(path);
-        else if (place === endedPlace || (await this.isGone(name, Number(pid)))) found.push({ tag, path });
+        else if (place === endedPlace || (await this.isGone(name, pid))) found.push({ tag, path });
       } catch {
         // Its process has just removed it, or nothing can be proven.
       }
@@ -129,8 +134,8 @@ export class RecordWatch {
     return found;
   }
 
-  private async isGone(name: string, pid: number): Promise<boolean> {
-    if (!usesSockets) return !isRunning(pid);
+  private async isGone(name: string, pid: string | undefined): Promise<boolean> {
+    if (pid !== undefined) return !isRunning(Number(pid));
     const socket = await atShortPath(this.folder, name, tryToConnect);
     if (typeof socket === "string") return socket === "ECONNREFUSED";
     this.watched.add(name);
@@ -153,9 +158,13 @@ function isRunning(pid: number): boolean {
 
 /** A socket's inode cannot be reused while its process lives. @throws Error */
 function placeOf(path: string): string {
-  const machine = usesSockets ? fs.readFileSync("/proc/sys/kernel/random/boot_id", "latin1") : hostname();
-  const { dev, ino } = fs.lstatSync(path, { bigint: true });
-  return createHash("sha256").update(`${machine} ${dev} ${ino}`).digest("hex").slice(0, 16);
+  const machine = isLinux ? fs.readFileSync("/proc/sys/kernel/random/boot_id", "latin1") : hostname();
+  const entry = fs.lstatSync(path, { bigint: true });
+  const namespace = isLinux && !entry.isSocket() ? ` ${fs.readlinkSync("/proc/self/ns/pid")}` : "";
+  return createHash("sha256")
+    .update(`${machine} ${entry.dev} ${entry.ino}${namespace}`)
+    .digest("hex")
+    .slice(0, 16);
 }
 
 /** Resolves to the connection, or to the error's code. The kernel accepts a connection also for a paused process. */
