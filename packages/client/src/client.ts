@@ -59,6 +59,7 @@ import {
 import { LeasePool } from "./locks/lease-pool.ts";
 import { type Lock, type LockOptions, lock, withLock } from "./locks/lock.ts";
 import type { QueueDeps } from "./locks/queue.ts";
+import { abortAtExit } from "./process-exit.ts";
 import type { Settings } from "./settings.ts";
 import { checkWatchOptions, type WatchOptions } from "./watches/subscription.ts";
 import { Watch, type WatchResponsesOptions, watchResponses } from "./watches/watch.ts";
@@ -104,6 +105,11 @@ export class Client implements AsyncDisposable {
     this.maintenance = new Maintenance(caller);
     this.auth = new Auth(caller);
     this.schedules = new Schedules(this.coordinator);
+    abortAtExit(caller.lifetime, () => {
+      // The calls end first, so that a listener of a signal can release nothing.
+      caller.close();
+      Client.prototype.destroy.call(this);
+    });
   }
 
   /** Has a client give up its queue keys with fencing tokens below `floor`. @internal */

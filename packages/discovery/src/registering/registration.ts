@@ -7,6 +7,7 @@
 
 import { asUnknown, backOffMs, ClientError, compare, type Hold } from "@quorate/client";
 import { checkOptions, type Rules, rule, toNumber, warnOnce } from "@quorate/client/arguments";
+import { abortAtExit } from "@quorate/client/process-exit";
 import {
   type RegisteredInstance,
   Registration as RegistrationMessage,
@@ -413,6 +414,7 @@ export class Registration implements AsyncDisposable {
     this.uncertainUntilMs = Number.NEGATIVE_INFINITY;
     this.isTaken = false;
     this.incarnation = incarnation;
+    abortAtExit(incarnation.signal, () => this.abandon());
     this.lastFence = incarnation.fence;
     this.refusal = "";
     if (this.health !== sent?.health || this.output !== sent.output)
