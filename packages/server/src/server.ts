@@ -148,6 +148,11 @@ export class Server {
     return this.stopping;
   }
 
+  /** Begins an upload to the archive, if there is one, without waiting for the next regular one. @internal */
+  flushArchive(): void {
+    this.deps.flushArchive();
+  }
+
   /** Calls {@link stop}, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
@@ -180,6 +185,7 @@ type ServerDeps = {
   /** Consul's API and DNS, if they are enabled. */
   readonly consul: { stop(): Promise<void> } | null;
   readonly endRecordings: () => void;
+  readonly flushArchive: () => void;
   /** Stops everything behind the listeners. */
   readonly teardown: Teardown;
 };

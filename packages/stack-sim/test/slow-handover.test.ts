@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { MachineDisk } from "@quorate/sim";
 import type { Deployment } from "../src/operators/orchestrator/deployment.ts";
+import type { Pod } from "../src/operators/orchestrator/pod.ts";
 import { simulate } from "./simulated-deployment.ts";
 
 test("five voters that close together pass all votes on, although every disk is slow", () =>
@@ -194,6 +195,68 @@ test("closing members do not wait for the job of a closing client if other repli
     await Promise.all(members.map((pod) => pod.close()));
     assert.ok(!job.isFinished);
     await closed;
+    assert.ok(job.isFinished);
+  }));
+
+/** Starts a job, which writes at its end under its hold. */
+async function startLongJob(
+  { round }: Deployment,
+  { client }: Pod,
+  jobMs: number,
+): Promise<{ isFinished: boolean }> {
+  const job = { isFinished: false };
+  await new Promise<void>((onStarted) => {
+    client.schedule(
+      "long",
+      "* * * * * *",
+      async ({ signal }) => {
+        onStarted();
+        await round.sleep(jobMs);
+        await client.put("done", "", { signal });
+        job.isFinished = true;
+      },
+      { stopTimeoutMs: 1_000_000 },
+    );
+  });
+  return job;
+}
+
+for (const isTemporary of [true, false])
+  test(`${isTemporary ? "temporary" : "durable"} replicas that close together stay for a job of eleven minutes`, () =>
+    simulate(async (deployment) => {
+      const { pods, round } = deployment;
+      deployment.isTemporary = isTemporary;
+      await deployment.start(3);
+      deployment.beginOutage();
+      const job = await startLongJob(deployment, pods[0] ?? assert.fail(), 660_000);
+      const beganMs = round.nowMs;
+      const failures = await Promise.all(pods.map((pod) => pod.close()));
+      assert.deepEqual([job.isFinished, new Set(failures)], [true, new Set([null])]);
+      assert.ok(round.nowMs - beganMs < 665_000, "they stop when the work has ended");
+    }));
+
+test("a leader passes on its leadership and its vote when its close begins, and its long job keeps its hold", () =>
+  simulate(async (deployment) => {
+    const { pods, round } = deployment;
+    for (const count of [3, 1]) await deployment.start(count);
+    deployment.beginOutage();
+    const busy = pods.find(({ member }) => member?.isLeader) ?? assert.fail();
+    const job = await startLongJob(deployment, busy, 90_000);
+    const closed = busy.close();
+    await round.sleep(3000);
+    assert.deepEqual([busy.member?.isLeader, busy.status?.role], [false, "standby"]);
+    assert.deepEqual([await closed, job.isFinished], [null, true]);
+  }));
+
+test("the only member stays for the job of a closing client", () =>
+  simulate(async (deployment) => {
+    deployment.expect = 1;
+    const { busy, job, members } = await startBusyClient(deployment);
+    const isMember = ({ status }: Pod): boolean => status?.role === "voter";
+    await Promise.all(members.filter(({ status }) => status?.role === "client").map((pod) => pod.close()));
+    const closed = busy.close();
+    await Promise.all(members.filter(({ status }) => status?.role === "standby").map((pod) => pod.close()));
+    await Promise.all([closed, ...members.filter(isMember).map((pod) => pod.close())]);
     assert.ok(job.isFinished);
   }));
 

@@ -280,6 +280,12 @@ export class Archiver {
     );
   }
 
+  /** Begins to upload what this member has applied, if it is the leader or becomes it. Otherwise the leader keeps its own pace. */
+  flush(): void {
+    this.progress.request({ revision: 0, index: this.storeMember.member.appliedIndex });
+    this.wake();
+  }
+
   /** Has everything archived that this member has applied, unless that takes too long. The member must still run. */
   async stop(): Promise<void> {
     if (this.isStopping) return;

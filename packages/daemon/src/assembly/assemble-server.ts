@@ -309,6 +309,7 @@ async function assemble(
         teardown,
         schedules: http.schedules,
         endRecordings: () => http.endRecordings(),
+        flushArchive: () => archiver?.flush(),
       },
       storeMember,
     );

@@ -5,6 +5,7 @@
 
 import { pause } from "@quorate/foundation";
 import { majoritySize, type NodeId, none, Role } from "@quorate/raft";
+import { TransportError } from "@quorate/transport";
 import type { ManagementDeps } from "../cluster/peer-server.ts";
 import { waitFor } from "../cluster/waiting.ts";
 import type { ReplicaRole } from "../discovery/settings.ts";
@@ -22,8 +23,8 @@ const busyTimeoutMs = 12_000;
 const stepMs = 2500;
 /** How long the last member waits for a node that has polled it, or may be a client, to ask for admission. */
 const newcomerMs = 3500;
-/** How long a voter stays for the last work of others. Jobs get 5 s by default, and only an application can give them more. */
-const drainMsMax = { server: 6000, replica: 600_000 };
+/** How long a server stays for the last work of others. A replica stays for as long as that work runs, because its holds would lapse. */
+const serverDrainMsMax = 6000;
 /** How long it takes until the departures of replicas that close together are on record. */
 const announceMs = 1000;
 /** At an exit: the limit of the handover, the wait for a new member, and the time within which replicas count as exiting together. */
@@ -51,6 +52,8 @@ export class Handover {
   private outcome: Promise<string | null> | null = null;
   /** Whether the cluster ends with this member. */
   private isLast = false;
+  /** The latest response of each other member to the request `drain`. */
+  private readonly drains = new Map<NodeId, Drain>();
 
   constructor(deps: ManagementDeps, self: Candidate, role?: ReplicaRole) {
     this.role = role;
@@ -69,9 +72,14 @@ export class Handover {
     return this.outcome === null && this.exitAtMs === null ? "own" : "none";
   }
 
-  /** Announces that this member stops, which cannot be undone. It keeps serving. A temporary member always leaves for good. */
+  /**
+   * Announces that this member stops, which cannot be undone. It keeps serving. A temporary member always leaves for good. Until
+   * {@link complete}, a further call can make the departure permanent.
+   */
   begin(isPermanent = false): void {
-    if (this.departure !== null || this.exitAtMs !== null) return;
+    const isChange = isPermanent && this.departure === "restart" && this.outcome === null;
+    if ((this.departure !== null && !isChange) || this.exitAtMs !== null) return;
+    this.response = { verdict: "none" };
     this.departure = isPermanent || this.self.placement.isTemporary === true ? "permanent" : "restart";
     this.beganAtMs = this.deps.engine.clock.now();
     this.announce();
@@ -191,7 +199,6 @@ export class Handover {
     const { clock, conditions, replica } = engine;
     if (replica.roster.autopilot?.hasClients === true) this.newcomerAtMs = clock.now();
     let endMs = Math.max(this.beganAtMs + timeoutsMs[this.departure ?? "restart"], clock.now() + stepMs);
-    const readyAtMs = clock.now();
     let version = replica.roster.history().at(-1);
     const isOver = (): true | null => {
       const latest = replica.roster.history().at(-1);
@@ -205,7 +212,7 @@ export class Handover {
       );
     };
     await waitFor(engine, isOver, Math.max(this.beganAtMs + busyTimeoutMs - clock.now(), stepMs));
-    if ((await this.untilOthersHaveDrained(readyAtMs)) && this.departure === "permanent")
+    if ((await this.untilOthersHaveDrained()) && this.departure === "permanent")
       await waitFor(engine, () => !this.mustWait() || null, stepMs);
     if (!engine.isRunning || conditions.isRemoved || !this.isVoter || this.exitAtMs !== null) return null;
     const { verdict } = this.response;
@@ -221,12 +228,11 @@ export class Handover {
    * When all replicas close together, the idle ones keep the quorum for those whose jobs are still ending. Standbys stay only for the jobs
    * of clients. Resolves to whether it has waited.
    */
-  private async untilOthersHaveDrained(readyAtMs: number): Promise<boolean> {
-    let aloneSinceMs = readyAtMs;
+  private async untilOthersHaveDrained(): Promise<boolean> {
     let hasWaited = false;
     const { engine } = this.deps;
     const { clock, node } = engine;
-    const endMs = this.beganAtMs + drainMsMax[this.role === undefined ? "server" : "replica"];
+    const endMs = this.role === undefined ? this.beganAtMs + serverDrainMsMax : Number.POSITIVE_INFINITY;
     while (
       engine.isRunning &&
       (this.isVoter || this.role !== undefined) &&
@@ -242,9 +248,7 @@ export class Handover {
       // While a client moves to another member, nobody knows of its work.
       const mayAllStop = this.drain === "clients" && clock.now() - this.beganAtMs < announceMs;
       if (staying.length >= majoritySize(voters.length) && !mayAllStop) break;
-      // The application terminates a member that is slow to stop, unless others are stopping too.
-      if (running.some(({ placement }) => placement?.departure !== undefined)) aloneSinceMs = clock.now();
-      const isServing = this.drain === "clients" && clock.now() - aloneSinceMs < drainMsMax.server;
+      const isServing = this.drain === "clients";
       if (!isServing && !(await Promise.all(running.map(({ id }) => this.hasLastWork(id)))).includes(true))
         break;
       hasWaited = true;
@@ -253,16 +257,17 @@ export class Handover {
     return hasWaited;
   }
 
-  /** Whether another member serves work for which this one stays. One that is down or starting has none. */
+  /** Whether another member serves work for which this one stays. One that is down or starting has none, and one that is slow to respond still has what it had. */
   private async hasLastWork(id: NodeId): Promise<boolean> {
     const { transport } = this.deps.engine;
     const drains: readonly Drain[] = this.isVoter ? ["clients", "own"] : ["clients"];
     try {
       const response = await transport.request(id, requestKind.drain, new Uint8Array(0), { timeoutMs: 1000 });
-      return drains.includes(decodeText(response) as Drain);
-    } catch {
-      return false;
+      this.drains.set(id, decodeText(response) as Drain);
+    } catch (error) {
+      if (!(error instanceof TransportError && error.code === "timeout")) this.drains.delete(id);
     }
+    return drains.includes(this.drains.get(id) ?? "none");
   }
 
   /**

@@ -3,6 +3,7 @@
  */
 
 import { Worker, type WorkerOptions } from "node:worker_threads";
+import { setDeadline } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
 import type { ServerLog } from "@quorate/server";
 import { ThreadChannel } from "./calls/thread-channel.ts";
@@ -19,10 +20,8 @@ import {
 } from "./protocol/messages.ts";
 import { isWaiting, standardErrorLog } from "./standard-error-log.ts";
 
-/** A graceful stop takes less, even if its handover and its last upload time out, unless the disk hangs. */
+/** A graceful stop takes less, even if its last upload times out, unless the disk hangs. The time for which the member stays for others does not count. */
 const stopTimeoutMs = 35_000;
-/** The longest time that a member stays for others. */
-const drainMsMax = 600_000;
 
 /**
  * By default, a burst leaves the thread with up to 128 MiB of young generation. With 3 MiB, concurrent locks took a fifth more CPU time
@@ -61,6 +60,7 @@ export class MemberHandle {
   private readonly outbox: Outbox<ToThread>;
   private readonly exited: Promise<unknown>;
   private stopping: Promise<void> | null = null;
+  private cancelTermination = (): void => undefined;
 
   constructor(
     threadFile: string | URL,
@@ -91,6 +91,7 @@ export class MemberHandle {
         else if (message.kind === "log") this.write(message);
         else if (message.kind === "health") this.noteStatus(message.status);
         else if (message.kind === "kept-vote") this.handoverFailure = message.message;
+        else if (message.kind === "staying") this.terminateLater();
         else if (message.kind === "unsaved") this.unsaved = message;
         else if (message.kind === "closed") keepUntilExit(message.dataDir, message.closedDir);
         else this.channel.receive(message);
@@ -144,20 +145,15 @@ export class MemberHandle {
 
   private async stopOnce(): Promise<void> {
     this.outbox.send({ kind: "stop" });
-    // The member stays for the jobs of other closing replicas, and that time does not count.
-    let cancelTimer = (): void => undefined;
-    const drainEndMs = systemClock.now() + drainMsMax;
-    const watch = (endMs: number): void => {
-      const nowMs = systemClock.now();
-      const hasCompany =
-        nowMs < drainEndMs && this.status.members.filter(({ state }) => state === "stopping").length > 1;
-      if (nowMs >= endMs) void this.worker.terminate();
-      else cancelTimer = systemClock.setTimer(() => watch(hasCompany ? nowMs + stopTimeoutMs : endMs), 1000);
-    };
-    watch(systemClock.now() + stopTimeoutMs);
+    this.terminateLater();
     await this.exited;
-    cancelTimer();
+    this.cancelTermination();
     this.status = withoutMember("this replica is closed");
+  }
+
+  private terminateLater(): void {
+    this.cancelTermination();
+    this.cancelTermination = setDeadline(systemClock, () => void this.worker.terminate(), stopTimeoutMs);
   }
 
   private noteStatus({ holds, ...status }: ClusterStatus): void {

@@ -38,7 +38,7 @@ export type Note = {
   readonly isDismissed?: boolean;
   /** From a client that will not become a member. */
   readonly declinesInvitations?: boolean;
-  /** In every ping of a client whose application has begun to close. */
+  /** In every ping of a client or guest whose application has begun to close. */
   readonly isClosing?: boolean;
   /** From a guest whose application has begun to close for good. */
   readonly isLeaving?: boolean;

@@ -12,7 +12,6 @@ import type { Route } from "./operator-relay.ts";
 export type LinkKind = "guest" | "client";
 
 const guestsAnnounceMs = 500;
-const guestsLeaveMs = 10_000;
 /** Three pings. A client that is paused or partitioned does not close its link. */
 const closingValidMs = 3000;
 
@@ -44,19 +43,25 @@ export class ServedLinks {
     return [...this.links.values()].includes(kind);
   }
 
+  /** Whether the application of a client or a guest is closing, and may still need this member for its work. */
   hasClosingClients(): boolean {
-    const nowMs = this.clock.now();
-    return [...this.links.keys()].some((link) => (this.closingUntilMs.get(link) ?? nowMs) > nowMs);
+    return [...this.links.keys()].some((link) => this.isClosing(link));
   }
 
-  /** Resolves to whether all guests have left for good. They get a moment to announce that they leave too, and then the time to stop their jobs. */
+  private isClosing(link: CallLink): boolean {
+    return (this.closingUntilMs.get(link) ?? Number.NEGATIVE_INFINITY) > this.clock.now();
+  }
+
+  /** Resolves to whether all guests have left for good. They get a moment to announce that they close too, and those that leave get all the time that their work takes. */
   async untilGuestsLeave(): Promise<boolean> {
     const { clock, links, leaving } = this;
     const guests = new Set<CallLink>();
     const areLeaving = (): boolean => [...guests].every((link) => leaving.has(link));
     for (const startMs = clock.now(); this.has("guest"); await pause(clock, 20)) {
       for (const [link, kind] of links) if (kind === "guest") guests.add(link);
-      if (clock.now() - startMs >= (areLeaving() ? guestsLeaveMs : guestsAnnounceMs)) return false;
+      const isWorking =
+        areLeaving() && [...links.keys()].some((link) => guests.has(link) && this.isClosing(link));
+      if (!isWorking && clock.now() - startMs >= guestsAnnounceMs) return false;
     }
     return areLeaving();
   }

@@ -94,6 +94,7 @@ export type FromThread =
   | { readonly kind: "health"; readonly status: ClusterStatus }
   | { readonly kind: "unsaved"; readonly dataDir: string; readonly message: string }
   | { readonly kind: "closed"; readonly dataDir: string; readonly closedDir: string }
+  | { readonly kind: "staying" }
   | { readonly kind: "kept-vote"; readonly message: string }
   | { readonly kind: "failed"; readonly reason: JoinErrorCode; readonly message: string };
 

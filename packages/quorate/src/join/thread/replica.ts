@@ -41,6 +41,8 @@ export type ReplicaDeps = Pick<ReplicaRole, "isTemporary" | "asClient"> & {
   readonly onReady: (urls: readonly string[]) => void;
   /** Called with every change. */
   readonly onStatus: (status: ClusterStatus) => void;
+  /** Called every second while a stop hands over, or waits for the work of other processes. That wait has no limit. */
+  readonly onStaying?: () => void;
 };
 
 const refreshEveryMs = 1000;
@@ -61,6 +63,7 @@ export class Replica {
   /** Takes the orders of `quorate init`. */
   readonly init: InitHandler;
   private isExiting = false;
+  private isStaying = false;
   private readonly deps: ReplicaDeps;
   private readonly stopping = new AbortController();
   /** The member while it serves this process. */
@@ -147,8 +150,12 @@ export class Replica {
     return this.handoverFailure;
   }
 
-  /** Begins the handover, while calls are still served. A member that other processes share leaves only if they all do. */
+  /**
+   * Does what a kill would prevent: begins the handover, and has the archive brought up to date. Calls are served until {@link stop},
+   * however late that comes. A member that other processes share leaves only if they all do.
+   */
   depart(isPermanent: boolean): void {
+    this.server?.flushArchive();
     this.deps.record.isStranded = this.status.state === "unavailable";
     this.beginDeparture(isPermanent);
   }
@@ -160,10 +167,10 @@ export class Replica {
     this.beginHandover(this.member);
   }
 
-  /** With guests, a permanent departure is decided at the stop. */
+  /** With guests, the departure becomes permanent only at the stop. */
   private beginHandover(member: Replica["member"]): void {
     const { isLeaving } = this;
-    if (isLeaving !== null && !(isLeaving && this.links.has("guest"))) member?.handover?.begin(isLeaving);
+    if (isLeaving !== null) member?.handover?.begin(isLeaving && !this.links.has("guest"));
   }
 
   /** Like {@link stop}, for a process that exits and may be restarted: the handover is short, and the member stays listed. */
@@ -201,6 +208,7 @@ export class Replica {
       else if (this.status.reason === "awaits-init") this.publish(withoutMember(reason), []);
     };
     this.client = client;
+    if (this.isLeaving !== null) client.announceClose();
     const started = new AbortController();
     let isRemoved = false;
     const onMember: typeof options.onMember = (member) => {
@@ -265,9 +273,12 @@ export class Replica {
     await ending;
     over.abort();
     if (signal.aborted) {
-      if (this.isLeaving === true && !this.isExiting)
-        member.handover?.begin(await this.links.untilGuestsLeave());
+      this.isStaying = true;
+      // Guests that close at the same time must be known before the handover decides whether this member stays for them.
+      if (!this.isExiting)
+        member.handover?.begin((await this.links.untilGuestsLeave()) && this.isLeaving === true);
       this.handoverFailure = (await member.handover?.complete()) ?? null;
+      this.isStaying = false;
       const { voters, votersOutgoing } = member.status().config;
       this.deps.record.hasVote = [...voters, ...votersOutgoing].includes(member.id);
       await this.links.dismiss(this.isExiting ? exitWaitMs : undefined);
@@ -340,6 +351,7 @@ export class Replica {
     this.isRefreshDue = false;
     if (member === null) return;
     this.cancelRefresh = member.periodicTimers.setTimer(() => this.refresh(), refreshEveryMs);
+    if (this.isStaying) this.deps.onStaying?.();
     this.tokenFloor = this.readTokenFloor();
     const prospects = member.life?.prospects();
     const origin = prospects?.origin;

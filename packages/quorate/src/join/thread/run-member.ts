@@ -183,14 +183,16 @@ async function runAsGuest(): Promise<boolean> {
     if (note.urls !== undefined) outbox.send({ kind: "ready", urls: note.urls, shareDir: directory.folder });
   });
   context.reports.send = (report) => upstream.link.note(report);
-  void departure.promise.then(
-    (isLeaving) => isLeaving && !socket.destroyed && upstream.link.note({ isLeaving }),
-  );
+  let ping: Note = {};
+  void departure.promise.then((isLeaving) => {
+    ping = { isClosing: true, isLeaving };
+    if (!socket.destroyed) upstream.link.note(ping);
+  });
   // That note is sent in a microtask, and must precede the end of the link.
   const leave = (): void => void setImmediate(() => upstream.link.close());
   stopping.signal.addEventListener("abort", leave);
   if (stopping.signal.aborted) leave();
-  const cancelPings = watchOwner(upstream.link);
+  const cancelPings = watchOwner(upstream.link, () => ping);
   await upstream.link.closed;
   cancelPings();
   stopping.signal.removeEventListener("abort", leave);
@@ -204,12 +206,12 @@ async function runAsGuest(): Promise<boolean> {
 }
 
 /** Reports an owner that is paused. It keeps its lock, so no other process can take over. Returns a function that stops this. */
-function watchOwner(link: CallLink): () => void {
+function watchOwner(link: CallLink, ping: () => Note): () => void {
   let silentPings = 0;
   const timer = setInterval(() => {
     silentPings = link.hasHeard ? 0 : silentPings + 1;
     link.hasHeard = false;
-    link.note({});
+    link.note(ping());
     if (silentPings !== silentPingsMax) return;
     const message = `the process that owns ${directory.dataDir} does not respond; resume it, or end it so that this one takes over`;
     outbox.send({ kind: "log", level: "warn", message, fields: { event: "members-needed" } });

@@ -169,6 +169,7 @@ async function runReplica(context: OwnerContext, directory: SharedDirectory): Pr
       // After the message has left, so that the application does not wait for this.
       setImmediate(saveCodeCache);
     },
+    onStaying: () => outbox.send({ kind: "staying" }),
     onStatus(status) {
       const message = status.state === "unavailable" && status.members.some(isDown) ? status.message : "";
       if (message !== "" && message !== outage)
