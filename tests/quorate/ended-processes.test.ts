@@ -110,7 +110,10 @@ test("an owner's lock outlives a kill with a restart in place, and an exit", asy
   const spawning = spawn("killed", code);
   const [other] = await Promise.all([start(1), start(2)]);
   await (await spawning).stop();
-  (await spawn("exits", code, "process.exit()")).write("");
+  const exiting = await spawn("exits", code, "process.exit()");
+  exiting.write("");
+  await exiting.ended;
+  await start(0);
   for (const name of ["killed", "exits"]) {
     await until(() =>
       requestsOf(other, name).then(
@@ -122,15 +125,16 @@ test("an owner's lock outlives a kill with a restart in place, and an exit", asy
   }
 });
 
-async function checkExit(context: TestContext, options: JoinOptions): Promise<void> {
+/** Lets a holder throw. Resolves during its exit listener, which has seen the signal aborted, and lasts until `finish`. */
+async function beginExit(context: TestContext, options: JoinOptions) {
   const { start, spawn, folder } = await makeDeployment(context, 3);
   const finished = joinPath(folder, "finished");
   const spawning = spawn(
     "held",
-    `const { signal } = ${takePermit};
-      signal.addEventListener("abort", () => process.exit(9));
+    `const permit = ${takePermit};
+      permit.signal.addEventListener("abort", () => permit.release());
       process.on("exit", () => {
-        console.log("exiting");
+        console.log("exiting, aborted: " + permit.signal.aborted);
         while (!process.getBuiltinModule("fs").existsSync(${JSON.stringify(finished)}));
       })`,
     'throw new Error("a bug")',
@@ -139,19 +143,49 @@ async function checkExit(context: TestContext, options: JoinOptions): Promise<vo
   const [other] = await Promise.all([start(1), start(2), "clientOnly" in options && start(0)]);
   const app = await spawning;
   app.write("");
-  await app.line("exiting");
+  await app.line("exiting, aborted: true");
   await until(() => other.put("has a leader", "").then(Boolean, () => false));
-  assert.equal(await requestsOf(other, "held"), 1);
-  writeFileSync(finished, "");
-  assert.equal((await app.ended).code, 1);
-  await untilFree(other, "held");
+  const finish = async (): Promise<void> => {
+    writeFileSync(finished, "");
+    assert.equal((await app.ended).code, 1);
+  };
+  return { start, other, finish };
 }
 
-test("a replica that throws keeps its holds during its exit listeners, and then frees them", (context) =>
-  checkExit(context, {}));
+test("a replica that throws aborts its signals, and keeps its holds until a restart sees its process end", async (context) => {
+  const { start, other, finish } = await beginExit(context, {});
+  assert.equal(await requestsOf(await start(0), "held"), 1);
+  await finish();
+  await untilFree(other, "held");
+});
 
-test("a process with clientOnly frees its holds in the same way", (context) =>
-  checkExit(context, { clientOnly: true, dataDir: undefined, port: undefined }));
+test("a process with clientOnly that throws aborts its signals, and leaves its holds to their TTL", async (context) => {
+  const { other, finish } = await beginExit(context, {
+    clientOnly: true,
+    dataDir: undefined,
+    port: undefined,
+  });
+  await finish();
+  await other.put("after the exit", "");
+  assert.equal(await requestsOf(other, "held"), 1);
+});
+
+test("a guest that closes with its owner and all other replicas keeps its hold until its job has ended", async (context) => {
+  const { start } = await makeDeployment(context, 3);
+  const replicas = await Promise.all([start(0), start(1), start(2)]);
+  const guest = await start(0);
+  const [started, mayEnd] = [Promise.withResolvers<AbortSignal>(), Promise.withResolvers<void>()];
+  const job = ({ signal }: { readonly signal: AbortSignal }) => (started.resolve(signal), mayEnd.promise);
+  guest.schedule("job", "* * * * * *", job, { ttlSeconds: 6, stopTimeoutMs: 600_000 });
+  const signal = await started.promise;
+  const closed = Promise.all([...replicas, guest].map((one) => one.close()));
+  // Time must pass: the hold outlasts two TTLs only if the members still renew it.
+  await new Promise((resolve) => setTimeout(resolve, 12_000));
+  const wasAborted = signal.aborted;
+  mayEnd.resolve();
+  await closed;
+  assert.equal(wasAborted, false);
+});
 
 test("in a shared directory, only the holds of the processes that have ended are freed", async (context) => {
   const { start, spawn } = await makeDeployment(context);

@@ -42,6 +42,19 @@ test("a record proves the end of a killed process, but not of a paused one", asy
   assert.deepEqual(await endedTags(folder), [7]);
 });
 
+test("the record of a worker thread proves nothing when the thread ends, and the end of its process", async (context) => {
+  const folder = scratch(context);
+  const thread = `import(${JSON.stringify(import.meta.resolve("../src/join/holds/process-record.ts"))})
+    .then(({ ProcessRecord }) => new ProcessRecord(7).open(${JSON.stringify(folder)}))`;
+  const program = `new worker_threads.Worker(${JSON.stringify(thread)}, { eval: true }).on("exit", () => console.log("ended"));
+    process.stdin.resume()`;
+  const child = new Subprocess([process.execPath, "--eval", program], { test: context });
+  await child.line("ended");
+  assert.deepEqual(await endedTags(folder), []);
+  await child.stop();
+  assert.deepEqual(await endedTags(folder), [7]);
+});
+
 test("a watch reports the end of a process that it has found running", async (context) => {
   const folder = scratch(context);
   const child = await start(context, folder);

@@ -155,18 +155,28 @@ test("the holds of a crashed leader expire if it restarts without its directory,
     await deployment.untilWorking();
   }));
 
-test("a replica that exits frees its holds without a restart, in every profile", () =>
+test("the holds of a replica that exits expire, unless it restarts in place, in every profile", () =>
   inProfiles(profiles, 3, async (deployment) => {
-    assertAtMost(await pauseOf(deployment, () => deployment.exit(holderOf(deployment))), slackMs);
+    const holder = holderOf(deployment);
+    const restart = async () => {
+      await deployment.exit(holder);
+      await deployment.untilReady([deployment.restart(holder, true)]);
+    };
+    assertAtMost(await pauseOf(deployment, restart), slackMs);
+    await deployment.settle();
+    const pod = deployment.serving.find(({ member }) => member?.isLeader === false) ?? assert.fail();
+    await checkHoldExpires(deployment, pod, () => void deployment.exit(pod));
   }));
 
-test("a client of the members frees its holds when it exits, or restarts after a crash", () =>
+test("the holds of a client of the members expire when it exits, and are freed when it restarts after a crash", () =>
   inProfiles(["temporary"], 1, async (deployment) => {
     await deployment.start(4);
     const [first, second] = deployment.serving.filter(({ status }) => status?.role === "client");
     await acquire(first ?? assert.fail(), 0);
+    const heldAtMs = deployment.round.nowMs;
     await deployment.exit(first ?? assert.fail());
-    await acquire(second ?? assert.fail(), slackMs);
+    await acquire(second ?? assert.fail(), ttlMs + slackMs);
+    assert.ok(deployment.round.nowMs - heldAtMs >= ttlMs - 100);
     deployment.restart(second ?? assert.fail(), true);
     await acquire(leaderOf(deployment), slackMs);
   }));
