@@ -94,6 +94,7 @@ test("a restart in place frees the holds and queue positions of a killed process
   await until(() => singleton.isActive && hasRun);
   await untilFree(next, "held");
   assert.deepEqual([await requestsOf(next, "kept"), kept.signal.aborted], [1, false]);
+  await kept.release();
   assert.deepEqual(
     [
       await next.count({ prefix: "lock/" }),
