@@ -34,6 +34,7 @@ import type { ScheduleTime } from "./coordination/schedule/timing.ts";
 import { Semaphore, type SemaphoreOptions } from "./coordination/semaphore.ts";
 import { SharedMap, type SharedMapOptions } from "./coordination/shared-map.ts";
 import { Singleton, type SingletonOptions, type SingletonTask } from "./coordination/singleton.ts";
+import { withLock } from "./coordination/with-lock.ts";
 import type { KeyValue } from "./keys/key-value.ts";
 import * as kv from "./keys/kv.ts";
 import { type IterateOptions, iterate } from "./keys/kv.ts";
@@ -57,7 +58,7 @@ import {
   observe,
 } from "./locks/election.ts";
 import { LeasePool } from "./locks/lease-pool.ts";
-import { type Lock, type LockOptions, lock, withLock } from "./locks/lock.ts";
+import { type Lock, type LockOptions, lock } from "./locks/lock.ts";
 import type { QueueDeps } from "./locks/queue.ts";
 import { abortAtExit } from "./process-exit.ts";
 import type { Settings } from "./settings.ts";
@@ -99,7 +100,8 @@ export class Client implements AsyncDisposable {
       caller,
       watches: this.coordinator.watches,
       leasePool: new LeasePool(caller, this.coordinator.leases, "lock"),
-      closing: this.coordinator.shutdown,
+      beforeClose: (stop) =>
+        this.coordinator.shutdown.add("permits", { subject: "a request for a lock", stop }),
     };
     this.cluster = new Cluster(caller);
     this.maintenance = new Maintenance(caller);

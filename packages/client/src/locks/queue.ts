@@ -13,7 +13,6 @@ import { checkInteger, checkOptions, rule } from "../arguments.ts";
 import type { Caller } from "../calls/caller.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
-import type { Shutdown } from "../coordination/shutdown.ts";
 import { op } from "../keys/operation.ts";
 import { type Bytes, keyId, toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
@@ -31,8 +30,11 @@ import { goneError, QueueKey } from "./queue-key.ts";
 /** The parts of a client that a queue uses. */
 export type QueueDeps = PositionDeps & {
   readonly leasePool: LeasePool;
-  /** Cancels the wait when the client closes. Absent for a singleton, which cancels its own wait. */
-  readonly closing?: Shutdown;
+  /**
+   * Makes the client's `close` call `stop` and wait for it, and returns the function that undoes this. Throws ClientError
+   * `closed`, `busy`. Absent for a singleton, which cancels its own wait.
+   */
+  readonly beforeClose?: (stop: () => Promise<void>) => () => void;
 };
 
 /** Options for waiting in the queue of a lock or an election. */
@@ -82,12 +84,9 @@ export async function acquireFirstPosition(
   const settled = Promise.withResolvers<void>();
   const stops = [
     // The key of a waiter that only disconnects would block everyone behind it until its lease expires.
-    deps.closing?.add("permits", {
-      subject: "a request for a lock",
-      stop: () => {
-        cancellation.abort(closedError());
-        return settled.promise;
-      },
+    deps.beforeClose?.(() => {
+      cancellation.abort(closedError());
+      return settled.promise;
     }),
     onAbort(lease?.signal, () => cancellation.abort(toClientError(lease?.signal.reason))),
     onAbort(signal, () => signal && cancellation.abort(canceledError(signal, null))),
