@@ -1,8 +1,8 @@
 /**
- * A lock of one name or several, which a process or an owner holds. Each name is a semaphore with a limit of 1.
+ * A lock of one name or several, which a process or an owner holds. Each name is a semaphore with a limit of 1. This file checks
+ * the arguments; `name-list.ts` takes the names, and `owner-lock.ts` makes them an owner's.
  */
 
-import { onAbort } from "../abort.ts";
 import {
   checkFunction,
   checkInteger,
@@ -12,19 +12,14 @@ import {
   type Rules,
   rule,
 } from "../arguments.ts";
-import { canceledError } from "../calls/endpoint.ts";
-import { ClientError, toClientError } from "../client-error.ts";
-import type { KeyValue } from "../keys/key-value.ts";
-import { compare } from "../keys/txn.ts";
-import { watchAfterMs } from "../locks/queue-key.ts";
+import { ClientError } from "../client-error.ts";
 import { type Coordinator, nameLengthMax } from "./coordinator.ts";
-import { busyError, explain } from "./errors.ts";
-import { readRequest } from "./key-layout.ts";
-import { combinePermits, type MultiPermit, releaseAll, withFences } from "./multi-permit.ts";
-import { deleteLock, isLockOf, readFirstKeys, writeLocks } from "./owned-locks.ts";
-import { type AcquireOptions, type Permit, PermitSource } from "./permit.ts";
-import { lossOf, runScoped, type Scope, type Taken } from "./scoped-work.ts";
-import { callTimeoutMsMin } from "./semaphore-queue.ts";
+import { explain } from "./errors.ts";
+import { combinePermits, type MultiPermit, withFences } from "./multi-permit.ts";
+import { isTaken, type NameList, takeAll, type Wait } from "./name-list.ts";
+import { deleteHolders, OwnerLock, readHolders } from "./owner-lock.ts";
+import { type Permit, PermitSource } from "./permit.ts";
+import { runScoped, type Scope, type Taken } from "./scoped-work.ts";
 
 /** Options of `mutex`. */
 export type MutexOptions = {
@@ -62,9 +57,6 @@ export type OwnerOptions = {
  */
 export type OwnedLock<Held = Permit> = Pick<Held, keyof Held & ("fencingToken" | "fencingTokens" | "held")>;
 
-/** The limits of one call, which all its names share. */
-type Wait = { readonly waitMs: number; readonly endMs: number; readonly signal: AbortSignal | undefined };
-
 /** A transaction has at most 128 operations, and `held` should leave room for the caller's conditions. */
 const namesMax = 64;
 const holdMsMax = 365 * 86_400_000;
@@ -79,11 +71,8 @@ const acquireNames = { ...ownerNames, ...waitNames };
 export class Mutex<Held extends Permit | MultiPermit = Permit> {
   /** The lock's names, sorted and without duplicates. */
   readonly names: readonly string[];
-  private readonly coordinator: Coordinator;
   private readonly isList: boolean;
-  private readonly subject: string;
-  private readonly parts: readonly PermitSource[];
-  private readonly prefixes: readonly string[];
+  private readonly list: NameList;
 
   /** Use `client.mutex`. */
   constructor(coordinator: Coordinator, names: string | readonly string[], options: MutexOptions) {
@@ -91,12 +80,13 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
     this.names = Object.freeze(checkNames(this.isList ? (names as string[]) : [names as string]));
     checkOptions("mutex", options, optionNames);
     const ttlSeconds = coordinator.ttlSeconds(options.ttlSeconds);
-    this.coordinator = coordinator;
-    this.subject = `mutex ${this.names.map((name) => `"${name}"`).join(", ")}`;
-    this.parts = this.names.map(
-      (name) => new PermitSource(coordinator, name, { kind: "mutex", limit: 1, ttlSeconds }),
-    );
-    this.prefixes = this.parts.map(({ prefix }) => prefix);
+    this.list = {
+      coordinator,
+      subject: `mutex ${this.names.map((name) => `"${name}"`).join(", ")}`,
+      sources: this.names.map(
+        (name) => new PermitSource(coordinator, name, { kind: "mutex", limit: 1, ttlSeconds }),
+      ),
+    };
   }
 
   /**
@@ -111,7 +101,12 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
     if (hasOwner(options)) throw invalid("run cannot take a lock for an owner", "use acquire and release");
     checkOptions("run", options, waitNames);
     const wait = this.beginWait(options);
-    return runScoped(this.coordinator.shutdown, this.subject, (scope) => this.take(wait, scope), work);
+    return runScoped(
+      this.list.coordinator.shutdown,
+      this.list.subject,
+      (scope) => this.take(wait, scope),
+      work,
+    );
   }
 
   /**
@@ -127,8 +122,7 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
   acquire(options?: MutexAcquireOptions): Promise<Held>;
   async acquire(options: Partial<OwnerOptions> & MutexAcquireOptions = {}): Promise<Held | OwnedLock<Held>> {
     checkOptions("acquire", options, acquireNames);
-    const wait = this.beginWait(options);
-    return hasOwner(options) ? this.takeForOwner(options, wait) : (await this.take(wait, null)).permit;
+    return this.acquireChecked(options);
   }
 
   /** Like `acquire` for an owner, but does not wait, and resolves to null if somebody else has the lock. */
@@ -140,11 +134,8 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
   ): Promise<Held | OwnedLock<Held> | null> {
     if (options?.waitMs !== undefined) throw invalid("tryAcquire does not wait", "pass waitMs to acquire");
     checkOptions<OwnerOptions>("tryAcquire", options, tryNames);
-    const wait = this.beginWait({ ...options, waitMs: 0 });
     try {
-      return hasOwner(options)
-        ? await this.takeForOwner(options, wait)
-        : (await this.take(wait, null)).permit;
+      return await this.acquireChecked({ ...options, waitMs: 0 });
     } catch (error) {
       if (isTaken(error)) return null;
       throw error;
@@ -157,14 +148,7 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
    */
   async extend(options: Pick<OwnerOptions, "owner" | "holdMs">): Promise<boolean> {
     checkOptions("extend", options, { owner: true, holdMs: true });
-    const [owner, holdMs] = [checkOwner("extend", options.owner), checkHoldMs(options.holdMs)];
-    return this.write(async () => {
-      for (const contend = this.contention(); ; contend()) {
-        const { keys } = await readFirstKeys(this.coordinator, this.prefixes);
-        if (!keys.every((key) => isLockOf(key, owner))) return false;
-        if (await writeLocks(this.coordinator, keys, owner, holdMs)) return true;
-      }
-    });
+    return new OwnerLock(this.list, checkOwner("extend", options.owner)).extend(checkHoldMs(options.holdMs));
   }
 
   /**
@@ -174,7 +158,7 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
   async release(options: Pick<OwnerOptions, "owner">): Promise<boolean> {
     const owner = checkOwner("release", options?.owner);
     checkOptions("release", options, { owner: true });
-    return !(await this.deleteHolders((key) => isLockOf(key, owner))).includes(false);
+    return new OwnerLock(this.list, owner).release();
   }
 
   /**
@@ -182,201 +166,37 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
    * so only the fencing token protects its work. Throws ClientError `no-quorum`.
    */
   async forceRelease(): Promise<boolean> {
-    return (await this.deleteHolders(() => true)).includes(true);
+    return (await deleteHolders(this.list, () => true)).includes(true);
   }
 
   /** Whether anybody holds any of the names. Throws ClientError `no-quorum`. */
   async isLocked(): Promise<boolean> {
     try {
-      return (await readFirstKeys(this.coordinator, this.prefixes)).keys.some((key) => key !== null);
+      return (await readHolders(this.list)).keys.some((key) => key !== null);
     } catch (error) {
-      throw explain(error, this.subject);
+      throw explain(error, this.list.subject);
     }
+  }
+
+  private async acquireChecked(
+    options: Partial<OwnerOptions> & MutexAcquireOptions,
+  ): Promise<Held | OwnedLock<Held>> {
+    const wait = this.beginWait(options);
+    if (!hasOwner(options)) return (await this.take(wait, null)).permit;
+    const lock = new OwnerLock(this.list, checkOwner("a lock with holdMs", options.owner));
+    const fences = await lock.acquire(checkHoldMs(options.holdMs), options.reentrant ?? true, wait);
+    return (this.isList ? withFences({}, this.names, fences) : fences[0]) as unknown as OwnedLock<Held>;
   }
 
   private async take(wait: Wait, scope: Scope | null): Promise<Taken<Held>> {
-    for (;;) {
-      const all: Taken<Permit>[] = [];
-      try {
-        for (const part of this.parts) {
-          const taken = await this.takePart(part, wait, all, scope);
-          if (taken === null) break;
-          all.push(taken);
-        }
-      } catch (error) {
-        await releaseAll(all);
-        throw error;
-      }
-      if (!this.isList) return all[0] as Taken<Held>;
-      if (all.length === this.parts.length && !isAnyLost(all))
-        return combinePermits(this.names, all) as Taken<Held>;
-      // Taking only the lost name again would break the order.
-      await releaseAll(all);
-    }
-  }
-
-  private async takeForOwner(options: Partial<OwnerOptions>, wait: Wait): Promise<OwnedLock<Held>> {
-    const [owner, holdMs] = [checkOwner("a lock with holdMs", options.owner), checkHoldMs(options.holdMs)];
-    const isReentrant = options.reentrant ?? true;
-    for (const contend = this.contention(); ; ) {
-      const requests: Taken<Permit>[] = [];
-      try {
-        const keys = await this.reachFront(owner, isReentrant, wait, requests);
-        if (keys !== null && (await this.write(() => writeLocks(this.coordinator, keys, owner, holdMs)))) {
-          // The keys have moved to other leases, so this only revokes empty ones.
-          void releaseAll(requests);
-          return this.ownedLock(keys);
-        }
-      } catch (error) {
-        await releaseAll(requests);
-        throw error;
-      }
-      await releaseAll(requests);
-      contend(wait.endMs);
-    }
-  }
-
-  /**
-   * Waits until the first key of every name is the owner's, and adds the requests that this takes to `requests`. Another replica's
-   * request for the same owner counts too, so that neither waits for the other. Resolves to null if the caller must start again.
-   */
-  private async reachFront(
-    owner: string,
-    isReentrant: boolean,
-    wait: Wait,
-    requests: Taken<Permit>[],
-  ): Promise<readonly KeyValue[] | null> {
-    const tokens = new Map<number, number>();
-    let passed = 0;
-    let isRefused = false;
-    for (;;) {
-      const { keys, revision } = await this.readWithin(wait);
-      const isOwn = (key: KeyValue | null, at: number): boolean =>
-        key !== null &&
-        (isReentrant ? readRequest(key).owner === owner : key.createRevision === tokens.get(at));
-      const next = keys.findIndex((key, at) => !isOwn(key, at));
-      if (next < 0) return keys as KeyValue[];
-      if (next < passed || isAnyLost(requests)) return null;
-      if (isRefused && next === passed) throw this.busy(wait);
-      if (wait.waitMs === 0 && keys.some((key, at) => key !== null && !isOwn(key, at))) throw this.busy(wait);
-      [passed, isRefused] = [next, false];
-      const part = this.parts[next] as PermitSource;
-      const ended = new AbortController();
-      const shared = new AbortController();
-      const watchQueue = async (): Promise<void> => {
-        if (await part.queue.untilOwned(owner, revision, ended.signal)) shared.abort();
-      };
-      if (isReentrant)
-        onAbort(
-          ended.signal,
-          this.coordinator.clock.setTimer(() => void watchQueue(), watchAfterMs),
-        );
-      try {
-        const taken = await this.takePart(part, wait, requests, null, { owner, signal: shared.signal });
-        if (taken === null) continue;
-        requests.push(taken);
-        tokens.set(next, taken.permit.fencingToken);
-        passed++;
-      } catch (error) {
-        if (!isReentrant || !isTaken(error)) throw error;
-        // The same owner may have come first.
-        isRefused = true;
-      } finally {
-        ended.abort();
-      }
-    }
-  }
-
-  /** Waits for one name. Resolves to null if one of the `earlier` permits ends, or at the signal of `forOwner`. */
-  private async takePart(
-    part: PermitSource,
-    wait: Wait,
-    earlier: readonly Taken<Permit>[],
-    scope: Scope | null,
-    forOwner?: { readonly owner: string; readonly signal: AbortSignal },
-  ): Promise<Taken<Permit> | null> {
-    const interruptions = [
-      ...earlier.map(({ permit }) => permit.signal),
-      ...(forOwner ? [forOwner.signal] : []),
-    ];
-    const canceled = interruptions.length === 0 ? null : new AbortController();
-    const listeners =
-      canceled === null
-        ? []
-        : [wait.signal, ...interruptions].map((each) => onAbort(each, () => canceled.abort(each?.reason)));
-    const signal = canceled?.signal ?? wait.signal;
-    const options: AcquireOptions = { waitMs: this.leftMs(wait), ...(signal && { signal }) };
-    try {
-      return await part.take(options, scope, forOwner?.owner);
-    } catch (error) {
-      if (isTaken(error)) throw this.busy(wait);
-      if (toClientError(error).code !== "canceled" || wait.signal?.aborted) throw error;
-      return null;
-    } finally {
-      for (const forget of listeners) forget();
-    }
-  }
-
-  private async readWithin(wait: Wait): ReturnType<typeof readFirstKeys> {
-    const { coordinator, prefixes } = this;
-    const { signal } = wait;
-    if (signal?.aborted) throw canceledError(signal, null);
-    const { requestTimeoutMs } = coordinator.caller.settings;
-    const timeoutMs = Math.min(requestTimeoutMs, Math.max(callTimeoutMsMin, this.leftMs(wait)));
-    try {
-      return await readFirstKeys(coordinator, prefixes, { timeoutMs, ...(signal && { signal }) });
-    } catch (error) {
-      throw explain(error, this.subject);
-    }
-  }
-
-  /** Resolves to whether each name's holder was deleted. */
-  private deleteHolders(applies: (key: KeyValue) => boolean): Promise<boolean[]> {
-    return this.write(async () => {
-      const { keys } = await readFirstKeys(this.coordinator, this.prefixes);
-      return Promise.all(
-        keys.map(async (key) => key !== null && applies(key) && deleteLock(this.coordinator, key)),
-      );
-    });
-  }
-
-  private write<Result>(action: () => Promise<Result>): Promise<Result> {
-    return action().catch((error: unknown) => {
-      throw explain(error, this.subject, { isWrite: true });
-    });
-  }
-
-  /** Returns the function to call before each further attempt. It throws once attempts have failed for a request timeout. */
-  private contention(): (waitEndMs?: number) => void {
-    const { clock, caller } = this.coordinator;
-    let endMs: number | null = null;
-    return (waitEndMs = 0) => {
-      endMs ??= clock.now() + caller.settings.requestTimeoutMs;
-      if (clock.now() > Math.max(endMs, waitEndMs))
-        throw busyError(`${this.subject} is busy: other calls have changed it during every attempt`);
-    };
-  }
-
-  private ownedLock(keys: readonly KeyValue[]): OwnedLock<Held> {
-    const fences = keys.map(({ key, createRevision }) => ({
-      fencingToken: createRevision,
-      held: compare.createRevision(key).equals(createRevision),
-    }));
-    return (this.isList ? withFences({}, this.names, fences) : fences[0]) as unknown as OwnedLock<Held>;
+    const all = await takeAll(this.list, wait, scope);
+    return (this.isList ? combinePermits(this.names, all) : all[0]) as Taken<Held>;
   }
 
   private beginWait({ waitMs = Number.POSITIVE_INFINITY, signal }: MutexAcquireOptions): Wait {
     checkSignal(signal);
     if (waitMs !== Number.POSITIVE_INFINITY) checkInteger("waitMs", waitMs, 0);
-    return { waitMs, endMs: this.coordinator.clock.now() + waitMs, signal };
-  }
-
-  private leftMs({ waitMs, endMs }: Wait): number {
-    return Math.min(waitMs, Math.max(0, Math.ceil(endMs - this.coordinator.clock.now())));
-  }
-
-  private busy({ waitMs }: Wait): ClientError {
-    return busyError(`${this.subject} is busy: it did not become free within ${waitMs} ms`);
+    return { waitMs, endMs: this.list.coordinator.clock.now() + waitMs, signal };
   }
 }
 
@@ -411,13 +231,4 @@ function checkHoldMs(holdMs: number | undefined): number {
 
 function invalid(text: string, remedy: string): ClientError {
   return new ClientError("invalid", text, { remedy });
-}
-
-/** A client with too many permits reports `busy` too, but not as transient. */
-function isTaken(error: unknown): boolean {
-  return error instanceof ClientError && error.code === "busy" && error.isTransient;
-}
-
-function isAnyLost(all: readonly Taken<Permit>[]): boolean {
-  return all.some(({ permit }) => lossOf(permit) !== null);
 }
