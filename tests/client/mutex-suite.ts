@@ -89,16 +89,35 @@ export function mutexSuite(
 
     test("a list that loses a name while it waits for the next takes that name again", async () => {
       const blocker = await on(0, "again-b").acquire();
-      const waiting = replicas()[1].mutex(["again-a", "again-b"]).acquire();
+      const waiting = replicas()[1].mutex(["again-a", "again-a2", "again-b"]).acquire();
       await untilQueued("again-b", 2);
-      const [former] = await requestsOf("again-a");
       await on(2, "again-a").forceRelease();
-      await until(
-        async () => ((await requestsOf("again-a"))[0]?.fencingToken ?? 0) > (former?.fencingToken ?? 0),
-      );
+      await untilQueued("again-a2", 0);
       await blocker.release();
       await using permit = await waiting;
       assert.equal(await passes(...permit.held), true);
+    });
+
+    test("a waiting list does not deadlock with a nested lock, or with an owner that widens its lock", async () => {
+      const names = ["nested-a", "nested-b"];
+      const waitForList = () =>
+        replicas()[1]
+          .mutex(names)
+          .run(() => undefined);
+      const outer = await on(0, "nested-b").acquire();
+      const first = waitForList();
+      await untilQueued("nested-b", 2);
+      await on(0, "nested-a").run(() => undefined);
+      await outer.release();
+      await first;
+
+      const options = { owner: "w", holdMs: hour };
+      await on(0, "nested-b").acquire(options);
+      const second = waitForList();
+      await untilQueued("nested-b", 2);
+      await replicas()[2].mutex(names).acquire(options);
+      assert.equal(await replicas()[0].mutex(names).release({ owner: "w" }), true);
+      await second;
     });
 
     test("the loss of one name ends the whole list, and fails its conditions", async () => {

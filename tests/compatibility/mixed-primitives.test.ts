@@ -138,6 +138,14 @@ test("a replica of 0.6.0 waits for an owner's lock and for a list of names, and 
   assert.equal(await both.tryAcquire(), null);
   await second.release();
   await both.run(() => assert.rejects(semaphore.acquire({ waitMs: 0 }), { code: "busy" }));
+
+  // A nested lock of 0.6.0 gets the name that a waiting list has taken first.
+  const outer = await semaphore.acquire();
+  const listing = both.run(() => undefined);
+  await until(async () => (await holds()) === "true,false");
+  await old.semaphore("a", { limit: 1 }).run(() => undefined);
+  await outer.release();
+  await listing;
 });
 
 const drill = onlyInDrills("join() covers the same primitives");

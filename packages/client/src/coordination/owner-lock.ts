@@ -4,16 +4,15 @@
 
 import { onAbort } from "../abort.ts";
 import { canceledError } from "../calls/endpoint.ts";
+import { toClientError } from "../client-error.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { compare } from "../keys/txn.ts";
 import { watchAfterMs } from "../locks/queue-key.ts";
 import { busyError, explain } from "./errors.ts";
 import { readRequest } from "./key-layout.ts";
-import { type Fence, releaseAll } from "./multi-permit.ts";
-import { isAnyLost, isTaken, leftMs, type NameList, refusal, takeName, type Wait } from "./name-list.ts";
+import type { Fence } from "./multi-permit.ts";
+import { isTaken, leftMs, type NameList, refusal, TakenNames, type Wait } from "./name-list.ts";
 import { deleteLock, type FirstKeys, isLockOf, readFirstKeys, writeLocks } from "./owned-locks.ts";
-import type { Permit, PermitSource } from "./permit.ts";
-import type { Taken } from "./scoped-work.ts";
 import { callTimeoutMsMin } from "./semaphore-queue.ts";
 
 /** One owner's lock on the names of a mutex. The methods throw as those of `Mutex` do. */
@@ -28,21 +27,20 @@ export class OwnerLock {
 
   /** Resolves to the fence of each name. */
   async acquire(holdMs: number, isReentrant: boolean, wait: Wait): Promise<Fence[]> {
-    for (const contend = this.contention(); ; ) {
-      const requests: Taken<Permit>[] = [];
+    const requests = new TakenNames(this.list, wait, null);
+    for (const contend = this.contention(); ; contend(wait.endMs)) {
       try {
         const keys = await this.reachFront(isReentrant, wait, requests);
         if (keys !== null && (await writing(this.list, () => this.write(keys, holdMs)))) {
           // The keys have moved to other leases, so this only revokes empty ones.
-          void releaseAll(requests);
+          void requests.giveBack();
           return keys.map(fenceOf);
         }
       } catch (error) {
-        await releaseAll(requests);
+        await requests.giveBack();
         throw error;
       }
-      await releaseAll(requests);
-      contend(wait.endMs);
+      await requests.giveBack();
     }
   }
 
@@ -69,45 +67,45 @@ export class OwnerLock {
   private async reachFront(
     isReentrant: boolean,
     wait: Wait,
-    requests: Taken<Permit>[],
+    requests: TakenNames,
   ): Promise<readonly KeyValue[] | null> {
     const { list, owner } = this;
-    const tokens = new Map<number, number>();
-    let passed = 0;
-    let isRefused = false;
+    const isOwn = (key: KeyValue | null, at: number): boolean =>
+      key !== null &&
+      (isReentrant
+        ? readRequest(key).owner === owner
+        : key.createRevision === requests.get(at)?.permit.fencingToken);
+    let refusedAt = -1;
     for (;;) {
       const { keys, revision } = await this.readWithin(wait);
-      const isOwn = (key: KeyValue | null, at: number): boolean =>
-        key !== null &&
-        (isReentrant ? readRequest(key).owner === owner : key.createRevision === tokens.get(at));
       const next = keys.findIndex((key, at) => !isOwn(key, at));
       if (next < 0) return keys as KeyValue[];
-      if (next < passed || isAnyLost(requests)) return null;
-      if (isRefused && next === passed) throw refusal(list, wait);
+      if (refusedAt >= 0 && !isOwn(keys[refusedAt] ?? null, refusedAt)) throw refusal(list, wait);
+      if (next < refusedAt || requests.get(next) !== undefined || requests.isAnyLost()) return null;
       if (wait.waitMs === 0 && keys.some((key, at) => key !== null && !isOwn(key, at)))
         throw refusal(list, wait);
-      [passed, isRefused] = [next, false];
-      const source = list.sources[next] as PermitSource;
+      refusedAt = -1;
       const ended = new AbortController();
-      const shared = new AbortController();
+      const { signal } = ended;
+      onAbort(
+        signal,
+        onAbort(wait.signal, () => ended.abort(wait.signal?.reason)),
+      );
       const watchQueue = async (): Promise<void> => {
-        if (await source.queue.untilOwned(owner, revision, ended.signal)) shared.abort();
+        if (await list.sources[next]?.queue.untilOwned(owner, revision, signal)) ended.abort();
       };
       if (isReentrant)
         onAbort(
-          ended.signal,
+          signal,
           list.coordinator.clock.setTimer(() => void watchQueue(), watchAfterMs),
         );
       try {
-        const taken = await takeName(list, source, wait, requests, null, { owner, signal: shared.signal });
-        if (taken === null) continue;
-        requests.push(taken);
-        tokens.set(next, taken.permit.fencingToken);
-        passed++;
+        if (!(await requests.take(next, { owner, signal }))) return null;
       } catch (error) {
-        if (!isReentrant || !isTaken(error)) throw error;
+        const isShared = toClientError(error).code === "canceled" && !wait.signal?.aborted;
         // The same owner may have come first.
-        isRefused = true;
+        if (isReentrant && isTaken(error)) refusedAt = next;
+        else if (!isShared) throw error;
       } finally {
         ended.abort();
       }
