@@ -239,6 +239,14 @@ export function mutexSuite(
       );
     });
 
+    test("an owner's shorter acquire or extend leaves the longer time", async () => {
+      const brief = { owner: "w", holdMs: 1 };
+      await on(0, "longer").acquire({ owner: "w", holdMs: hour });
+      await on(1, "longer").acquire(brief);
+      assert.equal(await on(2, "longer").extend(brief), true);
+      assert.ok((await replicas()[0].leaseInfo(await leaseOf("longer"))).ttl > 3_600);
+    });
+
     test("replicas that ask for the same owner at once all get the same lock", async () => {
       const options = { owner: "w", holdMs: hour };
       const twice = [...replicas(), ...replicas()];

@@ -42,10 +42,100 @@ test("an owner's time starts when its wait is over", () =>
     assert.ok(now() - freedMs >= 5_000);
   }));
 
+for (const method of ["acquire", "extend"] as const)
+  test(`an owner's ${method} on another replica leaves the later of the two ends`, async () => {
+    const cases = [
+      [60_000, 100, 1_000],
+      [60_000, 100, 20_000],
+      [60_000, 50_000, 20_000],
+      [60_000, 58_000, 5_000],
+      [60_000, 59_900, 4_000],
+      [9_000, 100, 100],
+      // The lease has 3 s left, but its writer would revoke it in 2.3 s.
+      [9_600, 7_300, 2_800],
+      [1_000, 100, 60_000],
+    ] as const;
+    for (const [firstMs, afterMs, secondMs] of cases)
+      await withClients(async ({ start, sleep, now }) => {
+        const firstEndMs = now() + firstMs;
+        await start("first").client.mutex("job").acquire({ owner, holdMs: firstMs });
+        await sleep(afterMs);
+        const endMs = Math.max(firstEndMs, now() + secondMs);
+        assert.ok(await start("second").client.mutex("job")[method]({ owner, holdMs: secondMs }));
+        await start("next").client.mutex("job").acquire();
+        const lateMs = now() - endMs;
+        assert.ok(
+          lateMs >= 0 && lateMs <= Math.max(firstMs, secondMs) * 0.06 + 3_000,
+          `${firstMs} and ${secondMs} ms: ${lateMs} ms late`,
+        );
+      });
+  });
+
+test("frequent shorter acquisitions do not prolong an owner's lock", async () => {
+  for (const holdMs of [9_000, 30_000])
+    await withClients(async ({ start, sleep, now }) => {
+      const mutex = start("holder").client.mutex("job");
+      const startMs = now();
+      await mutex.acquire({ owner, holdMs });
+      for (; now() < startMs + holdMs - 500; await sleep(200)) await mutex.acquire({ owner, holdMs: 300 });
+      await start("next").client.mutex("job").acquire();
+      assert.ok(
+        now() - startMs >= holdMs && now() - startMs <= holdMs * 1.06 + 3_000,
+        `${now() - startMs} ms`,
+      );
+    });
+});
+
+test("each name of an owner's list keeps its own later end", () =>
+  withClients(async ({ start, sleep }) => {
+    const [{ client }, other] = [start("first"), start("second")];
+    const names = async () => (await client.mutexOwners()).map(({ name }) => name).join();
+    await client.mutex("a").acquire({ owner, holdMs: Number.POSITIVE_INFINITY });
+    await client.mutex(["a", "b"]).acquire({ owner, holdMs: 30_000 });
+    await client.mutex(["b", "c"]).acquire({ owner, holdMs: 8_000 });
+    const all = other.client.mutex(["a", "b", "c", "d"]);
+    await all.acquire({ owner, holdMs: 1_000 });
+    other.onNextTxn((read) => {
+      other.loseResponse();
+      return read();
+    });
+    assert.equal(await all.extend({ owner, holdMs: 1_000 }), true);
+    for (const [sleepMs, expected] of [
+      [7_000, "a,b,c"],
+      [22_000, "a,b"],
+      [30_000, "a"],
+    ] as const) {
+      await sleep(sleepMs);
+      assert.equal(await names(), expected);
+    }
+  }));
+
+test("concurrent acquisitions leave an owner the longest time, whichever write arrives last", async () => {
+  for (const durations of [
+    [60_000, 500, 12_000],
+    [500, 12_000, 60_000],
+    [12_000, 60_000, 500],
+  ])
+    await withClients(async ({ start, sleep }) => {
+      const { client } = start("other");
+      await client.mutex("a").acquire({ owner, holdMs: 400 });
+      await client.mutex("b").acquire({ owner, holdMs: 20_000 });
+      const calls = durations.map((holdMs, at) => {
+        const replica = start(`replica ${at}`);
+        // All read before any writes.
+        replica.delayResponse(50 + 50 * at);
+        return replica.client.mutex(["a", "b"]).acquire({ owner, holdMs });
+      });
+      await Promise.all(calls);
+      await sleep(59_000);
+      assert.equal((await client.mutexOwners()).length, 2);
+    });
+});
+
 test("a late copy of an extension does not shorten a later one", () =>
   withClients(async ({ start, sleep }) => {
     const [slow, other] = [start("slow"), start("other").client.mutex("job")];
-    await other.acquire({ owner, holdMs: 60_000 });
+    await other.acquire({ owner, holdMs: 1_500 });
     // The first transaction reads, and the second one writes.
     slow.onNextTxn((read) => {
       slow.onNextTxn((write) =>
@@ -84,7 +174,7 @@ test("a late copy of a failed release does not free the lock that its owner has 
       code: "no-quorum",
       outcome: "unknown",
     });
-    await other.acquire({ owner, holdMs: 600_000 });
+    await other.acquire({ owner, holdMs: 60_000 });
     reconnect();
     await (await delayed.promise)();
     assert.equal(await other.isLocked(), true);

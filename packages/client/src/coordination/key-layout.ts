@@ -100,6 +100,8 @@ type Demand = {
   readonly owner: string | null;
   /** Whether the key is an owner's lock. Until then, it is a request that ends with its process. */
   readonly isOwned: boolean;
+  /** No more than this is left of the time that an owner was promised. 0 for any other key. */
+  readonly holdMs: number;
 };
 
 /** Each request of a semaphore looks at all others, which a mirror keeps as the same objects. */
@@ -115,9 +117,26 @@ export function readRequest(entry: QueueEntry): Demand {
 function parseRequest(entry: QueueEntry): Demand {
   const { replica, weight, limit, owner: given, holdMs } = fieldsOf(entry);
   const owner = typeof given === "string" ? given : null;
-  if (typeof replica === "string" && typeof weight === "number" && typeof limit === "number" && weight > 0)
-    return { replica, weight, limit, owner, isOwned: owner !== null && holdMs !== undefined };
-  return { replica: "", weight: 1, limit: Number.POSITIVE_INFINITY, owner: null, isOwned: false };
+  if (typeof replica !== "string" || typeof weight !== "number" || typeof limit !== "number" || !(weight > 0))
+    return {
+      replica: "",
+      weight: 1,
+      limit: Number.POSITIVE_INFINITY,
+      owner: null,
+      isOwned: false,
+      holdMs: 0,
+    };
+  if (owner === null || holdMs === undefined)
+    return { replica, weight, limit, owner, isOwned: false, holdMs: 0 };
+  // JSON has null for Infinity.
+  return {
+    replica,
+    weight,
+    limit,
+    owner,
+    isOwned: true,
+    holdMs: typeof holdMs === "number" ? holdMs : Number.POSITIVE_INFINITY,
+  };
 }
 
 function fieldsOf(entry: QueueEntry): Readonly<Record<string, unknown>> {

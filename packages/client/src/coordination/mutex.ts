@@ -47,7 +47,7 @@ export type OwnerOptions = {
    * A lock of up to 10 s ends on time if its replica still runs. Others can last 6 % and 3 s longer, and a new leader restarts the time.
    */
   readonly holdMs: number;
-  /** Whether an owner that holds the lock gets it again, which restarts the time. Otherwise it waits like others. Default: `true`. */
+  /** Whether an owner that holds the lock gets it again, which never shortens it. Otherwise it waits like others. Default: `true`. */
   readonly reentrant?: boolean;
 };
 
@@ -143,8 +143,8 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
   }
 
   /**
-   * Makes an owner's lock last for `holdMs` from now, on any replica. Resolves to false, and changes nothing, unless the owner holds
-   * every name. Throws ClientError `no-quorum`.
+   * Makes an owner's lock last for at least `holdMs` from now, on any replica. It never shortens the lock. Resolves to false, and
+   * changes nothing, unless the owner holds every name. Throws ClientError `no-quorum`.
    */
   async extend(options: Pick<OwnerOptions, "owner" | "holdMs">): Promise<boolean> {
     checkOptions("extend", options, { owner: true, holdMs: true });

@@ -6,10 +6,12 @@
  * and replicas that know nothing of owners see an ordinary holder.
  *
  * 1. Every write and every release compares the key's modification revision, so a late or repeated request changes nothing.
- * 2. Every write has a new lease with no other key. Revoking that lease therefore ends this write's hold, and never a later one.
+ * 2. A lease has no other key, and a write that moves the end has a new lease. Revoking a former lease therefore ends no hold.
  * 3. No wall clock is read. A lease counts whole seconds, so the writer of a brief lock revokes the lease when the time is over.
+ * 4. No write shortens a lock. The stored `holdMs` is never below the time that is left. A lock is brief only if that value is.
  */
 
+import { LeaseTimeToLiveRequest, leaseService } from "@quorate/etcd-api";
 import { onAbort } from "../abort.ts";
 import { toClientError } from "../client-error.ts";
 import { grantExpiringLease, ttlSecondsMax } from "../keys/expiring-lease.ts";
@@ -27,6 +29,9 @@ export type MutexOwner = { readonly name: string; readonly owner: string; readon
 
 /** The first key of each queue at one revision; null for an empty queue. */
 export type FirstKeys = { readonly keys: readonly (KeyValue | null)[]; readonly revision: number };
+
+/** What one write stores for a key. */
+type Term = { readonly key: KeyValue; readonly lease: bigint; readonly holdMs: number };
 
 /** A longer lock ends with its lease. Its timer would keep the process alive, and would gain little. */
 const briefMsMax = 10_000;
@@ -58,7 +63,10 @@ export async function readFirstKeys(
   }
 }
 
-/** Makes the keys the owner's locks for `holdMs` from now. Resolves to false if any has changed since it was read. Throws ClientError. */
+/**
+ * Makes the keys the owner's locks for at least `holdMs` from now. Resolves to false if any has changed since it was read. Throws
+ * ClientError.
+ */
 export async function writeLocks(
   coordinator: Coordinator,
   keys: readonly KeyValue[],
@@ -66,14 +74,15 @@ export async function writeLocks(
   holdMs: number,
 ): Promise<boolean> {
   const { caller, clock, replica, history } = coordinator;
-  const ttlSeconds = Math.min(ttlSecondsMax, Math.ceil(holdMs / trustedTtlShare / 1_000));
-  const leases = await Promise.all(keys.map(() => grantExpiringLease(caller, ttlSeconds, {})));
-  // JSON has null for Infinity.
-  const value = JSON.stringify({ replica, weight: 1, limit: 1, owner, holdMs });
+  const terms = await Promise.all(keys.map((key) => termFor(coordinator, key, holdMs)));
+  const put = (term: Term) =>
+    op.put(term.key.key, JSON.stringify({ replica, weight: 1, limit: 1, owner, holdMs: term.holdMs }), {
+      lease: term.lease,
+    });
   const endMs = clock.now() + holdMs;
   const result = await beginTxn(caller)
     .if(...keys.map(({ key, modRevision }) => compare.modRevision(key).equals(modRevision)))
-    .do(...keys.map(({ key }, at) => op.put(key, value, { lease: leases[at] as bigint })))
+    .do(...terms.map(put))
     .else(...keys.map(({ key }) => op.get(key)))
     .commit({ repeatable: true })
     .catch((error: unknown) => {
@@ -83,13 +92,38 @@ export async function writeLocks(
   // A lease has expired on the way.
   if (result === null) return false;
   // After a lost response, the repeated request finds the keys under the new leases.
-  const used = leases.filter((lease, at) => result.succeeded || result.results[at]?.lease === lease);
-  for (const lease of leases) if (!used.includes(lease)) discard(coordinator, lease);
-  if (used.length === 0) return false;
-  for (const key of keys) if (readRequest(key).isOwned) discard(coordinator, key.lease);
-  if (holdMs <= briefMsMax) for (const lease of used) freeAt(coordinator, lease, endMs);
-  history.noteWrite((keys[0] as KeyValue).keyText(), result.revision);
-  return used.length === leases.length;
+  const used = terms.filter(({ lease }, at) => result.succeeded || result.results[at]?.lease === lease);
+  for (const term of terms) {
+    const { key, lease } = term;
+    if (lease === key.lease) continue;
+    if (!used.includes(term)) {
+      discard(coordinator, lease);
+      continue;
+    }
+    if (readRequest(key).isOwned) discard(coordinator, key.lease);
+    if (term.holdMs <= briefMsMax) freeAt(coordinator, lease, endMs);
+  }
+  if (used.length > 0) history.noteWrite((keys[0] as KeyValue).keyText(), result.revision);
+  return used.length === terms.length;
+}
+
+/** Finds or grants a lease that covers both `holdMs` from now and what is left of the key's lock. */
+async function termFor({ caller }: Coordinator, key: KeyValue, holdMs: number): Promise<Term> {
+  const ttlSeconds = Math.min(ttlSecondsMax, Math.ceil(holdMs / trustedTtlShare / 1_000));
+  const formerMs = readRequest(key).holdMs;
+  if (formerMs > holdMs) {
+    const request = LeaseTimeToLiveRequest.create({ id: key.lease });
+    // The server rounds down.
+    const { ttl } = await caller.unary(leaseService.methods.leaseTimeToLive, request, { repeatable: true });
+    // A new lease would round up at every call. But a brief lock's writer revokes its lease early.
+    if (ttl >= ttlSeconds && formerMs > briefMsMax) return { key, lease: key.lease, holdMs: formerMs };
+    if ((ttl + 1) * 1_000 > holdMs) {
+      // Only the lease knows when this lock ends, so it is not brief.
+      const lease = await grantExpiringLease(caller, Math.max(ttlSeconds, ttl + 1), {});
+      return { key, lease, holdMs: Math.max(formerMs, briefMsMax + 1) };
+    }
+  }
+  return { key, lease: await grantExpiringLease(caller, ttlSeconds, {}), holdMs };
 }
 
 /** Deletes a holder's key, even if its time restarts meanwhile. Resolves to false if the key was already gone. Throws ClientError. */
@@ -107,9 +141,11 @@ export async function deleteLock(coordinator: Coordinator, first: KeyValue): Pro
       .do(op.delete(key))
       .else(op.get(key))
       .commit(options);
-    if (readRequest(found).isOwned) discard(coordinator, lease);
+    const current: KeyValue | null = result.succeeded ? null : result.results[0];
+    // A late revocation of a lease that the key still has could end a later hold.
+    if (readRequest(found).isOwned && current?.lease !== lease) discard(coordinator, lease);
     if (result.succeeded) return true;
-    found = result.results[0];
+    found = current;
   }
   return isRepeated;
 }
