@@ -24,7 +24,7 @@ type Claim = {
   readonly lasts: () => boolean;
 };
 
-/** Its duration is fixed, so none of its calls can shorten its lock, except for the release. */
+/** None of its calls may shorten its lock, except for the release. */
 type Owner = {
   readonly owner: string;
   readonly names: readonly string[];
@@ -57,16 +57,24 @@ export class MutexUsers implements PrimitiveUsers {
 
   /**
    * Every name must become free, although owners leave their locks behind, and waiting requests die with their replicas. Lists in
-   * opposite orders must not deadlock.
+   * opposite orders must not deadlock, with each other or with a nested lock.
    */
   checkHealed(replicas: readonly Replica[]): Promise<void> {
     const replica = this.round.random.pick(replicas);
-    const run = (names: readonly string[]): Promise<Outcome<void>> =>
+    const run = (names: readonly string[], work?: () => Promise<void>): Promise<Outcome<void>> =>
       this.call(replica, "run", ["busy", "lost"], (client) =>
-        client.mutex(names).run(() => undefined, { waitMs: 10_000 }),
+        client.mutex(names).run(() => work?.(), { waitMs: 10_000 }),
       );
     return untilHealed(this.round, "XP3", async () => {
-      const outcomes = await Promise.all([run(allNames), run(allNames.toReversed())]);
+      const calls: Promise<Outcome<void>>[] = [];
+      const outer = await run(["south"], async () => {
+        calls.push(run(allNames), run(allNames.toReversed()));
+        await replica.sleep(100);
+        const nested = run(["east"]);
+        calls.push(nested);
+        await nested;
+      });
+      const outcomes = [outer, ...(await Promise.all(calls))];
       return outcomes.find((outcome) => outcome.kind !== "ok")?.error.message ?? null;
     });
   }
@@ -107,7 +115,7 @@ export class MutexUsers implements PrimitiveUsers {
       });
     const owner = owners.find((each) => this.isSure(each) && random.chance(700_000)) ?? random.pick(owners);
     if (random.chance(this.isSure(owner) ? 200_000 : 700_000)) return this.acquire(replica, owner);
-    const action = random.pick(["extend", "extend", "release", "release", "read"] as const);
+    const action = random.pick(["extend", "extend", "release", "release", "read", "step"] as const);
     return this[action](replica, owner);
   }
 
@@ -125,6 +133,16 @@ export class MutexUsers implements PrimitiveUsers {
     if (outcome.kind !== "ok" || outcome.value === null) return;
     round.mark(this.isSure(owner) ? "owner's lock taken again" : "owner's lock granted");
     this.recordOwner(owner, startMs, outcome.value.fencingTokens);
+  }
+
+  /** A step of the owner's work takes the lock again for a moment, sometimes with further names. The owner's claims must last. */
+  private async step(replica: Replica, owner: Owner): Promise<void> {
+    const { random } = this.round;
+    const names = [...owner.names, ...(random.chance(500_000) ? this.drawNames() : [])];
+    const options = { owner: owner.owner, holdMs: 20, ...this.drawWait(replica), waitMs: 1500 };
+    await this.call(replica, "acquire for an owner's step", ["busy", "canceled"], (client) =>
+      client.mutex(names).acquire(options),
+    );
   }
 
   private async extend(replica: Replica, owner: Owner): Promise<void> {
