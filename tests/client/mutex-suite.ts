@@ -239,12 +239,13 @@ export function mutexSuite(
       );
     });
 
-    test("an owner's shorter acquire or extend leaves the longer time", async () => {
+    test("an owner's shorter acquire leaves the longer time, and its extend sets the time", async () => {
       const brief = { owner: "w", holdMs: 1 };
       await on(0, "longer").acquire({ owner: "w", holdMs: hour });
       await on(1, "longer").acquire(brief);
-      assert.equal(await on(2, "longer").extend(brief), true);
       assert.ok((await replicas()[0].leaseInfo(await leaseOf("longer"))).ttl > 3_600);
+      assert.equal(await on(2, "longer").extend({ owner: "w", holdMs: hour / 2 }), true);
+      assert.ok((await replicas()[0].leaseInfo(await leaseOf("longer"))).ttl < 1_900);
     });
 
     test("replicas that ask for the same owner at once all get the same lock", async () => {

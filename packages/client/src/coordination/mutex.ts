@@ -44,7 +44,8 @@ export type OwnerOptions = {
   readonly owner: string;
   /**
    * How long the lock lasts, up to a year, or `Infinity`. Nothing renews it. The time starts during the call, when the wait is over.
-   * A lock of up to 10 s ends on time if its replica still runs. Others can last 6 % and 3 s longer, and a new leader restarts the time.
+   * A lock of up to 10 s ends on time if its replica still runs. Others can last 6 % and 3 s longer. The time pauses while
+   * the cluster has no leader, and a crash or an election adds about 10 s at most.
    */
   readonly holdMs: number;
   /** Whether an owner that holds the lock gets it again, which never shortens it. Otherwise it waits like others. Default: `true`. */
@@ -143,7 +144,7 @@ export class Mutex<Held extends Permit | MultiPermit = Permit> {
   }
 
   /**
-   * Makes an owner's lock last for at least `holdMs` from now, on any replica. It never shortens the lock. Resolves to false, and
+   * Makes an owner's lock last for `holdMs` from now, which may be shorter than before, on any replica. Resolves to false, and
    * changes nothing, unless the owner holds every name. Throws ClientError `no-quorum`.
    */
   async extend(options: Pick<OwnerOptions, "owner" | "holdMs">): Promise<boolean> {

@@ -8,7 +8,7 @@
  * 1. Every write and every release compares the key's modification revision, so a late or repeated request changes nothing.
  * 2. A lease has no other key, and a write that moves the end has a new lease. Revoking a former lease therefore ends no hold.
  * 3. No wall clock is read. A lease counts whole seconds, so the writer of a brief lock revokes the lease when the time is over.
- * 4. No write shortens a lock. The stored `holdMs` is never below the time that is left. A lock is brief only if that value is.
+ * 4. Only an extension can shorten a lock. The stored `holdMs` is never below the time that is left. A lock is brief only if that value is.
  */
 
 import { LeaseTimeToLiveRequest, leaseService } from "@quorate/etcd-api";
@@ -29,6 +29,9 @@ export type MutexOwner = { readonly name: string; readonly owner: string; readon
 
 /** The first key of each queue at one revision; null for an empty queue. */
 export type FirstKeys = { readonly keys: readonly (KeyValue | null)[]; readonly revision: number };
+
+/** Whether a write keeps a later end that the lock has, or replaces it. */
+export type Fit = "at-least" | "exactly";
 
 /** What one write stores for a key. */
 type Term = { readonly key: KeyValue; readonly lease: bigint; readonly holdMs: number };
@@ -64,7 +67,7 @@ export async function readFirstKeys(
 }
 
 /**
- * Makes the keys the owner's locks for at least `holdMs` from now. Resolves to false if any has changed since it was read. Throws
+ * Makes the keys the owner's locks for `holdMs` from now. Resolves to false if any has changed since it was read. Throws
  * ClientError.
  */
 export async function writeLocks(
@@ -72,9 +75,10 @@ export async function writeLocks(
   keys: readonly KeyValue[],
   owner: string,
   holdMs: number,
+  fit: Fit,
 ): Promise<boolean> {
   const { caller, clock, replica, history } = coordinator;
-  const terms = await Promise.all(keys.map((key) => termFor(coordinator, key, holdMs)));
+  const terms = await Promise.all(keys.map((key) => termFor(coordinator, key, holdMs, fit)));
   const put = (term: Term) =>
     op.put(term.key.key, JSON.stringify({ replica, weight: 1, limit: 1, owner, holdMs: term.holdMs }), {
       lease: term.lease,
@@ -107,10 +111,10 @@ export async function writeLocks(
   return used.length === terms.length;
 }
 
-/** Finds or grants a lease that covers both `holdMs` from now and what is left of the key's lock. */
-async function termFor({ caller }: Coordinator, key: KeyValue, holdMs: number): Promise<Term> {
+/** Finds or grants a lease that covers `holdMs` from now and, with `at-least`, what is left of the key's lock. */
+async function termFor({ caller }: Coordinator, key: KeyValue, holdMs: number, fit: Fit): Promise<Term> {
   const ttlSeconds = Math.min(ttlSecondsMax, Math.ceil(holdMs / trustedTtlShare / 1_000));
-  const formerMs = readRequest(key).holdMs;
+  const formerMs = fit === "exactly" ? 0 : readRequest(key).holdMs;
   if (formerMs > holdMs) {
     const request = LeaseTimeToLiveRequest.create({ id: key.lease });
     // The server rounds down.

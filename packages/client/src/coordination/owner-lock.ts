@@ -12,7 +12,7 @@ import { busyError, explain } from "./errors.ts";
 import { readRequest } from "./key-layout.ts";
 import type { Fence } from "./multi-permit.ts";
 import { isTaken, leftMs, type NameList, refusal, TakenNames, type Wait } from "./name-list.ts";
-import { deleteLock, type FirstKeys, isLockOf, readFirstKeys, writeLocks } from "./owned-locks.ts";
+import { deleteLock, type FirstKeys, type Fit, isLockOf, readFirstKeys, writeLocks } from "./owned-locks.ts";
 import { callTimeoutMsMin } from "./semaphore-queue.ts";
 
 /** One owner's lock on the names of a mutex. The methods throw as those of `Mutex` do. */
@@ -31,7 +31,7 @@ export class OwnerLock {
     for (const contend = this.contention(); ; contend(wait.endMs)) {
       try {
         const keys = await this.reachFront(isReentrant, wait, requests);
-        if (keys !== null && (await writing(this.list, () => this.write(keys, holdMs)))) {
+        if (keys !== null && (await writing(this.list, () => this.write(keys, holdMs, "at-least")))) {
           // The keys have moved to other leases, so this only revokes empty ones.
           void requests.giveBack();
           return keys.map(fenceOf);
@@ -50,7 +50,7 @@ export class OwnerLock {
       for (const contend = this.contention(); ; contend()) {
         const { keys } = await readHolders(this.list);
         if (!keys.every((key) => isLockOf(key, this.owner))) return false;
-        if (await this.write(keys, holdMs)) return true;
+        if (await this.write(keys, holdMs, "exactly")) return true;
       }
     });
   }
@@ -125,8 +125,8 @@ export class OwnerLock {
     }
   }
 
-  private write(keys: readonly KeyValue[], holdMs: number): Promise<boolean> {
-    return writeLocks(this.list.coordinator, keys, this.owner, holdMs);
+  private write(keys: readonly KeyValue[], holdMs: number, fit: Fit): Promise<boolean> {
+    return writeLocks(this.list.coordinator, keys, this.owner, holdMs, fit);
   }
 
   /** Returns the function to call before each further attempt. It throws once attempts have failed for a request timeout. */
