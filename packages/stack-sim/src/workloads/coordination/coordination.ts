@@ -7,6 +7,7 @@ import type { Round, Workload } from "../../run/round.ts";
 import { noteCompaction } from "../keys/retention.ts";
 import { drawCalendar } from "./calendar.ts";
 import { CounterUsers } from "./counters.ts";
+import { LockUsers } from "./locks.ts";
 import { MapUsers } from "./maps.ts";
 import { MutexUsers } from "./mutexes.ts";
 import { RateLimitUsers } from "./rate-limits.ts";
@@ -52,6 +53,9 @@ export const coordinationWorkload: Workload = {
     XP53: "status() and list() show acknowledged changes and true results",
     XP54: "a single date runs, and then leaves the store",
     XP55: "stopped schedules and handlers leave no candidate or claim",
+    XP60: "a hold does not pass on beside its work",
+    XP61: "close() waits for running work, and no longer",
+    XP62: "a stop without a limit does not abort a job",
   },
   async run(round) {
     const { random } = round;
@@ -66,6 +70,7 @@ export const coordinationWorkload: Workload = {
       new ScheduleUsers(round, "daily", calendar.daily),
       new SemaphoreUsers(round),
       new MutexUsers(round),
+      new LockUsers(round),
     ];
     const data: readonly PrimitiveUsers[] = [
       new MapUsers(round),

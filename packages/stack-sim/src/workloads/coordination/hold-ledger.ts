@@ -3,12 +3,15 @@
  * without overlap, have a limit of 1.
  *
  * A hold counts from its grant to the last moment at which it appeared valid: its signal was not aborted although its process was
- * running, or `throwIfLost` returned. So a paused process is judged by what it finds when it resumes.
+ * running, or `throwIfLost` returned. So a paused process is judged by what it finds when it resumes. The work under the holds is
+ * checked too, by a {@link WorkLedger}.
  */
 
 import type { Hold } from "@quorate/client";
 import type { Round } from "../../run/round.ts";
 import type { Replica } from "./replica.ts";
+import type { Work } from "./work.ts";
+import { WorkLedger } from "./work-ledger.ts";
 
 /** The IDs under which violations are reported: too many holders, and a grant that has overtaken an older request. */
 export type HoldInvariants = { readonly exclusion: string; readonly order: string };
@@ -29,16 +32,20 @@ export class HoldLedger {
   private readonly limit: number;
   private readonly invariants: HoldInvariants;
   private readonly grants: Grant[] = [];
+  private readonly works: WorkLedger;
 
   constructor(round: Round, subject: string, limit: number, invariants: HoldInvariants) {
     this.round = round;
     this.subject = subject;
     this.limit = limit;
     this.invariants = invariants;
+    this.works = new WorkLedger(round, subject, limit);
   }
 
   /** Records a hold that was just granted, and works under it until the time is over or the hold has ended. */
-  async work(replica: Replica, hold: Hold, durationMs: number, weight = 1): Promise<void> {
+  async work(work: Work, hold: Hold, durationMs: number, weight = 1): Promise<void> {
+    const { replica } = work;
+    this.works.begin(work, weight);
     const grant = this.record(replica, hold, weight);
     for (let leftMs = durationMs; ; ) {
       try {

@@ -2,17 +2,18 @@
  * Mutexes of one name and of several, which processes and owners hold. An owner's calls come from any replica, also at the same time.
  *
  * A *claim* is a time in which a holder may be sure of a name: a permit until it is lost or released, and an owner's lock for `holdMs`
- * from the start of the call. Claims of different holders must not overlap, in true time and without tolerance.
+ * from the start of the call. Claims of different holders must not overlap, in true time and without tolerance. Nor may the work
+ * under them.
  */
 
 import type { Client, ClientErrorCode, MultiPermit, Permit } from "@quorate/client";
 import type { Outcome, Round } from "../../run/round.ts";
 import { untilHealed } from "../../run/until-healed.ts";
 import type { PrimitiveUsers, Replica } from "./replica.ts";
+import { speedMax } from "./work.ts";
+import { WorkLedger } from "./work-ledger.ts";
 
 const allNames = ["north", "east", "south"];
-/** No replica's clock runs faster than this. */
-const speedMax = 1.03;
 
 type Claim = {
   readonly name: string;
@@ -38,19 +39,22 @@ export class MutexUsers implements PrimitiveUsers {
   private claims: Claim[] = [];
   private readonly owners: Owner[] = [];
   private readonly latest = new Map<string, Claim>();
+  private readonly works: ReadonlyMap<string, WorkLedger>;
   private ownerCount = 0;
-  /** The forced releases in progress, and when the last one ended. Each voids the claims whose keys it may have seen. */
-  private forcing = 0;
-  private forcedMs = Number.NEGATIVE_INFINITY;
+  /** The forced releases. Each voids the claims whose keys it may have seen before its end. */
+  private readonly forces: { readonly name: string; endMs: number }[] = [];
 
   constructor(round: Round) {
     this.round = round;
+    this.works = new Map(
+      allNames.map((name) => [name, new WorkLedger(round, `the mutex ${name}`, 1, `/${name}/`)]),
+    );
   }
 
   async use(replica: Replica): Promise<void> {
     const { random } = this.round;
     await Promise.all([
-      replica.repeat(3000, () => (random.chance(60_000) ? this.force(replica) : this.hold(replica))),
+      replica.contend(3000, () => (random.chance(60_000) ? this.force(replica) : this.hold(replica))),
       replica.repeat(1200, () => this.actForOwner(replica)),
     ]);
   }
@@ -85,23 +89,30 @@ export class MutexUsers implements PrimitiveUsers {
     const names = this.drawNames();
     const target = names.length === 1 ? (names[0] as string) : names;
     const sinceMs = round.nowMs;
-    const work = async (permit: Permit | MultiPermit): Promise<void> => {
-      const lasts = (): boolean => !replica.isPaused && isHeld(permit);
-      const holder = `${replica.name} at ${sinceMs} ms`;
-      round.mark(names.length === 1 ? "mutex granted" : "list of mutexes granted");
-      for (const name of new Set(names)) {
-        const token = "fencingTokens" in permit ? permit.fencingTokens[name] : permit.fencingToken;
-        this.record({ name, holder, token: token ?? 0, sinceMs, lasts });
-      }
-      await replica.think(random.below(600), permit.signal);
-    };
+    const how = random.pick(["run", "run", "acquire", "tryAcquire"] as const);
+    const use = (permit: Permit | MultiPermit): Promise<void> =>
+      replica.perform(permit, { kind: "mutex", isAcquired: how !== "run" }, async (work) => {
+        const lasts = (): boolean => !replica.isPaused && isHeld(permit);
+        const holder = `${replica.name} at ${sinceMs} ms`;
+        round.mark(names.length === 1 ? "mutex granted" : "list of mutexes granted");
+        for (const name of new Set(names)) {
+          const token = "fencingTokens" in permit ? permit.fencingTokens[name] : permit.fencingToken;
+          this.record({ name, holder, token: token ?? 0, sinceMs, lasts });
+          this.works
+            .get(name)
+            ?.begin(work, 1, () =>
+              this.forces.some((force) => force.name === name && force.endMs >= sinceMs),
+            );
+        }
+        await replica.think(random.below(600), permit.signal);
+        await work.overstay();
+      });
     const options = this.drawWait(replica);
-    const how = random.pick(["run", "acquire", "tryAcquire"] as const);
     await this.call(replica, how, ["busy", "canceled", "lost"], async (client) => {
       const mutex = client.mutex(target);
-      if (how === "run") return mutex.run(work, options);
+      if (how === "run") return mutex.run(use, options);
       await using permit = await (how === "acquire" ? mutex.acquire(options) : mutex.tryAcquire());
-      if (permit !== null) await work(permit);
+      if (permit !== null) await use(permit);
     });
   }
 
@@ -195,21 +206,24 @@ export class MutexUsers implements PrimitiveUsers {
   private async force(replica: Replica): Promise<void> {
     const name = this.round.random.pick(allNames);
     const token = this.latest.get(name)?.token;
-    this.forcing++;
+    const force = { name, endMs: Number.POSITIVE_INFINITY };
+    this.forces.push(force);
     const outcome = await this.call(replica, "forceRelease", [], async (client) => {
       await client.mutex(name).forceRelease();
       return client.semaphore(name, { limit: 1 }).requests();
     });
-    this.forcing--;
-    this.forcedMs = this.round.nowMs;
+    force.endMs = this.round.nowMs;
     if (outcome.kind === "ok" && outcome.value.some(({ fencingToken }) => fencingToken === token))
       this.round.failUnlessRolledBack("XP32", `${name} is still held after a forced release`);
   }
 
   private recordOwner(owner: Owner, startMs: number, tokens: Readonly<Record<string, number>>): void {
     const lasts = (): boolean => !owner.isReleased && this.round.nowMs < startMs + owner.holdMs / speedMax;
-    for (const name of new Set(owner.names))
-      this.record({ name, holder: owner.owner, token: tokens[name] ?? null, sinceMs: owner.sinceMs, lasts });
+    for (const name of new Set(owner.names)) {
+      const claim = { name, holder: owner.owner, token: tokens[name] ?? null, sinceMs: owner.sinceMs, lasts };
+      this.record(claim);
+      if (this.isValid(claim)) this.works.get(name)?.grant(owner.owner);
+    }
   }
 
   private record(claim: Claim): void {
@@ -240,7 +254,7 @@ export class MutexUsers implements PrimitiveUsers {
   }
 
   private isValid({ sinceMs, lasts }: Claim): boolean {
-    return this.forcing === 0 && this.forcedMs < sinceMs && lasts();
+    return this.forces.every(({ endMs }) => endMs < sinceMs) && lasts();
   }
 
   private isSure(owner: Owner): boolean {

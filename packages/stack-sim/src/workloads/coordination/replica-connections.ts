@@ -1,15 +1,26 @@
 /**
- * Counts a replica's connections and failed calls, and delays its watches and its lease grants.
+ * Counts a replica's connections and calls, follows its leases, and delays its watches and its lease grants.
  */
 
-import type { Connection } from "@quorate/client";
-import { kvService, leaseService, watchService } from "@quorate/etcd-api";
+import type { Connection, OpenStream, StreamListener } from "@quorate/client";
+import {
+  kvService,
+  type LeaseKeepAliveRequest,
+  type LeaseKeepAliveResponse,
+  leaseService,
+  watchService,
+} from "@quorate/etcd-api";
 import { type Clock, pause } from "@quorate/foundation";
 import type { RandomStream } from "@quorate/sim";
 import { type Dial, wrapDial } from "../wrap-dial.ts";
+import type { LeaseLog } from "./lease-log.ts";
 
 export class ReplicaConnections {
   readonly dial: Dial;
+  readonly leases: LeaseLog;
+  /** The calls and connection attempts that are in progress, and those that have failed. */
+  pending = 0;
+  failures = 0;
   /** The number of failed attempts to write a rate limit's keys. Each may have stranded permits. */
   failedRefills = 0;
   /** Holds back the next lease that is granted, so that it may expire before its first use. */
@@ -19,7 +30,8 @@ export class ReplicaConnections {
   private readonly random: RandomStream;
   private watchDelayMsMax = 0;
 
-  constructor(dial: Dial | undefined, clock: Clock, random: RandomStream) {
+  constructor(dial: Dial | undefined, clock: Clock, random: RandomStream, leases: LeaseLog) {
+    this.leases = leases;
     this.clock = clock;
     this.random = random;
     this.dial = wrapDial(dial, (connection) => this.wrap(connection));
@@ -38,24 +50,66 @@ export class ReplicaConnections {
     };
   }
 
+  private async count<Value>(call: Promise<Value>): Promise<Value> {
+    this.pending++;
+    try {
+      return await call;
+    } catch (error) {
+      this.failures++;
+      throw error;
+    } finally {
+      this.pending--;
+    }
+  }
+
+  private logRenewals<Request extends object, Response extends object>(
+    listener: StreamListener<Response>,
+    open: (listener: StreamListener<Response>) => OpenStream<Request>,
+  ): OpenStream<Request> {
+    const { leases } = this;
+    const sentMs = new Map<bigint, number>();
+    const stream = open({
+      onMessage(response) {
+        const renewed = response as LeaseKeepAliveResponse;
+        leases.renewed(renewed, sentMs.get(renewed.id) ?? 0);
+        listener.onMessage(response);
+      },
+      onEnd: (error) => listener.onEnd(error),
+    });
+    return {
+      send(request) {
+        sentMs.set((request as LeaseKeepAliveRequest).id, leases.nowMs);
+        stream.send(request);
+      },
+      cancel: () => stream.cancel(),
+    };
+  }
+
   private wrap(connection: Connection): Partial<Connection> {
     const closed = new AbortController();
     this.connections.add(connection);
     return {
+      ready: (limits) => this.count(connection.ready(limits)),
       unary: async (method, message, ...rest) => {
-        const response = await connection.unary(method, message, ...rest).catch((error: unknown) => {
-          const isRead = method.path === kvService.methods.range.path;
-          if (!isRead && message.includes("/rate-limit/")) this.failedRefills++;
-          throw error;
-        });
+        const noteResponse = this.leases.request(method, message);
+        const response = await this.count(connection.unary(method, message, ...rest)).catch(
+          (error: unknown) => {
+            const isRead = method.path === kvService.methods.range.path;
+            if (!isRead && message.includes("/rate-limit/")) this.failedRefills++;
+            throw error;
+          },
+        );
         const delayMs = this.nextGrantDelayMs;
         if (delayMs > 0 && method.path === leaseService.methods.leaseGrant.path) {
           this.nextGrantDelayMs = 0;
-          await pause(this.clock, delayMs, closed.signal);
+          await this.count(pause(this.clock, delayMs, closed.signal));
         }
+        noteResponse(response);
         return response;
       },
       open: (method, metadata, listener) => {
+        if (method.path === leaseService.methods.leaseKeepAlive.path)
+          return this.logRenewals(listener, (own) => connection.open(method, metadata, own));
         if (method.path !== watchService.methods.watch.path)
           return connection.open(method, metadata, listener);
         const pending: (() => void)[] = [];

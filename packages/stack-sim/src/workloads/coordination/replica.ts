@@ -2,12 +2,16 @@
  * One process of an application that uses the coordination primitives, with the faults that it suffers.
  */
 
-import { type Client, ClientError, type ClientErrorCode } from "@quorate/client";
+import { type Client, ClientError, type ClientErrorCode, type Hold, type MultiPermit } from "@quorate/client";
+import { observe } from "@quorate/client/embedded";
 import { type Clock, pause } from "@quorate/foundation";
 import { type Application, type Infrastructure, infrastructureOf } from "@quorate/testkit/testbed";
 import type { Outcome, Round } from "../../run/round.ts";
 import { lossyDial } from "../keys/lossy-dial.ts";
+import { checkClose } from "./close-check.ts";
+import { LeaseLog } from "./lease-log.ts";
 import { ReplicaConnections } from "./replica-connections.ts";
+import { holdKinds, type Terms, Work } from "./work.ts";
 
 /** The users of one primitive on all replicas, with their invariants. */
 export type PrimitiveUsers = {
@@ -43,6 +47,14 @@ export class Replica {
   readonly name: string;
   readonly client: Client;
   readonly connections: ReplicaConnections;
+  /** The TTL of its holds. */
+  readonly ttlMs: number;
+  /** Its work that has not ended. */
+  readonly works = new Set<Work>();
+  /** The long work of all replicas that has not ended. */
+  readonly longWork: Set<Work>;
+  /** Whether its client was destroyed, as at an exit. Its work may outlive that, as a child process does. */
+  isDestroyed = false;
   /** Whether the faults are over for this replica, so that it runs until the final checks are done. */
   hasSurvived = false;
   /** The number of jumps of its wall clock. */
@@ -54,7 +66,9 @@ export class Replica {
   private readonly application: Application;
   private readonly infrastructure: Infrastructure;
   private readonly ending = new AbortController();
-  private readonly tasks = new Set<Promise<unknown>>();
+  private ended: Promise<void> | null = null;
+  /** The first work of this kind after this time is long. */
+  private plannedWork: { readonly kind: Terms["kind"]; readonly afterMs: number } | null = null;
   /** The delays of the client's pending timers. */
   private readonly timers = new Set<{ readonly delayMs: number }>();
   private skewMs: number;
@@ -65,17 +79,35 @@ export class Replica {
     this.name = name;
     this.wall = wall;
     this.skewMs = random.between(-wall.skewMsMax, wall.skewMsMax);
+    this.ttlMs = random.pick([2000, 2000, 3000]);
+    this.longWork = round.remember(`long work of ${round.prefix}`, () => new Set<Work>());
+    if (random.chance(600_000))
+      this.plannedWork = {
+        kind: round.nextOf("long work", holdKinds),
+        afterMs: round.nowMs + random.below(round.activeMs) * 0.7,
+      };
     this.application = round.startApplication(name);
     this.infrastructure = infrastructureOf(round.testbed);
     this.infrastructure.setDrift(this.application, random.pick([-driftPpmMax, -driftPpmMax, 0, driftPpmMax]));
     const options = round.clientOptions(this.application);
     const dial = random.chance(200_000) ? lossyDial(round, options.dial, { mayRepeat: true }) : options.dial;
-    this.connections = new ReplicaConnections(dial, this.application.clock, random);
+    this.connections = new ReplicaConnections(
+      dial,
+      this.application.clock,
+      random,
+      new LeaseLog(round.testbed.clock),
+    );
     this.client = round.createHolder({
       ...options,
       clock: this.countingClock(),
       dial: this.connections.dial,
-      coordination: { prefix: round.prefix, replica: name, ttlSeconds: random.pick([2, 2, 3]) },
+      coordination: { prefix: round.prefix, replica: name, ttlSeconds: this.ttlMs / 1000 },
+    });
+    const ignore = (): void => undefined;
+    observe(this.client, {
+      onUnhandled: ignore,
+      onScheduleHealth: ignore,
+      onCloseWaits: (text) => this.note(text),
     });
   }
 
@@ -116,11 +148,36 @@ export class Replica {
     }
   }
 
-  /** Registers a task or a job that the client has started. */
-  track(task: Promise<void>): Promise<void> {
-    const tracked = task.finally(() => this.tasks.delete(tracked));
-    this.tasks.add(tracked);
-    return tracked;
+  /** Like {@link repeat}, and goes on during any replica's long work, which would otherwise often have no rival. */
+  async contend(waitMsMax: number, action: () => Promise<unknown>): Promise<void> {
+    for (;;) {
+      await this.think(this.round.random.below(waitMsMax));
+      if (this.hasEnded || (!this.round.isActive && this.longWork.size === 0)) return;
+      await action();
+    }
+  }
+
+  /** Runs the whole of a callback, or all that is done with an acquired hold, as one piece of work. */
+  async perform<Value>(
+    hold: Pick<Hold | MultiPermit, "signal" | "held">,
+    terms: Terms,
+    body: (work: Work) => Promise<Value>,
+  ): Promise<Value> {
+    const work = new Work(this.round, this, hold, terms);
+    this.works.add(work);
+    try {
+      return await body(work);
+    } finally {
+      work.hasEnded = true;
+      this.works.delete(work);
+    }
+  }
+
+  /** Whether work of this kind is to be long now. It is so at most once for a replica. */
+  takeLongWork(kind: Terms["kind"]): boolean {
+    if (this.plannedWork?.kind !== kind || this.round.nowMs < this.plannedWork.afterMs) return false;
+    this.plannedWork = null;
+    return true;
   }
 
   /** Classifies the end of a call, which may fail with `codes` besides the errors of every primitive. */
@@ -171,7 +228,7 @@ export class Replica {
       },
     };
     for (await round.think(random.below(2000)); round.isActive; await round.think(random.below(2000))) {
-      if (random.chance(200_000)) return false;
+      if (this.isEnding || random.chance(200_000)) return false;
       const [name, begin] = round.nextOf("fault", Object.entries(faults));
       this.note(`${name} begins`);
       round.mark(name);
@@ -180,8 +237,8 @@ export class Replica {
       undo();
       this.note(`${name} ends`);
     }
-    this.hasSurvived = true;
-    return true;
+    this.hasSurvived = !this.isEnding;
+    return this.hasSurvived;
   }
 
   /** The worst case for a holder on a healed cluster, which finds out as late as possible. Returns the function that reconnects it. */
@@ -193,27 +250,49 @@ export class Replica {
 
   /** Closes the client gracefully or at once. */
   async end(): Promise<void> {
-    // A paused process does nothing.
-    await this.sleep(0);
-    const how = this.round.random.pick(["close", "close", "destroy", "crash"] as const);
-    this.note(how);
-    this.round.mark(how);
+    this.beginEnd();
+    await this.ended;
+  }
+
+  /** Like {@link end}, which must still be awaited. */
+  beginEnd(): void {
+    this.ended ??= this.shutDown();
+  }
+
+  /** Calls the client's `close()`, from the work `caller` or from outside. */
+  async close(caller: Work | null): Promise<void> {
     this.ending.abort();
-    if (how === "close") await this.client.close();
-    else this.client.destroy(how === "crash" ? new Error("killed") : undefined);
+    if (this.works.size > 0) this.round.mark("close() during work");
+    await checkClose(this.round, this, caller);
   }
 
   /** Once the application's own work has ended, the client must have no timer and no connection. */
   async checkEnded(): Promise<void> {
-    await Promise.allSettled(this.tasks);
+    while (this.works.size > 0) await this.sleep(100);
     await this.sleep(1);
     const left = [
       ...[...this.timers].map(({ delayMs }) => `a timer of ${Math.round(delayMs)} ms`),
       ...(this.connections.open > 0 ? [`${this.connections.open} connections`] : []),
-      ...(this.tasks.size > 0 ? ["a new task"] : []),
+      ...(this.works.size > 0 ? ["a new task"] : []),
     ];
     if (left.length > 0) this.round.fail("XP17", `the closed client of ${this.name} has ${left.join(", ")}`);
     this.application.kill();
+  }
+
+  private get isEnding(): boolean {
+    return this.hasEnded || this.ended !== null;
+  }
+
+  private async shutDown(): Promise<void> {
+    // A paused process does nothing.
+    await this.sleep(0);
+    const how = this.round.random.pick(["close", "close", "close", "destroy", "exit"] as const);
+    this.note(how);
+    this.round.mark(how);
+    if (how === "close") return this.close(null);
+    this.ending.abort();
+    this.isDestroyed = true;
+    this.client.destroy(how === "exit" ? new Error("the process exits") : undefined);
   }
 
   private countingClock(): Clock {

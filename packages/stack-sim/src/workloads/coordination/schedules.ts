@@ -3,12 +3,14 @@
  * resume it, request extra runs, and stop it and start it again.
  */
 
-import type { JobContext, Schedule, ScheduleOptions } from "@quorate/client";
+import type { JobContext, Permit, Schedule, ScheduleOptions } from "@quorate/client";
 import type { Round } from "../../run/round.ts";
 import { untilHealed } from "../../run/until-healed.ts";
 import { slotsBetween, type Timetable } from "./calendar.ts";
 import { HoldLedger } from "./hold-ledger.ts";
 import { type PrimitiveUsers, type Replica, TaskFailure } from "./replica.ts";
+import { drawJobLimits, jobCodes, type Work } from "./work.ts";
+import { WorkLedger } from "./work-ledger.ts";
 
 export class ScheduleUsers implements PrimitiveUsers {
   private readonly round: Round;
@@ -17,6 +19,8 @@ export class ScheduleUsers implements PrimitiveUsers {
   private readonly timetable: Timetable;
   private readonly options: Required<Pick<ScheduleOptions, "delivery" | "missed" | "overlap">>;
   private readonly holds: HoldLedger;
+  /** The work under the mutex that some jobs take. */
+  private readonly nested: WorkLedger;
   /** The replica of each attempt. */
   private readonly attempts = new Map<string, string>();
   private readonly completed = new Set<number>();
@@ -52,6 +56,7 @@ export class ScheduleUsers implements PrimitiveUsers {
         };
     const limit = this.options.overlap === "allow" ? 64 : 1;
     this.holds = new HoldLedger(round, `the schedule ${name}`, limit, { exclusion: "XP7", order: "XP2" });
+    this.nested = new WorkLedger(round, `the mutex of ${name}`);
     round.note(`${name} is ${this.subject}, ${JSON.stringify(this.options)}`);
   }
 
@@ -77,23 +82,24 @@ export class ScheduleUsers implements PrimitiveUsers {
 
   private start(replica: Replica): void {
     const { round, name, timetable, options } = this;
+    const limits = drawJobLimits(round);
     let running = 0;
     const job = async (context: JobContext): Promise<void> => {
-      if (running++ > 0 && options.overlap !== "allow")
+      if (running++ > 0 && options.overlap !== "allow" && limits.timeoutMs === undefined)
         round.fail("XP7", `${replica.name} runs two jobs of ${this.subject} at once`);
       try {
-        await this.run(replica, context);
+        await replica.perform(context, { kind: "job", ...limits }, (work) => this.run(work, context));
       } finally {
         running--;
       }
     };
-    const schedule = replica.client.schedule(name, timetable.cron, (context) => replica.track(job(context)), {
+    const schedule = replica.client.schedule(name, timetable.cron, job, {
       ...options,
       timezone: timetable.timezone,
       graceMs: 1500,
       attemptsMax: 100,
-      stopTimeoutMs: 500,
-      onError: (error) => replica.checkError(`schedule ${name}`, error, ["lost", "closed"]),
+      ...limits,
+      onError: (error) => replica.checkError(`schedule ${name}`, error, jobCodes(limits)),
     });
     this.schedules.set(replica, schedule);
   }
@@ -171,7 +177,8 @@ export class ScheduleUsers implements PrimitiveUsers {
     });
   }
 
-  private async run(replica: Replica, context: JobContext): Promise<void> {
+  private async run(work: Work, context: JobContext): Promise<void> {
+    const { replica } = work;
     const { round, attempts } = this;
     const { random } = round;
     const { slot, attempt } = context;
@@ -195,9 +202,25 @@ export class ScheduleUsers implements PrimitiveUsers {
     attempts.set(run, replica.name);
     this.isStored = true;
     const isTroubled = round.isActive && attempt <= 2;
-    await this.holds.work(replica, context, isTroubled ? random.below(random.pick([20, 400, 400, 3000])) : 0);
-    if (context.signal.aborted) return replica.sleep(random.pick([0, 0, 1500]));
+    await this.holds.work(work, context, isTroubled ? random.below(random.pick([20, 400, 400, 3000])) : 0);
+    if (isTroubled) await (random.chance(300_000) ? this.overstayUnderMutex(work) : work.overstay());
+    if (context.signal.aborted) return;
     if (isTroubled && random.chance(100_000)) throw new TaskFailure();
     this.completed.add(slot.getTime());
+  }
+
+  /** A close must leave a job the permit that it has requested. */
+  private async overstayUnderMutex(job: Work): Promise<void> {
+    const { replica } = job;
+    const use = (permit: Permit): Promise<void> =>
+      replica.perform(permit, { kind: "mutex" }, async (work) => {
+        this.round.mark("permit granted to a job");
+        job.enclose(work);
+        this.nested.begin(work);
+        await replica.think(this.round.random.below(300), permit.signal);
+        await job.overstay();
+      });
+    const run = async (): Promise<void> => await replica.client.mutex(this.name).run(use, { waitMs: 500 });
+    await replica.attempt(`the mutex of ${this.name}`, run(), ["busy", "lost"]);
   }
 }

@@ -27,7 +27,7 @@ export class SemaphoreUsers implements PrimitiveUsers {
       const length = random.chance(80_000) ? random.between(5, 40) : 1;
       return Promise.all(Array.from({ length }, () => this.request(replica, length > 1)));
     };
-    await Promise.all(Array.from({ length: tasks }, () => replica.repeat(1500 * tasks, burst)));
+    await Promise.all(Array.from({ length: tasks }, () => replica.contend(1500 * tasks, burst)));
   }
 
   /** All permits must return, whoever has died with them. */
@@ -36,10 +36,14 @@ export class SemaphoreUsers implements PrimitiveUsers {
     const replica = round.random.pick(replicas);
     const semaphore = replica.client.semaphore("pool", { limit });
     return untilHealed(round, "XP3", async () => {
-      const all = semaphore.run((permit) => holds.work(replica, permit, 0, limit), {
-        weight: limit,
-        waitMs: 10_000,
-      });
+      const all = semaphore.run(
+        (permit) =>
+          replica.perform(permit, { kind: "semaphore" }, (work) => holds.work(work, permit, 0, limit)),
+        {
+          weight: limit,
+          waitMs: 10_000,
+        },
+      );
       const outcome = await replica.attempt("semaphore", all, ["busy", "lost"]);
       return outcome.kind === "ok" ? null : outcome.error.message;
     });
@@ -55,28 +59,28 @@ export class SemaphoreUsers implements PrimitiveUsers {
     if (random.chance(150_000)) void replica.sleep(random.pick([2, 20, 500])).then(() => canceling.abort());
     const options = { weight, waitMs, signal: canceling.signal };
     const { highestToken } = holds;
-    const work = (permit: Permit): Promise<void> => {
+    const isAcquired = random.chance(500_000);
+    const use = (permit: Permit): Promise<void> => {
       round.mark("permit granted");
       if (permit.fencingToken <= highestToken)
         round.failUnlessRolledBack(
           "XP2",
           `a permit has the token ${permit.fencingToken}, but was requested after ${highestToken} was granted`,
         );
-      return holds.work(
-        replica,
-        permit,
-        round.isActive ? random.below(isBrief ? 30 : random.pick([300, 2500])) : 0,
-        weight,
-      );
+      return replica.perform(permit, { kind: "semaphore", isAcquired }, async (work) => {
+        const durationMs = round.isActive ? random.below(isBrief ? 30 : random.pick([300, 2500])) : 0;
+        await holds.work(work, permit, durationMs, weight);
+        await work.overstay();
+      });
     };
     const codes = Number.isFinite(waitMs) ? (["canceled", "busy"] as const) : (["canceled"] as const);
-    if (random.chance(500_000)) {
-      await replica.attempt("semaphore", semaphore.run(work, options), [...codes, "lost"]);
+    if (!isAcquired) {
+      await replica.attempt("semaphore", semaphore.run(use, options), [...codes, "lost"]);
       return;
     }
     const acquired = await replica.attempt("semaphore", semaphore.acquire(options), codes);
     if (acquired.kind !== "ok") return;
     await using permit = acquired.value;
-    await work(permit);
+    await use(permit);
   }
 }

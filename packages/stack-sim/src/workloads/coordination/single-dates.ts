@@ -6,6 +6,8 @@ import type { JobContext, ScheduleHandlerOptions } from "@quorate/client";
 import type { Round } from "../../run/round.ts";
 import { untilHealed } from "../../run/until-healed.ts";
 import { type PrimitiveUsers, type Replica, TaskFailure, type WallTime } from "./replica.ts";
+import { drawJobLimits, jobCodes, type Work } from "./work.ts";
+import { WorkLedger } from "./work-ledger.ts";
 
 const declaredName = "date";
 const handler = "dates";
@@ -20,6 +22,7 @@ export class SingleDateUsers implements PrimitiveUsers {
   private readonly owed = new Set<string>();
   private readonly completed = new Set<string>();
   private readonly attempts = new Set<string>();
+  private readonly works = new Map<string, WorkLedger>();
   /** Whether a replica has reported that it declares the date too late. */
   private wasRejected = false;
   private stored = 0;
@@ -31,7 +34,6 @@ export class SingleDateUsers implements PrimitiveUsers {
     this.options = {
       delivery: random.pick(["at-most-once", "at-least-once"] as const),
       graceMs: random.pick([1500, 1500, 5000]),
-      stopTimeoutMs: 500,
     };
     this.allowed.add(runOf(declaredName, this.dateMs));
     round.note(`declares ${runOf(declaredName, this.dateMs)}, ${JSON.stringify(this.options)}`);
@@ -80,13 +82,14 @@ export class SingleDateUsers implements PrimitiveUsers {
     await Promise.all((former ?? []).map((each) => each.stop()));
     if (replica.hasEnded || this.running.get(replica) !== former) return;
     const { client } = replica;
+    const limits = drawJobLimits(this.round);
     const onError = (error: Error): void => {
       if (error.message.includes("more than graceMs in the past")) this.wasRejected = true;
-      else replica.checkError("a single date", error, ["lost", "closed"]);
+      else replica.checkError("a single date", error, jobCodes(limits));
     };
-    const options = { ...this.options, onError };
+    const options = { ...this.options, ...limits, onError };
     const job = (name: string, argument: unknown, context: JobContext): Promise<void> =>
-      replica.track(this.run(replica, name, argument, context));
+      replica.perform(context, { kind: "job", ...limits }, (work) => this.run(work, name, argument, context));
     replica.note("declares the date and the handler");
     this.running.set(replica, [
       client.schedule(
@@ -117,7 +120,8 @@ export class SingleDateUsers implements PrimitiveUsers {
     }
   }
 
-  private async run(replica: Replica, name: string, argument: unknown, context: JobContext): Promise<void> {
+  private async run(work: Work, name: string, argument: unknown, context: JobContext): Promise<void> {
+    const { replica } = work;
     const { round } = this;
     const { slot, attempt, signal } = context;
     const run = runOf(name, slot.getTime());
@@ -132,10 +136,14 @@ export class SingleDateUsers implements PrimitiveUsers {
     if (attempt === 1 && slot.getTime() > replica.highestWallMs)
       fail("XP5", "before its clock has reached that time");
     if (argument !== name) fail("XP50", `with the argument ${JSON.stringify(argument)}`);
+    const works = this.works.get(name) ?? new WorkLedger(round, `the schedule ${name}`);
+    this.works.set(name, works);
+    works.begin(work);
     this.attempts.add(id);
     this.owed.add(run);
     const isTroubled = round.isActive && attempt <= 2;
     if (isTroubled) await replica.think(round.random.below(round.random.pick([20, 400, 3000])), signal);
+    if (isTroubled) await work.overstay();
     if (signal.aborted) return;
     if (isTroubled && round.random.chance(200_000)) throw new TaskFailure();
     this.completed.add(run);

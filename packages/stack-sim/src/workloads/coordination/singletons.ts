@@ -1,5 +1,5 @@
 /**
- * A singleton on every replica, whose task works, returns, fails, or is slow to stop. The replicas also ask for its holder.
+ * A singleton on every replica, whose task works, returns, fails, or is slow to stop. The replicas also ask for its holder, and stop it and start it again.
  */
 
 import type { Hold, Singleton, SingletonHolder } from "@quorate/client";
@@ -7,11 +7,14 @@ import type { Round } from "../../run/round.ts";
 import { untilHealed } from "../../run/until-healed.ts";
 import { HoldLedger } from "./hold-ledger.ts";
 import { type PrimitiveUsers, type Replica, TaskFailure } from "./replica.ts";
+import { drawStopTimeout, type Work } from "./work.ts";
 
 export class SingletonUsers implements PrimitiveUsers {
   private readonly round: Round;
   private readonly holds: HoldLedger;
   private readonly singletons = new Map<Replica, Singleton>();
+  /** The replicas' actions, which must end before the final checks. */
+  private readonly uses: Promise<void>[] = [];
   /** The replica of each token whose task has started. */
   private readonly started = new Map<number, Replica>();
   /** The results of `holder()`, and who got them. */
@@ -22,31 +25,57 @@ export class SingletonUsers implements PrimitiveUsers {
     this.holds = new HoldLedger(round, "the singleton", 1, { exclusion: "XP1", order: "XP2" });
   }
 
-  async use(replica: Replica): Promise<void> {
+  use(replica: Replica): Promise<void> {
+    const use = this.steer(replica);
+    this.uses.push(use);
+    return use;
+  }
+
+  private async steer(replica: Replica): Promise<void> {
     const { round } = this;
+    this.start(replica);
+    await this.askHolder(replica);
+    await replica.repeat(1500, () =>
+      round.random.chance(100_000) ? this.restart(replica) : this.askHolder(replica),
+    );
+  }
+
+  private async restart(replica: Replica): Promise<void> {
+    replica.note("stops the singleton");
+    this.round.mark("singleton stopped");
+    await this.singletons.get(replica)?.stop();
+    if (!replica.hasEnded) this.start(replica);
+  }
+
+  private start(replica: Replica): void {
+    const { round } = this;
+    const limits = drawStopTimeout(round);
     let isRunning = false;
     const task = async (hold: Hold): Promise<void> => {
       if (isRunning) round.fail("XP1", `${replica.name} runs the singleton's task twice at once`);
       isRunning = true;
       try {
-        await this.serve(replica, hold);
+        await replica.perform(hold, { kind: "singleton", ...limits }, (work) => this.serve(work, hold));
       } finally {
         isRunning = false;
       }
     };
-    const singleton = replica.client.singleton("leader", (hold) => replica.track(task(hold)), {
+    const singleton = replica.client.singleton("leader", task, {
       restartDelayMs: 200,
-      stopTimeoutMs: 500,
+      ...limits,
       onError: (error) =>
-        replica.checkError("singleton", error, replica.hasEnded ? ["lost", "timeout"] : ["lost"]),
+        replica.checkError(
+          "singleton",
+          error,
+          limits.stopTimeoutMs !== undefined ? ["lost", "timeout"] : ["lost"],
+        ),
     });
     this.singletons.set(replica, singleton);
-    await this.askHolder(replica);
-    await replica.repeat(1500, () => this.askHolder(replica));
   }
 
   /** A replica must hold the role, and another must take it over from a holder that is disconnected. */
   async checkHealed(replicas: readonly Replica[]): Promise<void> {
+    await Promise.all(this.uses);
     const holder = await this.untilActive(replicas);
     if (holder === undefined) return;
     for (const replica of replicas)
@@ -113,16 +142,17 @@ export class SingletonUsers implements PrimitiveUsers {
     return holder;
   }
 
-  private async serve(replica: Replica, hold: Hold): Promise<void> {
+  private async serve(work: Work, hold: Hold): Promise<void> {
+    const { replica } = work;
     const { round, holds } = this;
     const { random } = round;
     round.mark("singleton started");
     this.checkStart(replica, hold.fencingToken);
     const kind = round.isActive ? random.pick(["works", "works", "works", "returns", "fails"]) : "works";
-    await holds.work(replica, hold, kind === "works" ? Number.POSITIVE_INFINITY : random.below(1000));
+    await holds.work(work, hold, kind === "works" ? Number.POSITIVE_INFINITY : random.below(1000));
+    await work.overstay();
     if (kind === "fails") throw new TaskFailure();
     if (kind === "returns") return;
-    await replica.sleep(random.pick([0, 0, 100, 1000]));
     if (holds.highestToken === hold.fencingToken) return;
     const guarded = await round.attempt(replica.client.txn().if(hold.held).commit());
     if (guarded.kind === "ok" && guarded.value.succeeded)

@@ -14,6 +14,8 @@ import type { Round } from "../../run/round.ts";
 import { untilHealed } from "../../run/until-healed.ts";
 import { type PrimitiveUsers, type Replica, TaskFailure } from "./replica.ts";
 import { type Possible, ScheduleLedger } from "./schedule-ledger.ts";
+import { drawJobLimits, jobCodes, type Work } from "./work.ts";
+import { WorkLedger } from "./work-ledger.ts";
 
 type Timing = { readonly when: ScheduleTime; readonly cron: string; isSlot(atMs: number): boolean };
 
@@ -50,6 +52,7 @@ export class SteeredScheduleUsers implements PrimitiveUsers {
   /** The declared timing, those that replace it, and the dates so far. */
   private readonly timings: Timing[];
   private readonly ledger: ScheduleLedger;
+  private readonly works: WorkLedger;
   private readonly actions: readonly ((replica: Replica) => Promise<unknown>)[];
   private readonly declarations = new Map<Replica, Declaration>();
   private readonly attempts: Attempt[] = [];
@@ -70,6 +73,7 @@ export class SteeredScheduleUsers implements PrimitiveUsers {
       missed: random.pick(["skip", "latest", "all"] as const),
       overlap: random.pick(["skip", "wait", "allow"] as const),
     };
+    this.works = new WorkLedger(round, this.subject, this.options.overlap === "allow" ? 64 : 1);
     this.declared = interval(random.pick([1, 1, 2]));
     const odd = "1-59/2 * * * * *";
     this.timings = [
@@ -153,12 +157,15 @@ export class SteeredScheduleUsers implements PrimitiveUsers {
 
   private start(replica: Replica): void {
     const { client } = replica;
+    const limits = drawJobLimits(this.round);
     const options: ScheduleHandlerOptions = {
-      ...{ ...this.options, graceMs: 1500, stopTimeoutMs: 500, keepResult: true },
-      onError: (error) => replica.checkError(this.subject, error, ["lost", "closed"]),
+      ...{ ...this.options, graceMs: 1500, ...limits, keepResult: true },
+      onError: (error) => replica.checkError(this.subject, error, jobCodes(limits)),
     };
     const job = async (context: JobContext & { readonly argument?: unknown }): Promise<number> => {
-      await replica.track(this.run(replica, declaration, context));
+      await replica.perform(context, { kind: "job", ...limits }, (work) =>
+        this.run(work, declaration, context),
+      );
       return context.fencingToken;
     };
     const running = this.isStored
@@ -271,18 +278,20 @@ export class SteeredScheduleUsers implements PrimitiveUsers {
   }
 
   private async run(
-    replica: Replica,
+    work: Work,
     declaration: Declaration,
     { slot, attempt, fencingToken: token, signal, argument }: JobContext & { readonly argument?: unknown },
   ): Promise<void> {
     const { round, attempts } = this;
     const { random } = round;
+    const { replica } = work;
     const slotMs = slot.getTime();
     const run = `attempt ${attempt} of ${slot.toISOString()} of ${this.subject} with the token ${token}`;
     const fail = (invariant: string, text: string): void =>
       round.failUnlessRolledBack(invariant, `${replica.name} runs ${run}, ${text}`);
     replica.note(`runs ${run}`);
     round.mark(`${this.subject} started`);
+    this.works.begin(work, 1, () => this.removals.some(({ revision }) => revision > token));
     const possible = this.ledger.at(token);
     if (token > declaration.removedAt || (this.isStored && !possible("exists").includes(true)))
       fail("XP52", "after its removal");
@@ -312,6 +321,7 @@ export class SteeredScheduleUsers implements PrimitiveUsers {
     }
     const isTroubled = round.isActive && attempt <= 2;
     if (isTroubled) await replica.think(random.below(random.pick([20, 1000, 3000])), signal);
+    if (isTroubled) await work.overstay();
     if (own.canceledAt !== never)
       await untilHealed(round, "XP51", async () => (signal.aborted ? null : `${run} has not been aborted`));
     if (signal.aborted) round.mark(`run aborted as ${(signal.reason as { code: string }).code}`);

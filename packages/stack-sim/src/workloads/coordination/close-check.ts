@@ -1,0 +1,47 @@
+/**
+ * Checks that `close()` waits for running work, and resolves soon after that has ended.
+ */
+
+import type { Round } from "../../run/round.ts";
+import type { Replica } from "./replica.ts";
+import type { Work } from "./work.ts";
+
+/** Time is counted in steps of the process's timers, so that its pauses do not count. */
+const stepMs = 250;
+/** How long a close may take beyond the work, and how much of that without a call that is slow or has failed. */
+const delayMsMax = 15_000;
+const idleMsMax = 3000;
+
+/** Closes a replica's client. `caller` is the work that awaits this, if any. */
+export async function checkClose(round: Round, replica: Replica, caller: Work | null): Promise<void> {
+  const closed = new AbortController();
+  const watching = watchDelay(round, replica, closed.signal);
+  await replica.client.close();
+  closed.abort();
+  replica.note(caller === null ? "has closed" : "has closed from its own work");
+  const abandoned = [...replica.works].find(
+    (work) => !work.hasCalledClose && !Number.isFinite(work.awaitedMsMax),
+  );
+  if (abandoned !== undefined && !replica.isDestroyed)
+    round.failUnlessRolledBack("XP61", `close() has resolved during ${abandoned.toString()}`);
+  await watching;
+}
+
+async function watchDelay(round: Round, replica: Replica, closed: AbortSignal): Promise<void> {
+  const { connections, works } = replica;
+  const { failures } = connections;
+  let [delayMs, idleMs] = [0, 0];
+  for (let waitedMs = 0; ; waitedMs += stepMs) {
+    await replica.think(stepMs, closed);
+    if (closed.aborted) return;
+    // Work that still waits for its own close would wait for ever.
+    if ([...works].some((work) => !work.awaitsClose && waitedMs < work.awaitedMsMax)) continue;
+    delayMs += stepMs;
+    if (connections.pending === 0 && connections.failures === failures) idleMs += stepMs;
+    if (delayMs > delayMsMax || idleMs > idleMsMax)
+      return round.failUnlessRolledBack(
+        "XP61",
+        `close() on ${replica.name} has taken ${delayMs} ms beyond the work that it may wait for`,
+      );
+  }
+}
