@@ -23,6 +23,8 @@ test(
       "peek checked",
       "frequent slot started",
       "permit granted",
+      "withLock granted",
+      "close() during work",
       "map stale",
       "slow watches",
       "lease expires before its entry is written",

@@ -52,10 +52,10 @@ async function deployDuringJob(
   return { ...times, runs: runs.map(({ replica, status }) => `${replica} ${status}`).toReversed() };
 }
 
-test("a close aborts a scheduled job after 5 s, and by default its run is lost and not repeated", async () => {
+test("a close aborts a scheduled job after stopTimeoutMs, and by default its run is lost and not repeated", async () => {
   for (const [name, work] of Object.entries(reactions))
     await withClients(async (scene) => {
-      const { abortMs, repeatMs, runs } = await deployDuringJob(scene, work);
+      const { abortMs, repeatMs, runs } = await deployDuringJob(scene, work, { stopTimeoutMs: 5000 });
       assertWithin(abortMs, 5000, 5100, `a job that ${name} was aborted`);
       assert.deepEqual({ repeatMs, runs }, { repeatMs: undefined, runs: ["old lost"] }, name);
     });
@@ -64,19 +64,24 @@ test("a close aborts a scheduled job after 5 s, and by default its run is lost a
 test("with at-least-once, another replica repeats a job that a close has aborted without a backoff", async () => {
   for (const [name, work] of Object.entries(reactions))
     await withClients(async (scene) => {
-      const { repeatMs, runs } = await deployDuringJob(scene, work, { delivery: "at-least-once" });
-      // A job gets one more second to react.
-      const endMs = work === reactions.ignores ? 6000 : 5000;
-      assertWithin(repeatMs, endMs, endMs + 500, `a job that ${name} was repeated`);
+      const { repeatMs, runs } = await deployDuringJob(scene, work, {
+        delivery: "at-least-once",
+        stopTimeoutMs: 5000,
+      });
+      // A job gets one more second to react. Then its claim expires, one TTL of 10 s after the last renewal.
+      const [fromMs, toMs] = work === reactions.ignores ? [12_000, 16_500] : [5000, 5500];
+      assertWithin(repeatMs, fromMs, toMs, `a job that ${name} was repeated`);
       assert.deepEqual(runs, ["old lost", "next succeeded"], name);
     });
 });
 
-test("a close lets a job of ten minutes finish if stopTimeoutMs allows it", () =>
-  withClients(async (scene) => {
-    const { runs } = await deployDuringJob(scene, () => scene.sleep(600_000), { stopTimeoutMs: 600_000 });
-    assert.deepEqual(runs, ["old succeeded"]);
-  }));
+test("a close lets a job of ten minutes finish, by default and if stopTimeoutMs allows it", async () => {
+  for (const options of [{}, { stopTimeoutMs: 600_000 }])
+    await withClients(async (scene) => {
+      const { runs } = await deployDuringJob(scene, () => scene.sleep(600_000), options);
+      assert.deepEqual(runs, ["old succeeded"]);
+    });
+});
 
 const holders: Record<string, (client: Client, work: (hold: Hold) => unknown) => unknown> = {
   singleton: (client, work) => client.singleton("job", work),
@@ -87,9 +92,9 @@ const holders: Record<string, (client: Client, work: (hold: Hold) => unknown) =>
       .catch(() => undefined),
 };
 
-test("a close aborts a task or the work of a permit at once, and hands over when it has ended, or after 5 s", async () => {
+test("a close aborts a task or the work of a permit at once, and hands over when it has ended", async () => {
   for (const [kind, hold] of Object.entries(holders))
-    for (const endingMs of [2000, 600_000])
+    for (const endingMs of [2000, 30_000])
       await withClients(async ({ start, now, sleep }) => {
         const { client } = start("old");
         const closeMs = now() + 2000;
@@ -103,21 +108,41 @@ test("a close aborts a task or the work of a permit at once, and hands over when
         hold(start("next").client, () => (times.nextMs = now() - closeMs));
         await sleep(1000);
         void client.close();
-        await sleep(20_000);
-        const handoverMs = Math.min(endingMs, 5000);
+        await sleep(endingMs + 1000);
         assertWithin(times.abortMs, 0, 1, `the ${kind} was aborted`);
-        assertWithin(times.nextMs, handoverMs, handoverMs + 500, `the ${kind} passed on`);
+        assertWithin(times.nextMs, endingMs, endingMs + 500, `the ${kind} passed on`);
       });
 });
 
-test("a close leaves permits to the scheduled jobs until these have ended", () =>
+test("a close leaves permits to the scheduled job that has requested them, until it has ended", () =>
   withClients(async ({ start, now, sleep }) => {
     const { client } = start("old");
-    const permit = await client.semaphore("pool", { limit: 1 }).acquire();
-    client.schedule("report", "* * * * * *", ({ signal }) => aborted(signal));
-    await sleep(2000);
+    const pool = client.semaphore("pool", { limit: 2 });
+    const other = await pool.acquire();
+    const requested = Promise.withResolvers<Hold>();
+    client.schedule("report", "* * * * * *", async () => {
+      requested.resolve(await pool.acquire());
+      await sleep(8000);
+    });
+    const own = await requested.promise;
     const closeMs = now();
     void client.close();
-    await aborted(permit.signal);
-    assertWithin(now() - closeMs, 5000, 5500, "the permit was aborted");
+    await aborted(other.signal);
+    assertWithin(now() - closeMs, 0, 1, "the other permit was aborted");
+    await aborted(own.signal);
+    assertWithin(now() - closeMs, 8000, 8500, "the job's permit was aborted");
+  }));
+
+test("a close stops waiting for a task after stopTimeoutMs, and its singleton passes on when the TTL has passed", () =>
+  withClients(async ({ start, now, sleep }) => {
+    const { client } = start("old");
+    client.singleton("job", forEver, { stopTimeoutMs: 500 });
+    await sleep(1000);
+    const next = Promise.withResolvers<Hold>();
+    start("next").client.singleton("job", next.resolve);
+    const closeMs = now();
+    await client.close();
+    assertWithin(now() - closeMs, 500, 600, "the close resolved");
+    await next.promise;
+    assertWithin(now() - closeMs, 6500, 11_000, "the singleton passed on");
   }));
