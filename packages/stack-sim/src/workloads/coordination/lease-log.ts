@@ -56,10 +56,9 @@ export class LeaseLog {
   }
 
   /** The lease under which this replica has last put the key. */
-  leaseOf(key: Uint8Array): bigint {
-    const text = Buffer.from(key).toString();
-    const lease = this.leases.get(text);
-    if (lease === undefined) throw new Error(`no transaction has put ${text} under a lease`);
+  leaseOf(key: string): bigint {
+    const lease = this.leases.get(key);
+    if (lease === undefined) throw new Error(`no transaction has put ${key} under a lease`);
     return lease;
   }
 
