@@ -217,6 +217,7 @@ export class ScheduleUsers implements PrimitiveUsers {
         this.round.mark("permit granted to a job");
         job.enclose(work);
         this.nested.begin(work);
+        if (this.round.isActive && this.round.random.chance(200_000)) replica.beginEnd();
         await replica.think(this.round.random.below(300), permit.signal);
         await job.overstay();
       });

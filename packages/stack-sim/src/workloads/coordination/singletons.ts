@@ -36,7 +36,9 @@ export class SingletonUsers implements PrimitiveUsers {
     this.start(replica);
     await this.askHolder(replica);
     await replica.repeat(1500, () =>
-      round.random.chance(100_000) ? this.restart(replica) : this.askHolder(replica),
+      round.random.chance(this.singletons.get(replica)?.isActive === true ? 350_000 : 50_000)
+        ? this.restart(replica)
+        : this.askHolder(replica),
     );
   }
 
