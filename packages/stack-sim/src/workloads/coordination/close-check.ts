@@ -2,9 +2,15 @@
  * Checks that `close()` waits for running work, and resolves soon after that has ended.
  */
 
+import type { Client } from "@quorate/client";
 import type { Round } from "../../run/round.ts";
-import type { Replica } from "./replica.ts";
-import type { Work } from "./work.ts";
+import type { Work, WorkHost } from "./work.ts";
+
+type ClosingReplica = WorkHost & {
+  readonly client: Client;
+  readonly works: ReadonlySet<Work>;
+  think(delayMs: number, signal: AbortSignal): Promise<void>;
+};
 
 /** Time is counted in steps of the process's timers, so that its pauses do not count. */
 const stepMs = 250;
@@ -13,7 +19,7 @@ const delayMsMax = 15_000;
 const idleMsMax = 3000;
 
 /** Closes a replica's client. `caller` is the work that awaits this, if any. */
-export async function checkClose(round: Round, replica: Replica, caller: Work | null): Promise<void> {
+export async function checkClose(round: Round, replica: ClosingReplica, caller: Work | null): Promise<void> {
   const closed = new AbortController();
   const watching = watchDelay(round, replica, closed.signal);
   await replica.client.close();
@@ -27,7 +33,7 @@ export async function checkClose(round: Round, replica: Replica, caller: Work | 
   await watching;
 }
 
-async function watchDelay(round: Round, replica: Replica, closed: AbortSignal): Promise<void> {
+async function watchDelay(round: Round, replica: ClosingReplica, closed: AbortSignal): Promise<void> {
   const { connections, works } = replica;
   const { failures } = connections;
   let [delayMs, idleMs] = [0, 0];

@@ -43,7 +43,7 @@ export class HoldLedger {
   }
 
   /** Records a hold that was just granted, and works under it until the time is over or the hold has ended. */
-  async work(work: Work, hold: Hold, durationMs: number, weight = 1): Promise<void> {
+  async work(work: Work<Replica>, hold: Hold, durationMs: number, weight = 1): Promise<void> {
     const { replica } = work;
     this.works.begin(work, weight);
     const grant = this.record(replica, hold, weight);

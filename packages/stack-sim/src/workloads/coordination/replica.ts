@@ -161,7 +161,7 @@ export class Replica {
   async perform<Value>(
     hold: Pick<Hold | MultiPermit, "signal" | "held">,
     terms: Terms,
-    body: (work: Work) => Promise<Value>,
+    body: (work: Work<Replica>) => Promise<Value>,
   ): Promise<Value> {
     const work = new Work(this.round, this, hold, terms);
     this.works.add(work);

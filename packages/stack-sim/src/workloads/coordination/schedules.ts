@@ -177,7 +177,7 @@ export class ScheduleUsers implements PrimitiveUsers {
     });
   }
 
-  private async run(work: Work, context: JobContext): Promise<void> {
+  private async run(work: Work<Replica>, context: JobContext): Promise<void> {
     const { replica } = work;
     const { round, attempts } = this;
     const { random } = round;
@@ -210,7 +210,7 @@ export class ScheduleUsers implements PrimitiveUsers {
   }
 
   /** A close must leave a job the permit that it has requested. */
-  private async overstayUnderMutex(job: Work): Promise<void> {
+  private async overstayUnderMutex(job: Work<Replica>): Promise<void> {
     const { replica } = job;
     const use = (permit: Permit): Promise<void> =>
       replica.perform(permit, { kind: "mutex" }, async (work) => {

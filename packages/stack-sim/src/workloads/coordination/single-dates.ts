@@ -120,7 +120,12 @@ export class SingleDateUsers implements PrimitiveUsers {
     }
   }
 
-  private async run(work: Work, name: string, argument: unknown, context: JobContext): Promise<void> {
+  private async run(
+    work: Work<Replica>,
+    name: string,
+    argument: unknown,
+    context: JobContext,
+  ): Promise<void> {
     const { replica } = work;
     const { round } = this;
     const { slot, attempt, signal } = context;

@@ -144,7 +144,7 @@ export class SingletonUsers implements PrimitiveUsers {
     return holder;
   }
 
-  private async serve(work: Work, hold: Hold): Promise<void> {
+  private async serve(work: Work<Replica>, hold: Hold): Promise<void> {
     const { replica } = work;
     const { round, holds } = this;
     const { random } = round;

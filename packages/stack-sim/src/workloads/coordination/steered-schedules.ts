@@ -278,7 +278,7 @@ export class SteeredScheduleUsers implements PrimitiveUsers {
   }
 
   private async run(
-    work: Work,
+    work: Work<Replica>,
     declaration: Declaration,
     { slot, attempt, fencingToken: token, signal, argument }: JobContext & { readonly argument?: unknown },
   ): Promise<void> {

@@ -4,7 +4,7 @@
 
 import type { ClientError, ClientErrorCode, Hold, MultiPermit } from "@quorate/client";
 import type { Round } from "../../run/round.ts";
-import type { Replica } from "./replica.ts";
+import type { ReplicaConnections } from "./replica-connections.ts";
 
 export const holdKinds = ["singleton", "job", "semaphore", "mutex", "lock"] as const;
 
@@ -15,6 +15,21 @@ export type Terms = {
   readonly isAcquired?: boolean;
   readonly stopTimeoutMs?: number | undefined;
   readonly timeoutMs?: number | undefined;
+};
+
+/** What work needs of its replica; see `Replica`. */
+export type WorkHost = {
+  readonly name: string;
+  readonly ttlMs: number;
+  readonly connections: ReplicaConnections;
+  readonly longWork: Set<Work>;
+  readonly hasEnded: boolean;
+  readonly isDestroyed: boolean;
+  note(text: string): void;
+  sleep(delayMs: number): Promise<void>;
+  takeLongWork(kind: Terms["kind"]): boolean;
+  beginEnd(): void;
+  close(caller: Work): Promise<void>;
 };
 
 /** No replica's clock runs faster than this. */
@@ -35,8 +50,8 @@ export function jobCodes({ timeoutMs }: Pick<Terms, "timeoutMs">): readonly Clie
   return timeoutMs === undefined ? ["lost", "closed"] : ["lost", "closed", "timeout"];
 }
 
-export class Work {
-  readonly replica: Replica;
+export class Work<Host extends WorkHost = WorkHost> {
+  readonly replica: Host;
   readonly terms: Terms;
   readonly startMs: number;
   /** Whether it has called the client's `close()`, which does not wait for it, and whether it still awaits that. */
@@ -54,7 +69,7 @@ export class Work {
 
   constructor(
     round: Round,
-    replica: Replica,
+    replica: Host,
     { signal, held }: Pick<Hold | MultiPermit, "signal" | "held">,
     terms: Terms,
   ) {
