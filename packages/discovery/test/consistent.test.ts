@@ -169,10 +169,10 @@ describe("a consistent namespace", { concurrency: true, timeout: 60_000 }, () =>
       const [member = assert.fail()] = members;
       await makeConsistent(members, "core");
       await using client = await connect({ endpoints: urlsOf(members) });
-      await register(client, "one", { role: "primary" });
+      const formerFence = await register(client, "one", { role: "primary" });
       await register(client, "two");
       await raise(client, AlarmType[name]);
-      await assert.rejects(register(client, "one", { newLife: true }), { code });
+      await assert.rejects(register(client, "one", { newLife: true, formerFence }), { code });
       await member.stop();
       await member.start();
       assert.equal(member.server.registry.modeOf("core"), "cp");

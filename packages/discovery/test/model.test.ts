@@ -160,7 +160,8 @@ class Run {
       if (operation.kind === "update") await this.update(chosen, operation.tags);
       else if (operation.kind === "report") await this.report(chosen, operation.check, operation.health);
       else {
-        await driver[operation.kind](chosen, operation.age === null ? 0 : chosen.fence);
+        const needsFence = operation.kind === "deregister" && model.needsFence(chosen);
+        await driver[operation.kind](chosen, operation.age === null && !needsFence ? 0 : chosen.fence);
         if (model.isLive(chosen) && operation.kind === "drain") chosen.isDraining = true;
         else if (model.isLive(chosen)) model.instances.delete(id);
       }
@@ -174,7 +175,8 @@ class Run {
     const description = { ...given, checks, role: target === "ap" ? "" : given.role };
     const kept = isLibrary ? undefined : changed;
     const registering = this.driver.register(id, description, kept === undefined);
-    if (model.isRoleTaken(id, description)) return assert.rejects(registering, { code: "already-exists" });
+    if (model.isRoleTaken(id, description) || model.isProtected(id, kept === undefined))
+      return assert.rejects(registering, { code: "already-exists" });
     const fence = await registering;
     const { role, service } = kept?.description ?? {};
     if (
@@ -190,7 +192,7 @@ class Run {
         fence > model.highestFence(id, description),
         "the fence is above those of the ID and the role",
       );
-      model.begin(id, description, fence, kept?.states);
+      model.begin(id, description, fence, kept);
     }
   }
 

@@ -33,6 +33,8 @@ export type Incarnation = {
   description: Description;
   states: Record<string, Health>;
   isDraining: boolean;
+  /** Whether it was registered as a new incarnation, as a process does. */
+  readonly isProcess: boolean;
   /** As the system under test returned it. */
   fence: number;
   /** How often a check became critical. */
@@ -67,9 +69,21 @@ export class Model {
     return holder !== undefined && holder !== id;
   }
 
-  /** Starts an incarnation. The checks that are in `states` keep their status. */
-  begin(id: string, description: Description, fence: number, states: Incarnation["states"] = {}): void {
-    const incarnation = { id, description, states, isDraining: false, fence, falls: 0 };
+  /** Whether the ID has a role that a registration without its fence must leave alone. */
+  isProtected(id: string, isNewIncarnation: boolean): boolean {
+    const live = this.instances.get(id);
+    return live !== undefined && live.description.role !== "" && (isNewIncarnation || live.isProcess);
+  }
+
+  /** Whether a removal without the fence would leave the role to expire, which `role-handover.test.ts` covers. */
+  needsFence({ isProcess, description }: Incarnation): boolean {
+    return isProcess && description.role !== "" && Object.keys(description.checks).length > 0;
+  }
+
+  /** Starts an incarnation. If it follows from a change of `changed`, the checks keep their status. */
+  begin(id: string, description: Description, fence: number, changed?: Incarnation): void {
+    const [states, isProcess] = [changed?.states ?? {}, changed === undefined];
+    const incarnation = { id, description, states, isDraining: false, isProcess, fence, falls: 0 };
     this.describe(incarnation, description);
     this.instances.set(id, incarnation);
     this.history.push(incarnation);
@@ -177,12 +191,18 @@ export const tour: Operation[] = [
   { id: "a", kind: "update", age: 0, tags: ["v2"] },
   { id: "a", kind: "drain", age: 0 },
   { id: "a", kind: "update", age: 0, tags: ["blue"] },
-  // A former incarnation changes nothing.
+  // The holder of a role is not replaced, and a former incarnation changes nothing.
   { id: "a", kind: "register", description: { ...plain, role: "backup" } },
+  { id: "a", kind: "deregister", age: 0 },
+  { id: "a", kind: "register", description: { ...plain, role: "backup" } },
+  change("a", { role: "" }),
   { id: "a", kind: "drain", age: 1 },
   { id: "a", kind: "update", age: 1, tags: ["v2"] },
   { id: "a", kind: "deregister", age: 1 },
   // The lease and the key follow the checks and the service.
+  { id: "a", kind: "deregister", age: 0 },
+  change("a", {}),
+  change("a", { role: "backup" }),
   change("a", { checks: { one: 900 } }),
   change("a", { service: "web" }),
   { id: "a", kind: "expire" },

@@ -60,7 +60,7 @@ export type RegistrationOptions = {
   readonly formerFence?: number | null;
   /** Changes only the live incarnation that has `formerFence`, and keeps its drain. Default false. */
   readonly isUpdate?: boolean;
-  /** In a consistent namespace: fails while another incarnation of the ID holds a role and has not expired. Default false. */
+  /** In a consistent namespace: fails while another incarnation of the ID holds a role. `isNewLife` implies it. Default false. */
   readonly keepsRoleHolder?: boolean;
   /** Binds the instance to this member's host. Default null: it is floating, whatever its attributes say. */
   readonly hostMember?: number | null;

@@ -16,6 +16,7 @@ export {
   namespacePrefix,
   namespacesPrefix,
   outOfServiceKey,
+  processRoleAttribute,
   readEndpoint,
   removalKey,
   roleHeldText,

@@ -51,6 +51,12 @@ export function roleKey(namespace: string, service: string, role: string): strin
   return `${rolesPrefix}${namespace}/${service}/${role}`;
 }
 
+/**
+ * The attribute of an instance whose role belongs to one process, which names its fence in every call. Without it, the role belongs to
+ * whoever uses the ID, such as a script that repeats its registration.
+ */
+export const processRoleAttribute = "processRole";
+
 /** Why an ID cannot be registered: another incarnation of it has the role with this key. */
 export function roleHeldText(id: string, key: string): string {
   const [, service, ...role] = key.slice(rolesPrefix.length).split("/");

@@ -201,8 +201,11 @@ describe("a consistent namespace", () => {
     assert.match(textOf(refused[0]), /is primary of web|changed by another process/);
     const winner = first instanceof Error ? "two" : "one";
     await until(async () => (await listed(connect(c), "core")) === winner);
-    const again = answered(await unary(client, methods.register, { ...request(winner), newLife: true }));
-    const former = answered((first instanceof Error ? second : first) as typeof again);
+    const former = answered(first instanceof Error ? second : first);
+    const anew = { ...request(winner), newLife: true };
+    assert.match(textOf(await unary(client, methods.register, anew)), /is primary of web in another process/);
+    const formerFence = former.instance?.fence ?? 0;
+    const again = answered(await unary(client, methods.register, { ...anew, formerFence }));
     assert.ok((again.instance?.fence ?? 0) > (former.instance?.fence ?? 0));
     await Promise.all([b.stop(), c.stop()]);
     assert.match(

@@ -11,6 +11,7 @@ import {
   type Instance,
   instanceKey,
   namespacePrefix,
+  processRoleAttribute,
   RegistryFormatError,
   readEndpoint,
   readRegistration,
@@ -43,7 +44,7 @@ export class KeyBackend implements Backend {
 
   async register(application: Application): Promise<Incarnation> {
     const { client, namespace } = this.context;
-    const { registration, ttlMs, stopMs, role, formerFence } = application;
+    const { registration, ttlMs, stopMs, formerFence } = application;
     const { service, id, checks } = registration;
     const record = toRecord(this.context, application);
     const [looked] = checks;
@@ -62,10 +63,8 @@ export class KeyBackend implements Backend {
       !this.uncertain.has(kv.lease);
     if (formerFence !== 0 && formers.some(isTaken))
       throw new ClientError("already-exists", `${id} was registered again by another process`);
-    const keepsHolder = role !== "" && stopMs > 0;
     const held = formers.find((kv) => kv.keyText().startsWith(rolesPrefix) && kv.lease !== 0n && isTaken(kv));
-    if (keepsHolder && held !== undefined)
-      throw new ClientError("already-exists", roleHeldText(id, held.keyText()));
+    if (held !== undefined) throw new ClientError("already-exists", roleHeldText(id, held.keyText()));
     const lease = await client.lease({ ttlSeconds: Math.ceil(ttlMs / 1000) });
     try {
       const fence = await this.replace(application, formers, encodeEndpoint(record), lease.id);
@@ -168,7 +167,7 @@ export class KeyBackend implements Backend {
 
   /** Writes a new incarnation in place of the former ones, and returns its fence. If the role is taken, nothing changes. */
   private async replace(
-    { registration: { service, id }, role, stopMs }: Application,
+    { registration: { service, id }, role }: Application,
     formers: readonly KeyValue[],
     value: string,
     lease: bigint,
@@ -182,7 +181,7 @@ export class KeyBackend implements Backend {
     // A process with the same ID has taken the role since the roles were read. Its instance key, which has the same revision, may
     // be among `formers` all the same.
     const knownHolder = formers.find((kv) => kv.keyText() === roleName);
-    if (stopMs > 0 && holder !== null && knownHolder?.modRevision !== holder.modRevision)
+    if (holder !== null && knownHolder?.modRevision !== holder.modRevision)
       throw new ClientError("already-exists", roleHeldText(id, roleName));
     const takeRole = role === "" ? [] : [op.put(roleName, id, { lease })];
     const roleIsAt = (revision: number) =>
@@ -191,6 +190,11 @@ export class KeyBackend implements Backend {
       const text = `${id}${role === "" ? "" : ` or the role ${role}`} was registered by another process at the same time`;
       return new ClientError("already-exists", text, { isTransient: true });
     };
+    // The same race, if that process has another role or service than this one asks for.
+    const isUnseenHolder = (kv: KeyValue): boolean =>
+      readEndpoint(namespace, kv.keyText(), kv.text(), kv)?.attributes[processRoleAttribute] !== undefined &&
+      !formers.some((other) => other.keyText().startsWith(rolesPrefix) && other.lease === kv.lease);
+    if (formers.some((kv) => !kv.keyText().startsWith(rolesPrefix) && isUnseenHolder(kv))) throw conflict();
     let roleRevision = holder?.modRevision ?? 0;
     const removed = formers.filter((kv) => kv.keyText() !== roleName);
     if (removed.length > 0) {
@@ -308,7 +312,7 @@ type Draft = Parameters<typeof encodeEndpoint>[0];
 /** Checked as a member of Quorate would. Throws ClientError `invalid`. */
 function toRecord(
   { namespace, wallNow }: Context,
-  { registration, ttlMs, health, output }: Application,
+  { registration, ttlMs, health, output, role }: Application,
 ): Draft {
   const { weight, warningWeight, taggedAddresses, meta } = registration;
   const registeredMs = wallNow();
@@ -320,7 +324,7 @@ function toRecord(
       taggedAddresses: Object.fromEntries(taggedAddresses.map(({ name, ...place }) => [name, place])),
       weights: { passing: weight || 1, warning: warningWeight || 1 },
       checks: [{ ...reports, status: health, output, probe: { kind: "ttl", ttlMs } }],
-      attributes: {},
+      attributes: role === "" ? {} : { [processRoleAttribute]: "true" },
     });
     instanceKey(read);
     return {

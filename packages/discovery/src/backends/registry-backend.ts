@@ -15,6 +15,7 @@ import {
   registryService,
   type Standing as StandingMessage,
 } from "@quorate/etcd-api";
+import { clipText } from "@quorate/registry";
 import { fromWire } from "../instance.ts";
 import type { Context, NamespaceMode } from "../settings.ts";
 import type { Application, Backend, Incarnation, ListListener, Staleness } from "./backend.ts";
@@ -29,8 +30,8 @@ export class RegistryBackend implements Backend {
   private readonly context: Context;
   private readonly mode: NamespaceMode;
   private readonly heartbeats: Heartbeats;
-  /** Instances that a call with an unknown outcome may have registered, or may still register. */
-  private readonly uncertain = new Set<string>();
+  /** Instances that a call with an unknown outcome may have registered, or may still register, with the note that it carried. */
+  private readonly uncertain = new Map<string, string>();
 
   constructor(context: Context, mode: NamespaceMode) {
     this.context = context;
@@ -43,16 +44,21 @@ export class RegistryBackend implements Backend {
     // Register at the member that receives the heartbeats, so that they never arrive before the registration.
     const place = await this.heartbeats.found(placeMs);
     const sentMs = this.context.clock.now();
+    const note = this.uncertain.get(id) ?? this.newNote();
     let response: RegisterResponse;
     try {
-      response = await this.send(application, { newLife: true }, place.endpoint);
+      response = await this.send(application, { newLife: true, note }, place.endpoint);
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
-      if (error.outcome === "unknown") this.uncertain.add(id);
+      if (error.outcome === "unknown") this.uncertain.set(id, note);
       if (error.isTransient) place.leave(`does not register ${id}`);
       const own = error.code === "already-exists" ? await this.ownFence(application) : 0;
       if (own === 0) throw error;
-      response = await this.send({ ...application, formerFence: own }, { newLife: true }, place.endpoint);
+      response = await this.send(
+        { ...application, formerFence: own },
+        { newLife: true, note },
+        place.endpoint,
+      );
     }
     // In an AP namespace, a paused or partitioned member can still execute that call and replace this incarnation.
     if (this.mode === "cp") this.uncertain.delete(id);
@@ -60,7 +66,7 @@ export class RegistryBackend implements Backend {
   }
 
   async update(application: Application, fence: number): Promise<void> {
-    await this.send({ ...application, formerFence: fence }, { newLife: false });
+    await this.send({ ...application, formerFence: fence }, { newLife: false, note: "" });
   }
 
   async deregister(_service: string, id: string, fence: number): Promise<void> {
@@ -111,18 +117,28 @@ export class RegistryBackend implements Backend {
 
   private send(
     application: Application,
-    { newLife }: { readonly newLife: boolean },
+    { newLife, note }: { readonly newLife: boolean; readonly note: string },
     endpoint?: string,
   ): Promise<RegisterResponse> {
-    const { registration, role, formerFence, stopMs } = application;
+    const { registration, role, formerFence } = application;
+    const checks = this.checksOf(application);
+    const noted = note === "" ? undefined : checks.find(({ kind }) => kind === "ttl");
     const request = RegisterRequest.create({
-      registration: { ...registration, checks: this.checksOf(application) },
+      registration: {
+        ...registration,
+        checks: checks.map((check) =>
+          check === noted
+            ? { ...check, notes: clipText(`${note} ${check.notes}`.trim(), "textChars") }
+            : check,
+        ),
+      },
       newLife,
       update: !newLife,
       automatic: formerFence !== 0,
       role,
       formerFence,
-      keepRoleHolder: role !== "" && stopMs > 0,
+      // Members of 0.6.0 replace the holder of a role without it.
+      keepRoleHolder: true,
     });
     const options = { endpoint, once: endpoint !== undefined, requiresLeader: this.mode === "cp" };
     return this.context.client.rpc(methods.register, request, options);
@@ -157,17 +173,26 @@ export class RegistryBackend implements Backend {
     return [incarnation, status, ...checks];
   }
 
-  /**
-   * The fence of the instance with our ID if it is our own, registered by a call whose response was lost; otherwise 0.
-   * No other process has our address and port.
-   */
+  /** Tells this process's registration from that of a twin with the same address and port, which may hold a role. Empty in AP mode. */
+  private newNote(): string {
+    const { name, random } = this.context;
+    return this.mode === "cp"
+      ? `registered by ${name.slice(0, 100)} (${random().toString(36).slice(2)})`
+      : "";
+  }
+
+  /** The fence of the instance with our ID if it is our own, registered by a call whose response was lost; otherwise 0. */
   private async ownFence({ registration: { service, id, address, port } }: Application): Promise<number> {
-    if (!this.uncertain.has(id)) return 0;
+    const note = this.uncertain.get(id);
+    if (note === undefined) return 0;
     const { client, namespace } = this.context;
     const request = ListInstancesRequest.create({ namespace, service });
     const { instances } = await client.rpc(methods.listInstances, request);
     const found = instances.find(({ registration }) => registration?.id === id);
-    const isOwn = found?.registration?.address === address && found.registration.port === port;
+    const isOwn =
+      found?.registration?.address === address &&
+      found.registration.port === port &&
+      found.registration.checks.some(({ notes }) => notes.startsWith(note));
     return isOwn ? found.fence : 0;
   }
 }

@@ -1146,8 +1146,8 @@ export type RegisterRequest = {
    */
   readonly update: boolean;
   /**
-   * ALREADY_EXISTS while an incarnation of this ID other than former_fence holds a role and has a TTL: its process may still be
-   * at work. Without this field that incarnation is replaced at once.
+   * ALREADY_EXISTS while an incarnation of this ID other than former_fence holds a role: its process may still be at work.
+   * Implied if this request has new_life, or if the holder's had.
    */
   readonly keepRoleHolder: boolean;
 };

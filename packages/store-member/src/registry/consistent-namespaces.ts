@@ -6,7 +6,8 @@
  *
  * The fence of an instance is the create revision of its key. A role is a second key on the same lease, and it is
  * granted only together with a newly created instance key, so each holder of a role has a higher fence than all before
- * it.
+ * it. A role that was granted to a new incarnation belongs to that process: only a call with its fence, an operator's removal or the
+ * end of the lease frees it.
  *
  * An instance that an operator has taken out of service also has a note: a key that outlasts it by a day, and from which its
  * automatic re-registration gets the drain and the maintenance.
@@ -24,6 +25,7 @@ import {
   instanceKey,
   namespacesPrefix,
   outOfServiceKey,
+  processRoleAttribute,
   type Registration,
   readEndpoint,
   readRegistration,
@@ -93,7 +95,7 @@ export type ConsistentRegistration = {
   readonly role?: string;
   /** A holder of the ID with a higher fence keeps it; null: replace any holder. */
   readonly formerFence?: number | null;
-  /** Fails while an incarnation of the ID other than `formerFence` holds a role on a lease. Default false. */
+  /** Fails while an incarnation of the ID other than `formerFence` holds a role. `isNewLife` implies it. Default false. */
   readonly keepsRoleHolder?: boolean;
 };
 
@@ -203,7 +205,8 @@ export class ConsistentNamespaces {
 
   /**
    * Removes an instance with its role and its lease. Returns false if it does not exist or has another fence. `byHand`
-   * names the operator, if one did it: then the instance cannot register automatically for a while.
+   * names the operator, if one did it: then the instance cannot register automatically for a while. With neither a fence nor an
+   * operator, the role of a process is left to expire, because that process is still at work.
    */
   async deregister(
     namespace: string,
@@ -217,6 +220,9 @@ export class ConsistentNamespaces {
     if (stored === null) return false;
     const { instance, kv } = stored;
     authorize?.(instance);
+    if (fence === null && byHand === null && hasProcessRole(instance) && kv.lease !== 0n)
+      return (await this.change([sameIncarnation(kv)], [deleteRangeRequest({ key: kv.key })], caller))
+        .succeeded;
     const roles = await this.rolesOf(instance);
     const isBanned = byHand !== null && (await this.noteRemoval(namespace, id, byHand));
     const own = deleteRangeRequest({ key: kv.key });
@@ -303,10 +309,7 @@ export class ConsistentNamespaces {
     const kept = options.isNewLife === true && !isUpdate ? null : (former?.instance ?? null);
     const isSameService = kept?.service === service;
     const roles = former === null ? [] : await this.rolesOf(former.instance);
-    if (options.keepsRoleHolder === true && former !== null && former.instance.fence !== formerFence) {
-      const leased = roles.find(({ lease }) => lease !== 0n);
-      if (leased !== undefined) throw new NamespaceError("taken", roleHeldText(id, textOf(leased.key)));
-    }
+    if (former !== null) protectHolder(former.instance, roles, options);
     const held = roles.find(({ modRevision }) => isSameService && modRevision >= kept.fence);
     const heldRole = held === undefined ? "" : textOf(held.key).slice(roleKey(namespace, service, "").length);
     const role = isUpdate ? options.role || heldRole : (options.role ?? heldRole);
@@ -319,14 +322,21 @@ export class ConsistentNamespaces {
         "taken",
         `${id} is drained, so it cannot be ${role} of ${service}; restart its process`,
       );
+    const isProcessRole = role !== "" && (kept === null ? options.isNewLife === true : hasProcessRole(kept));
     const write = {
       draft: {
         ...toDraft(registration, kept, options, Math.round(this.deps.wallNow())),
+        attributes: withProcessRole(registration.attributes, isProcessRole),
         ...(resumed === null ? null : { maintenance: resumed.maintenance, isDraining: resumed.isDraining }),
       },
       former,
-      role: role === "" ? null : await this.freeRole(registration, role, caller),
+      role: role === "" ? null : await this.freeRole(registration, role, roles, formerFence, caller),
     };
+    // The process relies on its TTL to stop in time, and Consul's API can add a check to any instance.
+    if (isProcessRole && kept !== null && isTtlShorter(write.draft, kept))
+      throw invalid(
+        `the TTL of ${id} cannot be shortened while it is ${role} of ${service}; deregister it first`,
+      );
     const order =
       former !== null && isSameService && role === heldRole
         ? await this.rewrite(write, former, caller)
@@ -436,10 +446,12 @@ export class ConsistentNamespaces {
     if (role !== null && lease === 0n) await this.deps.storeMember.archiveGate?.untilArchived(revision);
   }
 
-  /** The key of a role that this instance may take. @throws NamespaceError `taken` */
+  /** The key of a role that this instance may take. `own`: the roles of the incarnation that it replaces. @throws NamespaceError `taken` */
   private async freeRole(
     { namespace, service, id }: Registration,
     role: string,
+    own: readonly KeyValue[],
+    formerFence: number | null,
     caller: StoreCaller,
   ): Promise<Write["role"]> {
     const key = roleKey(namespace, service, role);
@@ -450,18 +462,21 @@ export class ConsistentNamespaces {
       const holderKey = await this.find(instanceKey({ namespace, service, id: holder }), asServer);
       if (present.lease !== 0n || (holderKey !== null && holderKey.createRevision <= present.modRevision))
         throw new NamespaceError("taken", `${holder} is ${role} of ${service}`);
+    } else if (present !== null && present.lease !== 0n && present.modRevision !== formerFence) {
+      // The role of an instance whose key was removed lasts until its lease ends.
+      if (!own.some((kv) => textOf(kv.key) === key)) throw new NamespaceError("taken", roleHeldText(id, key));
     }
     return { key: Buffer.from(key), present };
   }
 
-  /** The role keys that name an instance. */
-  private async rolesOf({ namespace, service, id }: Instance): Promise<readonly KeyValue[]> {
+  /** The role keys that name an instance, except those of earlier incarnations that are left to expire. */
+  private async rolesOf({ namespace, service, id, fence }: Instance): Promise<readonly KeyValue[]> {
     const key = Buffer.from(roleKey(namespace, service, ""));
     const request = rangeRequest({ key, rangeEnd: prefixEnd(key) ?? key });
     const { kvs } = await asServer((options) =>
       this.deps.storeMember.range(request, "serializable", options),
     );
-    return kvs.filter(({ value }) => textOf(value) === id);
+    return kvs.filter((kv) => textOf(kv.value) === id && (kv.lease === 0n || kv.modRevision >= fence));
   }
 
   /**
@@ -668,6 +683,28 @@ const noKey: KeyValue = {
 function toStored(namespace: string, kv: KeyValue): Stored | null {
   const instance = readEndpoint(namespace, textOf(kv.key), textOf(kv.value), kv);
   return instance === null ? null : { instance, kv };
+}
+
+function hasProcessRole({ attributes }: Instance): boolean {
+  return processRoleAttribute in attributes;
+}
+
+function withProcessRole(attributes: Instance["attributes"], isSet: boolean): Instance["attributes"] {
+  const { [processRoleAttribute]: _given, ...others } = attributes;
+  return isSet ? { ...others, [processRoleAttribute]: "true" } : others;
+}
+
+/** Rejects a registration of a role holder's ID that may come from another process. @throws NamespaceError `taken` */
+function protectHolder(holder: Instance, roles: readonly KeyValue[], options: ConsistentRegistration): void {
+  const role = roles.find(({ modRevision }) => modRevision >= holder.fence);
+  if (role === undefined || holder.fence === options.formerFence) return;
+  if (options.isNewLife !== true && options.keepsRoleHolder !== true && !hasProcessRole(holder)) return;
+  const remedy = role.lease === 0n ? `; it has no TTL, so deregister ${holder.id} then` : "";
+  throw new NamespaceError("taken", roleHeldText(holder.id, textOf(role.key)) + remedy);
+}
+
+function isTtlShorter(next: Pick<Registration, "checks">, known: Instance): boolean {
+  return (ttlSecondsOf(next) || Infinity) < (ttlSecondsOf(known) || Infinity);
 }
 
 function isOutOfService({ maintenance, isDraining }: Note): boolean {
