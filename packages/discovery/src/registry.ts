@@ -86,14 +86,21 @@ export class Registry implements AsyncDisposable {
   }
 
   /**
-   * Graceful shutdown: drains this process's instances, finishes running calls, deregisters and closes. Throws only
-   * for invalid options.
+   * Graceful shutdown: drains this process's instances, finishes running calls, deregisters and closes. The signal of a role is
+   * aborted at once, and the role is renewed until `finish`, `onRegistered` and `onLost` have ended. Called from one of the last two,
+   * it returns after `finish`, and the rest follows. Throws only for invalid options.
    */
   async leave(options: DepartureOptions = {}): Promise<Departure> {
     checkOptions("leave", options, departureRules);
-    const departure = await depart([...this.registrations], options, this.context.clock);
-    await this.close();
-    return departure;
+    const finished = Promise.withResolvers<Departure>();
+    const { isCalledByWork } = this;
+    const left = depart([...this.registrations], options, this.context.clock, finished.resolve).then(
+      async (departure) => {
+        await this.close();
+        return departure;
+      },
+    );
+    return isCalledByWork ? Promise.race([finished.promise, left]) : left;
   }
 
   /**
@@ -116,9 +123,37 @@ export class Registry implements AsyncDisposable {
   }
 
   /**
-   * Closes immediately. Instances stay registered until their TTL expires, so call {@link leave} or deregister first.
+   * Closes without deregistering: instances stay registered until their TTL expires, so call {@link leave} or deregister first. The
+   * signal of a role is aborted at once, and the role is renewed until `onRegistered` and `onLost` have ended. Called from one of them,
+   * it returns at once and closes afterwards.
    */
   async close(): Promise<void> {
+    await this.afterWork(() => this.closeNow());
+  }
+
+  /** Whether the current code runs under a role, so that it cannot wait for that role's work. */
+  private get isCalledByWork(): boolean {
+    return [...this.registrations].some(({ work }) => work.isCaller);
+  }
+
+  /** Stops the work under all roles, and calls `next` when it has ended. */
+  private async afterWork(next: () => Promise<void>): Promise<void> {
+    const { isCalledByWork } = this;
+    const done = (async () => {
+      // A role can be registered during the wait.
+      for (;;) {
+        const registrations = [...this.registrations];
+        for (const registration of registrations) registration.stopWork();
+        const busy = registrations.filter(({ work }) => work.isRunning);
+        if (busy.length === 0) return next();
+        await Promise.all(busy.map(({ work }) => work.ended()));
+      }
+    })();
+    if (isCalledByWork) done.catch(() => undefined);
+    else await done;
+  }
+
+  private async closeNow(): Promise<void> {
     if (this.closing.signal.aborted) return;
     this.closing.abort();
     for (const registration of this.registrations) registration.abandon();
@@ -131,8 +166,10 @@ export class Registry implements AsyncDisposable {
 
   /** Deregisters all instances and closes. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all([...this.registrations].map((registration) => registration[Symbol.asyncDispose]()));
-    await this.close();
+    await this.afterWork(async () => {
+      await Promise.all([...this.registrations].map((registration) => registration[Symbol.asyncDispose]()));
+      await this.close();
+    });
   }
 
   /** The backend that stores the instances. Opened again after a failure. */

@@ -13,6 +13,7 @@ import {
   type Random,
   toClock,
 } from "@quorate/client";
+import { emitWarning } from "@quorate/client/warning";
 import type { Clock } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 
@@ -28,6 +29,8 @@ export type DiscoveryEvent =
   | { readonly type: "registration-refused"; readonly id: string; readonly error: Error }
   /** `unconfirmed`: the clients that may still send calls to the instance. */
   | { readonly type: "drained"; readonly id: string; readonly unconfirmed: readonly string[] }
+  /** The holder of a role has waited 5 s for these callbacks, and keeps the role until they end. Without `onEvent`, it is a warning. */
+  | { readonly type: "role-waiting"; readonly id: string; readonly waitsFor: readonly string[] }
   /** An empty list was not trusted, and the previous list was kept. */
   | { readonly type: "list-kept"; readonly service: string; readonly member: string }
   /** No member responds, so the list comes from the disk cache. */
@@ -105,6 +108,10 @@ export function makeContext(options: RegistryOptions): Context {
   const listeners = new Set<(event: DiscoveryEvent) => void>();
   const emit = (event: DiscoveryEvent): void => {
     for (const listener of listeners) listener(event);
+    if (event.type === "role-waiting" && onEvent === undefined) {
+      const text = `${event.id} keeps its role until its work has ended, and waits for ${event.waitsFor.join(" and ")}`;
+      emitWarning(text, { code: "QUORATE_ROLE_WAITING" });
+    }
     try {
       onEvent?.(event);
     } catch {

@@ -17,6 +17,7 @@ import { type Deadline, pause, toError, withDeadline } from "@quorate/foundation
 import { type Health, instanceKey } from "@quorate/registry";
 import type { Application, Backend, Incarnation } from "../backends/backend.ts";
 import type { Context } from "../settings.ts";
+import { RoleWork, runAsWork } from "./role-work.ts";
 
 /** The attributes of an instance that may change while it is registered. */
 export type InstanceDescription = {
@@ -39,7 +40,8 @@ export type RegisterOptions = InstanceDescription & {
   readonly port: number;
   /**
    * Unique in the namespace; a new registration with the same ID replaces the old one. Default: derived from service,
-   * address and port, so a restarted process replaces its predecessor.
+   * address and port, so a restarted process replaces its predecessor. The holder of a role is never replaced: the new registration
+   * fails with `already-exists` until that one has deregistered or expired, or waits with `inBackground`.
    */
   readonly id?: string;
   /** Health checks that members run in addition to heartbeats: `{ kind: "http", target: "http://…/health" }`. */
@@ -50,8 +52,7 @@ export type RegisterOptions = InstanceDescription & {
    * The time that the process needs to stop its work: `signal` is aborted and `onLost` runs this long before the registration can
    * expire, so that the work has stopped when another instance gets the role. At most half of the TTL; default 0.
    *
-   * With it, `onLost` does not wait for `onRegistered` to finish, and a registration with a role does not replace another process
-   * that has the same ID and a role: it fails with `already-exists` until that one has deregistered or expired.
+   * With it, `onLost` does not wait for `onRegistered` to finish.
    */
   readonly stopMs?: number;
   /**
@@ -65,10 +66,11 @@ export type RegisterOptions = InstanceDescription & {
   readonly role?: string;
   /**
    * Runs when the registration may have been lost, before the instance re-registers. An instance with a role must stop
-   * its work here. Errors that it throws are ignored.
+   * its work here. For the holder of a role it also runs at `leave`, `deregister` and `close`, with the code `closed`, and they
+   * wait for it. Errors that it throws are ignored.
    */
   readonly onLost?: (error: Error) => void | Promise<void>;
-  /** Runs after each registration, including the first. Errors that it throws are ignored. */
+  /** Runs after each registration, including the first. A role is not given up while it runs. Errors that it throws are ignored. */
   readonly onRegistered?: (registration: Registration) => void | Promise<void>;
   /**
    * Return immediately and keep retrying until the registration succeeds, whatever the errors. Use it for a process
@@ -127,6 +129,8 @@ const returnShare = 1 / 12;
 export class Registration implements AsyncDisposable {
   readonly service: string;
   readonly id: string;
+  /** The work under its role. @internal */
+  readonly work: RoleWork;
   private readonly context: Context;
   private readonly backend: () => Promise<Backend>;
   private readonly options: RegisterOptions;
@@ -136,6 +140,7 @@ export class Registration implements AsyncDisposable {
   /** The updates that a member may still reject. */
   private readonly changes = new Set<InstanceDescription>();
   private incarnation: Incarnation | null = null;
+  private lastSignal = notRegistered;
   private lastFence = 0;
   private health: Health;
   private output: string;
@@ -151,6 +156,7 @@ export class Registration implements AsyncDisposable {
   private claiming: Promise<unknown> = Promise.resolve();
   /** The latest update. Updates are sent one at a time, so that the last one wins. */
   private updating: Promise<unknown> = Promise.resolve();
+  private removing: Promise<unknown> = Promise.resolve();
   private refusal = "";
 
   /** By the registry only. */
@@ -165,6 +171,7 @@ export class Registration implements AsyncDisposable {
       warnOnce(`the instance of ${service} has a port but no address, so nobody can call it`);
     this.service = service;
     this.id = id;
+    this.work = new RoleWork(context, id);
     this.context = context;
     this.backend = backend;
     this.options = options;
@@ -209,7 +216,7 @@ export class Registration implements AsyncDisposable {
         "lease-lost",
         `${id} does not hold the role ${role} yet; call hold() in onRegistered`,
       );
-    const { signal, fence } = incarnation;
+    const { signal, fence } = this;
     return {
       signal,
       fencingToken: fence,
@@ -225,9 +232,21 @@ export class Registration implements AsyncDisposable {
     };
   }
 
-  /** Aborted when the current incarnation may have ended, and between incarnations. Each one has a new signal. */
+  /**
+   * Aborted when the current incarnation may have ended, and between incarnations. Each one has a new signal. With a role, it is also
+   * aborted as soon as `leave`, `deregister` or `close` is called, and when the process exits.
+   */
   get signal(): AbortSignal {
-    return this.incarnation?.signal ?? notRegistered;
+    return this.lastSignal;
+  }
+
+  /** Whether it has, or has had, a role. @internal */
+  get wasHolder(): boolean {
+    return this.hasRole && this.incarnation !== null;
+  }
+
+  private get hasRole(): boolean {
+    return (this.options.role ?? "") !== "";
   }
 
   /** Milliseconds until the present or last incarnation can expire, unless a heartbeat renews it. It can be removed earlier. */
@@ -320,9 +339,42 @@ export class Registration implements AsyncDisposable {
     return unconfirmed;
   }
 
-  /** Deregisters the instance. Throws ClientError, in which case the instance expires after its TTL. */
+  /**
+   * Deregisters the instance. The holder of a role first aborts its signal and keeps the role until `onRegistered` and `onLost` have
+   * ended. Called from one of them, it returns at once and deregisters afterwards. Throws ClientError, in which case the instance
+   * expires after its TTL.
+   */
   async deregister(): Promise<void> {
-    if (this.ending.signal.aborted) return;
+    this.stopWork();
+    if (this.work.isCaller) {
+      this.work
+        .ended()
+        .then(() => this.removeOnce())
+        .catch(() => undefined);
+      return;
+    }
+    if (this.work.isRunning) await this.work.ended();
+    await this.removeOnce();
+  }
+
+  /** Asks the work under a role to stop. The role is still renewed, but not requested again. @internal */
+  stopWork(): void {
+    if (!this.hasRole) return;
+    this.isLeaving = true;
+    this.work.stop(new ClientError("closed", `${this.id} is giving up its role`));
+  }
+
+  private async removeOnce(): Promise<void> {
+    if (this.ending.signal.aborted) {
+      await this.removing;
+      return;
+    }
+    const removal = this.remove();
+    this.removing = removal.catch(() => undefined);
+    await removal;
+  }
+
+  private async remove(): Promise<void> {
     this.ending.abort();
     this.onEnd(this);
     // It could succeed after the removal otherwise.
@@ -352,6 +404,7 @@ export class Registration implements AsyncDisposable {
   abandon(): void {
     this.ending.abort();
     this.incarnation?.end();
+    this.work.forget();
   }
 
   /** Starts one incarnation after another until the registration is ended. Never throws. */
@@ -362,17 +415,21 @@ export class Registration implements AsyncDisposable {
     for (let incarnation = first; ; ) {
       incarnation ??= await this.claimAgain();
       if (incarnation === null) return;
+      if (this.work.signal.aborted) return;
+      const { signal } = this;
+      const endWork = role === "" ? undefined : this.work.begin();
       const started = this.tell("onRegistered", () => this.options.onRegistered?.(this));
       // The time to stop is short, and work that is still starting must stop too.
       if (stopMs === 0) await started;
-      await untilAborted(incarnation.signal, ended);
-      if (ended.aborted) return;
-      const error = incarnation.signal.reason as Error;
+      await untilAborted(signal, ended);
+      if (ended.aborted) return endWork?.();
+      const error = signal.reason as Error;
       // The work under a role has this time to stop, also if its successor is this process.
       const stoppedAtMs = clock.now() + (role === "" ? 0 : stopMs);
-      emit({ type: "registration-lost", id: this.id, error });
+      if (error !== this.work.signal.reason) emit({ type: "registration-lost", id: this.id, error });
       await this.tell("onLost", () => this.options.onLost?.(error));
       await started;
+      endWork?.();
       await pause(clock, Math.max(stoppedAtMs - clock.now(), this.ttlMs * returnShare * random()), ended);
       incarnation = null;
     }
@@ -415,6 +472,9 @@ export class Registration implements AsyncDisposable {
     this.isTaken = false;
     this.incarnation = incarnation;
     abortAtExit(incarnation.signal, () => this.abandon());
+    this.lastSignal = this.hasRole
+      ? AbortSignal.any([incarnation.signal, this.work.signal])
+      : incarnation.signal;
     this.lastFence = incarnation.fence;
     this.refusal = "";
     if (this.health !== sent?.health || this.output !== sent.output)
@@ -450,7 +510,7 @@ export class Registration implements AsyncDisposable {
 
   private async tell(callback: string, run: () => void | Promise<void> | undefined): Promise<void> {
     try {
-      await run();
+      await runAsWork(this.hasRole ? [this.work] : [], callback, async () => run());
     } catch (cause) {
       const error = toError(cause);
       this.context.emit({ type: "callback-failed", callback, error });

@@ -75,7 +75,7 @@ export async function keep(
   const interrupt = interruptSignal(io);
   /** Aborted to make the command exit. */
   const ending = new AbortController();
-  /** Aborted when health reporting ends. */
+  /** Aborted when health reporting ends, just before the registration does. */
   const over = new AbortController();
   try {
     const initialReport = await probePort(message, ttlMs);
@@ -110,6 +110,7 @@ export async function keep(
     ending.abort();
     const result = await child;
     const isLost = roleLost.aborted;
+    over.abort();
     const isRemoved = await registration.deregister().then(
       () => true,
       (cause: unknown) => {
@@ -129,8 +130,8 @@ export async function keep(
     if (!isRemoved && command.length === 0) throw new CommandFailure(clientExitCode.failure, "");
   } finally {
     ending.abort();
-    await registry.close();
     over.abort();
+    await registry.close();
     interrupt.dispose();
   }
 }
