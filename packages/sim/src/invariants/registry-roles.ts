@@ -37,8 +37,8 @@ export function makeG9(): Checker {
 }
 
 /**
- * G17: no process starts to act as the primary while another still does, unaware of its loss. Processes that share an ID
- * are exempt: registering an ID takes it over at once, and only the fence distinguishes the two.
+ * G17: no process starts to work as the primary while another still does, also if both have the same ID, and also while the
+ * first is leaving. Only work that has outlasted its aborted signal and its TTL may overlap.
  */
 export function makeG17(): Checker {
   const acting = new Map<number, { readonly fence: number; readonly sinceUs: number }>();
@@ -48,11 +48,11 @@ export function makeG17(): Checker {
     kinds: ["primary"],
     see(observation) {
       if (observation.kind !== "primary") return null;
-      const { contender, fence, isActing, sharesId, atUs } = observation;
+      const { contender, fence, isActing, atUs } = observation;
       acting.delete(contender);
       if (!isActing) return null;
       const [other] = acting;
-      if (!sharesId) acting.set(contender, { fence, sinceUs: atUs });
+      acting.set(contender, { fence, sinceUs: atUs });
       return other === undefined
         ? null
         : `contender ${contender} acts as the primary with fence ${fence}; so does ${other[0]} with ${other[1].fence}, since ${seconds(other[1].sinceUs)}`;

@@ -504,13 +504,12 @@ export type RegistrySeen =
       readonly isKnown: boolean;
       readonly instances: readonly Instance[];
     }
-  /** A contender that begins or ceases to act as the primary. */
+  /** A contender that begins or ends its work as the primary. Work that outlasts its aborted signal and its TTL counts as ended. */
   | {
       readonly kind: "primary";
       readonly contender: number;
       readonly fence: number;
       readonly isActing: boolean;
-      readonly sharesId: boolean;
     }
   /** A process that registered as the only holder of a role, on the response. */
   | {

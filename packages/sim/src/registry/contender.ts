@@ -3,32 +3,34 @@
  */
 
 import type { Registration } from "@quorate/discovery";
+import { keyOf } from "@quorate/registry";
 import type { User } from "../clients/workload.ts";
-import { cpNamespace } from "../observe/registry-names.ts";
+import { addressOfProcess, cpNamespace } from "../observe/registry-names.ts";
 import type { ClientProcess } from "./client-process.ts";
 import { registrationOf } from "./registrations.ts";
 
 const service = "store";
 const role = "primary";
 const ttlMs = 3000;
+/** The longest work after a request to leave: several TTLs, and more than the limit for instances without a role. */
+const finishMsMax = 15_000;
 
 /**
  * Waits for the role with the production `discovery` client. Now and then it is paused for longer than its TTL, updates its
- * registration, or gives the role up and queues again.
+ * registration, or leaves, with work that may take long to finish, and queues again.
  */
 export class Contender implements User {
   private readonly process: ClientProcess;
   private readonly number: number;
-  private readonly id: string;
-  private readonly sharesId: boolean;
+  private readonly identity: number;
+  /** Whether its work is finishing, and so no longer ends with the signal. */
   private isLeaving = false;
 
-  /** `sharesId`: another contender has the same ID, as a process and its replacement do. */
-  constructor(process: ClientProcess, number: number, id: string, sharesId: boolean) {
+  /** Contenders with the same `identity` register the same ID, address and port. */
+  constructor(process: ClientProcess, number: number, identity: number) {
     this.process = process;
     this.number = number;
-    this.id = id;
-    this.sharesId = sharesId;
+    this.identity = identity;
   }
 
   start(): void {
@@ -41,26 +43,44 @@ export class Contender implements User {
   }
 
   private async run(): Promise<void> {
-    const { process, id } = this;
+    const { process, identity } = this;
+    const [id, address] = [`contender-${identity}`, addressOfProcess("contender", identity)];
     const { random } = process.client;
     await process.sleep(random.below(1000));
-    const registry = process.openRegistry(cpNamespace, process.anyMachine());
     for (;;) {
+      const registry = process.openRegistry(cpNamespace, process.anyMachine());
       const registration = await registry.register({
-        ...{ service, id, address: process.address, port: 80, role, ttlMs, inBackground: true },
+        ...{ service, id, address, port: 80, role, ttlMs, inBackground: true },
         onRegistered: ({ signal, fence }) => {
           if (signal.aborted) return;
           this.see(true, fence);
-          signal.addEventListener("abort", () => this.see(false, fence));
+          signal.addEventListener("abort", () => {
+            if (!this.isLeaving) this.see(false, fence);
+          });
         },
       });
       await this.misbehave(registration);
       this.isLeaving = true;
-      this.see(false, registration.fence);
-      await registration.deregister().catch(() => undefined);
+      const finished = this.finish(registration, random.pick([0, ttlMs, finishMsMax]));
+      const key = keyOf({ namespace: cpNamespace, id });
+      process.client.world.witness.see(0, { kind: "drain-asked", key, address });
+      await registry.leave({ drainMs: 100, finish: () => finished });
+      await finished;
       this.isLeaving = false;
       await process.sleep(random.below(ttlMs));
     }
+  }
+
+  /** Works on for up to `limitMs`, whatever the signal says, unless the role's TTL passes. */
+  private async finish(registration: Registration, limitMs: number): Promise<void> {
+    const { clock, client } = this.process;
+    const endMs = clock.now() + (registration.isRegistered ? client.random.between(0, limitMs) : 0);
+    for (;;) {
+      const leftMs = Math.min(endMs - clock.now(), registration.expiresInMs);
+      if (leftMs < 1) break;
+      await this.process.sleep(leftMs);
+    }
+    this.see(false, registration.fence);
   }
 
   /** Returns when it is time to give the role up. */
@@ -84,9 +104,8 @@ export class Contender implements User {
   }
 
   private see(isActing: boolean, fence: number): void {
-    const { number: contender, sharesId } = this;
-    if (isActing && this.isLeaving) return;
-    this.process.client.world.witness.see(0, { kind: "primary", contender, fence, isActing, sharesId });
+    const { number: contender } = this;
+    this.process.client.world.witness.see(0, { kind: "primary", contender, fence, isActing });
   }
 }
 

@@ -99,10 +99,9 @@ class RegistryScene implements RunWorkload, Cluster, RegistryStage {
     for (let number = 1; number <= plan.clients; number++)
       this.users.push(makeFollower(processOf("follower", number), number, this.followedBy(number)));
     for (let number = 1; number <= contenders; number++) {
-      const id = `contender-${Math.min(number, 3)}`;
-      this.users.push(
-        new Contender(processOf("contender", number), number, id, number >= 3 && contenders > 3),
-      );
+      // From three contenders on, the last two have the same ID, address and port, as a process and its successor do.
+      const identity = Math.min(number, Math.max(2, contenders - 1));
+      this.users.push(new Contender(processOf("contender", number), number, identity));
     }
     if (hasStandby) this.users.push(makeStandby(processOf("contender", contenders + 1)));
     for (let number = 1; number <= callers; number++) this.users.push(makeApiCaller(this.operatorAt(null)));

@@ -17,6 +17,10 @@ const workMs = 100;
 /** What clock drift can add to a timer of one TTL, and a longer delay that still causes no repeated heartbeat. */
 const driftMs = 100;
 const slowResponseMs = 150;
+/** How long work may take to finish: less than a TTL, several, and more than the limit for instances without a role. */
+const finishTimesMs = [500, 5000, 12_000];
+/** Processes with the same ID also have the same address and port, as behind a virtual address. */
+const sharedPlace = { address: "127.0.0.1", port: 0 };
 
 export const rolesWorkload: Workload = {
   name: "roles",
@@ -66,7 +70,7 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
   const partition = new AbortController();
   const hidesRegistry = random.below(3) === 0;
   const { clock } = application;
-  const plannedEnding = random.pick(["resign", "update", "kill", "pause", "partition", "partition"]);
+  const plannedEnding = random.pick(["resign", "leave", "update", "kill", "pause", "partition", "partition"]);
   let lastHeartbeatMs = 0;
   const heartbeats =
     round.testbed.isSimulated && !hidesRegistry && plannedEnding === "partition"
@@ -74,12 +78,15 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
       : undefined;
   const registry = namespace.open(
     application,
-    {},
+    // Without a listener, a long wait for work would be a process warning.
+    { onEvent: () => undefined },
     { hidesRegistry, partition: partition.signal, heartbeats },
   );
   const stopMs = random.pick([0, 500, 500]);
   const elected = new AbortController();
   let isResigning = false;
+  let latest: Tenure | undefined;
+  const isShared = random.below(2) === 0;
   const ownLeadTimes: { untilMs: number }[] = [];
   let granted = holders.request(role, name);
   const work = async (signal: AbortSignal, tenure: Tenure): Promise<void> => {
@@ -98,10 +105,9 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
     leadTimes.push(lead);
   };
   const registration = await registry.register({
-    // Only a process that sets stopMs may share its ID.
-    id: stopMs > 0 && random.below(2) === 0 ? "shared" : name,
+    id: isShared ? "shared" : name,
     ...{ service, role, ttlMs, stopMs, inBackground: true },
-    ...{ address: application.ip, port: application.reservePort() },
+    ...(isShared ? sharedPlace : { address: application.ip, port: application.reservePort() }),
     onRegistered: ({ signal, fence, id }) => {
       if (signal.aborted || isResigning) return;
       round.note(
@@ -109,7 +115,8 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
       );
       round.mark("primary elected");
       // It never settles if the process is killed.
-      void work(signal, granted(fence, ttlMs / 1000));
+      latest = granted(fence, ttlMs / 1000);
+      void work(signal, latest);
       elected.abort();
     },
     onLost: ({ message }) => {
@@ -148,7 +155,18 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
   if (ending !== "kill" && ending !== "partition") {
     // A process that deregisters has stopped its work, and gives up the rest of its time for that.
     for (const lead of ownLeadTimes) lead.untilMs = Math.min(lead.untilMs, round.nowMs);
-    await registry[Symbol.asyncDispose]();
+    if (ending === "leave" && registration.isRegistered) {
+      const endMs = clock.now() + random.pick(finishTimesMs);
+      // The work goes on after its signal, and is excused only once the TTL has passed.
+      const finished = (async () => {
+        while (clock.now() < endMs && registration.expiresInMs > 0) {
+          latest?.confirm();
+          await pause(clock, workMs, new AbortController().signal);
+        }
+      })();
+      await registry.leave({ drainMs: workMs, finish: () => finished });
+      await finished;
+    } else await registry[Symbol.asyncDispose]();
   }
   application.kill();
 }
@@ -213,7 +231,7 @@ async function checkPromotion(script: Script, namespace: Namespace): Promise<voi
   await script.rejects("a request after the new TTL", rpc.register(standby, { role }), "already-exists");
   await script.rejects(
     "a second process with the primary's ID",
-    rpc.register(primary, { role, newLife: true, keepRoleHolder: true }),
+    rpc.register(primary, { role, newLife: true }),
     "already-exists",
   );
   if (round.random.below(2) === 0) await rpc.register(primary);
