@@ -181,6 +181,23 @@ describe("a supervised command", { skip: lacksTools, timeout: 180_000 }, () => {
   });
 
   // Separate from the tests above, whose short TTLs suffer from a busy event loop.
+  for (const kind of ["role", "lock"])
+    test(`keeps its ${kind} after a signal for as long as it runs, beyond the TTL`, async () => {
+      const words = (id: string): string[] =>
+        kind === "role"
+          ? primary("slow", id, endpoint, "3s")
+          : ["lock", "slow", "--ttl", "3", "--endpoints", endpoint];
+      const script = "trap 'sleep 6; exit 0' TERM; echo $$; while :; do sleep 0.1; done";
+      const first = startCommand([...words("first"), "--", "sh", "-c", script]);
+      let pid = "";
+      await first.printed((text) => (pid = text).endsWith("\n"));
+      first.interrupt();
+      if (kind === "role") await takeRole("slow");
+      else await runCommand([...words("next"), "--", "true"]);
+      assert.deepEqual(running(pid), []);
+      assert.equal((await first.result).code, 0);
+    });
+
   describe("with a long TTL", { concurrency: true }, () => {
     test("starts only after another with the same ID has stopped", async () => {
       const words = [

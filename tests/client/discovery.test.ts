@@ -83,6 +83,25 @@ onBothServers("discovery in a CP namespace", {}, (start, kind) => {
     assert.ok(waiting.fence > first.fence);
   });
 
+  test("keeps a role from a successor with the same ID until leave() has finished", async (context) => {
+    const options = { mode: "cp", namespace: "twins" } as const;
+    const { registry } = open(context, cluster.endpoints, options);
+    const { registry: twin } = open(context, cluster.endpoints, options);
+    const primary = { ...web, id: "a", role: "primary", ttlMs: 2000 };
+    const held = /a is primary of web in another process/;
+    const first = await registry.register(primary);
+    for (const role of ["primary", ""]) await assert.rejects(twin.register({ ...primary, role }), held);
+    const finished = Promise.withResolvers<void>();
+    const left = registry.leave({ finish: () => finished.promise });
+    assert.equal(first.signal.aborted, true);
+    const endMs = performance.now() + 2 * primary.ttlMs;
+    await until(() => first.expiresInMs > 0 && performance.now() > endMs);
+    await assert.rejects(twin.register(primary), held);
+    finished.resolve();
+    await left;
+    assert.ok((await twin.register(primary)).fence > first.fence);
+  });
+
   if (kind === "etcd")
     test("keeps a primary that registers between the reads of a process with the same ID", async (context) => {
       const options = { mode: "cp", namespace: "race" } as const;
