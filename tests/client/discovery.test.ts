@@ -20,7 +20,7 @@ onBothServers("discovery in a CP namespace", {}, (start, kind) => {
     cluster = await start();
     if (kind === "etcd") return;
     await using client = await connect({ endpoints: cluster.endpoints });
-    for (const name of ["one", "two", "three", "four", "five"])
+    for (const name of ["one", "two", "three", "four", "five", "twins"])
       await client.rpc(
         registryService.methods.setNamespace,
         SetNamespaceRequest.create({ name, mode: "cp" }),
