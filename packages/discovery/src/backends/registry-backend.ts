@@ -192,7 +192,7 @@ export class RegistryBackend implements Backend {
     const isOwn =
       found?.registration?.address === address &&
       found.registration.port === port &&
-      found.registration.checks.some(({ notes }) => notes.startsWith(note));
+      (note === "" || found.registration.checks.some(({ notes }) => notes.startsWith(note)));
     return isOwn ? found.fence : 0;
   }
 }
