@@ -126,6 +126,24 @@ test("a closing client without a running job grants nothing new", () =>
     await Promise.all([...calls.map((call) => assert.rejects(call, { code: "closed" })), closed]);
   }));
 
+test("a lock that a singleton's task requests during a close does not keep that close waiting", async () => {
+  for (const jobMs of [0, 20_000])
+    await withClients(async (scene) => {
+      const { sleep, now } = scene;
+      const { client } = startObserved(scene);
+      await client.schedule("report", yearly, () => sleep(jobMs)).runNow();
+      const task = async ({ signal }: Hold): Promise<void> => {
+        await aborted(signal);
+        await client.mutex("job").run((permit) => aborted(permit.signal));
+      };
+      client.singleton("consumer", task, quiet);
+      await sleep(1000);
+      const closeMs = now();
+      await client.close();
+      assertAbout(now() - closeMs, Math.max(0, jobMs - 1500), "the close ended");
+    });
+});
+
 test("work that awaits the close waits for all other work, and keeps its own lock", async () => {
   for (const [kind, run] of Object.entries(scoped))
     await withClients(async (scene) => {

@@ -19,8 +19,8 @@ let callCount = 0;
 /** A schedule, a singleton, or one call of `run` or `withLock`. */
 export type WorkOwner = { stop(): Promise<void> };
 
-/** A scheduled job, a singleton's task, or the work under a permit or a lock. */
-export type WorkKind = "job" | "task" | "scoped";
+/** A scheduled job, or other work: a singleton's task, or that under a permit or a lock. */
+export type WorkKind = "job" | "other";
 
 type Callback = {
   readonly kind: WorkKind;
@@ -34,12 +34,12 @@ export class RunningWork {
   private readonly clock: Clock;
   /** By the name of the calling function. */
   private readonly callbacks = new ShortLivedMap<string, Callback>();
-  private readonly counts = { job: 0, task: 0, scoped: 0 };
+  private jobCount = 0;
   /** The owners of callbacks that have awaited the client's close, and how long the others made them wait. */
   private readonly closers = new Map<WorkOwner, Promise<number>>();
   private readonly onJobsEnded: () => void;
 
-  /** `onJobsEnded` is called, perhaps repeatedly, when the only jobs and tasks left are those that await the close. */
+  /** `onJobsEnded` is called, perhaps repeatedly, when the only jobs left are those that await the close. */
   constructor(clock: Clock, onJobsEnded: () => void) {
     this.clock = clock;
     this.onJobsEnded = onJobsEnded;
@@ -49,14 +49,14 @@ export class RunningWork {
     return this.callbacks.size === 0;
   }
 
-  /** Whether a scheduled job or a singleton's task runs. */
+  /** Whether a scheduled job runs. */
   get hasJobs(): boolean {
-    return this.counts.job + this.counts.task > 0;
+    return this.jobCount > 0;
   }
 
   /** Whether a scheduled job has called the current function, or awaits it. */
   isCalledByJob(): boolean {
-    return this.counts.job > 0 && this.callers().some(({ kind }) => kind === "job");
+    return this.hasJobs && this.callers().some(({ kind }) => kind === "job");
   }
 
   /** Calls the work at once. It counts as running until it returns, or until `givenUp` resolves. */
@@ -68,7 +68,7 @@ export class RunningWork {
   ): Promise<Result> {
     const name = `quorateWork${++callCount}`;
     const forget = (): void => {
-      if (this.callbacks.delete(name)) this.counts[kind]--;
+      if (this.callbacks.delete(name) && kind === "job") this.jobCount--;
     };
     const caller = async (): Promise<Result> => {
       try {
@@ -78,7 +78,7 @@ export class RunningWork {
       }
     };
     this.callbacks.set(name, { kind, owner, isExcused: false });
-    this.counts[kind]++;
+    if (kind === "job") this.jobCount++;
     void givenUp?.then(forget);
     return Object.defineProperty(caller, "name", { value: name })();
   }
@@ -142,7 +142,7 @@ export class RunningWork {
         ...[...stopping].flatMap(([owner, kind]) => (closers.has(owner) ? [] : kind)),
         ...callbacks.flatMap(({ owner, kind, isExcused }) => (closers.has(owner) && !isExcused ? kind : [])),
       ];
-      if (busy.every((kind) => kind === "scoped")) this.onJobsEnded();
+      if (!busy.includes("job")) this.onJobsEnded();
       if (busy.length === 0) return clock.now() - startMs;
     }
   }

@@ -34,7 +34,7 @@ export async function delayClose<Result>(
   const task = { subject, stop: () => ended.promise };
   const remove = shutdown.add("work", task);
   try {
-    return await action((work) => shutdown.work.call("scoped", task, work));
+    return await action((work) => shutdown.work.call("other", task, work));
   } finally {
     remove();
     ended.resolve();

@@ -6,9 +6,10 @@
  *
  * | phase | has | is stopped |
  * |---|---|---|
- * | `jobs` | schedules, handlers and singletons | at once |
+ * | `jobs` | schedules and handlers | at once |
+ * | `singletons` | singletons | at once |
  * | `permits` | permits, locks with work, and requests for them | at once |
- * | `work` | those that a scheduled job has requested, or anybody during the close, and the callbacks under all of them | after `jobs` |
+ * | `work` | those that a scheduled job has requested, or anybody while the close waits for a job, and the callbacks under all of them | after `jobs` |
  * | `rest` | counters and rate limits, which all work may use | last |
  */
 
@@ -24,7 +25,7 @@ import { patienceMs, RunningWork, type WorkOwner } from "./running-work.ts";
 /** Background work, which ends before the client closes. `stop` never rejects. A close that waits for it logs the `subject`. */
 export type Task = { readonly subject: string; stop(): Promise<void> };
 
-type Phase = "jobs" | "permits" | "work" | "rest";
+type Phase = "jobs" | "singletons" | "permits" | "work" | "rest";
 
 const tasksMax = 250_000;
 const subjectsMax = 10;
@@ -35,7 +36,7 @@ export class Shutdown {
   private readonly caller: Caller;
   private readonly onWaiting: (text: string) => void;
   private readonly tasks: Record<Phase, ShortLivedSet<Task>> = {
-    ...{ jobs: new ShortLivedSet(), permits: new ShortLivedSet() },
+    ...{ jobs: new ShortLivedSet(), singletons: new ShortLivedSet(), permits: new ShortLivedSet() },
     ...{ work: new ShortLivedSet(), rest: new ShortLivedSet() },
   };
   private readonly phases = new Map<Phase, Promise<unknown>>();
@@ -72,6 +73,7 @@ export class Shutdown {
   async stopAll(): Promise<void> {
     const stopped = Promise.all([
       this.stopPhase("jobs").then(() => this.stopPhase("work")),
+      this.stopPhase("singletons"),
       this.stopPhase("permits"),
     ]).then(() => this.stopPhase("rest"));
     const { clock } = this.caller.settings;

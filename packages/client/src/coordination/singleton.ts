@@ -100,7 +100,7 @@ export class Singleton implements AsyncDisposable {
       stopTimeoutMs: checkStopTimeout(options.stopTimeoutMs),
     };
     this.onError = checkErrorListener(options.onError);
-    const remove = coordinator.shutdown.add("jobs", { subject: this.subject, stop: () => this.end() });
+    const remove = coordinator.shutdown.add("singletons", { subject: this.subject, stop: () => this.end() });
     void this.run().finally(remove).finally(this.stopped.resolve);
   }
 
@@ -224,7 +224,7 @@ export class Singleton implements AsyncDisposable {
     this.position = position;
     queueKey.isScoped = true;
     const call = (): unknown => position.isHeld() && !hold.signal.aborted && this.task(hold);
-    const finished = this.coordinator.shutdown.work.call("task", this, call).catch((error: unknown) => {
+    const finished = this.coordinator.shutdown.work.call("other", this, call).catch((error: unknown) => {
       if (hold.signal.aborted && isCausedByAbort(error, hold.signal)) return;
       hasFailed = true;
       end(new ClientError("closed", `${this.subject} has failed`, { cause: error }));
