@@ -145,7 +145,9 @@ test("a cluster of 0.6.0 stays open through an upgrade, and admits a replacement
   for (const [at, flags] of [login, noFile, noFile].entries()) {
     await members[at]?.stop("SIGTERM");
     if (at === 2) rmSync(join(dir, "m2"), { recursive: true });
-    await start(at, flags).line(ready);
+    const member = start(at, flags);
+    if (flags === login) await member.line(/authentication is off in this cluster.*quorate auth enable/);
+    await member.line(ready);
     await until(async () => (await served(at)).some((url) => url.endsWith("/v1/kv/a")));
   }
 });

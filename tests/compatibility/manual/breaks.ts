@@ -45,7 +45,7 @@ export const breaks: readonly Break[] = [
       from: "{ peers, expect: peers ? 3 : undefined, secret, dataDir, host, port, clientPort }",
       to: `{
         ...(peers && { peers, expect: 3, port }),
-        ...(secret && { secret }),
+        ...(secret ? { secret } : { insecure: true }),
         ...(dataDir ? { dataDir, bootstrap: "auto" } : { temporary: true }),
         ...{ host, clientPort },
       }`,
