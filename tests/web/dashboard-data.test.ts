@@ -340,7 +340,8 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
       await sees("Semaphores", /exports\s+2 of 3\s+web-1 2 permits\s+<b>web-2<\/b> 2 permits/);
       await first.stop();
       await permit.release();
-      await waiting;
+      const next = await waiting;
+      next.signal.addEventListener("abort", () => void next.release());
       await sees("Singletons", /queue\/50%\s+<b>web-2<\/b>\s+\d+\s+none/);
       await sees("Semaphores", /exports\s+2 of 3\s+<b>web-2<\/b> 2 permits\s+none/);
       await one.mutex("cart").acquire({ owner: "checkout-7", holdMs: 600_000 });
