@@ -83,7 +83,9 @@ test("unfinished bodies that fill the budget leave room for the leader's address
     connect(Number(new URL(url).port), "127.0.0.1").on("error", () => undefined),
   );
   for (const socket of sockets)
-    socket.write(`PUT /v1/kv/k HTTP/1.1\r\nHost: a\r\nContent-Length: 100000\r\n\r\n${"v".repeat(90_000)}`);
+    socket.write(
+      `PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100000\r\n\r\n${"v".repeat(90_000)}`,
+    );
   await until(() => budget.statistics().rejections.normal > 0);
   assert.ok(budget.statistics().requestBytes <= budget.shares.poolBytes);
   assert.equal((await fetch(`${url}/v1/status/leader`)).status, 200);
