@@ -30,6 +30,7 @@ export const connectionFlags = {
   }),
   "insecure-skip-tls-verify": toggle("do not verify server certificates (for tests only)"),
   "insecure-discovery": toggle("has no effect; accepted for etcdctl scripts", { initial: true }),
+  // Known only so that a command line of etcdctl gets the remedy, instead of an unknown flag.
   "discovery-srv": text("domain", "not implemented; use --endpoints", {
     short: "d",
   }),

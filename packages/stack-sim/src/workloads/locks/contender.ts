@@ -6,7 +6,7 @@ import { type Client, type ClientError, type Lease, op } from "@quorate/client";
 import type { Application } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
 import { type Contention, names } from "./contention.ts";
-import { driftShare, type Tenure } from "./holders.ts";
+import { driftShare, type HoldPeriod } from "./holders.ts";
 import { type Held, type HoldRequest, hold, isDeposed, isElection, isService, recipes } from "./recipes.ts";
 
 const never = (): Promise<never> => new Promise(() => undefined);
@@ -163,7 +163,7 @@ export class Contender {
       );
   }
 
-  private async work(holder: Holder, tenure: Tenure): Promise<void> {
+  private async work(holder: Holder, tenure: HoldPeriod): Promise<void> {
     const { who, held } = holder;
     const { round, application } = this;
     const { random } = round;

@@ -17,7 +17,7 @@ export const driftShare = 0.05;
 export type HolderInvariants = { readonly exclusion: string; readonly fencing: string };
 
 /** One holder's time with a lock or a role. */
-export type Tenure = {
+export type HoldPeriod = {
   /** The holder has evidence that it still held the lock at this true time; default: now. */
   confirm(atMs?: number): void;
 };
@@ -41,7 +41,7 @@ export class Holders {
   }
 
   /** Call this before `holder` requests the lock, and the returned function when it is granted. */
-  request(name: string, holder: string): (token: number, ttlSeconds: number) => Tenure {
+  request(name: string, holder: string): (token: number, ttlSeconds: number) => HoldPeriod {
     const { round, invariants, highest } = this;
     const earlier = highest.get(name);
     const grants = this.grants.get(name) ?? [];

@@ -5,7 +5,7 @@
 import { registryService } from "@quorate/etcd-api";
 import { pause } from "@quorate/foundation";
 import type { Round, Workload } from "../../run/round.ts";
-import { Holders, type Tenure } from "../locks/holders.ts";
+import { Holders, type HoldPeriod } from "../locks/holders.ts";
 import { eventually, Script } from "./checks.ts";
 import { Namespace } from "./namespace.ts";
 
@@ -60,7 +60,7 @@ type Contest = {
   readonly namespace: Namespace;
   readonly holders: Holders;
   /** Until when holders that lost the role had the time to stop that `stopMs` promises. */
-  readonly leadTimes: { readonly tenure: Tenure; readonly untilMs: number }[];
+  readonly leadTimes: { readonly tenure: HoldPeriod; readonly untilMs: number }[];
 };
 
 /** One process: it waits for the role, holds it for a while, and ends in one of several ways. */
@@ -85,11 +85,11 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
   const stopMs = random.pick([0, 500, 500]);
   const elected = new AbortController();
   let isResigning = false;
-  let latest: Tenure | undefined;
+  let latest: HoldPeriod | undefined;
   const isShared = random.below(2) === 0;
   const ownLeadTimes: { untilMs: number }[] = [];
   let granted = holders.request(role, name);
-  const work = async (signal: AbortSignal, tenure: Tenure): Promise<void> => {
+  const work = async (signal: AbortSignal, tenure: HoldPeriod): Promise<void> => {
     let heldAtMs: number | null = null;
     for (;;) {
       const setAtMs = round.nowMs;
