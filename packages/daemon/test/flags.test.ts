@@ -191,6 +191,9 @@ test("every etcd flag exists, with etcd's default", { skip }, () => {
     "log-rotation-config-json": "",
     // Deliberately not etcd's: members compare their hashes by default.
     "corrupt-check-time": "1h",
+    // Deliberately not etcd's: web pages of other origins and foreign host names get nothing by default.
+    cors: "none",
+    "host-whitelist": "",
   };
   for (const [, name = "", text = ""] of rows) {
     const flag = findFlag(name);
