@@ -1,9 +1,10 @@
-/** Checker G3 reports an instance that is missing where it sends its heartbeats, and only that. */
+/** Checker G3 reports an instance that is missing where it sends its heartbeats, and G8 one that returns during its ban. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { keyOf } from "@quorate/registry";
 import { makeG3 } from "../src/invariants/registry-health.ts";
+import { makeG8 } from "../src/invariants/registry-records.ts";
 import { Stage } from "./check-stage.ts";
 
 const name = { namespace: "default", service: "db", id: "db-1" };
@@ -47,4 +48,25 @@ test("G3 ignores a heartbeat that was sent before one with a later fence", () =>
 
 test("G3 follows a process whose registration has returned a lower fence", () => {
   assert.match(expireAfter(2, { registered: 1 }, 1) ?? "", /to 1 at 15\.000 s, but is removed/);
+});
+
+/** 20 s into a ban, member 1 gets an automatic registration, and in the same instant stores a registration that `owner` has made. */
+function registerDuringBan(owner: number): string | null {
+  const stage = new Stage(makeG8);
+  const removal = { kind: "removal", ...name, reason: "operator", by: "" } as const;
+  stage.see(1, { kind: "registry-began", records: [] });
+  stage.see(1, { kind: "registry-kept", record: { ...removal, fence: 1, seq: 2, owner: 1, changedUs: 1 } });
+  stage.nowUs += 20_000_000;
+  stage.see(1, { kind: "registration-asked", key, isAutomatic: true });
+  stage.nowUs--;
+  const record = { kind: "instance", ...name, fence: 2, seq: 1, owner, changedUs: 2, checks: [] } as never;
+  return stage.see(1, { kind: "registry-kept", record });
+}
+
+test("G8 reports an automatic registration that a member accepts during a ban", () => {
+  assert.match(registerDuringBan(1) ?? "", /1 accepted an automatic registration of db-1 20\.000 s after/);
+});
+
+test("G8 does not take a record from another member for the acceptance of a request", () => {
+  assert.equal(registerDuringBan(2), null);
 });

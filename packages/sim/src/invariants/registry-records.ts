@@ -230,6 +230,8 @@ export function makeG8(): Checker {
           if (ledger.verdict !== null && record.kind === "removal" && record.reason === "operator")
             removed.set(keyOf(record), atUs);
           if (asking?.node !== node || asking.atUs !== atUs || asking.key !== keyOf(record)) return null;
+          // A member that resumes gets the request and its peers' records in one instant. Only a record that it has made is its response.
+          if (ledger.verdict === null) return null;
           if (former?.kind !== "removal" || former.reason !== "operator") return null;
           const sinceUs = atUs - (removed.get(asking.key) ?? 0);
           return sinceUs >= banUs - toleranceUs
