@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { setAutopilot } from "@quorate/operations/operator-requests";
 import { seededTest, VirtualScenario, withoutFeatures } from "@quorate/testkit/fixtures/virtual-scenario";
 import { infrastructureOf } from "@quorate/testkit/testbed";
 import { ArchiveCopy } from "../src/operators/archive/archive-copy.ts";
@@ -11,6 +12,7 @@ import { leaveCopyAlone, leaveIsolatedAlone } from "../src/operators/archive/exc
 import { type DisasterName, RecoveringCluster } from "../src/operators/archive/recovering-cluster.ts";
 import { Deployment } from "../src/operators/orchestrator/deployment.ts";
 import { steps } from "../src/operators/orchestrator/orchestrator.ts";
+import { settle } from "../src/operators/self-forming/settling.ts";
 import { stackPlan } from "../src/plan.ts";
 import { ClusterRun } from "../src/run/cluster-run.ts";
 import type { Round, Workload } from "../src/run/round.ts";
@@ -143,6 +145,25 @@ describe("automatic recovery", () => {
         assert.equal(cluster.record.incarnations, 1);
       },
     );
+
+  scenario(
+    "compares with a settled number of voters, also if the autopilot is changing them",
+    { ...archiveRecoveryOperator, members: 3 },
+    async (round) => {
+      const { session, record } = new RecoveringCluster(round);
+      await settle(session);
+      const settling: ReturnType<typeof settle>[] = [];
+      const changing = setAutopilot(session.access(), { voters: 1 });
+      for (; settling.length < 1500; await round.sleep(1)) settling.push(settle(session));
+      await changing;
+      const counts = (await Promise.all(settling)).map((all) => all.filter((one) => !one.isLearner).length);
+      await record.stop();
+      assert.deepEqual(
+        [...new Set(counts)].filter((count) => count !== 3),
+        [1],
+      );
+    },
+  );
 
   const withLeaseReads: Setup = {
     ...archiveRecoveryOperator,

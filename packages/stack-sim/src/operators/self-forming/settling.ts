@@ -31,17 +31,20 @@ export async function settle(session: OperatorSession): Promise<readonly Member[
   };
   await untilHealed(round, "XS4", async () => {
     const obstacles = await Promise.all(round.enabledMachines.map(obstacleAt));
-    return obstacles.find((text) => text !== null) ?? voterObstacle(session);
+    return obstacles.find((text) => text !== null) ?? voterObstacle(session, members);
   });
   return members;
 }
 
-async function voterObstacle(session: OperatorSession): Promise<string | null> {
+async function voterObstacle(session: OperatorSession, listed: readonly Member[]): Promise<string | null> {
   const { round } = session;
   const access = session.access(round.random.pick(round.enabledMachines));
   const status = await session.attempt("autopilot status", readAutopilot(access));
   if (status.kind !== "ok") return status.error.message;
   const { voters, wantedVoters, members } = status.value;
+  // The list was read earlier, perhaps during an exchange of voters, when both the old and the new one vote.
+  const listedVoters = listed.filter(({ isLearner }) => !isLearner).length;
+  if (listedVoters !== voters) return `${voters} members vote, but ${listedVoters} are listed as voters`;
   if (voters === Math.min(wantedVoters, members.length)) return null;
   return `${voters} of ${members.length} members vote, and ${wantedVoters} voters are wanted`;
 }
