@@ -16,7 +16,7 @@ import { emitWarning } from "../warning.ts";
 import { WatchHub } from "../watches/watch-hub.ts";
 import { messageWithCauses } from "./errors.ts";
 import { HistoryLimit } from "./history-limit.ts";
-import { escapeName, type Kind } from "./key-layout.ts";
+import { escapeName, type Kind, nameLengthMax } from "./key-layout.ts";
 import { Shutdown } from "./shutdown.ts";
 
 /** Receives the errors of background work. */
@@ -34,7 +34,6 @@ export type Observer = {
 
 /** A holder gives up after this share of its TTL, so that its clock may run 5 % slower than the leader's. */
 export const trustedTtlShare = 0.95;
-export const nameLengthMax = 200;
 const sharedMax = 10_000;
 
 /** The context of a client's primitives. */

@@ -32,6 +32,9 @@ export type SemaphoreRequest = {
 /** The default of `coordination.prefix`. */
 export const defaultPrefix = "/quorate/";
 
+/** The longest name of a primitive. */
+export const nameLengthMax = 200;
+
 /** Adds a prefix's final slash if it is missing. */
 export function completePrefix(prefix: string): string {
   return prefix.endsWith("/") ? prefix : `${prefix}/`;

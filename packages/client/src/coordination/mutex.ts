@@ -13,8 +13,9 @@ import {
   rule,
 } from "../arguments.ts";
 import { ClientError } from "../client-error.ts";
-import { type Coordinator, nameLengthMax } from "./coordinator.ts";
+import type { Coordinator } from "./coordinator.ts";
 import { explain } from "./errors.ts";
+import { nameLengthMax } from "./key-layout.ts";
 import { combinePermits, type MultiPermit, withFences } from "./multi-permit.ts";
 import { isTaken, type NameList, takeAll, type Wait } from "./name-list.ts";
 import { deleteHolders, OwnerLock, readHolders } from "./owner-lock.ts";
