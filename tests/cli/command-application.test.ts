@@ -516,7 +516,7 @@ test("without --endpoints, a command uses a server, or else the only application
     const server = await startServer({ dataDir: "server" });
     await early.result;
     const waited = await waiting.result;
-    show(await runCommand(["get", "where"]));
+    show(await runCommand(["get", "where", "--endpoints=127.0.0.1:2379"]));
     console.log((await app.get("where")).text());
     await server.stop();
 
@@ -544,4 +544,62 @@ test("without --endpoints, a command uses a server, or else the only application
   assert.equal(program.stdout[8], "true,true", "an application of another directory is named");
   assert.deepEqual([refused, waited], ["true,true,true", "0,false"]);
   assert.match(ambiguous ?? "", /^\[2,""," {2}--endpoints replica:\/\/\/.* # (?:shop|blog)"\]$/);
+});
+
+test("without --endpoints, a command does not choose between an application and another cluster's server", {
+  timeout: 120_000,
+  skip: cannotIsolate,
+}, async (context) => {
+  const folder = scratch(context);
+  const from = (path: string): string => JSON.stringify(joinPath(root, path));
+  writeFileSync(
+    joinPath(folder, "program.mjs"),
+    `import { join, startServer } from ${from("packages/quorate/src/index.ts")};
+    import { runCommand } from ${from("tests/support/run-client-command.ts")};
+    const outcomes = {};
+    const attempt = async (where, ...lines) => {
+      for (const line of lines) {
+        const { code, stderr } = await runCommand(line.split(" "));
+        const namesBoth = /--endpoints 127.0.0.1:2379 [^]*--endpoints replica:\\S+shop /.test(stderr);
+        outcomes[where + ": " + line] = code === 0 ? "done" : namesBoth ? "rejected" : stderr;
+      }
+    };
+    const server = await startServer({ dataDir: "server" });
+    const app = await join({ name: "shop", dataDir: "shop" });
+    await attempt("here", "map set flags a 1", "schedule pause report", "holders", "put a 1", "lock a -- true");
+    await attempt("here", "doctor", "endpoint status", "member list", "snapshot save copy", "defrag");
+    process.chdir("server");
+    await attempt("elsewhere", "map set flags a 1", "holders", "put a 1");
+    process.chdir("..");
+    await attempt("named", "map set flags a 1 --endpoints=127.0.0.1:2379", "put a 1 --endpoints=replica://");
+    await Promise.all([server.stop(), app.close()]);
+    await join({ name: "blog", dataDir: "blog", clientPort: 2379 });
+    await attempt("own port", "map set flags a 1", "put a 1");
+    console.log(JSON.stringify(outcomes));
+    process.exit();`,
+  );
+  const script = `ip link set lo up && exec "$0" program.mjs`;
+  const options = { cwd: folder, env: { ...process.env, TMPDIR: folder }, test: context };
+  const program = new Subprocess(["unshare", ...isolated, "sh", "-c", script, process.execPath], options);
+  await program.ended;
+  assert.equal(program.stdout.length, 1, program.output);
+  assert.deepEqual(JSON.parse(program.stdout[0] ?? ""), {
+    "here: map set flags a 1": "rejected",
+    "here: schedule pause report": "rejected",
+    "here: holders": "rejected",
+    "here: put a 1": "rejected",
+    "here: lock a -- true": "rejected",
+    "here: doctor": "rejected",
+    "here: endpoint status": "rejected",
+    "here: member list": "rejected",
+    "here: snapshot save copy": "rejected",
+    "here: defrag": "rejected",
+    "elsewhere: map set flags a 1": "rejected",
+    "elsewhere: holders": "rejected",
+    "elsewhere: put a 1": "done",
+    "named: map set flags a 1 --endpoints=127.0.0.1:2379": "done",
+    "named: put a 1 --endpoints=replica://": "done",
+    "own port: map set flags a 1": "done",
+    "own port: put a 1": "done",
+  });
 });

@@ -68,7 +68,10 @@ export function createContext(
   const open = new Set<Connection>();
   let user: Promise<{ readonly name: string; readonly password: string } | null> | null = null;
   let shared: Promise<Connection> | null = null;
-  const choice = new EndpointChoice(io, settings, fallback);
+  const choice = new EndpointChoice(io, settings, fallback, async (endpoint): Promise<string[]> => {
+    const { client } = await connectTo([endpoint]);
+    return (await client.cluster.members({ isLinearizable: false })).map(({ id }) => id.toString(16));
+  });
   const resolveAll = (given: readonly string[]): Promise<string[]> =>
     Promise.all(given.map((endpoint) => choice.resolve(endpoint)));
   const connectTo = async (given: readonly string[], isAnonymous = false): Promise<Connection> => {

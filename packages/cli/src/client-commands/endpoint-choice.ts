@@ -5,6 +5,7 @@
 import { connect, type Socket } from "node:net";
 import { homedir } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
+import { CommandFailure, clientExitCode } from "./command-failure.ts";
 import type { CommandIo } from "./command-io.ts";
 import { type ConnectionSettings, defaultEndpoint, replicaScheme } from "./connection-flags.ts";
 import type { ReplicaRoutes } from "./replica-routes.ts";
@@ -16,6 +17,8 @@ import type { ReplicaRoutes } from "./replica-routes.ts";
  * - `after-timeout`: in its working directory, when the command would otherwise fail, so that it still reaches a server that is starting;
  * - `in-its-folder`: at once, in its working directory;
  * - `at-once`: from anywhere.
+ *
+ * If a server of another cluster does listen, the command fails in a replica's working directory. With the last two, it fails anywhere.
  */
 export type ReplicaFallback = "never" | "suggest" | "after-timeout" | "in-its-folder" | "at-once";
 
@@ -52,16 +55,24 @@ export class EndpointChoice {
   private readonly io: CommandIo;
   private readonly settings: ConnectionSettings;
   private readonly fallback: ReplicaFallback;
+  private readonly readMemberIds: (endpoint: string) => Promise<readonly string[]>;
   private defaultChoice: Promise<string> | null = null;
 
-  constructor(io: CommandIo, settings: ConnectionSettings, fallback: ReplicaFallback) {
+  /** `readMemberIds` lists the cluster at an endpoint, in hexadecimal. */
+  constructor(
+    io: CommandIo,
+    settings: ConnectionSettings,
+    fallback: ReplicaFallback,
+    readMemberIds: (endpoint: string) => Promise<readonly string[]>,
+  ) {
+    this.readMemberIds = readMemberIds;
     this.io = io;
     this.settings = settings;
     // Certificates are meant for a server.
     this.fallback = settings.usesTls ? "never" : fallback;
   }
 
-  /** The endpoint to use in place of the given one. @throws CommandFailure if it needs a replica, and none serves */
+  /** The endpoint to use in place of the given one. @throws CommandFailure if it needs a replica and none serves, or if two clusters fit */
   async resolve(endpoint: string): Promise<string> {
     if (endpoint.startsWith(replicaScheme)) return (await this.loadRoutes()).add(endpoint);
     if (endpoint !== defaultEndpoint || this.fallback === "never") return endpoint;
@@ -88,13 +99,18 @@ export class EndpointChoice {
 
   private async chooseDefault(): Promise<string> {
     const { findDirectories } = await import("@quorate/quorate/replica-directories");
-    if (findDirectories().length === 0 || !(await isRefused())) return defaultEndpoint;
+    if (findDirectories().length === 0) return defaultEndpoint;
     const routes = await this.loadRoutes();
     if ((await routes.replicas()).length === 0) return defaultEndpoint;
     const { fallback } = this;
+    const isForApplications = fallback === "in-its-folder" || fallback === "at-once";
     // A supervisor and cron start unrelated programs in the same two directories.
-    const isShared = fallback === "after-timeout" && ["/", homedir()].includes(process.cwd());
+    const isShared = !isForApplications && ["/", homedir()].includes(process.cwd());
     const isOwnApplication = !isShared && (await routes.restrictTo(process.cwd()));
+    if (!(await isRefused())) {
+      if (isOwnApplication || isForApplications) await this.rejectOtherCluster(routes);
+      return defaultEndpoint;
+    }
     if (fallback === "suggest" || (fallback !== "at-once" && !isOwnApplication)) {
       const folders = new Set((await routes.replicas()).map(({ folder }) => JSON.stringify(folder)));
       this.io.stderr.write(
@@ -117,6 +133,23 @@ export class EndpointChoice {
     const endpoint = await routes.add(replicaScheme);
     this.io.stderr.write(`Using ${endpoint}\n`);
     return endpoint;
+  }
+
+  /** @throws CommandFailure unless the default endpoint belongs to the cluster of these replicas */
+  private async rejectOtherCluster(routes: ReplicaRoutes): Promise<void> {
+    // As a URL, the endpoint is not resolved again. A server that does not list its members is not known to be the application's.
+    const ids = await this.readMemberIds(`http://${defaultEndpoint}`).catch(() => []);
+    const others = await routes.outside(ids);
+    if (others.length === 0) return;
+    const details = [
+      `  --endpoints ${defaultEndpoint}   # the server`,
+      ...others.map(({ dataDir, name }) => `  --endpoints ${replicaScheme}${dataDir}   # ${name}`),
+    ];
+    throw new CommandFailure(
+      clientExitCode.badConnection,
+      "both a server and a replica of join() run on this machine; choose one, or set QUORATE_ENDPOINTS:",
+      { details },
+    );
   }
 
   private async loadRoutes(): Promise<ReplicaRoutes> {

@@ -54,6 +54,13 @@ export class ReplicaRoutes {
     return this.chosen !== null;
   }
 
+  /** The replicas that are not in the cluster of the members with these IDs. A replica without data has no ID, and goes by its fellows. */
+  async outside(ids: readonly string[]): Promise<readonly LocalReplica[]> {
+    const all = await this.replicas();
+    const members = all.filter(({ memberId }) => ids.includes(memberId));
+    return all.filter((replica) => !members.some((member) => isSameCluster(member, replica)));
+  }
+
   /** Finds the route of an endpoint, and resolves to the endpoint with its member's name. @throws CommandFailure */
   async add(endpoint: string): Promise<string> {
     if (this.routes.has(endpoint)) return endpoint;
