@@ -243,6 +243,104 @@ test("holders names the owner of a mutex, and revoking its lease frees it", {
   assert.equal(await cluster.mutex("cart/1").isLocked(), false);
 });
 
+suite("lock and elect beside an application", { timeout: 60_000 }, () => {
+  const isPrinted = (text: string): boolean => text.includes("/") && text.endsWith("\n");
+
+  test("lock excludes the mutex, the semaphore and the lock of its name", async (context) => {
+    const { cluster, endpoints } = await alone(context, { coordination: { prefix: "/shop" } });
+    const command = startCommand(["lock", "a/b", endpoints]);
+    context.after(() => command.interrupt());
+    await command.printed(isPrinted);
+    assert.equal(await cluster.mutex("a/b").tryAcquire(), null);
+    await assert.rejects(cluster.semaphore("a/b", { limit: 5 }).acquire({ waitMs: 0 }), { code: "busy" });
+    await assert.rejects(cluster.lock("a/b", { waitMs: 0 }), { code: "lock-timeout" });
+    command.interrupt();
+    assert.equal((await command.result).code, 0);
+    assert.equal(await cluster.count({ prefix: "/shop/semaphore/" }), 0);
+  });
+
+  for (const first of ["mutex", "lock"] as const)
+    test(`lock waits for a ${first}, with a token below those of later requests`, async (context) => {
+      const { cluster, endpoints } = await alone(context);
+      const take = { mutex: () => cluster.mutex("job").acquire(), lock: () => cluster.lock("job") };
+      const queued = (prefix: string, count: number) =>
+        until(async () => (await cluster.count({ prefix })) === count);
+      const holder = await take[first]();
+      const command = startCommand(["lock", "job", "-w=json", endpoints]);
+      context.after(() => command.interrupt());
+      await queued("job/", first === "lock" ? 2 : 1);
+      let granted = 0;
+      const isHeld = command.printed((text) => text.endsWith("\n")).then(() => granted++);
+      const later = [take.mutex(), take.lock()].map((taking) => taking.finally(() => granted++));
+      await queued("job/", first === "lock" ? 3 : 2);
+      await queued("/quorate/semaphore/job/", first === "mutex" ? 3 : 2);
+      assert.equal(granted, 0);
+      await holder.release();
+      await isHeld;
+      assert.equal(granted, 1);
+      command.interrupt();
+      const token = (JSON.parse((await command.result).stdout) as { fencing_token: number }).fencing_token;
+      assert.ok(token > holder.fencingToken);
+      for (const next of await Promise.all(later)) {
+        assert.ok(next.fencingToken > token);
+        await next.release();
+      }
+    });
+
+  test("lock that is interrupted while it waits for a mutex leaves no key", async (context) => {
+    const { cluster, endpoints } = await alone(context);
+    await cluster.mutex("job").acquire({ owner: "checkout-7", holdMs: 60_000 });
+    const command = startCommand(["lock", "job", endpoints]);
+    await until(async () => (await cluster.count({ prefix: "/quorate/semaphore/job/" })) === 2);
+    command.interrupt();
+    assert.match((await command.result).stderr, /interrupted while waiting/);
+    assert.equal(await cluster.count({ prefix: "/quorate/semaphore/job/" }), 1);
+    assert.equal(await cluster.count({ prefix: "job/" }), 0);
+  });
+
+  test("lock is lost when its mutex is released by force", async (context) => {
+    const { cluster, endpoints } = await alone(context);
+    const command = startCommand(["lock", "job", endpoints]);
+    context.after(() => command.interrupt());
+    await command.printed(isPrinted);
+    assert.equal(await cluster.mutex("job").forceRelease(), true);
+    assert.match((await command.result).stderr, /the lock is lost/);
+  });
+
+  test("lock and elect name the permission that they lack", async (context) => {
+    const { run } = await alone(context);
+    for (const line of [
+      ...["user add root:password", "user grant-role root root", "user add cron:password", "role add jobs"],
+      ...["role grant-permission jobs readwrite jobs/ --prefix", "user grant-role cron jobs", "auth enable"],
+    ])
+      await run(...line.split(" "));
+    const user = "--user=cron:password";
+    assert.match((await run("lock", "jobs/a", user)).stderr, /"\/quorate\/semaphore\/jobs%2Fa\/"/);
+    assert.match((await run("elect", "jobs/a", "me", user)).stderr, /"\/quorate\/singleton\/jobs%2Fa\/"/);
+  });
+
+  test("elect keeps a singleton of its name waiting, and is rejected beside one", async (context) => {
+    const { cluster, run, endpoints } = await alone(context);
+    const command = startCommand(["elect", "consumer", "me", endpoints]);
+    context.after(() => command.interrupt());
+    await command.printed(isPrinted);
+    const singleton = cluster.singleton("consumer", () => undefined);
+    assert.equal((await singleton.holder()).replica, "quorate elect");
+    command.interrupt();
+    await until(() => singleton.isActive);
+    for (const argument of ["me", "--listen"]) {
+      const { code, stderr } = await run("elect", "consumer", argument);
+      assert.match(stderr, /an election or the application's singleton.*\n.*quorate holders/s);
+      assert.equal(code, 128);
+    }
+    await cluster.campaign("consumer", "10.0.0.1");
+    const listener = startCommand(["elect", "consumer", "--listen", endpoints]);
+    await listener.printed((text) => text.endsWith("10.0.0.1\n"));
+    listener.interrupt();
+    await listener.result;
+  });
+});
+
 suite("map", { timeout: 60_000 }, () => {
   test("sets an entry that the application sees, and keeps its lifetime", async (context) => {
     const { cluster, run, endpoints } = await alone(context);

@@ -14,7 +14,7 @@ import { compare, type Txn } from "../keys/txn.ts";
 import type { Lease } from "../leases/lease.ts";
 import { Watch } from "../watches/watch.ts";
 import type { WatchHub } from "../watches/watch-hub.ts";
-import { type QueueKey, watchAfterMs } from "./queue-key.ts";
+import { goneError, type QueueKey, watchAfterMs } from "./queue-key.ts";
 
 /** The first position in a queue: a held lock or leadership. Disposing of it leaves the queue. */
 export type QueuePosition = AsyncDisposable & {
@@ -79,7 +79,10 @@ export function holdPosition({ caller, watches }: PositionDeps, queueKey: QueueK
   const watchKey = (): void => {
     if (isWatching) return;
     isWatching = true;
-    void isDeleted(caller, watches, queueKey, signal).then((isGone) => isGone && queueKey.lose());
+    for (const own of queueKey.twin === null ? [key] : [key, queueKey.twin])
+      void isDeleted(caller, watches, queueKey, own, signal).then(
+        (isGone) => isGone && queueKey.lose(goneError(own)),
+      );
   };
   const leave = (options: CallOptions = {}): Promise<void> => {
     ended.abort(new ClientError("lease-lost", `${new TextDecoder().decode(key)} was released`));
@@ -121,9 +124,10 @@ async function isDeleted(
   caller: Caller,
   watches: WatchHub,
   queueKey: QueueKey,
+  key: Uint8Array,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const { key, createRevision: fencingToken } = queueKey;
+  const { createRevision: fencingToken } = queueKey;
   const from = { startRevision: fencingToken + 1, without: "puts", onCompacted: "restart" } as const;
   while (!signal.aborted) {
     try {

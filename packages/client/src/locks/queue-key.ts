@@ -54,6 +54,8 @@ export class QueueKey {
   readonly key: Uint8Array;
   readonly keyLease: KeyLease;
   readonly lease: Lease;
+  /** The key in a second queue, if there is one; see `twin.ts`. */
+  twin: Uint8Array | null = null;
   /** The fencing token; 0 until the key is known to exist. */
   createRevision = 0;
   /** About how many keys the queue had after the put. */

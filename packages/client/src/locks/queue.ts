@@ -26,6 +26,7 @@ import { LocalQueue } from "./local-queue.ts";
 import type { Limits, Recipe } from "./place.ts";
 import { type HeldPosition, holdPosition, type PositionDeps } from "./position.ts";
 import { goneError, QueueKey } from "./queue-key.ts";
+import { type Twin, twinOf } from "./twin.ts";
 
 /** The parts of a client that a queue uses. */
 export type QueueDeps = PositionDeps & {
@@ -142,6 +143,7 @@ class FirstPosition implements Recipe {
   private readonly value: Uint8Array | null;
   private readonly ttlSeconds: number;
   private readonly given: Lease | null;
+  private readonly twin: Twin | null;
 
   constructor(deps: QueueDeps, prefix: Uint8Array, value: Bytes | null, options: QueueOptions) {
     this.deps = deps;
@@ -150,6 +152,7 @@ class FirstPosition implements Recipe {
     this.value = value === null ? null : toBytes(value, "a leader's value");
     this.ttlSeconds = options.ttlSeconds ?? defaultTtlSeconds;
     this.given = options.lease ?? null;
+    this.twin = twinOf(options);
     this.id = `${this.ttlSeconds}${this.value === null ? "" : ` ${keyId(this.value)}`}`;
   }
 
@@ -166,13 +169,15 @@ class FirstPosition implements Recipe {
   }
 
   async createKey(limits: Limits): Promise<QueueKey> {
-    const { caller, given, prefix } = this;
+    const { caller, given, prefix, twin } = this;
     // Observers see a leader's lease, so only a lock's may be reused.
+    const isReusable = this.value === null && twin === null;
     const keyLease =
       given === null
-        ? await this.deps.leasePool.take(this.ttlSeconds, this.value === null ? keyId(prefix) : null, limits)
+        ? await this.deps.leasePool.take(this.ttlSeconds, isReusable ? keyId(prefix) : null, limits)
         : useGivenLease(caller, given, () => localQueues.get(given)?.has(keyId(prefix)) ?? false);
     const key = new QueueKey(caller, keyLease, prefix);
+    if (twin !== null) key.twin = toBytes(twin.prefix + keyLease.lease.id.toString(16));
     this.onKey?.(key);
     return key;
   }
@@ -180,17 +185,18 @@ class FirstPosition implements Recipe {
   /** A try puts its key only if the queue is empty. */
   async put(queueKey: QueueKey, isTry: boolean, limits: Limits): ReturnType<Recipe["put"]> {
     const { caller, prefix } = this;
-    const { key, lease } = queueKey;
+    const { key, lease, twin } = queueKey;
+    const putTwin = twin === null ? [] : [op.put(twin, this.twin?.value ?? "", { lease })];
     const txn = beginTxn(caller)
       .if(isTry ? compare.createRevision({ prefix }).equals(0) : compare.missing(key))
-      .do(op.put(key, this.value ?? "", { lease }), op.range({ prefix }, { countOnly: true }))
+      .do(op.put(key, this.value ?? "", { lease }), op.range({ prefix }, { countOnly: true }), ...putTwin)
       .else(op.get(key));
     for (;;) {
       const result = await queueKey.commit(txn, limits);
       if (result.succeeded) {
         queueKey.setStored(result.revision);
         queueKey.queueLength = result.results[1].count;
-        return queueKey.queueLength === 1 ? "granted" : "waiting";
+        return queueKey.queueLength === 1 && twin === null ? "granted" : "waiting";
       }
       const [found] = result.results;
       if (found === null) return "refused";
@@ -204,8 +210,22 @@ class FirstPosition implements Recipe {
     }
   }
 
+  async wait(queueKey: QueueKey, signal: AbortSignal): Promise<void> {
+    const { key, twin } = queueKey;
+    await this.waitIn(this.prefix, key, queueKey, signal);
+    if (twin === null || this.twin === null) return;
+    await this.waitIn(this.twin.prefix, twin, queueKey, signal);
+    // Somebody may have deleted the first key meanwhile.
+    await this.waitIn(this.prefix, key, queueKey, signal);
+  }
+
   /** Waits until one revision shows both that our key exists and that no key in the queue is older. */
-  async wait({ key, keyLease, createRevision }: QueueKey, signal: AbortSignal): Promise<void> {
+  private async waitIn(
+    prefix: Bytes,
+    key: Uint8Array,
+    { keyLease, createRevision }: QueueKey,
+    signal: AbortSignal,
+  ): Promise<void> {
     const older = {
       maxCreateRevision: createRevision - 1,
       sortBy: "createRevision",
@@ -213,7 +233,7 @@ class FirstPosition implements Recipe {
     } as const;
     const look = beginTxn(this.caller).do(
       op.get(key),
-      op.range({ prefix: this.prefix }, { ...older, limit: 1, keysOnly: true }),
+      op.range({ prefix }, { ...older, limit: 1, keysOnly: true }),
     );
     for (;;) {
       const seen = await look.commit({ signal });

@@ -7,9 +7,10 @@ import type { Lock } from "@quorate/client";
 import { kvService, RangeRequest, RangeResponse } from "@quorate/etcd-api";
 import type { Command } from "commander";
 import { isText } from "../../raw-arguments.ts";
+import { prefixFlags } from "../application/primitive-keys.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand } from "../command-definition.ts";
-import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
+import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";
 import { type CommandIo, interruptSignal, untilOver } from "../command-io.ts";
 import { integer } from "../flags.ts";
 import { bytesOf, textOf } from "../keys/key-range.ts";
@@ -17,6 +18,7 @@ import { printKeyValueFields } from "../keys/kv-output.ts";
 import { toGoJson } from "../output/go-json.ts";
 import { printHeaderFields } from "../output/header-output.ts";
 import { type Claim, graceShare, runSupervised } from "../processes/supervisor.ts";
+import { acquire, lostError, twinFor } from "./contention.ts";
 
 /** Between SIGTERM and SIGKILL: a fifth of the TTL, and at most this. */
 const graceMsMax = 2000;
@@ -27,6 +29,8 @@ the lock while the command runs, and passes the key in ETCD_LOCK_KEY, the revisi
 token in QUORATE_FENCING_TOKEN. The token increases with each holder. A holder can stall and lose the lock without
 noticing, so the protected resource should reject any token lower than the highest it has seen. With -w json the token
 is printed as "fencing_token".
+
+The lock excludes etcdctl lock, and an application's lock(), mutex() and semaphore() of the same name.
 
 The command and its descendants are stopped before the lock can expire, also if this process is killed or paused. If
 renewals fail or the lock is deleted, they get SIGTERM, and SIGKILL a fifth of the TTL (at most 2s) later. After an
@@ -40,7 +44,10 @@ export function addLockCommand(program: Command, io: CommandIo): void {
     summary: "acquire a distributed lock, or run a command while holding it",
     details,
     examples: ["quorate lock nightly", "quorate lock nightly --ttl 30 -- ./report.sh"],
-    flags: { ttl: integer("seconds", 10, "release the lock this long after this process dies") },
+    flags: {
+      ttl: integer("seconds", 10, "release the lock this long after this process dies"),
+      ...prefixFlags,
+    },
     bytes: { from: 0, to: 1 },
     async run({ args, dashAt, flags }, context) {
       const [name, ...command] = args;
@@ -58,8 +65,9 @@ export function addLockCommand(program: Command, io: CommandIo): void {
       const interrupt = interruptSignal(context.io);
       try {
         await using lock = await acquire(
-          connection.client.lock(bytesOf(name), { ttlSeconds, signal: interrupt.signal }),
-          interrupt.signal,
+          (options) => connection.client.lock(bytesOf(name), options),
+          { ttlSeconds, signal: interrupt.signal },
+          await twinFor("semaphore", name, flags, context),
         );
         await hold(context, lock, command, interrupt.signal);
       } finally {
@@ -67,18 +75,6 @@ export function addLockCommand(program: Command, io: CommandIo): void {
       }
     },
   });
-}
-
-/** Waits for the lock or the election. An interrupt while waiting is a failure. */
-export async function acquire<T>(waiting: Promise<T>, signal: AbortSignal): Promise<T> {
-  try {
-    return await waiting;
-  } catch (cause) {
-    if (!signal.aborted) throw cause;
-    throw new CommandFailure(clientExitCode.failure, "context canceled: interrupted while waiting", {
-      cause,
-    });
-  }
 }
 
 async function hold(
@@ -169,10 +165,4 @@ async function showLock(context: CommandContext, lock: Lock): Promise<void> {
     },
     json: () => ({ ...toGoJson(RangeResponse, response), fencing_token: lock.fencingToken }),
   });
-}
-
-/** The error for a lock or leadership that was lost before it was released. */
-export function lostError(what: string, signal: AbortSignal): CommandFailure {
-  const why = signal.reason === undefined ? "its lease expired or was revoked" : messageOf(signal.reason);
-  return new CommandFailure(clientExitCode.failure, `session expired: the ${what} is lost: ${why}`);
 }
