@@ -2,7 +2,7 @@
  * The public interface of `@quorate/registry-server`. See README.md.
  */
 
-export type { IdMode } from "./id-mode.ts";
+export type { IdMode } from "./namespace-settings.ts";
 export { type QueryMetadata, RegistryApi, type RegistryCaller, registeredFrom } from "./registry-api.ts";
 export { type RegistryCall, type RegistryRouter, routeRegistry } from "./registry-handlers.ts";
 export {

@@ -29,8 +29,14 @@ import {
   type StoreCaller,
   type StoreMember,
 } from "@quorate/store-member";
-import { type IdMode, namespacesWithIdMode, readIdMode, writeIdMode } from "./id-mode.ts";
 import type { RegistryMeters } from "./meters.ts";
+import {
+  type IdMode,
+  type NamespaceSettings,
+  namespacesWithSettings,
+  readSetting,
+  writeSetting,
+} from "./namespace-settings.ts";
 import type { RegistryMemory } from "./registry-memory.ts";
 
 /** The caller of a request. */
@@ -113,12 +119,12 @@ export class RegistryApi {
 
   /** Whether hosts may share a service ID in a namespace; `per-host` unless it was set. */
   idModeOf(namespace: string): IdMode {
-    return readIdMode(this.deps.storeMember, namespace);
+    return readSetting(this.deps.storeMember, namespace, "ids");
   }
 
   /** Namespaces that have a setting or services. */
   namespaces(): readonly string[] {
-    const configured = [...this.deps.consistent.names, ...namespacesWithIdMode(this.deps.storeMember)];
+    const configured = [...this.deps.consistent.names, ...namespacesWithSettings(this.deps.storeMember)];
     const names = new Set([defaultNamespace, ...configured, ...this.directory.namespaces()]);
     return [...names].sort();
   }
@@ -274,17 +280,18 @@ export class RegistryApi {
     await this.node.announceModes();
   }
 
-  /**
-   * Chooses whether hosts may share a service ID in a namespace, and waits until the reachable members use the choice. Existing
-   * instances stay until their IDs are registered again.
-   * @throws RpcError, MemberError
-   */
-  async setIdMode(namespace: string, ids: IdMode, caller: RegistryCaller): Promise<void> {
+  /** Changes a setting of a namespace, and waits until the reachable members know it. @throws RpcError, MemberError */
+  async configure<Name extends keyof NamespaceSettings>(
+    namespace: string,
+    name: Name,
+    value: NamespaceSettings[Name],
+    caller: RegistryCaller,
+  ): Promise<void> {
     if (namespace === "" || namespace.includes("/")) {
       const text = `"${namespace}" is not a valid namespace name: it must not be empty or contain a slash`;
       throw new RpcError(RpcCode.invalidArgument, text);
     }
-    await writeIdMode(this.deps.storeMember, namespace, ids, caller.ask);
+    await writeSetting(this.deps.storeMember, namespace, name, value, caller.ask);
     await this.node.announceModes();
   }
 

@@ -214,7 +214,7 @@ export function routeRegistry(router: RegistryRouter, deps: RegistryHandlerDeps)
       throw new RpcError(RpcCode.invalidArgument, `"${ids}" is not an ID mode; use per-host or unique`);
     call.demandAdmin();
     if (mode !== "") await api.setMode(named(name), mode, call);
-    if (ids !== "") await api.setIdMode(named(name), ids, call);
+    if (ids !== "") await api.configure(named(name), "ids", ids, call);
     return {};
   });
 
