@@ -21,7 +21,7 @@ export type ServiceInstance = {
   readonly health: Health;
   /** The instance's share of calls in its current health state. */
   readonly weight: number;
-  /** Whether the instance may receive calls: it is neither critical nor draining. */
+  /** Whether the instance may receive calls: it is not draining, and not critical unless its namespace is offered failing instances. */
   readonly isOffered: boolean;
   /** Whether the instance is about to shut down. */
   readonly isDraining: boolean;

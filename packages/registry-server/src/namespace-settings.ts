@@ -14,8 +14,11 @@ import type { StoreCaller, StoreMember } from "@quorate/store-member";
  */
 export type IdMode = "per-host" | "unique";
 
+/** Whether callers get protected instances, which are critical, when too few healthy ones remain. */
+export type FailingMode = "hide" | "offer";
+
 /** The settings by name. */
-export type NamespaceSettings = { readonly ids: IdMode };
+export type NamespaceSettings = { readonly ids: IdMode; readonly failing: FailingMode };
 
 type Name = keyof NamespaceSettings;
 
@@ -24,6 +27,7 @@ const choices: {
   readonly [Each in Name]: readonly [safe: NamespaceSettings[Each], NamespaceSettings[Each]];
 } = {
   ids: ["per-host", "unique"],
+  failing: ["hide", "offer"],
 };
 
 /** A setting in this member's copy of the store. It needs no quorum, and never throws. */

@@ -31,6 +31,7 @@ import {
 } from "@quorate/store-member";
 import type { RegistryMeters } from "./meters.ts";
 import {
+  type FailingMode,
   type IdMode,
   type NamespaceSettings,
   namespacesWithSettings,
@@ -120,6 +121,11 @@ export class RegistryApi {
   /** Whether hosts may share a service ID in a namespace; `per-host` unless it was set. */
   idModeOf(namespace: string): IdMode {
     return readSetting(this.deps.storeMember, namespace, "ids");
+  }
+
+  /** Whether a namespace is offered failing instances; `hide` unless it was set. */
+  failingModeOf(namespace: string): FailingMode {
+    return readSetting(this.deps.storeMember, namespace, "failing");
   }
 
   /** Namespaces that have a setting or services. */

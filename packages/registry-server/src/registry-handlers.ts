@@ -15,7 +15,7 @@ import {
   untilAborted,
 } from "@quorate/etcd-api";
 import type { Member, MemberClock } from "@quorate/member";
-import { type Difference, type Following, type Health, isOffered, keyOf } from "@quorate/registry";
+import { type Difference, type Following, type Health, healthOf, isOffered, keyOf } from "@quorate/registry";
 import { defaultNamespace, type NamedBeat, type RegistryApi, type RegistryCaller } from "./registry-api.ts";
 import {
   fromInstance,
@@ -144,6 +144,7 @@ export function routeRegistry(router: RegistryRouter, deps: RegistryHandlerDeps)
         tags: [...directory.tags(namespace, name)],
         instances: instances.length,
         offered: instances.filter(isOffered).length,
+        offeredFailing: instances.filter((each) => isOffered(each) && healthOf(each) === "critical").length,
         protected: instances.filter(({ protection }) => protection !== null).length,
       };
     });
@@ -203,18 +204,25 @@ export function routeRegistry(router: RegistryRouter, deps: RegistryHandlerDeps)
       name,
       mode: api.modeOf(name),
       ids: api.idModeOf(name),
+      failing: api.failingModeOf(name),
       services: api.directory.services(name).length,
     })),
   }));
 
-  router.unary(methods.setNamespace, async ({ name, mode, ids }, call) => {
-    if (mode !== "ap" && mode !== "cp" && (mode !== "" || ids === ""))
+  router.unary(methods.setNamespace, async ({ name, mode, ids, failing }, call) => {
+    if (mode !== "ap" && mode !== "cp" && (mode !== "" || ids + failing === ""))
       throw new RpcError(RpcCode.invalidArgument, `"${mode}" is not a namespace mode; use ap or cp`);
     if (ids !== "" && ids !== "per-host" && ids !== "unique")
       throw new RpcError(RpcCode.invalidArgument, `"${ids}" is not an ID mode; use per-host or unique`);
+    if (failing !== "" && failing !== "hide" && failing !== "offer")
+      throw new RpcError(
+        RpcCode.invalidArgument,
+        `"${failing}" is not a rule for failing instances; use hide or offer`,
+      );
     call.demandAdmin();
     if (mode !== "") await api.setMode(named(name), mode, call);
     if (ids !== "") await api.configure(named(name), "ids", ids, call);
+    if (failing !== "") await api.configure(named(name), "failing", failing, call);
     return {};
   });
 

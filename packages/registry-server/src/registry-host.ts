@@ -16,6 +16,7 @@ import { ConsistentNamespaces, type StoreMember } from "@quorate/store-member";
 import { backupChunks, importBackup } from "./backup.ts";
 import { type JournalSettings, type OpenJournal, openJournal } from "./journal.ts";
 import type { RegistryMeters } from "./meters.ts";
+import { readSetting } from "./namespace-settings.ts";
 import { RegistryApi } from "./registry-api.ts";
 import { RegistryMemory } from "./registry-memory.ts";
 
@@ -121,7 +122,12 @@ export function assembleRegistry({
   const prober = metrics?.measured(seams.prober) ?? seams.prober;
   const catchUp = (): Promise<void> => consistent.catchUp();
   const { periodicTimers } = member;
-  const node = new RegistryNode({ ...seams, prober, links, catchUp, periodicTimers }, settings);
+  const offersFailing = (namespace: string): boolean =>
+    readSetting(storeMember, namespace, "failing") === "offer";
+  const node = new RegistryNode(
+    { ...seams, prober, links, catchUp, offersFailing, periodicTimers },
+    settings,
+  );
   const memory = budget && new RegistryMemory(node, budget.registry, bytesMin, onFull);
   metrics?.attach(node);
   storeMember.serveNeighbours((peer, bytes) => node.answer(peer, bytes));

@@ -18,6 +18,7 @@ import {
   type Check,
   type CheckDefinition,
   type Health,
+  healthOf,
   type Instance,
   isOffered,
   type Probe,
@@ -26,7 +27,6 @@ import {
   type RegistryRecord,
   readRegistration,
   registrationLimits,
-  reportedHealthOf,
   reportedStatusOf,
   withoutSecrets,
 } from "@quorate/registry";
@@ -143,7 +143,7 @@ export function fromInstance(instance: Instance, nameOf: (member: number) => str
     fence: instance.fence,
     seq: instance.seq,
     owner: instance.owner === 0 ? "" : nameOf(instance.owner),
-    health: reportedHealthOf(instance),
+    health: healthOf(instance),
     offered: isOffered(instance),
     registeredMs: instance.registeredMs,
     maintenance: instance.maintenance ?? "",
@@ -260,7 +260,7 @@ export function fromRecord(
 ): RecordVersion | null {
   if (record === null) return null;
   const { fence, seq, owner, changedUs } = record;
-  const state = record.kind === "instance" ? reportedHealthOf(record) : `removed (${record.reason})`;
+  const state = record.kind === "instance" ? healthOf(record) : `removed (${record.reason})`;
   return RecordVersion.create({
     fence,
     seq,

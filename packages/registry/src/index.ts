@@ -60,7 +60,6 @@ export {
   type RegistryRecord,
   type Removal,
   type RemovalReason,
-  reportedHealthOf,
   reportedStatusOf,
   withoutSecrets,
   worstOf,

@@ -190,6 +190,7 @@ export class RegistryNode {
       emit,
       isSilentElsewhere: (instance) => this.isSilentElsewhere(instance),
       isInMinority: () => 2 * this.liveness.missing().length > links.peers().length,
+      offersFailing: seams.offersFailing ?? (() => false),
       describeLosses: (excess) => this.describeLosses(excess),
     });
     this.gossip = new Gossip({

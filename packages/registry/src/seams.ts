@@ -52,6 +52,8 @@ export type RegistrySeams = {
   readonly links: RegistryLinks;
   readonly prober: Prober;
   readonly journal: RegistryJournal;
+  /** Whether a namespace asks to be offered failing instances while they are protected. Default: none does. */
+  readonly offersFailing?: (namespace: string) => boolean;
   /** Resolves when this member knows the mode of every namespace as the cluster has committed it. */
   readonly catchUp?: () => Promise<void>;
 };

@@ -11,14 +11,7 @@ import {
   RegistryCluster,
   reporting,
 } from "@quorate/testkit/fixtures/registry-cluster";
-import {
-  type Health,
-  type Instance,
-  isOffered,
-  keyOf,
-  type Registration,
-  reportedHealthOf,
-} from "../src/index.ts";
+import { type Health, healthOf, type Instance, isOffered, keyOf, type Registration } from "../src/index.ts";
 
 const timedOut = { ...dead, output: "no response within 1000 ms" };
 
@@ -71,7 +64,7 @@ class Service {
     const { cluster } = this;
     for (const { id } of cluster.members.filter(({ isUp }) => isUp)) {
       assert.equal(cluster.seen(id, "web", isOffered).replaceAll(" ", ""), offered, `offered at m${id}`);
-      const found = cluster.seen(id, "web", (instance) => reportedHealthOf(instance) === "critical");
+      const found = cluster.seen(id, "web", (instance) => healthOf(instance) === "critical");
       if (critical !== undefined) assert.equal(found.replaceAll(" ", ""), critical, `critical at m${id}`);
     }
   }

@@ -11,6 +11,7 @@ import {
   homeMemberOf,
   hostMemberOf,
   type Instance,
+  isOffered,
   type RegistrySeams,
   worstOf,
 } from "@quorate/registry";
@@ -35,7 +36,7 @@ export type ServiceSettings = {
   readonly datacenter: string;
   /** Where this member runs: instances of the same zone come first. Empty: unknown. */
   readonly zone: string;
-  /** Whether instances with a warning are left out. */
+  /** Whether instances with a warning are left out, and failing ones that their namespace asks for. */
   readonly onlyPassing: boolean;
   /** Response TTLs by service: a name, a prefix followed by `*`, or `*`. Unlisted services have 0. */
   readonly ttls: ReadonlyMap<string, number>;
@@ -125,10 +126,12 @@ export class ServiceIndex {
     for (const name of names) {
       const isOurs = namespace === serviceNamespace;
       for (const instance of isOurs ? catalog.instances(name) : directory.instances(namespace, name)) {
-        const health = worstOf([healthOf(instance), this.healthOfHost(instance, ofHosts)]);
-        if (instance.isDraining || (this.settings.onlyPassing ? health !== "passing" : health === "critical"))
-          continue;
-        live.push({ instance, weight: instance.weights[health === "passing" ? "passing" : "warning"] });
+        const ofHost = this.healthOfHost(instance, ofHosts);
+        const health = worstOf([healthOf(instance), ofHost]);
+        if (!isOffered(instance) || ofHost === "critical") continue;
+        if (this.settings.onlyPassing && health !== "passing") continue;
+        // A critical instance is offered only while protection fails open; it keeps its share then.
+        live.push({ instance, weight: instance.weights[health === "warning" ? "warning" : "passing"] });
       }
     }
     const page: Page = { version, live, tags: null, offers: new Map() };

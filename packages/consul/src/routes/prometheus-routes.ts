@@ -43,11 +43,11 @@ export type PrometheusRoutesDeps = Pick<CatalogRoutesDeps, "catalog" | "callerOf
 /** `GET /prometheus/targets` and `GET /eureka/apps`. */
 export function prometheusRoutes({ catalog, api, callerOf }: PrometheusRoutesDeps): readonly Route[] {
   const { nodes, ids } = catalog;
-  const describe = (instance: Instance, failsOpen: boolean): Target => {
+  const describe = (instance: Instance): Target => {
     const node = nodes.of(instance);
     const checks = [
       ...nodes.checksOf(instance),
-      ...describeServiceChecks(instance, ids.of(instance), node.Node, failsOpen),
+      ...describeServiceChecks(instance, ids.of(instance), node.Node),
     ];
     return {
       instance,
@@ -71,14 +71,12 @@ export function prometheusRoutes({ catalog, api, callerOf }: PrometheusRoutesDep
       if (readable.length === 0) api.demandService(serviceNamespace, name, caller);
       return readable;
     });
-    // Like `?passing`: a query for healthy instances only includes those that protection keeps offered.
-    const failsOpen = wantedHealths.includes("passing") && !wantedHealths.includes("critical");
     const names = only.length > 0 ? only : catalog.serviceNames().map(([name]) => name);
     const all = names.filter((name) => name !== clusterService);
     return [...new Set(asked.length === 0 ? all : spellings)]
       .flatMap((name) => catalog.instances(name))
       .filter((instance) => hasTags(request, instance))
-      .map((instance) => describe(instance, failsOpen))
+      .map(describe)
       .filter(({ node }) => hasNodeMeta(request, node))
       .filter(({ health }) => wantedHealths.length === 0 || wantedHealths.includes(health));
   };

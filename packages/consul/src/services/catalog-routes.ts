@@ -221,7 +221,7 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
             Service: describeService(instance, ids.of(instance), node),
             Checks: [
               ...nodes.checksOf(instance),
-              ...describeServiceChecks(instance, ids.of(instance), node.Node, isPassing),
+              ...describeServiceChecks(instance, ids.of(instance), node.Node),
             ],
           }));
           const well = ({ Checks }: { readonly Checks: readonly HealthCheck[] }): boolean =>

@@ -189,17 +189,11 @@ export function describeCatalogService(instance: Instance, id: string, node: Cat
  * The checks of a service. Maintenance and flap damping appear as checks too.
  *
  * @param id the ID with which the response lists the service
- * @param failsOpen for queries that select instances to call: a silent check that protection keeps offered has its last good status
  */
-export function describeServiceChecks(
-  instance: Instance,
-  id: string,
-  node: string,
-  failsOpen = false,
-): readonly HealthCheck[] {
+export function describeServiceChecks(instance: Instance, id: string, node: string): readonly HealthCheck[] {
   const of = { Node: node, ServiceID: id, ServiceName: instance.service, ServiceTags: instance.tags };
   const checks = instance.checks.map((check) => ({
-    ...describeCheck(check, instance, failsOpen),
+    ...describeCheck(check, instance),
     ...of,
     CheckID: listedCheckId(check.id, instance, id),
   }));
@@ -277,7 +271,7 @@ function healthIndexes(record: Instance): Indexes {
   return { CreateIndex: create, ModifyIndex: health };
 }
 
-function describeCheck(check: Check, instance: Instance, failsOpen = false): HealthCheck {
+function describeCheck(check: Check, instance: Instance): HealthCheck {
   const { intervalMs, timeoutMs, probe } = check;
   const isRun = probe.kind !== "ttl" && probe.kind !== "none" && probe.kind !== "alias";
   const { protection } = instance;
@@ -285,7 +279,7 @@ function describeCheck(check: Check, instance: Instance, failsOpen = false): Hea
     Node: "",
     CheckID: check.id,
     Name: check.name,
-    Status: failsOpen ? check.status : reportedStatusOf(check),
+    Status: reportedStatusOf(check),
     Notes: check.notes,
     Output: protection === null ? check.output : `${check.output} (protected: ${protection.reason})`,
     ServiceID: "",

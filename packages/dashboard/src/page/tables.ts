@@ -184,6 +184,7 @@ type ServiceJson = {
   readonly tags?: readonly string[];
   readonly instances?: number;
   readonly offered?: number;
+  readonly offered_failing?: number;
   readonly protected?: number;
 };
 type InstanceJson = {
@@ -293,9 +294,11 @@ export class Services {
     tags = [],
     instances = 0,
     offered = 0,
+    offered_failing: failing = 0,
     protected: kept = 0,
   }: ServiceJson): readonly Child[] {
-    const level = offered === 0 ? "critical" : offered < instances ? "warning" : "good";
+    const healthy = offered - failing;
+    const level = healthy === 0 ? "critical" : healthy < instances ? "warning" : "good";
     return [
       h(
         "button",
@@ -307,7 +310,7 @@ export class Services {
         },
         name,
       ),
-      [levelSign(level), ` ${offered} of ${instances}`, kept > 0 && `, ${kept} protected`],
+      [levelSign(level), ` ${healthy} of ${instances}`, kept > 0 && `, ${kept} protected`],
       tags.join(", ") || "–",
     ];
   }
@@ -346,7 +349,8 @@ function instanceTable(instances: readonly InstanceJson[]): Child {
           protection === "" ? "" : `protected: ${protection}`,
           ...(health === "passing" ? [] : checks.map(({ output = "" }) => output)),
         ];
-        const level = health === "passing" && offered ? "good" : offered ? "warning" : "critical";
+        const level =
+          !offered || health === "critical" ? "critical" : health === "passing" ? "good" : "warning";
         const said = [...tags, ...meta.map(({ key, value = "" }) => `${key}=${value}`)];
         return [
           id,

@@ -2150,6 +2150,8 @@ export type ServiceSummary = {
   /** Instances to which calls are sent. */
   readonly offered: number;
   readonly protected: number;
+  /** The offered instances that are critical, in a namespace that asks for those. The other offered ones are healthy. */
+  readonly offeredFailing: number;
 };
 
 /** Codec of {@link ServiceSummary}. */
@@ -2161,6 +2163,7 @@ export const ServiceSummary: MessageType<ServiceSummary> = {
     { name: "instances", jsonName: "instances", property: "instances", number: 3, kind: "int32", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "offered", jsonName: "offered", property: "offered", number: 4, kind: "int32", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "protected", jsonName: "protected", property: "protected", number: 5, kind: "int32", repeated: false, oneof: null, long: null, values: null, message: null },
+    { name: "offered_failing", jsonName: "offeredFailing", property: "offeredFailing", number: 6, kind: "int32", repeated: false, oneof: null, long: null, values: null, message: null },
   ],
   create: createServiceSummary,
   size: sizeServiceSummary,
@@ -2177,6 +2180,7 @@ export function createServiceSummary(init?: Partial<ServiceSummary>): ServiceSum
       instances: 0,
       offered: 0,
       protected: 0,
+      offeredFailing: 0,
     };
   }
   return {
@@ -2185,6 +2189,7 @@ export function createServiceSummary(init?: Partial<ServiceSummary>): ServiceSum
     instances: init.instances ?? 0,
     offered: init.offered ?? 0,
     protected: init.protected ?? 0,
+    offeredFailing: init.offeredFailing ?? 0,
   };
 }
 
@@ -2195,11 +2200,16 @@ export function sizeServiceSummary(message: ServiceSummary): number {
   if (message.instances !== 0) size += 1 + int32Size(message.instances);
   if (message.offered !== 0) size += 1 + int32Size(message.offered);
   if (message.protected !== 0) size += 1 + int32Size(message.protected);
+  if (message.offeredFailing !== 0) size += 1 + int32Size(message.offeredFailing);
   return size;
 }
 
 export function writeServiceSummary(message: ServiceSummary, target: Uint8Array, end: number): number {
   let at = end;
+  if (message.offeredFailing !== 0) {
+    at = writeNumber(target, at, message.offeredFailing);
+    target[--at] = 48;
+  }
   if (message.protected !== 0) {
     at = writeNumber(target, at, message.protected);
     target[--at] = 40;
@@ -2247,6 +2257,10 @@ export function readServiceSummary(reader: WireReader, message: ServiceSummary):
       }
       case 40: {
         target.protected = reader.int32();
+        break;
+      }
+      case 48: {
+        target.offeredFailing = reader.int32();
         break;
       }
       default:
@@ -3224,6 +3238,8 @@ export type RegistryNamespace = {
   readonly services: number;
   /** per-host or unique. Empty from a member that knows only per-host. */
   readonly ids: string;
+  /** hide or offer: whether protected instances get calls when too few healthy ones remain. Empty from a member that always offers. */
+  readonly failing: string;
 };
 
 /** Codec of {@link RegistryNamespace}. */
@@ -3234,6 +3250,7 @@ export const RegistryNamespace: MessageType<RegistryNamespace> = {
     { name: "mode", jsonName: "mode", property: "mode", number: 2, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "services", jsonName: "services", property: "services", number: 3, kind: "int32", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "ids", jsonName: "ids", property: "ids", number: 4, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
+    { name: "failing", jsonName: "failing", property: "failing", number: 5, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
   ],
   create: createRegistryNamespace,
   size: sizeRegistryNamespace,
@@ -3249,6 +3266,7 @@ export function createRegistryNamespace(init?: Partial<RegistryNamespace>): Regi
       mode: "",
       services: 0,
       ids: "",
+      failing: "",
     };
   }
   return {
@@ -3256,6 +3274,7 @@ export function createRegistryNamespace(init?: Partial<RegistryNamespace>): Regi
     mode: init.mode ?? "",
     services: init.services ?? 0,
     ids: init.ids ?? "",
+    failing: init.failing ?? "",
   };
 }
 
@@ -3265,11 +3284,16 @@ export function sizeRegistryNamespace(message: RegistryNamespace): number {
   if (message.mode !== "") size += 1 + stringSize(message.mode);
   if (message.services !== 0) size += 1 + int32Size(message.services);
   if (message.ids !== "") size += 1 + stringSize(message.ids);
+  if (message.failing !== "") size += 1 + stringSize(message.failing);
   return size;
 }
 
 export function writeRegistryNamespace(message: RegistryNamespace, target: Uint8Array, end: number): number {
   let at = end;
+  if (message.failing !== "") {
+    at = writeString(target, at, message.failing);
+    target[--at] = 42;
+  }
   if (message.ids !== "") {
     at = writeString(target, at, message.ids);
     target[--at] = 34;
@@ -3308,6 +3332,10 @@ export function readRegistryNamespace(reader: WireReader, message: RegistryNames
       }
       case 34: {
         target.ids = reader.string();
+        break;
+      }
+      case 42: {
+        target.failing = reader.string();
         break;
       }
       default:
@@ -3383,10 +3411,12 @@ export function readListNamespacesResponse(reader: WireReader, message: ListName
 
 export type SetNamespaceRequest = {
   readonly name: string;
-  /** ap or cp. Empty, if ids is given: unchanged. */
+  /** ap or cp. Empty, if another setting is given: unchanged. */
   readonly mode: string;
   /** per-host or unique. Empty: unchanged. */
   readonly ids: string;
+  /** hide or offer. Empty: unchanged. */
+  readonly failing: string;
 };
 
 /** Codec of {@link SetNamespaceRequest}. */
@@ -3396,6 +3426,7 @@ export const SetNamespaceRequest: MessageType<SetNamespaceRequest> = {
     { name: "name", jsonName: "name", property: "name", number: 1, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "mode", jsonName: "mode", property: "mode", number: 2, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "ids", jsonName: "ids", property: "ids", number: 3, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
+    { name: "failing", jsonName: "failing", property: "failing", number: 4, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
   ],
   create: createSetNamespaceRequest,
   size: sizeSetNamespaceRequest,
@@ -3410,12 +3441,14 @@ export function createSetNamespaceRequest(init?: Partial<SetNamespaceRequest>): 
       name: "",
       mode: "",
       ids: "",
+      failing: "",
     };
   }
   return {
     name: init.name ?? "",
     mode: init.mode ?? "",
     ids: init.ids ?? "",
+    failing: init.failing ?? "",
   };
 }
 
@@ -3424,11 +3457,16 @@ export function sizeSetNamespaceRequest(message: SetNamespaceRequest): number {
   if (message.name !== "") size += 1 + stringSize(message.name);
   if (message.mode !== "") size += 1 + stringSize(message.mode);
   if (message.ids !== "") size += 1 + stringSize(message.ids);
+  if (message.failing !== "") size += 1 + stringSize(message.failing);
   return size;
 }
 
 export function writeSetNamespaceRequest(message: SetNamespaceRequest, target: Uint8Array, end: number): number {
   let at = end;
+  if (message.failing !== "") {
+    at = writeString(target, at, message.failing);
+    target[--at] = 34;
+  }
   if (message.ids !== "") {
     at = writeString(target, at, message.ids);
     target[--at] = 26;
@@ -3459,6 +3497,10 @@ export function readSetNamespaceRequest(reader: WireReader, message: SetNamespac
       }
       case 26: {
         target.ids = reader.string();
+        break;
+      }
+      case 34: {
+        target.failing = reader.string();
         break;
       }
       default:

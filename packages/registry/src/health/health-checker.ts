@@ -14,10 +14,10 @@ import {
   type Check,
   type Endpoint,
   type Health,
+  healthOf,
   type Instance,
   keyOf,
   type RemovalReason,
-  reportedHealthOf,
   reportedStatusOf,
   worstCheckOf,
 } from "../records/instance.ts";
@@ -61,6 +61,8 @@ export type HealthCheckerDeps = {
   readonly isSilentElsewhere: (instance: Instance) => Promise<boolean>;
   /** Whether this member has contact with fewer than a majority of the members. */
   readonly isInMinority: () => boolean;
+  /** Whether a namespace asks to be offered failing instances. */
+  readonly offersFailing: (namespace: string) => boolean;
   /** The reason that a protected instance shows. */
   readonly describeLosses: (excess: Excess) => string;
 };
@@ -288,7 +290,7 @@ export class HealthChecker {
         isSameIncarnation &&
         !isFinal(record) &&
         former.protection === null &&
-        reportedHealthOf(former) !== "critical"
+        healthOf(former) !== "critical"
       ) {
         recordStore.write(former);
         return;
@@ -508,7 +510,7 @@ export class HealthChecker {
   private aliased(instance: Instance, id: string): ProbeResult {
     const other = this.deps.recordStore.instance(keyOf({ namespace: instance.namespace, id }));
     if (other === null) return { status: "critical", output: `there is no instance ${id}`, isSilent: false };
-    const status = reportedHealthOf(other);
+    const status = healthOf(other);
     return { status, output: `${id} is ${status}`, isSilent: false };
   }
 
@@ -617,8 +619,8 @@ export class HealthChecker {
       flapping = { changes: state.penalty.failures, untilMs: this.wallMs() + reuseInMs };
     }
     const changed = { ...instance, flapping };
-    const health = reportedHealthOf(changed);
-    if (reportedHealthOf(former) !== health) {
+    const health = healthOf(changed);
+    if (healthOf(former) !== health) {
       const output = changed.checks.find((check) => reportedStatusOf(check) === health)?.output ?? "";
       emit({ kind: "health-changed", namespace, service, id, health, output });
     }

@@ -4,19 +4,18 @@
  * A silent check is reported as critical on time, protected or not. Protection does two other things:
  *
  * 1. It delays removal, until a second member confirms the silence, an operator releases the instance, or time runs out.
- * 2. It fails open, that is, it keeps offering the instance, while more instances of the service are silent than healthy (the
- *    panic threshold), or while this member does not hear a majority of the cluster. It never does so for an instance that
- *    reported a failure or that refuses connections.
+ * 2. In a namespace that asks for it, it fails open: it keeps offering the instance while more instances of the service are silent
+ *    than healthy (the panic threshold), or while this member does not hear a majority of the cluster. It never does so for an
+ *    instance that reported a failure or that refuses connections.
  *
- * The member that checks an instance decides, and writes the decision into the record: a check that fails open is silent but
- * keeps its last good `status`.
+ * The member that checks an instance decides, and writes the decision into the record's `protection`.
  */
 
 import type { NodeId } from "@quorate/raft";
 import type { RegistryEventSink } from "../event.ts";
 import type { RecordChange, RecordStore } from "../record-store.ts";
 import { checkerOf, hostMemberOf } from "../records/host-binding.ts";
-import { type Check, type Health, type Instance, keyOf, type Protection } from "../records/instance.ts";
+import { type Check, checksAllowCalls, type Instance, keyOf, type Protection } from "../records/instance.ts";
 import { clipText } from "../records/read-record.ts";
 import { isFinal } from "../records/version.ts";
 import type { ProbeResult } from "../seams.ts";
@@ -42,6 +41,8 @@ export type ProtectorDeps = {
   readonly isSilentElsewhere: (instance: Instance) => Promise<boolean>;
   /** Whether this member is in contact with fewer than a majority of the members. */
   readonly isInMinority: () => boolean;
+  /** Whether a namespace asks to be offered failing instances. */
+  readonly offersFailing: (namespace: string) => boolean;
   /** The reason that a protected instance shows. */
   readonly describeLosses: (excess: Excess) => string;
   /** Writes the record of an instance, or removes the instance if only protection kept it. */
@@ -50,8 +51,6 @@ export type ProtectorDeps = {
 
 /** An instance that this member checks and that was healthy when it went silent. */
 type Silence = {
-  /** The last status of each silent check. It is lost in a takeover or a restart; `passing` is assumed then. */
-  readonly lastGood: Map<string, Health>;
   /** When the silence or its protection began. */
   sinceMs: number;
   /** Until when it is protected only because no heartbeat at all arrives here; null: that is not the reason. */
@@ -124,12 +123,11 @@ export class Protector {
     );
     if (!hasSilentCheck(changed) || fell.some(({ status }) => status === "critical")) {
       this.forget(key);
-      return withProtection(changed, null, null);
+      return withProtection(changed, null);
     }
     const isFirst = !hasSilentCheck(former) && former.protection === null;
     const silence = isFirst ? this.begin(changed) : this.silences.get(key);
-    if (silence === undefined) return withProtection(changed, null, null);
-    for (const { id, status } of fell) silence.lastGood.set(id, status);
+    if (silence === undefined) return withProtection(changed, null);
     if (result?.isSilent === true) silence.isRefused = isRefusal(result);
     let { protection } = changed;
     if (isFirst) {
@@ -140,19 +138,18 @@ export class Protector {
       }
       if (reason !== null) protection = this.protect(changed, silence, reason);
     }
-    return this.decided(changed, protection, silence, former.checks.every(isOfferable));
+    return this.decided(changed, protection, silence, checksAllowCalls(former));
   }
 
   /** Ends the protection of an instance: it is no longer offered, and is removed when its checks say so. */
   end(instance: Instance, output: string): void {
     this.forget(keyOf(instance));
-    this.deps.commit(withProtection(instance, null, null), output);
+    this.deps.commit(withProtection(instance, null), output);
   }
 
   private begin(instance: Instance): Silence {
     const nowMs = this.deps.awake.now;
     const silence: Silence = {
-      lastGood: new Map(instance.checks.filter(isOfferable).map(({ id, status }) => [id, status])),
       sinceMs: nowMs,
       graceUntilMs: null,
       isRefused: null,
@@ -238,11 +235,10 @@ export class Protector {
     silence: Silence,
     isOffered: boolean,
   ): Instance {
-    if (protection === null || (silence.isRefused ?? !isOffered))
-      return withProtection(instance, protection, null);
+    if (protection === null || (silence.isRefused ?? !isOffered)) return withProtection(instance, protection);
     const { healthy, lost } = this.balance(instance);
     const failsOpen = healthy < lost || this.deps.isInMinority();
-    return withProtection(instance, protection, failsOpen ? silence.lastGood : null);
+    return withProtection(instance, protection, failsOpen && this.deps.offersFailing(instance.namespace));
   }
 
   private review(key: string): void {
@@ -273,14 +269,14 @@ export class Protector {
       const reason = this.excessReason(instance) ?? this.panicReason(instance);
       protection = reason === null ? null : this.protect(instance, silence, reason);
     }
-    const next = this.decided(instance, protection, silence, instance.checks.every(isOfferable));
+    const next = this.decided(instance, protection, silence, checksAllowCalls(instance));
     if (protection !== null && silence.verifyAtMs <= nowMs && !silence.isVerifying)
       this.startVerifying(next, silence);
     const verifyAtMs =
       protection === null || silence.isVerifying ? nowMs + timing.verifyMs : silence.verifyAtMs;
     this.due.set(key, Math.min(verifyAtMs, silence.graceUntilMs ?? verifyAtMs));
     const isSame = next.checks.every(({ status }, at) => status === instance.checks[at]?.status);
-    if (!isSame || protection !== instance.protection)
+    if (!isSame || next.protection !== instance.protection)
       commit(next, instance.checks.find(({ isSilent }) => isSilent)?.output ?? "");
   }
 
@@ -319,24 +315,22 @@ export function hasSilentCheck({ checks }: Instance): boolean {
   return checks.some(({ isSilent }) => isSilent);
 }
 
-function isOfferable({ status }: Check): boolean {
-  return status !== "critical";
-}
-
 /** The output of a silent result is the prober's own error message, never text from the instance. */
 function isRefusal({ isSilent, output }: ProbeResult): boolean {
   return isSilent && /ECONNREFUSED|connection refused/.test(output);
 }
 
-/** `lastGood` gives the statuses with which silent checks fail open; null: they do not. */
-function withProtection(
-  instance: Instance,
-  protection: Protection | null,
-  lastGood: ReadonlyMap<string, Health> | null,
-): Instance {
-  const checks = instance.checks.map((check): Check => {
-    if (!check.isSilent) return check;
-    return { ...check, status: lastGood === null ? "critical" : (lastGood.get(check.id) ?? "passing") };
-  });
-  return { ...instance, checks, protection };
+/** The record with a protection, which stays the same object unless `failsOpen` changes it. */
+function withProtection(instance: Instance, given: Protection | null, failsOpen = false): Instance {
+  const checks = instance.checks.map(
+    (check): Check => (check.isSilent ? { ...check, status: "critical" } : check),
+  );
+  if (given === null || (given.isOffered === true) === failsOpen)
+    return { ...instance, checks, protection: given };
+  const { sinceMs, reason } = given;
+  return {
+    ...instance,
+    checks,
+    protection: { sinceMs, reason, ...(failsOpen ? { isOffered: true } : null) },
+  };
 }

@@ -77,7 +77,7 @@ export type CheckDefinition = {
 
 /** A check and its state. */
 export type Check = CheckDefinition & {
-  /** The state by which calls are routed. It differs from {@link reportedStatusOf} only while protection fails open. */
+  /** Read it with {@link reportedStatusOf}. Migration: release 0.6.0 keeps the last good status of some silent checks here. */
   readonly status: Health;
   /** The output of the last check that changed something: a response, an error, or a client's note. */
   readonly output: string;
@@ -162,7 +162,12 @@ export type Stamps = {
 };
 
 /** Why the removal of a silent instance is delayed. */
-export type Protection = { readonly sinceMs: number; readonly reason: string };
+export type Protection = {
+  readonly sinceMs: number;
+  readonly reason: string;
+  /** Its silence does not keep calls away: protection *fails open*. Release 0.6.0 ignores this, and offers no such instance. */
+  readonly isOffered?: true;
+};
 
 /** An instance whose state changes too often is held back until it has been quiet. */
 export type Flapping = {
@@ -238,7 +243,7 @@ export function worstOf(states: readonly Health[]): Health {
   return worst;
 }
 
-/** The state of a check as it is reported: a silent check is critical, even while protection keeps its instance offered. */
+/** The state of a check as it is reported: a silent check is critical, protected or not. */
 export function reportedStatusOf({ status, isSilent }: Pick<Check, "status" | "isSilent">): Health {
   return isSilent ? "critical" : status;
 }
@@ -248,19 +253,23 @@ export function worstCheckOf({ checks }: Instance): Health {
   return worstOf(checks.map(reportedStatusOf));
 }
 
-/** The health of an instance as it is reported: {@link healthOf}, but critical while protection fails open. */
-export function reportedHealthOf(instance: Instance): Health {
-  return instance.checks.some(({ isSilent }) => isSilent) ? "critical" : healthOf(instance);
-}
-
-/** The state by which calls are routed to an instance: maintenance, flapping and a lost host count as critical. */
+/** The health of an instance: that of its worst check. Maintenance, flapping and a lost host count as critical. */
 export function healthOf(instance: Instance): Health {
-  if (instance.maintenance !== null || instance.flapping !== null || instance.isHostLost === true)
-    return "critical";
-  return worstOf(instance.checks.map(({ status }) => status));
+  return isHeldBack(instance) ? "critical" : worstCheckOf(instance);
 }
 
-/** Whether the instance receives calls: it is not critical, and not being taken out of service. */
+/** Whether the instance receives calls: it is not being taken out of service, and it is not critical unless protection fails open. */
 export function isOffered(instance: Instance): boolean {
-  return !instance.isDraining && healthOf(instance) !== "critical";
+  return !instance.isDraining && !isHeldBack(instance) && checksAllowCalls(instance);
+}
+
+/** Whether no check keeps calls away from an instance. */
+export function checksAllowCalls({ checks, protection }: Instance): boolean {
+  return checks.every(({ status, isSilent }) =>
+    isSilent ? protection?.isOffered === true : status !== "critical",
+  );
+}
+
+function isHeldBack({ maintenance, flapping, isHostLost }: Instance): boolean {
+  return maintenance !== null || flapping !== null || isHostLost === true;
 }

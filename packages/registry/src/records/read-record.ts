@@ -229,7 +229,11 @@ function readWeights(value: unknown, path: string): Registration["weights"] {
 
 function readProtection(value: unknown, path: string): Protection {
   const fields = new FieldReader(value, path);
-  return { sinceMs: fields.count("sinceMs"), reason: fields.text("reason", limits.textChars) };
+  return {
+    sinceMs: fields.count("sinceMs"),
+    reason: fields.text("reason", limits.textChars),
+    ...(fields.optional("isOffered", () => fields.flag("isOffered")) === true ? { isOffered: true } : null),
+  };
 }
 
 function readFlapping(value: unknown, path: string): Flapping {

@@ -7,13 +7,13 @@ import {
   type BeatVerdict,
   type Directory,
   type Health,
+  healthOf,
   type Instance,
   type Prober,
   type RegistryEvent,
   type RegistryLinks,
   type RegistryNode,
   type RemovalReason,
-  reportedHealthOf,
 } from "@quorate/registry";
 import { bucketsBy, type Count, combinations, countsBy, type MetricSet, type Series } from "./metric-set.ts";
 
@@ -130,7 +130,7 @@ export class RegistryMetrics {
       if (instance === null) return;
       let tally = this.tallies.get(instance.namespace);
       if (tally === undefined) this.tallies.set(instance.namespace, (tally = { ...emptyTally }));
-      tally[reportedHealthOf(instance)] += by;
+      tally[healthOf(instance)] += by;
       if (instance.protection !== null) tally.protected += by;
       if (instance.flapping !== null) tally.flapping += by;
     };

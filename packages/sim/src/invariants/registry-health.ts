@@ -4,7 +4,7 @@
  */
 
 import type { NodeId } from "@quorate/raft";
-import { type Instance, isOffered, keyOf, type RegistryRecord, reportedHealthOf } from "@quorate/registry";
+import { healthOf, type Instance, isOffered, keyOf, type RegistryRecord } from "@quorate/registry";
 import type { Observation } from "../observe/observation.ts";
 import type { Checker } from "./checker.ts";
 import {
@@ -209,7 +209,7 @@ function protectsWrongly(
   const wholeUs = ledger.wholeSince();
   if (!beginsToFailOpen || former.owner !== node || wholeUs === null || atUs - wholeUs < missedUs)
     return null;
-  const healthy = present.filter((one) => isOffered(one) && reportedHealthOf(one) !== "critical").length;
+  const healthy = present.filter((one) => isOffered(one) && healthOf(one) !== "critical").length;
   return healthy > silentMax
     ? `${node} offers the silent instance ${record.id} in addition to ${healthy} healthy and ${silentMax} other silent instances`
     : null;
@@ -362,7 +362,7 @@ export function makeG11(): Checker {
       for (const instance of instances) {
         const process = ledger.processes.get(keyOf(instance));
         if (process === undefined || !isOffered(instance)) continue;
-        const isHung = process.isStopped && process.ttlUs > 0 && reportedHealthOf(instance) !== "critical";
+        const isHung = process.isStopped && process.ttlUs > 0 && healthOf(instance) !== "critical";
         if (process.isAlive && !isHung) continue;
         const deadUs = atUs - Math.max(wholeUs, process.sinceUs);
         if (deadUs > lingerUs + 3 * patienceUs(instance))

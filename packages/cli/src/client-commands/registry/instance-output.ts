@@ -35,10 +35,10 @@ export function stateOf({
 }
 
 /** The colour of the instance's row. */
-export function colourOf({ health, offered, protection, draining }: RegisteredInstance): RowColour {
+export function colourOf({ health, offered, draining }: RegisteredInstance): RowColour {
   if (draining) return "dim";
-  if (!offered) return "bad";
-  return protection !== "" || health === "warning" ? "warn" : null;
+  if (!offered || health === "critical") return "bad";
+  return health === "warning" ? "warn" : null;
 }
 
 /** Columns of a list of instances. `nowMs`: in milliseconds since 1970. */

@@ -32,7 +32,7 @@ export function addList(group: Command, io: CommandIo): void {
     name: "list",
     usage: "[service]",
     summary: "list services, or the instances of a service",
-    details: `For each service, shows the numbers of all instances, of those that receive calls, and of protected ones. An
+    details: `For each service, shows the numbers of all instances, of healthy ones, and of protected ones. An
 instance is protected when its removal is delayed because many instances stopped responding at once. For each instance,
 shows its address, its state, the member that owns it, the time in that state, and the time since it was registered.
 
@@ -50,10 +50,14 @@ cannot reach.`,
   });
 }
 
+function healthyOf({ offered, offeredFailing }: ServiceSummary): number {
+  return offered - offeredFailing;
+}
+
 const serviceColumns: readonly Column<ServiceSummary>[] = [
   { title: "SERVICE", cell: ({ name }) => plain(name) },
   { title: "INSTANCES", isNumber: true, cell: ({ instances }) => String(instances) },
-  { title: "HEALTHY", isNumber: true, cell: ({ offered }) => String(offered) },
+  { title: "HEALTHY", isNumber: true, cell: (service) => String(healthyOf(service)) },
   { title: "PROTECTED", isNumber: true, cell: (service) => String(service.protected) },
   { title: "TAGS", isExtra: true, cell: ({ tags }) => plain(tags.join(",")) },
 ];
@@ -68,17 +72,18 @@ async function listServices(context: CommandContext, namespace: string): Promise
       else
         printLines(
           context,
-          columnTable(serviceColumns, services, styleOf(io), ({ instances, offered, protected: held }) => {
-            if (offered === 0) return "bad";
-            return offered < instances || held > 0 ? "warn" : null;
+          columnTable(serviceColumns, services, styleOf(io), (service) => {
+            if (healthyOf(service) === 0) return "bad";
+            return healthyOf(service) < service.instances ? "warn" : null;
           }),
         );
     },
     table: () => framed(serviceColumns, services),
     json: () => ({
       namespace,
-      services: services.map(({ name, tags, instances, offered, protected: held }) => {
-        return { name, tags, instances, healthy: offered, protected: held };
+      services: services.map((service) => {
+        const { name, tags, instances } = service;
+        return { name, tags, instances, healthy: healthyOf(service), protected: service.protected };
       }),
       standing: stalenessJson(standing),
     }),

@@ -194,6 +194,16 @@ const idMeanings: Readonly<Record<string, string>> = {
   unique: "a registration through Consul's API replaces the floating instance with the same service ID",
 };
 
+const failingMeanings: Readonly<Record<string, string>> = {
+  hide: "an instance that fails a check gets no calls",
+  offer: "protected instances stay in DNS and get the library's calls while too few healthy ones remain",
+};
+
+/** A member that reports no such setting always offers them. */
+function failingModeOf({ failing }: Pick<RegistryNamespace, "failing">): string {
+  return failing || "offer";
+}
+
 /** A member that reports no ID mode knows only `per-host`. */
 function idModeOf({ ids }: Pick<RegistryNamespace, "ids">): string {
   return ids || "per-host";
@@ -204,6 +214,7 @@ const namespaceColumns: readonly Column<RegistryNamespace>[] = [
   { title: "MODE", cell: ({ mode }) => mode },
   { title: "SERVICES", isNumber: true, cell: ({ services }) => String(services) },
   { title: "IDS", cell: idModeOf },
+  { title: "FAILING", cell: failingModeOf },
   { title: "DESCRIPTION", isExtra: true, cell: ({ mode }) => meanings[mode] ?? "" },
 ];
 
@@ -211,7 +222,7 @@ function addNamespace(group: Command, io: CommandIo): void {
   defineCommand(group, io, {
     name: "namespace",
     usage: "[name]",
-    summary: "list namespaces, or set the mode or the service IDs of one",
+    summary: "list namespaces, or change the settings of one",
     details: `ap, ${meanings["ap"]}. Differences are merged after a partition. Use it for service discovery.
 
 cp, ${meanings["cp"]}. Use it when a service must have only one primary.
@@ -222,7 +233,11 @@ With --ids per-host, the default, ${idMeanings["per-host"]}.
 
 With --ids unique, ${idMeanings["unique"]}. Use it for containers that keep their ID when their address changes, and behind a load balancer.
 
---ids can be changed at any time. Consul's API registers services in the namespace default.`,
+With --failing hide, the default, ${failingMeanings["hide"]}.
+
+With --failing offer, ${failingMeanings["offer"]}. They are still reported as critical.
+
+--ids and --failing can be changed at any time. Consul's API registers services in the namespace default.`,
     examples: [
       "quorate registry namespace",
       "quorate registry namespace core --mode cp",
@@ -233,8 +248,11 @@ With --ids unique, ${idMeanings["unique"]}. Use it for containers that keep thei
       ids: text("scope", "unique: a service ID names one instance; per-host: hosts may share it", {
         isNeverEmpty: true,
       }),
+      failing: text("rule", "offer: protected instances may get calls; hide: they get none", {
+        isNeverEmpty: true,
+      }),
     },
-    async run({ args, flags: { mode, ids } }, context) {
+    async run({ args, flags: { mode, ids, failing } }, context) {
       const [name] = args;
       rejectEmpty(args, "the name of a namespace");
       rejectExtraArguments(args, 1, "registry namespace takes one name, or none for all");
@@ -243,7 +261,11 @@ With --ids unique, ${idMeanings["unique"]}. Use it for containers that keep thei
       if (ids !== "" && !Object.hasOwn(idMeanings, ids))
         throw badFeature(`--ids ${ids}: give per-host or unique`);
       if (ids !== "" && name === undefined) throw badArguments("--ids needs the name of a namespace");
+      if (failing !== "" && !Object.hasOwn(failingMeanings, failing))
+        throw badFeature(`--failing ${failing}: give hide or offer`);
+      if (failing !== "" && name === undefined) throw badArguments("--failing needs the name of a namespace");
       const registry = await openRegistry(context, { namespace: name ?? "" });
+      if (failing !== "" && name !== undefined) await registry.setFailingMode(name, failing);
       if (mode !== "" && name !== undefined) await registry.setMode(name, mode);
       if (ids !== "" && name !== undefined) await registry.setIdMode(name, ids);
       const all = await registry.namespaces();
@@ -260,20 +282,36 @@ With --ids unique, ${idMeanings["unique"]}. Use it for containers that keep thei
               mode: each.mode,
               services: each.services,
               ids: idModeOf(each),
+              failing: failingModeOf(each),
             })),
         });
         return;
       }
-      const known = all.find((each) => each.name === name) ?? { mode: "ap", services: 0, ids: "" };
+      const known = all.find((each) => each.name === name) ?? {
+        mode: "ap",
+        services: 0,
+        ids: "",
+        failing: all[0]?.failing ? "hide" : "",
+      };
       // A change reaches the list a moment later.
       const present = mode === "" ? known.mode : mode;
       const presentIds = ids === "" ? idModeOf(known) : ids;
+      const presentFailing = failing || failingModeOf(known);
       output.show({
         simple() {
           output.line(`${plain(name)} is ${meanings[present]}`);
           output.line(`${plain(name)} has ${presentIds} IDs: ${idMeanings[presentIds]}`);
+          output.line(
+            `${plain(name)} ${presentFailing}s failing instances: ${failingMeanings[presentFailing]}`,
+          );
         },
-        json: () => ({ name, mode: present, services: known.services, ids: presentIds }),
+        json: () => ({
+          name,
+          mode: present,
+          services: known.services,
+          ids: presentIds,
+          failing: presentFailing,
+        }),
       });
     },
   });
