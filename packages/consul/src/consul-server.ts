@@ -236,6 +236,7 @@ export class ConsulServer {
       cluster: agent,
       registry: registry.node,
       api: registry,
+      isOpen: () => !storeMember.auth.view.enabled,
       idMode: () => registry.idModeOf(serviceNamespace),
       warn: (message) => log("service-name-invalid", message),
       warnOfSharedId: (message) => log("service-id-shared", message),

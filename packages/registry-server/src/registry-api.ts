@@ -191,14 +191,19 @@ export class RegistryApi {
   async deregister(
     namespace: string,
     id: string,
-    { fence = null, reason = "client", by }: DeregisterOptions,
+    { fence = null, reason = "client", by, keepsRoleHolder = false }: DeregisterOptions,
     caller: RegistryCaller,
   ): Promise<boolean> {
     const known = this.demandKnown("write", namespace, id, caller);
     if (this.modeOf(namespace) === "cp") {
       const byHand = reason === "operator" ? by : null;
-      const isStray = await this.removeStray(namespace, id, { fence, reason, by }, caller);
       const { consistent } = this.deps;
+      if (keepsRoleHolder) {
+        if (known === null || (await consistent.holdsRole(namespace, id))) return false;
+        // A role comes only with a new incarnation, so the fence excludes one that is granted meanwhile.
+        return this.deregister(namespace, id, { fence: fence ?? known.fence, reason, by }, caller);
+      }
+      const isStray = await this.removeStray(namespace, id, { fence, reason, by }, caller);
       const authorize = this.authorizer(caller);
       return (await consistent.deregister(namespace, id, fence, byHand, caller.ask, authorize)) || isStray;
     }
@@ -418,6 +423,8 @@ export type DeregisterOptions = {
   readonly fence?: number | null;
   /** `operator` blocks automatic re-registration for a minute. Default `client`. */
   readonly reason?: "client" | "operator";
+  /** Leaves an instance that holds a role, whose work may still run. Default false. */
+  readonly keepsRoleHolder?: boolean;
   /** The requester, for logs and for queries about the removed instance. */
   readonly by: string;
 };

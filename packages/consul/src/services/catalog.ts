@@ -120,6 +120,11 @@ export class ServiceCatalog {
     return found.sort((one, other) => (keyOf(one) < keyOf(other) ? -1 : 1));
   }
 
+  /** How many have one of those names. */
+  count(name: string): number {
+    return this.keys.get(name)?.size ?? 0;
+  }
+
   /** The instances that remote hosts have registered with an ID, in the order of their keys. */
   floating(id: string): readonly Instance[] {
     return this.named(`id ${id}`).filter((each) => consulIdOf(each) === id && isFromRemoteHost(each));
@@ -281,14 +286,21 @@ function idsOf(instance: Instance): readonly string[] {
   return instance.namespace === nodeNamespace ? checks : [`id ${consulIdOf(instance)}`, ...checks];
 }
 
+/** The name of all instances at an instance's address and port; null if these do not identify one server. */
+export function endpointNameOf(instance: Instance): string | null {
+  const address = routableAddressOf(instance);
+  return address === null || address === "" || instance.port === 0 ? null : `at ${address} ${instance.port}`;
+}
+
 /** The names under which an instance is indexed. Thousands of hosts may use one ID, so each ID is also indexed with its host. */
 function namesOf(instance: Instance | null): readonly string[] {
   if (instance === null) return [];
   const { namespace, id, node, owner, address, checks, attributes } = instance;
   const ids = idsOf(instance);
+  const endpoint = namespace === nodeNamespace ? [] : (endpointNameOf(instance) ?? []);
   // What `catalog/register` wrote is visible only to the agent of its node.
   if (attributes[attributeNames.external] !== undefined)
-    return [`host ${node}`, ...ids.map((name) => `${name} on ${node}`)];
+    return [`host ${node}`, ...ids.map((name) => `${name} on ${node}`)].concat(endpoint);
   if (namespace === nodeNamespace && attributes[attributeNames.member] === undefined)
     return ids.map((name) => `${name} on ${id}`);
   const origin = originOf(instance);
@@ -304,5 +316,5 @@ function namesOf(instance: Instance | null): readonly string[] {
   names.push(node !== "" ? `host ${node}` : host === null ? `owner ${owner}` : `bound ${host}`);
   if (fallbackId !== undefined) names.push(`id ${fallbackId}`);
   if (hasUniqueId(instance)) names.push(`unique ${consulIdOf(instance)}`);
-  return names;
+  return names.concat(endpoint);
 }

@@ -5,6 +5,8 @@
  * caller's host registered, or else the only one that has it. The registry's IDs are unique in the cluster: the first instance
  * keeps the ID that its client gave, and further ones get their address and port appended.
  *
+ * One ID at one routable address is one instance, whoever registers it.
+ *
  * Addresses cannot tell a second host from a container that has moved, so the operator can choose `unique` IDs. All remote hosts
  * then count as one, like the clients of one Consul agent.
  */
@@ -133,8 +135,7 @@ export class Identities {
     const [origin = from] = origins;
     const scope = this.scopeOf(registration, origin);
     const own = this.registeredBy(`id ${id}`, origins);
-    // Hosts behind NAT share an address, so with `per-host` IDs only the port tells their instances apart.
-    const routable = catalog.hasUniqueIds ? routableAddressOf(registration) : null;
+    const routable = routableAddressOf(registration);
     const atEndpoint = [
       ...catalog.named(`id ${id} at ${address}`),
       ...own.filter((each) => each.address === address),

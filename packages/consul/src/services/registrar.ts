@@ -118,16 +118,16 @@ export class Registrar {
     // The checks that another host defined for another endpoint say nothing about this one.
     const isSuccessor =
       former !== null &&
-      this.catalog.hasUniqueIds &&
       !originsOf(this.catalog, caller.address).includes(originOf(former)) &&
       (former.address !== placed.address || former.port !== placed.port);
     const options = {
       replacesChecks: replacesChecks || dropsProbes || isSuccessor,
+      keepsRoleHolder: isSuccessor,
       hostMember: isLocal && !isConsistent ? nodes.selfId : null,
       formerFence: isConsistent && former === null ? 0 : null,
     };
     const instance = await this.api.register(placed, options, permitted(placed, caller));
-    for (const duplicate of duplicates) await this.remove(duplicate, caller);
+    for (const duplicate of duplicates) await this.remove(duplicate, caller, true);
     this.warnOf(given.service);
     const maintenance = nodes.record(nodes.self.Node)?.maintenance ?? null;
     if (maintenance !== null && instance.maintenance === null)
@@ -401,9 +401,14 @@ export class Registrar {
     return this.api.setMaintenance(instance.namespace, instance.id, reason, permitted(instance, caller));
   }
 
-  private async remove(instance: Instance, caller: RegistryCaller): Promise<void> {
+  private async remove(instance: Instance, caller: RegistryCaller, keepsRoleHolder = false): Promise<void> {
     const { namespace, id } = instance;
-    await this.api.deregister(namespace, id, { by: byConsul(caller) }, permitted(instance, caller));
+    await this.api.deregister(
+      namespace,
+      id,
+      { by: byConsul(caller), keepsRoleHolder },
+      permitted(instance, caller),
+    );
   }
 }
 

@@ -8,20 +8,22 @@ import type { Route } from "../http/routes.ts";
 import { agentRoutes } from "./agent-routes.ts";
 import { type CatalogDeps, ServiceCatalog } from "./catalog.ts";
 import { catalogRoutes } from "./catalog-routes.ts";
+import { FormerInstances, type FormerInstancesDeps } from "./former-instances.ts";
 import { Reconciler } from "./reconciler.ts";
 import { Registrar, type RegistryAccess } from "./registrar.ts";
 import { watchSharedIds } from "./shared-id-warning.ts";
 
 /** The dependencies of the service routes. */
-export type ServicesDeps = CatalogDeps & {
-  readonly api: RegistryAccess;
-  /** Receives warnings for the operator. */
-  readonly warn: (message: string) => void;
-  /** Receives the warning that a service ID has gained a second instance. Default: nothing does. */
-  readonly warnOfSharedId?: (message: string) => void;
-  /** Identifies the caller and its permissions. @throws ConsulError, RpcError */
-  readonly callerOf: (request: ConsulRequest) => Promise<RegistryCaller>;
-};
+export type ServicesDeps = CatalogDeps &
+  Pick<FormerInstancesDeps, "isOpen"> & {
+    readonly api: RegistryAccess;
+    /** Receives warnings for the operator. */
+    readonly warn: (message: string) => void;
+    /** Receives the warning that a service ID has gained a second instance. Default: nothing does. */
+    readonly warnOfSharedId?: (message: string) => void;
+    /** Identifies the caller and its permissions. @throws ConsulError, RpcError */
+    readonly callerOf: (request: ConsulRequest) => Promise<RegistryCaller>;
+  };
 
 /** The catalog, and the routes to it. */
 export type Services = {
@@ -36,6 +38,7 @@ export function openServices(deps: ServicesDeps): Services {
   const catalog = new ServiceCatalog(deps);
   const registrar = new Registrar(catalog, deps);
   const reconciler = new Reconciler(catalog, deps);
+  const formerInstances = new FormerInstances(catalog, deps);
   const endWatch = deps.warnOfSharedId && watchSharedIds(catalog, deps.warnOfSharedId);
   const { datacenter } = cluster;
   const routes = [
@@ -45,6 +48,7 @@ export function openServices(deps: ServicesDeps): Services {
   const stop = (): void => {
     endWatch?.();
     reconciler.stop();
+    formerInstances.stop();
     catalog.stop();
   };
   return { catalog, routes, stop };

@@ -108,8 +108,7 @@ export function areOfDifferentHosts(one: RegistryRecord, other: RegistryRecord):
 /** Whether two hosts' records of one ID describe the same instance, so that the later one replaces the other. */
 function areOneInstance(one: Instance, other: RegistryRecord): boolean {
   const both = [one, other];
-  if (!both.some(hasUniqueId)) return false;
-  if (both.every(isFromRemoteHost)) return true;
+  if (both.some(hasUniqueId) && both.every(isFromRemoteHost)) return true;
   const address = routableAddressOf(one);
   return address !== null && other.kind === "instance" && address === routableAddressOf(other);
 }

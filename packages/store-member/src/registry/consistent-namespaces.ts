@@ -236,6 +236,12 @@ export class ConsistentNamespaces {
     return true;
   }
 
+  /** Whether the instance with this ID holds a role. @throws MemberError */
+  async holdsRole(namespace: string, id: string): Promise<boolean> {
+    const leased = await this.current(namespace, id);
+    return leased !== null && (await this.rolesOf(leased.instance)).length > 0;
+  }
+
   /** Renews the lease of an instance, and writes its status if that has changed. The reports of an instance take effect in order. */
   report(
     beat: Beat,
