@@ -30,6 +30,8 @@ export type QueryTarget =
       readonly service: string;
       /** Null matches any tags. */
       readonly tag: string | null;
+      /** The name of a port; absent: the default one. */
+      readonly port?: string;
     }
   | { readonly kind: "node"; readonly node: string }
   | { readonly kind: "address"; readonly address: string }
@@ -45,8 +47,8 @@ const branch: QueryTarget = { kind: "branch" };
 
 /** Labels that give the kind of what precedes them. */
 const kinds: ReadonlySet<string> = new Set(["service", "node", "addr"]);
-/** Labels that follow a namespace, a data center and an admin partition. */
-const scopes: ReadonlySet<string> = new Set(["ns", "dc", "ap"]);
+/** Labels that follow a namespace, a data center, an admin partition and a port's name. */
+const scopes: ReadonlySet<string> = new Set(["ns", "dc", "ap", "port"]);
 
 /** Parses a name. Of two domains that it ends with, the longer one counts. */
 export function readName(name: string, zone: Zone): ParsedName {
@@ -68,13 +70,16 @@ function readLabels(labels: string[], datacenter: string): QueryTarget {
   if (labels.at(-1) === datacenter && (!isKeyword || (labels.length > 2 && kinds.has(labels.at(-2) ?? ""))))
     return readKind(labels.slice(0, -1), "default");
   let namespace = "default";
+  let port: string | null = null;
   while (scopes.has(labels.at(-1) ?? "")) {
     const [scope, value] = [labels.pop(), labels.pop()];
     if (value === undefined) return branch;
     if (scope === "ns") namespace = value;
+    else if (scope === "port") port = value;
     else if (value !== (scope === "dc" ? datacenter : "default")) return nothing;
   }
-  return readKind(labels, namespace);
+  const asked = readKind(labels, namespace);
+  return port !== null && asked.kind === "service" ? { ...asked, port } : asked;
 }
 
 function readKind(labels: readonly string[], namespace: string): QueryTarget {

@@ -122,7 +122,7 @@ export class DnsResolver {
         // Names of namespaces are known by their letters.
         const namespace =
           namespaces.find((name) => name.toLowerCase() === asked.namespace) ?? asked.namespace;
-        return this.services.find(type, namespace, asked.service, asked.tag, domain);
+        return this.services.find(type, namespace, asked.service, asked.tag, domain, asked.port);
       }
       case "node": {
         const node = this.hosts.find(asked.node);

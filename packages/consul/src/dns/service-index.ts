@@ -16,7 +16,7 @@ import {
   worstOf,
 } from "@quorate/registry";
 import { clusterService, type ServiceCatalog } from "../services/catalog.ts";
-import { serviceNamespace } from "../services/service-definition.ts";
+import { portsOf, serviceNamespace } from "../services/service-definition.ts";
 import type { Hosts, Place } from "./hosts.ts";
 import { type Preference, prioritize, shuffle, type Weighted } from "./preference.ts";
 import { type AddressRecord, type Answer, aliasTypes, secondAddress, withTarget } from "./records.ts";
@@ -82,7 +82,8 @@ export class ServiceIndex {
   /**
    * Looks up a service and records how long the response may be cached, which drains wait for.
    *
-   * @param service in lower case, as are `tag` and `domain`
+   * @param service in lower case, as are `tag`, `domain` and `port`
+   * @param port the name of a port, which only the instances that have it are listed with
    * @returns no records if there are none of this type, or only tags that end with the given one; null if there is no
    * instance
    */
@@ -92,12 +93,13 @@ export class ServiceIndex {
     service: string,
     tag: string | null,
     domain: string,
+    port?: string,
   ): Iterable<Answer> | null {
     const { directory, clock } = this.source;
     const spellings = directory.spellings(namespace, service);
     const isCluster = namespace === serviceNamespace && service === clusterService;
     const names = isCluster ? [...new Set([clusterService, ...spellings])] : spellings;
-    const page = this.open(namespace, names, domain);
+    const page = this.open(namespace, names, domain, port);
     if (page.live.length === 0) return null;
     if (tag !== null) {
       page.tags ??= new Set(page.live.flatMap(tagsOf));
@@ -114,9 +116,9 @@ export class ServiceIndex {
   }
 
   /** The combined offers of the services with these names. */
-  private open(namespace: string, names: readonly string[], domain: string): Page {
+  private open(namespace: string, names: readonly string[], domain: string, port?: string): Page {
     const { catalog, directory } = this.source;
-    const key = JSON.stringify([domain, namespace, names]);
+    const key = JSON.stringify([domain, namespace, names, port]);
     const indexes = names.map((name) => directory.serviceIndex(namespace, name));
     const version = [...indexes, catalog.hostsIndex].join(" ");
     const known = this.pages.get(key);
@@ -130,8 +132,13 @@ export class ServiceIndex {
         const health = worstOf([healthOf(instance), ofHost]);
         if (!isOffered(instance) || ofHost === "critical") continue;
         if (this.settings.onlyPassing && health !== "passing") continue;
+        const shown = port === undefined ? instance : atPort(instance, port);
+        if (shown === null) continue;
         // A critical instance is offered only while protection fails open; it keeps its share then.
-        live.push({ instance, weight: instance.weights[health === "warning" ? "warning" : "passing"] });
+        live.push({
+          instance: shown,
+          weight: instance.weights[health === "warning" ? "warning" : "passing"],
+        });
       }
     }
     const page: Page = { version, live, tags: null, offers: new Map() };
@@ -227,4 +234,10 @@ export class ServiceIndex {
 
 function tagsOf({ instance }: Weighted): readonly string[] {
   return instance.tags.map((tag) => tag.toLowerCase());
+}
+
+/** An instance with the port of this name in place of its default one; null if it has none. */
+function atPort(instance: Instance, name: string): Instance | null {
+  const named = portsOf(instance).find(({ Name }) => Name.toLowerCase() === name);
+  return named === undefined ? null : { ...instance, port: named.Port };
 }

@@ -18,8 +18,9 @@ const serviceCheck = knownFields(`Name Notes Status Output ${probe}`, `${checkEx
 const reportedCheck = knownFields(checkState, `${checkExtras} ${probe}`);
 
 const service = "ID Address Port Tags Meta Kind EnableTagOverride SocketPath";
-const serviceExtras = `${common} Name Service Proxy ProxyDestination Connect Ports ContentHash`;
+const serviceExtras = `${common} Name Service Proxy ProxyDestination Connect ContentHash`;
 const serviceParts = {
+  Ports: knownFields("Name Port Default"),
   Weights: knownFields("Passing Warning"),
   Locality: knownFields("Region Zone"),
   TaggedAddresses: knownFields("", "", { "*": knownFields("Address Port") }),

@@ -17,7 +17,7 @@ import {
   withoutSecrets,
 } from "@quorate/registry";
 import type { Shape } from "../filter/filter.ts";
-import { attributeNames } from "./service-definition.ts";
+import { attributeNames, type NamedPort, portsOf } from "./service-definition.ts";
 
 /** Begins the maintenance reason of an instance whose node is in maintenance. */
 export const nodeMaintenancePrefix = "node maintenance: ";
@@ -43,6 +43,7 @@ export type AgentService = {
   readonly Tags: readonly string[];
   readonly Meta: Readonly<Record<string, string>>;
   readonly Port: number;
+  readonly Ports?: readonly NamedPort[];
   readonly Address: string;
   readonly SocketPath?: string;
   readonly TaggedAddresses?: Readonly<Record<string, ConsulEndpoint>>;
@@ -116,6 +117,7 @@ export function describeService(
 ): AgentService {
   const { attributes, weights, zone } = instance;
   const taggedAddresses = taggedAddressesOf(instance);
+  const ports = portsOf(instance);
   const { socketPath, region = "", kind, proxy, connect } = attributes;
   // An address that the registration omitted is left out while it is the node's.
   const isNodes = attributes[attributeNames.addressOf] === "node" && instance.address === Address;
@@ -125,6 +127,7 @@ export function describeService(
     Tags: instance.tags,
     Meta: instance.meta,
     Port: instance.port,
+    ...(ports.length === 0 ? {} : { Ports: ports }),
     Address: isNodes ? "" : instance.address,
     ...(socketPath === undefined ? {} : { SocketPath: socketPath }),
     ...(Object.keys(taggedAddresses).length === 0
@@ -175,6 +178,7 @@ export function describeCatalogService(instance: Instance, id: string, node: Cat
     ServiceWeights: service.Weights,
     ServiceMeta: service.Meta,
     ServicePort: service.Port,
+    ...(service.Ports === undefined ? {} : { ServicePorts: service.Ports }),
     ServiceSocketPath: service.SocketPath ?? "",
     ServiceEnableTagOverride: service.EnableTagOverride,
     ServiceProxy: service.Proxy ?? {},

@@ -433,7 +433,9 @@ function merged(known: readonly DefinedCheck[], added: readonly DefinedCheck[]):
  * so they stay here.
  */
 function overridden(known: Instance, given: Registration): Partial<Registration> {
-  const { [attributeNames.addressOf]: _addressOf, ...addressed } = known.attributes;
+  const kept = { ...known.attributes };
+  if (given.address !== "") delete kept[attributeNames.addressOf];
+  if (given.port !== 0) delete kept[attributeNames.ports];
   const isEmpty = (values: object): boolean => Object.keys(values).length === 0;
   return {
     service: given.service,
@@ -447,7 +449,7 @@ function overridden(known: Instance, given: Registration): Partial<Registration>
       known.checks,
       given.checks.map((check) => ({ ...check, id: findCheck(known, check.id)?.id ?? check.id })),
     ),
-    attributes: { ...(given.address === "" ? known.attributes : addressed), ...given.attributes },
+    attributes: { ...kept, ...given.attributes },
   };
 }
 

@@ -5,7 +5,7 @@
  */
 
 import { type Registration, RegistryFormatError, readRegistration } from "@quorate/registry";
-import type { Fields } from "../http/fields.ts";
+import { Fields } from "../http/fields.ts";
 import { parsedToJson } from "../http/json.ts";
 import { badRequest } from "../http/response.ts";
 import { type DefinedCheck, readCheck, textOf } from "./check-definition.ts";
@@ -26,6 +26,8 @@ export const attributeNames = {
   enableTagOverride: "enableTagOverride",
   socketPath: "socketPath",
   region: "region",
+  /** The named ports, as JSON. The default one is also the instance's port. */
+  ports: "ports",
   /** A host's UUID, and its member ID if it is a member. */
   nodeId: "nodeId",
   member: "member",
@@ -34,6 +36,20 @@ export const attributeNames = {
   proxy: "proxy",
   connect: "connect",
 } as const;
+
+/** One of a service's named ports. */
+export type NamedPort = { readonly Name: string; readonly Port: number; readonly Default: boolean };
+
+/** The named ports of a service. Any client of the registry can write the attribute, so a malformed one counts as none. */
+export function portsOf({ attributes }: Pick<Registration, "attributes">): readonly NamedPort[] {
+  const text = attributes[attributeNames.ports];
+  if (text === undefined) return [];
+  try {
+    return readPorts(new Fields({ Ports: JSON.parse(text) as unknown }));
+  } catch {
+    return [];
+  }
+}
 
 /** Consul's bounds of metadata. */
 const metaMax = 64;
@@ -133,12 +149,21 @@ function readService(fields: Fields, id: string, name: string): Registration {
   note(attributeNames.enableTagOverride, fields.flag("EnableTagOverride") === true ? "true" : "");
   note(attributeNames.socketPath, textOf(fields, "SocketPath"));
   note(attributeNames.region, locality === null ? "" : textOf(locality, "Region"));
+  const ports = readPorts(fields);
+  note(attributeNames.ports, ports.length === 0 ? "" : JSON.stringify(ports));
+  const given = readPort(fields);
+  const port = ports.find(({ Default }) => Default)?.Port ?? given;
+  // Responses have both, and clients send back what they have read.
+  if (given !== 0 && given !== port)
+    throw badRequest(
+      `Invalid Ports: Port is ${given}, but the default of Ports is ${port}; give only one of the two`,
+    );
   return {
     namespace: serviceNamespace,
     service: name,
     id,
     address: readAddress(fields, "Address"),
-    port: readPort(fields),
+    port,
     tags: fields.texts("Tags") ?? [],
     meta: readMeta(fields, "Meta", "Service"),
     taggedAddresses: fields.mapped("TaggedAddresses", (endpoint) => ({
@@ -157,6 +182,21 @@ function readPort(fields: Fields): number {
   const port = Number(fields.whole("Port") ?? 0n);
   if (port > 65_535) throw badRequest(`Invalid port: ${port} is above 65535`);
   return port;
+}
+
+function readPorts(fields: Fields): readonly NamedPort[] {
+  const ports = (fields.objects("Ports") ?? []).map((each) => ({
+    Name: textOf(each, "Name"),
+    Port: readPort(each),
+    Default: each.flag("Default") === true,
+  }));
+  if (ports.some(({ Name, Port }) => Name.trim() === "" || Port === 0))
+    throw badRequest("Invalid Ports: each needs a Name and a Port above 0");
+  if (new Set(ports.map(({ Name }) => Name)).size < ports.length)
+    throw badRequest("Invalid Ports: each needs a Name of its own");
+  if (ports.length > 0 && ports.filter(({ Default }) => Default).length !== 1)
+    throw badRequest("Invalid Ports: mark exactly one of them as Default");
+  return ports;
 }
 
 function readWeights(fields: Fields): Registration["weights"] {
