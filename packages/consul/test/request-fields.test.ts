@@ -134,3 +134,20 @@ test("a null among tags or metadata is an empty string", async () => {
     { ...stored, NodeMeta: { rack: "" } },
   ]);
 });
+
+test("a request for another namespace or node is rejected, and changes nothing in this one", async () => {
+  await put("catalog/register", { ...node, Service: { Service: "db" } });
+  const state = () => Promise.all(["catalog/services", "health/state/any", "session/list"].map(get));
+  const unchanged = await state();
+  const Namespace = "team";
+  for (const [path, body] of [
+    ["catalog/deregister", { Node: "h1", ServiceID: "db", Namespace }],
+    ["catalog/register", { ...node, Service: { Service: "other" }, Partition: "team" }],
+    ["session/create", { Namespace }],
+    ["txn", [{ KV: { Verb: "set", Key: "scoped", Namespace } }]],
+  ] as const)
+    assert.match(await put(path, body), /^400 Invalid (Namespace|Partition): only default/);
+  assert.match(await put("catalog/register", { ...node, Check: { Name: "c", Node: "h2" } }), /^400 .*h2.*h1/);
+  assert.deepEqual(await state(), unchanged);
+  assert.equal((await fetch(`${url}/kv/scoped`)).status, 404);
+});

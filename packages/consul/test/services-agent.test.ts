@@ -210,6 +210,12 @@ describe("a registration", () => {
     ],
     [{ Name: "a", Kind: "connect-proxy", Proxy: {} }, /^400 .*not supported/],
     [{ Name: "a", Namespace: "team" }, /^400 Invalid Namespace/],
+    [{ Name: "a", PeerName: "east" }, /^400 Invalid PeerName/],
+    [{ Name: "a", Connect: { SidecarService: {} } }, /^400 Connect.SidecarService is not supported/],
+    [
+      { Name: "a", Check: { AliasService: "b", AliasNode: "n2" } },
+      /^400 Invalid check: AliasNode is not supported/,
+    ],
     [{ Name: "a\nb" }, /^400 Invalid registration: service has control characters/],
     [
       { Name: "a", Tags: Array.from({ length: 4097 }, String) },

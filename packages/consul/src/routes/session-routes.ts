@@ -10,6 +10,7 @@ import { Fields } from "../http/fields.ts";
 import type { ConsulRequest } from "../http/request.ts";
 import { badRequest, ConsulError, type ConsulResponse, jsonResponse } from "../http/response.ts";
 import type { Route } from "../http/routes.ts";
+import { checkScope } from "../services/service-definition.ts";
 import type { ConsulKeys } from "../store/consul-keys.ts";
 import { describeSession } from "../store/layout.ts";
 import { type NewSession, nodeCheck, type SessionEntry, type SessionHealth } from "../store/sessions.ts";
@@ -48,11 +49,9 @@ export function sessionRoutes({ sessions, kv, health }: ConsulKeys, callers: Ask
       method: "PUT",
       path: "/v1/session/create",
       handle: async (request) => {
-        const wanted = readSession(
-          new Fields(request.json(bodyFields.session)),
-          health,
-          hostOf(request.head.peer),
-        );
+        const fields = new Fields(request.json(bodyFields.session));
+        checkScope(fields);
+        const wanted = readSession(fields, health, hostOf(request.head.peer));
         const id = await sessions.create(await admitToKeys(callers, request, "consul/session"), wanted);
         return jsonResponse({ ID: id }, request.isPretty);
       },

@@ -7,6 +7,7 @@ import { Fields } from "../http/fields.ts";
 import type { ConsulRequest } from "../http/request.ts";
 import { badRequest, ConsulError, type ConsulResponse, jsonResponse } from "../http/response.ts";
 import type { Route } from "../http/routes.ts";
+import { checkScope } from "../services/service-definition.ts";
 import { describeEntry } from "../store/entry.ts";
 import type { KvStore } from "../store/kv-store.ts";
 import type { KvOperation } from "../store/kv-trial.ts";
@@ -55,6 +56,7 @@ function readOperations(list: unknown): readonly KvOperation[] {
       throw badRequest(
         `Failed to parse body: operation ${at} is not a KV operation, the only kind that Quorate supports`,
       );
+    checkScope(fields);
     return {
       verb: fields.text("Verb") ?? "",
       key: fields.text("Key") ?? "",

@@ -26,7 +26,13 @@ import {
 } from "./description.ts";
 import { hasNodeMeta, hasTags, keep } from "./queries.ts";
 import type { Registrar, RegistryAccess } from "./registrar.ts";
-import { readAddress, readCatalogService, readMeta, serviceNamespace } from "./service-definition.ts";
+import {
+  checkScope,
+  readAddress,
+  readCatalogService,
+  readMeta,
+  serviceNamespace,
+} from "./service-definition.ts";
 import type { Subscribers } from "./subscribers.ts";
 
 /** The dependencies of the catalog routes. */
@@ -294,6 +300,7 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
         const host = nodes.spelling(textOf(fields, "Node"));
         if (host === "") throw badRequest("Must provide node");
         checkDatacenter(fields, deps.datacenter);
+        checkScope(fields);
         const caller = await callerOf(request);
         await registrar.deregisterAt(host, textOf(fields, "ServiceID"), textOf(fields, "CheckID"), caller);
         return jsonResponse(true, request.isPretty);
@@ -409,9 +416,17 @@ async function registerExternal(
   if (host === "") throw badRequest("Must provide node");
   if (address === "" && !isKept) throw badRequest("Must provide address if SkipNodeUpdate is not set");
   checkDatacenter(fields, datacenter);
+  checkScope(fields);
   const bodies = [fields.object("Check"), ...(fields.objects("Checks") ?? [])];
   if (bodies.length > checksMax + 1)
     throw badRequest(`Invalid Checks: at most ${checksMax} are allowed in one request`);
+  for (const body of bodies) {
+    const other = body === null ? "" : textOf(body, "Node");
+    if (other !== "" && other.toLowerCase() !== host.toLowerCase())
+      throw badRequest(
+        `Invalid check: its Node is ${other}, but the request's is ${host}; give the same one`,
+      );
+  }
   const checks = bodies.flatMap((body) =>
     body === null || body.isEmpty
       ? []

@@ -32,8 +32,8 @@ export function readCheck(fields: Fields, names: CheckNames): DefinedCheck {
     if (fields.isSet(name))
       throw invalid(`scripts are disabled: ${name} would run a program on the server's host`);
   if (fields.isSet("UDP")) throw invalid("UDP checks are not supported: use TCP, HTTP, gRPC or a TTL");
-  if (fields.isSet("AliasNode") && !fields.isSet("AliasService"))
-    throw invalid("AliasNode is not supported without AliasService");
+  if (fields.isSet("AliasNode"))
+    throw invalid("AliasNode is not supported: name the instance only in AliasService, by its listed ID");
   const given = kinds.filter((kind) => fields.isSet(kind));
   if (given.length === 0) throw invalid("TTL must be > 0 for TTL checks");
   if (given.length > 1) throw invalid(`it must be of one kind, and has ${given.join(" and ")}`);

@@ -64,6 +64,8 @@ export function readAgentService(fields: Fields): Registration {
     throw badRequest(
       `Kind ${JSON.stringify(textOf(fields, "Kind"))} is not supported: proxies and gateways need a service mesh`,
     );
+  if (fields.object("Connect")?.has("SidecarService") === true)
+    throw badRequest("Connect.SidecarService is not supported: sidecars need a service mesh; leave it out");
   const id = textOf(fields, "ID") || name;
   const bodies = [fields.object("Check"), ...(fields.objects("Checks") ?? [])];
   const filled = bodies.filter((body) => body !== null && !body.isEmpty) as readonly Fields[];
@@ -131,12 +133,14 @@ export function readAddress(fields: Fields, name: string): string {
   return address;
 }
 
-/** Only the scope `default` exists. @throws ConsulError 400 */
+/** Only the scope `default` exists, and no peer. @throws ConsulError 400 */
 export function checkScope(fields: Fields): void {
   for (const name of ["Namespace", "Partition"]) {
     const value = textOf(fields, name);
     if (value !== "" && value !== "default") throw badRequest(`Invalid ${name}: only default is supported`);
   }
+  if (textOf(fields, "PeerName") !== "")
+    throw badRequest("Invalid PeerName: Quorate does not support cluster peering");
 }
 
 function readService(fields: Fields, id: string, name: string): Registration {
