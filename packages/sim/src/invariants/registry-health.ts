@@ -103,12 +103,14 @@ type Siblings = {
 /**
  * G4: protection holds and does no harm. Within a minute, at most 30 % of a service (or one instance) go silent without
  * being protected. A protected instance is removed only if it does not respond, if an operator releases it, or after ten
- * minutes. Protection begins only with cause, and fails open only below the panic threshold or at a partitioned member.
+ * minutes. Protection begins only with cause, and leaves no silent check passing. It fails open only on request, and then
+ * only below the panic threshold or at a partitioned member.
  */
 export function makeG4(): Checker {
   /** By member and service: unprotected instances that went silent, and when. */
   const losses = new Map<string, Map<string, number>>();
   const released = new Map<string, number>();
+  let offersFailing = false;
   const lossesOf = (node: NodeId, service: string): Map<string, number> => {
     const name = `${node} ${service}`;
     let known = losses.get(name);
@@ -157,10 +159,13 @@ export function makeG4(): Checker {
     id: "G4",
     title: "protection holds",
     shares: [ledgerMemory],
-    kinds: ["registry-kept", "registry-began", "release-asked"],
+    kinds: ["registry-kept", "registry-began", "release-asked", "failing-asked"],
     see(observation, ghost) {
       const { node, atUs } = observation;
       switch (observation.kind) {
+        case "failing-asked":
+          offersFailing = true;
+          return null;
         case "release-asked":
           released.set(observation.service, atUs);
           return null;
@@ -170,6 +175,12 @@ export function makeG4(): Checker {
         case "registry-kept": {
           const ledger = ledgerOf(ghost);
           const { record } = observation;
+          if (record.kind === "instance" && isSilent(record)) {
+            if (record.checks.some((check) => check.isSilent && check.status !== "critical"))
+              return `${node} has a silent check of ${record.id} that is not critical`;
+            if (isOffered(record) && !offersFailing)
+              return `${node} offers the silent instance ${record.id}, although its namespace has not asked for that`;
+          }
           const { verdict } = ledger;
           const problem = verdict === null || ledger.isOver ? null : judge(ledger, node, verdict, atUs);
           const known = lossesOf(node, record.service);

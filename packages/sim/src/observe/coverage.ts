@@ -110,5 +110,12 @@ export const registryMarks: readonly string[] = [
   .concat(
     ["died", "left", "stopped", "cut"].map((what) => `instance ${what}`),
     ["killed", "crashed", "paused"].map((what) => `life ${what}`),
-    ["registration-refused", "release-asked", "instance-drained", "follower-lost", "role-won"],
+    [
+      "registration-refused",
+      "release-asked",
+      "failing-asked",
+      "instance-drained",
+      "follower-lost",
+      "role-won",
+    ],
   );

@@ -115,6 +115,7 @@ function hashOther(hash: RunningHash, observation: OtherThan<"sent" | "received"
     case "instance-registered":
     case "instance-reported":
     case "removal-asked":
+    case "failing-asked":
     case "release-asked":
     case "instance-drained":
     case "service-told":
@@ -352,6 +353,7 @@ function hashRegistryObservation(hash: RunningHash, seen: RegistrySeen): void {
     case "drain-asked":
       hash.text(seen.key);
       break;
+    case "failing-asked":
     case "registry-journal-lost":
       break;
     case "registry-operation":

@@ -531,6 +531,8 @@ export type RegistrySeen =
   // --- operators and watchers
   /** A caller that removes an instance permanently, just before the removal. */
   | { readonly kind: "removal-asked"; readonly key: string; readonly by: "client" | "operator" }
+  /** An operator who asks that the AP namespace be offered failing instances, right before the first attempt. */
+  | { readonly kind: "failing-asked" }
   /** An operator who releases protected instances of a service, right before it happens. */
   | { readonly kind: "release-asked"; readonly service: string }
   /** A caller that drained an instance, on the response: who may still send calls to it. */

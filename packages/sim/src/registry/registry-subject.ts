@@ -31,6 +31,8 @@ export type RegistryParameters = {
   readonly hasStandby?: boolean;
   /** Scripts that register and deregister instances at any member. */
   readonly callers?: number;
+  /** Whether an operator asks that the AP namespace be offered failing instances. */
+  readonly offersFailing?: boolean;
 };
 
 type HostSeams = Parameters<RunSubject["start"]>[1];
@@ -107,6 +109,8 @@ class RegistryScene implements RunWorkload, Cluster, RegistryStage {
     for (let number = 1; number <= callers; number++) this.users.push(makeApiCaller(this.operatorAt(null)));
     if (contenders > 0 || hasStandby || this.followed.length < complete.length)
       this.users.push({ start: () => void this.createCpNamespace(), stop: () => undefined });
+    if (parameters.offersFailing === true)
+      this.users.push({ start: () => void this.askForFailing(), stop: () => undefined });
     // Wall clocks start right; faults set them wrong.
     for (const { clock } of machines) clock.setWall();
   }
@@ -155,6 +159,18 @@ class RegistryScene implements RunWorkload, Cluster, RegistryStage {
         await registryApi.setMode(cpNamespace, "cp", caller);
         // A process that was killed meanwhile has no revision.
         return revisionAt(machine) || null;
+      });
+    }
+  }
+
+  private async askForFailing(): Promise<void> {
+    const operator = this.operatorAt(null);
+    operator.anyMachine().see({ kind: "failing-asked" });
+    for (let isDone: boolean | null = null; isDone === null && !this.isOver; ) {
+      await operator.sleep(100);
+      isDone = await operator.call(operator.anyMachine(), async (registryApi, caller) => {
+        await registryApi.configure(apNamespace, "failing", "offer", caller);
+        return true;
       });
     }
   }

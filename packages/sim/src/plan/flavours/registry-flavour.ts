@@ -168,7 +168,7 @@ export const registryFlavour: Flavour = {
         clients,
         thinkMs: 0,
         keys: 1,
-        parameters: { services, contenders },
+        parameters: { services, contenders, offersFailing: clients % 2 === 0 },
       },
       faults: inOrder(faults),
     };

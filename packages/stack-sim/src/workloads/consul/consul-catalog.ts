@@ -1,7 +1,7 @@
 /**
  * Changes services through Consul's agent API, and an external node through its catalog API, on a cluster that has recovered from its
  * faults. Blocking queries of the catalog and of health, at any member, must follow a model of both. With unique IDs, each change of
- * a service comes from any of several hosts, at any member.
+ * a service comes from any of several hosts, at any member. A service that moves must leave no passing instance behind.
  */
 
 import { registryService, SetNamespaceRequest } from "@quorate/etcd-api";
@@ -156,9 +156,32 @@ export const consulCatalogWorkload: Workload = {
       }
     };
     await Promise.race([work(), ...views.map(follow)]);
+    await moveService(round, agent);
     application.kill();
   },
 };
+
+/** A service returns on another host, and a second service takes its former endpoint. One member accepts all, so no clock decides. */
+async function moveService(round: Round, first: ConsulClient): Promise<void> {
+  const second = new ConsulClient(round, round.startApplication("moved"), first.machine);
+  const steps = [
+    [first, "orders", "10.9.2.1"],
+    [second, "orders", "10.9.2.2"],
+    [first, "billing", "10.9.2.1"],
+  ] as const;
+  for (const [host, Name, Address] of steps) {
+    await putUntilServed(round, host, "agent/service/register", { Name, ID: `${Name}-0`, Address, Port: 80 });
+    await round.sleep(20);
+  }
+  const reader = new ConsulClient(round, round.startApplication("reader"));
+  for (const endMs = round.nowMs + patienceMs; ; await round.sleep(20)) {
+    const { text } = await reader.send("GET /v1/health/service/orders?passing");
+    if (text.includes('"10.9.2.2"') && !text.includes('"10.9.2.1"')) break;
+    if (round.nowMs > endMs) return round.fail("XC6", `after its move, orders is listed as ${text}`);
+  }
+  for (const [host, Name] of steps.slice(1))
+    await putUntilServed(round, host, `agent/service/deregister/${Name}-0`, {});
+}
 
 /** Makes service IDs unique, and starts clients on two more hosts. */
 async function startHostsWithUniqueIds(round: Round): Promise<readonly ConsulClient[]> {

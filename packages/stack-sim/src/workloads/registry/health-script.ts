@@ -85,19 +85,21 @@ export async function checkProbes(script: Script, namespace: Namespace): Promise
   await Promise.all(chosen.map(([name]) => rpc.call(methods.deregister, { id: `${service}-${name}` })));
 }
 
-/** Instances that all stop their heartbeats but still accept connections stay offered until an operator releases them. */
+/** Instances that all stop their heartbeats but still accept connections stay registered until an operator releases them. */
 export async function checkProtection(script: Script, namespace: Namespace): Promise<void> {
   const { service } = script;
   const { application, endpoints, rpc } = startProcess(script, namespace);
   const { address, port } = await serve(application);
   const checks = [{ kind: "ttl", ttlMs: 300, removes: true }];
+  const root = namespace.root.at(endpoints[0] as string);
+  const isOffered = script.round.random.below(2) === 0;
+  await root.call(methods.setNamespace, { name: namespace.name, failing: isOffered ? "offer" : "hide" });
   await Promise.all(
     [1, 2, 3, 4].map((at) => rpc.register({ service, id: `${service}-${at}`, address, port, checks })),
   );
   await script.becomes("the states of the silent instances", () => statesOf(rpc, service), [
-    "critical, protected, offered",
+    `critical, protected, ${isOffered ? "offered" : "not offered"}`,
   ]);
-  const root = namespace.root.at(endpoints[0] as string);
   const { released } = await root.call(methods.release, { service });
   script.equal("whether at least two were released", released >= 2, true);
   await script.becomes("the states after the release", () => statesOf(rpc, service), []);

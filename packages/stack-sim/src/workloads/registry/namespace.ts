@@ -148,7 +148,7 @@ export class Namespace {
     });
   }
 
-  /** Removes all instances, and the mode. */
+  /** Removes all instances, and the settings. */
   async remove(): Promise<void> {
     const { round, name } = this;
     // After a rollback the earlier client rejects the new cluster.
@@ -156,7 +156,7 @@ export class Namespace {
     await round.insist(async () => {
       const ids = [...(await root.list()).keys()];
       await Promise.all(ids.map((id) => root.call(methods.deregister, { id })));
-      await root.call(methods.setNamespace, { name, mode: "ap" });
+      await root.call(methods.setNamespace, { name, mode: "ap", failing: "hide" });
     });
   }
 }
