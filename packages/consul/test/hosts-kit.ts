@@ -1,6 +1,9 @@
 /** Three members' Consul APIs in virtual time, called by clients on several hosts. */
 
 import assert from "node:assert/strict";
+import { randomStream } from "@quorate/testkit/random";
+import { answerSettingsDefault } from "../src/dns/dns-server.ts";
+import { type AnswerSettings, DnsResolver } from "../src/dns/resolver.ts";
 import type { AgentService, CatalogNode, HealthCheck } from "../src/services/description.ts";
 import { ServiceCluster, type ServiceMember } from "./services-kit.ts";
 
@@ -54,6 +57,29 @@ export class Hosts {
     const entries = await this.entries(at, `${service}?passing`);
     return entries
       .map(({ Node, Service }) => `${Service.Address || Node.Address}:${Service.Port}`)
+      .sort()
+      .join(" ");
+  }
+
+  /** The addresses in a member's DNS response, or the ports of its SRV records. */
+  resolve(at: number, name: string, settings: Partial<AnswerSettings> = {}, type = "A"): string {
+    const { catalog } = this.member(at).services;
+    const { clock } = this.registry;
+    const source = {
+      catalog,
+      directory: catalog.directory,
+      clock,
+      wallNow: () => 0,
+      random: randomStream(1),
+    };
+    const { answers } = new DnsResolver(source, { ...answerSettingsDefault, ...settings }).answer({
+      name,
+      type,
+    });
+    return [...answers]
+      .flatMap(({ record }) =>
+        record.type === "SRV" ? `${record.data.port}` : record.type === "A" ? record.data : [],
+      )
       .sort()
       .join(" ");
   }

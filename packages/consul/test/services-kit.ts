@@ -31,6 +31,7 @@ export class ServiceMember {
       api: apiOf(this.node, id),
       warn: (message) => void this.warnings.push(message),
       warnOfSharedId: (message) => void this.sharedIdWarnings.push(message),
+      isOpen: () => cluster.isOpen,
       idMode: () => cluster.idModes.get(id) ?? "per-host",
       callerOf: async ({ head }) => callerFrom(hostOf(head.peer)),
     });
@@ -70,6 +71,8 @@ export class ServiceCluster {
   readonly failed = new Set<number>();
   /** The setting in each member's copy of the store. */
   readonly idModes = new Map<number, IdMode>();
+  /** Whether authentication is disabled. */
+  isOpen = true;
   private readonly removed = new Set<number>();
   private readonly wakes = new Set<() => void>();
 
@@ -164,7 +167,7 @@ function apiOf(node: RegistryNode, self: number): RegistryAccess {
       if (registered.ok) return registered.instance;
       throw new RpcError(RpcCode.resourceExhausted, registered.message);
     },
-    deregister: async (namespace, id, { by }) => node.deregister(namespace, id, "client", by),
+    deregister: async (namespace, id, { by, fence }) => node.deregister(namespace, id, "client", by, fence),
     report: (beats) =>
       node.report(beats.map(({ namespace, id, ...beat }) => ({ ...beat, key: `${namespace}\n${id}` }))),
     setMaintenance: (namespace, id, reason) => node.setMaintenance(namespace, id, reason),

@@ -1,27 +1,39 @@
 /**
- * How Consul's API shows instances that protection keeps offered.
+ * How Consul's API, Prometheus's targets and DNS show protected instances.
  */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ApiKit } from "@quorate/testkit/fixtures/consul/api-kit";
+import { prometheusRoutes } from "../src/routes/prometheus-routes.ts";
 import type { HealthCheck } from "../src/services/description.ts";
-import { ServiceCluster } from "./services-kit.ts";
+import { Hosts, hostA, hostB } from "./hosts-kit.ts";
+import { callerFrom } from "./services-kit.ts";
 
-test("a service whose instances all hang is reported as critical on time, and ?passing fails open", async () => {
-  const cluster = new ServiceCluster();
-  const member = cluster.member(1);
-  const register = (ID: string, TTL: string) =>
-    member.value("PUT /v1/agent/service/register", { Name: "web", ID, Check: { TTL, Status: "passing" } });
-  for (const id of ["w1", "w2"]) await register(id, "3s");
-  await cluster.registry.clock.advance(3500);
-  const critical = await member.value<readonly HealthCheck[]>("GET /v1/health/state/critical");
-  assert.deepEqual(
-    critical.map(({ ServiceID }) => ServiceID),
-    ["w1", "w2"],
-  );
-  assert.match(critical[0]?.Output ?? "", /^TTL expired.*protected: 2 of 2/);
-  assert.equal(await member.ids("GET /v1/health/service/web?passing"), "w1 w2");
-  for (const id of ["w3", "w4"]) await register(id, "1h");
-  await cluster.registry.clock.advance(300);
-  assert.equal(await member.ids("GET /v1/health/service/web?passing"), "w3 w4");
-});
+for (const offersFailing of [false, true])
+  test(`hung instances are passing in no query, and in DNS ${offersFailing ? "on request" : "absent by default"}`, async () => {
+    const hosts = await Hosts.started();
+    hosts.registry.offersFailing = offersFailing;
+    for (const Address of [hostA, hostB])
+      await hosts.register(1, Address, { ID: Address, Address, Check: { TTL: "3s", Status: "passing" } });
+    await hosts.wait(3700);
+    const member = hosts.member(2);
+    const critical = await member.value<readonly HealthCheck[]>("GET /v1/health/state/critical");
+    assert.deepEqual(
+      critical.map(({ ServiceID }) => ServiceID),
+      [hostA, hostB],
+    );
+    assert.match(critical[0]?.Output ?? "", /^TTL expired.*protected: 2 of 2/);
+    assert.equal(await hosts.offered(2), "");
+    const routes = prometheusRoutes({
+      catalog: member.services.catalog,
+      api: { demandService: () => undefined },
+      callerOf: async () => callerFrom(""),
+    });
+    const scraped = await new ApiKit(routes, hosts.registry.clock).send(
+      "GET /prometheus/targets?health=passing",
+    );
+    assert.deepEqual(JSON.parse(scraped.text), []);
+    assert.equal(hosts.resolve(2, "web.service.consul"), offersFailing ? `${hostA} ${hostB}` : "");
+    assert.equal(hosts.resolve(2, "web.service.consul", { onlyPassing: true }), "");
+  });

@@ -245,19 +245,13 @@ describe("one ID with one routable address, from two hosts with different ports"
     ["at two members", 2, false],
     ["across a partition", 2, true],
   ] as const) {
-    it(`is two instances with per-host IDs, ${where}`, async () => {
-      const hosts = await registered("per-host", at, isPartitioned);
-      await assertOffered(hosts, `${hostC}:80 ${hostC}:81`);
-      assert.equal(await hosts.put(1, hostA, "check/fail/service:w"), 200);
-      await assertOffered(hosts, `${hostC}:81`);
-    });
-
-    it(`is one instance with unique IDs, ${where}`, async () => {
-      const hosts = await registered("unique", at, isPartitioned);
-      await assertOffered(hosts, `${hostC}:81`);
-      assert.equal(await hosts.put(1, hostA, "check/fail/service:w"), 200);
-      await assertOffered(hosts, "");
-    });
+    for (const ids of ["per-host", "unique"] as const)
+      it(`is one instance with ${ids} IDs, ${where}`, async () => {
+        const hosts = await registered(ids, at, isPartitioned);
+        await assertOffered(hosts, `${hostC}:81`);
+        assert.equal(await hosts.put(1, hostA, "check/fail/service:w"), 200);
+        await assertOffered(hosts, "");
+      });
   }
 });
 

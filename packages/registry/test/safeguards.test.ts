@@ -21,7 +21,7 @@ function lasting(id: string, ttlMs = 3000): Registration {
   return { ...registration, checks: registration.checks.map((check) => ({ ...check, removeAfterMs: null })) };
 }
 
-/** A service on three members. The IDs of its instances are single letters. */
+/** A service on three members, in a namespace that is offered failing instances. The IDs of its instances are single letters. */
 class Service {
   readonly cluster = new RegistryCluster(3);
 
@@ -29,6 +29,7 @@ class Service {
   static async start(make: (id: string) => Registration, ...byMember: readonly string[]): Promise<Service> {
     const service = new Service();
     const { cluster } = service;
+    cluster.offersFailing = true;
     await cluster.clock.advance(1000);
     for (const [at, ids] of byMember.entries()) for (const id of ids) cluster.node(at + 1).register(make(id));
     await cluster.clock.advance(100);
@@ -71,6 +72,41 @@ class Service {
 }
 
 describe("hung instances", () => {
+  test("stay registered, and are offered only while their namespace asks for it", async () => {
+    const service = await Service.start(lasting, "ab", "cd");
+    service.cluster.offersFailing = false;
+    await service.run(4000, "d");
+    service.expect("d", "abc");
+    assert.equal(
+      service.cluster.seen(3, "web", ({ protection }) => protection !== null),
+      "a b c",
+    );
+    for (const [offersFailing, offered] of [
+      [true, "abcd"],
+      [false, "d"],
+    ] as const) {
+      service.cluster.offersFailing = offersFailing;
+      await service.run(5500, "d");
+      service.expect(offered, "abc");
+    }
+  });
+
+  test("are critical and not offered in a record of 0.6.0, which keeps their last good status", async () => {
+    const service = await Service.start(lasting, "ab");
+    await service.run(3500);
+    const written = service.cluster.node(1).instance("default", "a");
+    assert.ok(written?.protection);
+    // A member of 0.6.0 reads this status, and so reports no silent check as passing either.
+    assert.equal(written.checks[0]?.status, "critical");
+    assert.deepEqual(Object.keys(written.protection), ["sinceMs", "reason", "isOffered"]);
+    const former: Instance = {
+      ...written,
+      checks: written.checks.map((check) => ({ ...check, status: "passing" })),
+      protection: { sinceMs: 0, reason: "2 of 2" },
+    };
+    assert.deepEqual([healthOf(former), isOffered(former)], ["critical", false]);
+  });
+
   for (const byMember of [["abcdef"], ["abc", "def"], ["ad", "be", "cf"]]) {
     test(`are excluded on time if as many healthy ones remain (${byMember.join(" | ")})`, async () => {
       const service = await Service.start(lasting, ...byMember);
