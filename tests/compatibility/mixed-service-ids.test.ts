@@ -97,4 +97,23 @@ test("members of 0.6.0 and new ones share the setting of unique IDs, and replace
   assert.match((await upgraded.namespace()).stdout, /^default +ap +1 +unique/m);
   await upgraded.register(25);
   await old.offers(25);
+
+  // The released member keeps its protected instances passing. The upgraded one does not, even if it offers failing instances.
+  assert.equal((await upgraded.namespace("default", "--failing", "offer")).code, 0);
+  assert.match((await old.namespace("default", "--failing", "hide")).stderr, /upgrade it first/);
+  for (const [checker, hosts] of [
+    [old, [31, 32]],
+    [upgraded, [33, 34]],
+  ] as const)
+    for (const host of hosts) {
+      const service = {
+        Name: "web",
+        ID: `w${host}`,
+        Address: `127.0.0.${host}`,
+        Check: { TTL: "1s", Status: "passing" },
+      };
+      assert.equal(await checker.put(host, "service/register", service), 200);
+    }
+  await upgraded.offers(25);
+  await old.offers(25, 31, 32);
 });
