@@ -106,7 +106,7 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
 
     const [elected, ran] = [Promise.withResolvers<Hold>(), Promise.withResolvers<Hold>()];
     client.singleton("one", elected.resolve, { onError: elected.reject });
-    client.schedule("job", "* * * * * *", ran.resolve, { onError: ran.reject });
+    client.schedule("job", "* * * * * *", ran.resolve, { missed: "all", onError: ran.reject });
     await Promise.all([elected.promise, ran.promise]);
     assert.equal(await client.semaphore("pool", { limit: 1 }).run(() => "done"), "done");
     assert.equal(await client.counter("hits").add(2), 2);
@@ -209,7 +209,7 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
       clock: { ...systemClock, setTimer },
     });
     const { promise, resolve: onError } = Promise.withResolvers<Error>();
-    client.schedule("hung", "* * * * * *", () => new Promise(() => undefined), { onError });
+    client.schedule("hung", "* * * * * *", () => new Promise(() => undefined), { missed: "all", onError });
     assert.match(
       (await promise).message,
       /^the run of schedule "hung" .* is still running; .* set timeoutMs/,
@@ -392,7 +392,9 @@ test("locks and schedules work through etcd's gRPC proxy", { skip: noEtcd }, asy
   );
   const client = await clientFor(context, { endpoints: [`http://${address}`] });
   await passLock(await clientFor(context, { endpoints: cluster.endpoints }), client, cluster);
-  await new Promise((resolve, onError) => client.schedule("job", "* * * * * *", resolve, { onError }));
+  await new Promise((resolve, onError) =>
+    client.schedule("job", "* * * * * *", resolve, { missed: "all", onError }),
+  );
 });
 
 test("watches that resume at a full member wait until it has room", async (context) => {

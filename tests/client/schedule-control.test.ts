@@ -247,22 +247,9 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
     await until(() => Date.now() > setMs);
     Client.noteGap(admin, Date.now());
     await admin.schedules.set("after", past, { handler: "mail" });
-    admin.schedules.handle("mail", ignore);
+    admin.schedules.handle("mail", ignore, { onError: ignore });
     await succeeded(admin, "after");
     await until(async () => (await admin.schedules.get("before").status()).runs[0]?.status === "skipped");
-  });
-
-  test("a declaration with the name of a stored schedule is reported, and both are listed", async (context) => {
-    const { admin } = await setUp(context);
-    await admin.schedules.set("same", yearly, { handler: "mail" });
-    const errors: ClientError[] = [];
-    admin.schedule("same", yearly, ignore, { onError: (error) => errors.push(error as ClientError) });
-    const { message } = await until(() => errors.find(({ code }) => code === "already-exists"));
-    assert.match(message, /stored schedule has the same name.*rename/);
-    assert.deepEqual(
-      (await admin.schedules.list()).map(({ handler }) => handler),
-      [null, "mail"],
-    );
   });
 
   test("the 20,001st stored schedule is rejected, but changes and removals work", async (context) => {

@@ -289,6 +289,7 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
       await submitAndClose("Remove");
       await until(async () => (await client.count({ prefix: "/quorate/schedule/" })) === 1);
       assert.notEqual((await client.get("/quorate/schedule/report/removed"))?.lease ?? 0n, 0n);
+      assert.match((await client.get("/quorate/finished-schedule/report"))?.text() ?? "", /"until"/);
       await sees("Schedules", /None under this prefix/);
     });
 

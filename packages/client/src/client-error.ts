@@ -31,6 +31,8 @@ export type ClientErrorCode =
   | "busy"
   /** A singleton's role, a scheduled run or a permit may have passed to another replica. */
   | "lost"
+  /** Slots of a schedule did not run. */
+  | "skipped"
   /** A coordination primitive cannot reach a majority of the cluster. */
   | "no-quorum"
   /** The caller is not the leader of the election. */

@@ -11,11 +11,15 @@ import {
   type ReplicaView,
   type RunOutcome,
   type ScheduleRules,
+  withTiming,
 } from "../src/coordination/schedule/schedule-rules.ts";
 import {
+  formatFinished,
   formatState,
+  parseFinished,
   parseState,
   type ScheduleState,
+  type Timing,
   withPause,
   withRequest,
 } from "../src/coordination/schedule/schedule-state.ts";
@@ -38,7 +42,11 @@ function scheduler(
     graceMs: minute,
     attemptsMax: 3,
   } as const;
-  const rules = { ...defaults, cron, timezone: "UTC", slots: new Slots(cron, "UTC", 0), ...options };
+  const rulesOf = (timing: Timing): ScheduleRules => ({
+    ...{ ...defaults, ...options, rulesOf },
+    ...{ cron: timing.cron, timezone: "UTC", slots: new Slots(timing.cron, "UTC", 0) },
+  });
+  const rules = rulesOf({ cron, timezone: "UTC" });
   let state = stored;
   function step(atMinute: number, view: Partial<ReplicaView>) {
     const base = {
@@ -63,7 +71,7 @@ function scheduler(
   }
   return {
     /** The attempt that starts at this time, as `SLOT#ATTEMPT`, with `~` in front if it was requested. */
-    at: (atMinute: number) => step(atMinute, {}),
+    at: (atMinute: number, view: Partial<ReplicaView> = {}) => step(atMinute, view),
     /** The same, when the running attempts end at this time. */
     end: (atMinute: number, status: RunOutcome["status"] = "succeeded") =>
       step(
@@ -172,6 +180,107 @@ test("a changed cron expression has no missed slots from before its deploy", () 
   assert.deepEqual([changed.at(56), changed.at(60)], [null, "60#1"]);
 });
 
+/** The skipped slots in minutes with their reasons, oldest first. */
+function skipsOf({ history }: ScheduleState): string[] {
+  return history
+    .filter(({ status }) => status === "skipped")
+    .map(({ slot, detail }) => `${slot / minute}: ${detail.split(";")[0]}`)
+    .toReversed();
+}
+
+function changed(state: ScheduleState, cron: string, atMinute: number): ScheduleState | null {
+  return withTiming(state, { cron, timezone: "UTC" }, new Slots(cron, "UTC", 0), atMinute * minute);
+}
+
+const dateAt = (atMinute: number): string => `@at ${new Date(atMinute * minute).toISOString()}`;
+
+test("missed: latest runs no slot of a pause, but the latest one of an outage after it", () => {
+  for (const [atMinute, run, skips] of [
+    [20.5, null, ["10: the schedule was paused"]],
+    [45, "40#1", ["10: the schedule was paused", "30: no replica could run it in time"]],
+  ] as const) {
+    const { at, setPaused, state } = scheduler({ missed: "latest" });
+    at(1);
+    setPaused(true);
+    setPaused(false, 20.5);
+    assert.deepEqual([at(atMinute), skipsOf(state())], [run, skips]);
+  }
+});
+
+test("a pause postpones a single date", () => {
+  const { at, setPaused } = scheduler({ missed: "latest", cron: dateAt(10) });
+  at(1);
+  setPaused(true);
+  setPaused(false, 25);
+  assert.equal(at(25), "10#1");
+});
+
+test("missed: latest runs no slot from before a restore, and records it", () => {
+  const backup = scheduler();
+  backup.at(1);
+  const skips = ["10: a replica that is gone may have run it"];
+  for (const view of [{ lostUntilMs: 33 * minute }, { doneMs: 30 * minute }]) {
+    const { at, state } = scheduler({ missed: "latest" }, backup.state());
+    assert.deepEqual([at(35, view), skipsOf(state()), at(45, view)], [null, skips, "40#1"]);
+  }
+});
+
+test("the slots that were due at a change of times run by the usual rules, and no earlier slot of the new times", () => {
+  const old = scheduler();
+  old.at(1);
+  const cron = "*/7 * * * *";
+  for (const record of [old.state(), changed(old.state(), cron, 36)]) {
+    const all = scheduler({ cron, missed: "all", overlap: "wait" }, record, 36);
+    const runs = [all.at(36, { isRegistered: false }) ?? all.at(36), all.end(37), all.end(43), all.end(43)];
+    assert.deepEqual([runs, all.state().backlog], [["10#1", "20#1", "30#1", "42#1"], undefined]);
+    const latest = scheduler({ cron, missed: "latest" }, record, 36);
+    assert.equal(latest.at(36, { isRegistered: false }) ?? latest.at(36), "30#1");
+    assert.deepEqual(
+      [latest.end(37), skipsOf(latest.state())],
+      [null, ["10: no replica could run it in time"]],
+    );
+  }
+});
+
+test("a backlog is skipped and recorded after an overlap, a pause or a restore", () => {
+  const options = { cron: "0 5 * * *", missed: "latest" } as const;
+  const running = scheduler();
+  running.at(10);
+  const overlapped = scheduler(options, changed(running.state(), options.cron, 25));
+  assert.deepEqual(
+    [overlapped.end(26), skipsOf(overlapped.state())],
+    [null, ["20: the previous run had not ended"]],
+  );
+  running.end(11);
+  const record = changed(running.state(), options.cron, 25) ?? assert.fail();
+  const paused = scheduler(options, withPause(withPause(record, true), false, 26 * minute));
+  assert.deepEqual([paused.at(26), skipsOf(paused.state())], [null, ["20: the schedule was paused"]]);
+  const restored = scheduler(options, record);
+  assert.equal(restored.at(26, { lostUntilMs: 24 * minute }), null);
+  assert.deepEqual(skipsOf(restored.state()), ["20: a replica that is gone may have run it"]);
+});
+
+test("a change to a past date is rejected, or recorded if it is declared", () => {
+  const old = scheduler({ cron: "0 5 * * *" });
+  old.at(1);
+  assert.equal(changed(old.state(), dateAt(9.9), 10), null);
+  const { at, state } = scheduler({ cron: dateAt(9.9), missed: "latest" }, old.state(), 10);
+  assert.equal(at(10, { isRegistered: false }), null);
+  assert.deepEqual(skipsOf(state()), ["9.9: its date was past when the times were changed"]);
+});
+
+test("stored data open: a record with a backlog, and a finished name", () => {
+  const record =
+    '{"version":1,"cron":"0 5 * * *","timezone":"UTC","cursor":1500000,"next":18000000,"active":[],"history":[],"backlog":[{"cron":"*/10 * * * *","timezone":"UTC","next":600000,"until":1500000}],"timedAt":1500000}';
+  const old = scheduler();
+  old.at(1);
+  assert.equal(formatState(changed(old.state(), "0 5 * * *", 25) ?? assert.fail()), record);
+  assert.equal(scheduler({ cron: "0 5 * * *", missed: "all" }, parseState(record)).at(26), "10#1");
+  const finished = '{"version":1,"until":"1970-01-01T00:10:00.000Z"}';
+  assert.deepEqual([formatFinished(10 * minute), parseFinished(finished)], [finished, 10 * minute]);
+  assert.equal(parseFinished(finished.replace("1", "2")), null);
+});
+
 test("the latest slot of a per-second schedule is found after a ten-year gap", () => {
   const untilMs = Date.parse("2030-06-01T12:00:00.500Z");
   assert.equal(new Slots("* * * * * *", "UTC", 0).last(Date.parse("2020-01-01"), untilMs), untilMs - 500);
@@ -235,7 +344,7 @@ test("after a restore, only at-least-once repeats the slots that a replica has s
   assert.equal(scheduler({ missed: "all", delivery: "at-least-once" }, backup.state(), 0, 30).at(35), "20#1");
 });
 
-test("a pause holds back slots and further attempts, and its slots count as missed", () => {
+test("a pause holds back slots and further attempts, and missed: all runs its slots afterwards", () => {
   const { at, end, setPaused } = scheduler({ delivery: "at-least-once", missed: "all", overlap: "wait" });
   assert.equal(at(10), "10#1");
   setPaused(true);

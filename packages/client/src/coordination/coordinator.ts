@@ -153,7 +153,9 @@ export class Coordinator {
       const message = error instanceof ClientError ? error.message : messageWithCauses(error);
       const text = message.includes(subject) ? message : `${subject}: ${message}`;
       emitWarning(text, { code: "QUORATE_COORDINATION", detail });
-      this.observer?.onUnhandled(text, detail);
+      // A member logs missed slots from their records.
+      if (!(error instanceof ClientError && error.code === "skipped"))
+        this.observer?.onUnhandled(text, detail);
     }
   }
 }

@@ -32,7 +32,7 @@ export const scheduleActions: Readonly<Record<ScheduleAction, Description>> = {
   resume: {
     verb: "Resume",
     effect:
-      "Slots start again. Those that were due during the pause count as missed: the option missed decides whether they run.",
+      "Slots start again. Those of the pause are skipped, except for a single date, or if the option missed is all.",
   },
   cancel: {
     verb: "Cancel runs",
@@ -41,7 +41,7 @@ export const scheduleActions: Readonly<Record<ScheduleAction, Description>> = {
   },
   reschedule: {
     verb: "Change",
-    effect: "All replicas follow the new times from now on.",
+    effect: "All replicas follow the new times from now on. Slots that are already due still run.",
     declared: "The change lasts until a replica starts with other times in its code.",
   },
   remove: {

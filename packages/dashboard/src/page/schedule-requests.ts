@@ -5,12 +5,15 @@
 import { ClientError } from "@quorate/client/error";
 import {
   comparedKeys,
+  finishedUntil,
   leaseAfter,
   parseTiming,
   removalOf,
   withReschedule,
 } from "@quorate/client/schedule-changes";
 import {
+  finishedFolder,
+  formatFinished,
   formatState,
   type ScheduleState,
   scheduleKeys,
@@ -81,7 +84,7 @@ async function writesOf(api: Api, change: ScheduleChange, nowMs: number): Promis
     case "reschedule":
       return put(withReschedule(subject, before, parseTiming(when, timezone, nowMs), nowMs));
     case "remove":
-      return removal(api, change);
+      return [...(await removal(api, change)), ...remember(change, finishedUntil(before, nowMs))];
   }
 }
 
@@ -95,6 +98,17 @@ async function removal(api: Api, { group, isStored }: ScheduleChange): Promise<r
   if (marker === null) return deletions;
   const { ID } = await api.post<{ readonly ID: string }>("/v3/lease/grant", { TTL: marker.ttlSeconds });
   return [...deletions, putOf(keyOf(group, marker.key), "", ID)];
+}
+
+/** Keeps a later schedule with this name from repeating a slot. */
+function remember({ group, isStored }: ScheduleChange, untilMs: number): readonly object[] {
+  if (untilMs <= 0) return [];
+  const { path, name } = group;
+  const prefix = path.subarray(0, -`${isStored ? "stored-schedule" : "schedule"}//`.length - name.length);
+  const key = Uint8Array.of(...prefix, ...bytesOf(finishedFolder), ...name);
+  const text = formatFinished(Math.floor(untilMs));
+  const isLater = { key: toBase64(key), target: "VALUE", result: "GREATER", value: toBase64(bytesOf(text)) };
+  return [{ request_txn: { compare: [isLater], failure: [putOf(key, text, "0")] } }];
 }
 
 function putOf(key: Uint8Array, value: string, lease: string): object {

@@ -59,7 +59,7 @@ const changes: Readonly<Record<string, Change>> = {
     },
   },
   resume: {
-    summary: "end a pause; the slots that were due during it count as missed",
+    summary: "end a pause; by default, the slots that were due during it are skipped",
     async apply(schedule, io) {
       await schedule.resume();
       await checkReplicas(schedule, io);

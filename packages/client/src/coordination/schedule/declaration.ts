@@ -7,17 +7,23 @@
 
 import { onAbort } from "../../abort.ts";
 import { ClientError } from "../../client-error.ts";
-import { get } from "../../keys/kv.ts";
 import { emitWarning } from "../../warning.ts";
 import type { Coordinator } from "../coordinator.ts";
 import type { WorkOwner } from "../running-work.ts";
+import { FinishedNames, type NameHistory, pastDateError } from "./finished-names.ts";
 import { Listing } from "./listing.ts";
 import type { Job } from "./local-run.ts";
 import { ScheduleHub } from "./schedule-hub.ts";
 import type { ScheduleSettings } from "./schedule-options.ts";
 import { isFailing, isHung, newState, type ScheduleRules } from "./schedule-rules.ts";
 import { ScheduleRunner, type ScheduleSource } from "./schedule-runner.ts";
-import { dateOf, isSameTiming, type ScheduleState, scheduleKeys } from "./schedule-state.ts";
+import {
+  clockAgreementMs,
+  dateOf,
+  isSameTiming,
+  type ScheduleState,
+  scheduleKeys,
+} from "./schedule-state.ts";
 import type { ScheduleKeys } from "./schedule-status.ts";
 import { writeTimeoutMs } from "./write-batcher.ts";
 
@@ -33,14 +39,12 @@ export type DeclarationDeps = {
   readonly owner: WorkOwner;
 };
 
-/** The guarantees assume that wall clocks agree within this time. */
-const clockSkewMsMax = 30_000;
-
 /** See the top of this file. */
 export class Declaration implements ScheduleSource {
   readonly runner: ScheduleRunner;
   /** The rules of the declared timing. */
   readonly rules: ScheduleRules;
+  history: NameHistory | null = null;
   private isRemoved = false;
   private readonly deps: DeclarationDeps;
   private readonly hub: ScheduleHub;
@@ -112,7 +116,7 @@ export class Declaration implements ScheduleSource {
   /** The record that this declaration would create. */
   get initialState(): ScheduleState {
     const { rules } = this;
-    return newState(rules, Math.max(this.sinceMs(rules), this.runner.doneUntilMs));
+    return newState(rules, Math.max(this.sinceMs(rules, true), this.runner.doneUntilMs));
   }
 
   /** Whether the schedule has been removed since this declaration, by these keys or by any seen before. */
@@ -141,11 +145,23 @@ export class Declaration implements ScheduleSource {
     return this.declaredAt > 0;
   }
 
+  /** Throws `already-exists` while a stored schedule has the name. The runner reports that, and tries again. */
   async prepare(): Promise<void> {
-    await this.hub.sync(this.deps.prefix);
-    this.declaredAt = this.hub.revisionOf(this.deps.prefix);
-    // Once the record exists, `schedules.set` rejects the name. A user may lack the permission for this read.
-    if (!this.hub.keysOf(this.deps.prefix).has(scheduleKeys.state)) this.checkName().catch(() => undefined);
+    const { coordinator, name, prefix } = this.deps;
+    const [history] = await Promise.all([
+      FinishedNames.of(coordinator).read(name, this.runner.closed),
+      this.hub.sync(prefix),
+    ]);
+    if (history?.isStored === true)
+      throw new ClientError(
+        "already-exists",
+        `${this.subject} does not run as declared, because a stored schedule has the same name`,
+        {
+          remedy: "rename the declaration, or remove the stored schedule",
+        },
+      );
+    this.declaredAt ||= this.hub.revisionOf(prefix);
+    this.history = history;
   }
 
   rulesOf(state: ScheduleState | null, isListed: boolean): ScheduleRules | null {
@@ -161,28 +177,33 @@ export class Declaration implements ScheduleSource {
     return rules;
   }
 
-  /** A date that is older than this may have run, and its record may have expired. */
-  sinceMs(rules: ScheduleRules): number {
-    return dateOf(rules) === null ? this.declaredAtMs : this.deps.coordinator.wallMs() - rules.graceMs;
+  /** Only a new record may have a date that is past, by up to `graceMs`. Release 0.6.0 does not remember the dates that it has run. */
+  sinceMs(rules: ScheduleRules, isNew: boolean): number {
+    const isDate = dateOf(rules) !== null;
+    if (!isNew) return isDate ? this.declaredAtMs - 1_000 : this.declaredAtMs;
+    const { finishedMs = 0, forgottenMs = 0 } = this.history ?? {};
+    const ownMs = isDate ? this.deps.coordinator.wallMs() - rules.graceMs : this.declaredAtMs;
+    return Math.max(ownMs, finishedMs, forgottenMs);
   }
 
   /** The record outlasts the time in which any replica would create it again. */
   keptMs(state: ScheduleState, { graceMs }: ScheduleRules): number {
     const declaredMs = dateOf(state.override?.declared ?? state) ?? 0;
-    return Math.max(0, declaredMs - this.deps.coordinator.wallMs()) + graceMs + clockSkewMsMax;
+    return Math.max(0, declaredMs - this.deps.coordinator.wallMs()) + graceMs + clockAgreementMs;
   }
 
   isOver(state: ScheduleState | null, rules: ScheduleRules): boolean {
-    if (state !== null || dateOf(rules) === null || this.initialState.next !== null) return false;
-    if (this.hadRecord) return true;
+    const dateMs = dateOf(rules);
+    if (state !== null || dateMs === null || this.initialState.next !== null) return false;
+    const { history, subject } = this;
+    if (this.hadRecord || dateMs === history?.finishedMs) return true;
     const { coordinator, settings } = this.deps;
-    const text = `${this.subject} does not run: its date is more than graceMs in the past, so it may have run already`;
+    const text = `${subject} does not run: its date is more than graceMs in the past, so it may have run already`;
     const remedy = "remove the declaration, or store the date once with schedules.set";
-    coordinator.report(
-      this.subject,
-      new ClientError("failed-precondition", text, { remedy }),
-      settings.onError,
-    );
+    const error =
+      (history && pastDateError(subject, dateMs, history)) ??
+      new ClientError("failed-precondition", text, { remedy });
+    coordinator.report(subject, error, settings.onError);
     return true;
   }
 
@@ -202,15 +223,6 @@ export class Declaration implements ScheduleSource {
     const candidate = await listing.setListed(isListed, runner.closed);
     if (candidate !== null)
       await runner.until(() => candidate.isListed === isListed || !candidate.lease.isHeld(), writeTimeoutMs);
-  }
-
-  private async checkName(): Promise<void> {
-    const { coordinator, name, settings } = this.deps;
-    const key = `${coordinator.keyOf("stored-schedule", name)}/${scheduleKeys.state}`;
-    if ((await get(coordinator.caller, key, { signal: this.runner.closed })) === null) return;
-    const text = `${this.subject} is declared, but a stored schedule has the same name; both run, and schedules.get steers only the declared one`;
-    const remedy = "rename the declaration, and then remove the schedule once";
-    coordinator.report(this.subject, new ClientError("already-exists", text, { remedy }), settings.onError);
   }
 
   private noteHealth(isFailingNow: boolean): void {

@@ -5,8 +5,10 @@
 
 import { ClientError } from "../../client-error.ts";
 import { checkText } from "../../value-checks.ts";
-import { withTiming } from "./schedule-rules.ts";
+import { backlogMax, withTiming } from "./schedule-rules.ts";
 import {
+  clockAgreementMs,
+  dateOf,
   isFinished,
   removalTtlSeconds,
   type ScheduleState,
@@ -45,8 +47,12 @@ export function withReschedule(
 ): ScheduleState {
   const changed = withTiming(state, timing, slots, Math.floor(nowMs));
   if (changed === null) {
-    const text = `${subject} cannot get that date, because it starts no slot up to ${new Date(state.cursor).toISOString()}`;
+    const text = `${subject} cannot get that date, because a change starts no slot up to ${new Date(Math.max(state.cursor, nowMs)).toISOString()}`;
     throw new ClientError("failed-precondition", text, { remedy: "give a later date, or use runNow()" });
+  }
+  if ((changed.backlog?.length ?? 0) > backlogMax) {
+    const text = `${subject} cannot be changed, because slots of ${backlogMax} earlier times still wait to run`;
+    throw new ClientError("busy", text, { remedy: "let a replica run the schedule first, or remove it" });
   }
   if (state.handler !== undefined) return changed;
   const { cron, timezone } = state.override?.declared ?? state;
@@ -57,6 +63,11 @@ export function withReschedule(
 export function removalOf(isStored: boolean): Removal {
   const marker = isStored ? null : { key: scheduleKeys.removed, ttlSeconds: removalTtlSeconds };
   return { key: scheduleKeys.state, prefix: scheduleKeys.claims, marker };
+}
+
+/** The time that is remembered of a removed record. A removal undoes a clock's jump ahead, except for a date that has run. */
+export function finishedUntil(state: ScheduleState, nowMs: number): number {
+  return dateOf(state) === state.cursor ? state.cursor : Math.min(state.cursor, nowMs + clockAgreementMs);
 }
 
 /** The lease of a changed record, or 0. A single date keeps the lease that deletes it only while it stays finished. */

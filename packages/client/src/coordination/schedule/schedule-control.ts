@@ -7,10 +7,11 @@ import { grantExpiringLease } from "../../keys/expiring-lease.ts";
 import { op } from "../../keys/operation.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { Declaration } from "./declaration.ts";
-import { removalOf, withReschedule } from "./schedule-changes.ts";
+import { FinishedNames } from "./finished-names.ts";
+import { finishedUntil, removalOf, withReschedule } from "./schedule-changes.ts";
 import { readTiming, slotsOf } from "./schedule-options.ts";
 import { ScheduleRecord } from "./schedule-record.ts";
-import { scheduleKeys, withCancel } from "./schedule-state.ts";
+import { parseState, scheduleKeys, withCancel } from "./schedule-state.ts";
 import { candidatesOf, infoOf, type ScheduleInfo, type ScheduleKeys } from "./schedule-status.ts";
 import type { ScheduleTime } from "./timing.ts";
 
@@ -80,8 +81,8 @@ export class ScheduleControl {
 
   /**
    * Changes the times on all replicas, from now on. A declared schedule keeps the change across restarts, until a replica starts
-   * with another declaration than the one that was changed. Throws `invalid`, and `failed-precondition` for a date that is not after
-   * the slots that have run.
+   * with another declaration than the one that was changed. Throws `invalid`, and `failed-precondition` for a date in the past.
+   * Slots that are already due still run, as `missed` and `overlap` decide.
    */
   async reschedule(when: ScheduleTime, options: RescheduleOptions = {}): Promise<void> {
     const { coordinator, record } = this;
@@ -110,7 +111,13 @@ export class ScheduleControl {
       if (!keys.has(scheduleKeys.state) && candidatesOf(keys).length + local.length === 0)
         return { result: false };
       const { key, prefix: claims, marker } = removalOf(kind === "stored-schedule");
-      const operations = [op.delete(prefix + key), op.delete({ prefix: prefix + claims })];
+      const state = parseState(keys.get(key)?.text() ?? "");
+      const untilMs = state === null ? 0 : finishedUntil(state, coordinator.wallMs());
+      const remember = await record.explained(
+        FinishedNames.of(coordinator).remember(this.name, untilMs),
+        false,
+      );
+      const operations = [op.delete(prefix + key), op.delete({ prefix: prefix + claims }), ...remember];
       if (marker === null) return (await record.swap(found, operations)) === null ? null : { result: true };
       const lease = await record.explained(
         grantExpiringLease(coordinator.caller, marker.ttlSeconds, {}),

@@ -13,6 +13,7 @@ import type { KeyValue } from "../../keys/key-value.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { explain } from "../errors.ts";
 import { unescapeName } from "../key-layout.ts";
+import { FinishedNames, type NameHistory } from "./finished-names.ts";
 import { Listing } from "./listing.ts";
 import type { JobContext } from "./local-run.ts";
 import { ScheduleHub } from "./schedule-hub.ts";
@@ -24,7 +25,14 @@ import {
 } from "./schedule-options.ts";
 import { doneUntil, type ScheduleRules } from "./schedule-rules.ts";
 import { ScheduleRunner, type ScheduleSource, sleepMsMax } from "./schedule-runner.ts";
-import { isFinished, isSameTiming, parseState, type ScheduleState, scheduleKeys } from "./schedule-state.ts";
+import {
+  isSameTiming,
+  mustRetire,
+  nextSlotOf,
+  parseState,
+  type ScheduleState,
+  scheduleKeys,
+} from "./schedule-state.ts";
 import { Wakeups } from "./wakeups.ts";
 import { writeTimeoutMs } from "./write-batcher.ts";
 
@@ -215,7 +223,7 @@ export class ScheduleHandler implements AsyncDisposable {
     const name = unescapeName(prefix.slice(hub.root.length, -1));
     const runner = new ScheduleRunner({
       ...{ coordinator, hub, listing, settings, name, prefix, owner: this, subject: `schedule "${name}"` },
-      source: this.sourceOf(prefix, createRevision),
+      source: this.sourceOf(name, prefix, createRevision),
       ...{ handler: this.name, shift: hashOf(name), doneMs },
       job: (context, { argument = null }) =>
         this.job({ ...context, name, argument: structuredClone(argument) }),
@@ -227,11 +235,17 @@ export class ScheduleHandler implements AsyncDisposable {
     });
   }
 
-  private sourceOf(prefix: string, createRevision: number): ScheduleSource {
+  private sourceOf(name: string, prefix: string, createRevision: number): ScheduleSource {
     let rules: ScheduleRules | null = null;
-    return {
-      isPrepared: true,
-      prepare: () => Promise.resolve(),
+    const state = parseState(this.storedOf(prefix)?.text() ?? "");
+    const source = {
+      // Release 0.6.0 stores a date without asking whether it has run.
+      isPrepared: state?.cursor !== 0 || state.remembered !== undefined,
+      history: null as NameHistory | null,
+      prepare: async () => {
+        source.history = await FinishedNames.of(this.coordinator).read(name);
+        source.isPrepared = true;
+      },
       rulesOf: (state) => {
         if (state?.handler !== this.name || this.storedOf(prefix)?.createRevision !== createRevision)
           return null;
@@ -243,7 +257,8 @@ export class ScheduleHandler implements AsyncDisposable {
       isOver: () => (this.entries.get(prefix)?.dueAtMs ?? 0) > this.coordinator.wallMs(),
       mayClaim: () => true,
       updateListing: () => null,
-    };
+    } satisfies ScheduleSource;
+    return source;
   }
 
   private storedOf(prefix: string): KeyValue | undefined {
@@ -253,10 +268,9 @@ export class ScheduleHandler implements AsyncDisposable {
 
 /** When a schedule next needs a runner. Every replica follows a run, because it may be lost. */
 function dueAt(state: ScheduleState, stored: KeyValue): number {
-  const { active, request, isPaused, next } = state;
-  if (active.length > 0 || request?.isClaimed === false || (isFinished(state) && stored.lease === 0n))
-    return 0;
-  return isPaused === true ? Number.POSITIVE_INFINITY : (next ?? Number.POSITIVE_INFINITY);
+  const { active, request, isPaused } = state;
+  if (active.length > 0 || request?.isClaimed === false || mustRetire(state, stored.lease)) return 0;
+  return isPaused === true ? Number.POSITIVE_INFINITY : (nextSlotOf(state) ?? Number.POSITIVE_INFINITY);
 }
 
 /** The same on all replicas, so that they agree on who tries first. */

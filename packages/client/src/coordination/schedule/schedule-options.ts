@@ -35,8 +35,8 @@ export type ScheduleOptions = {
   readonly delivery?: "at-most-once" | "at-least-once";
   /**
    * What happens to slots that no replica could run in time. `skip` runs only the latest slot, and only if it is at most `graceMs`
-   * late. `latest` runs only the latest slot, however late it is. `all` runs every slot, in order. Default: `"skip"`, or `"all"`
-   * with `at-least-once`, or `"latest"` for a single date.
+   * late. `latest` runs only the latest slot, however late it is. `all` runs every slot, in order, and is the only choice that
+   * runs the slots of a pause. Default: `"latest"`, or `"all"` for a recurring schedule with `at-least-once`.
    */
   readonly missed?: "skip" | "latest" | "all";
   /**
@@ -70,8 +70,8 @@ export type ScheduleOptions = {
    */
   readonly keepResult?: boolean;
   /**
-   * Receives the job's errors, and ClientErrors such as `lost`, `no-quorum` and `timeout`. The code `busy` reports a run that has
-   * taken over a minute and holds up a later slot. Default: the client's `onEvent`, or else a process warning.
+   * Receives the job's errors, and ClientErrors such as `lost`, `no-quorum` and `timeout`. The code `skipped` reports slots that
+   * did not run, and `busy` a run that has taken over a minute and holds up a later slot. Default: the client's `onEvent`, or else a process warning.
    */
   readonly onError?: ErrorListener;
 };
@@ -117,7 +117,11 @@ export function readSettings(coordinator: Coordinator, options: ScheduleHandlerO
   const mayRepeat = delivery === "at-least-once";
   const recurring = {
     delivery,
-    missed: checkChoice("missed", options.missed ?? (mayRepeat ? "all" : "skip"), ["skip", "latest", "all"]),
+    missed: checkChoice("missed", options.missed ?? (mayRepeat ? "all" : "latest"), [
+      "skip",
+      "latest",
+      "all",
+    ]),
     overlap: checkChoice("overlap", options.overlap ?? (mayRepeat ? "wait" : "skip"), [
       "skip",
       "wait",
@@ -128,11 +132,12 @@ export function readSettings(coordinator: Coordinator, options: ScheduleHandlerO
   };
   // A single date has no later slot that would make up for a skipped one.
   const single = { ...recurring, missed: options.missed ?? "latest", overlap: options.overlap ?? "wait" };
+  const rulesOf = ({ cron, timezone }: Timing): ScheduleRules => ({
+    ...(dateOf({ cron, timezone }) === null ? recurring : single),
+    ...{ cron, timezone, slots: slotsOf(coordinator, { cron, timezone }), rulesOf },
+  });
   return {
-    rulesOf: ({ cron, timezone }) => ({
-      ...(dateOf({ cron, timezone }) === null ? recurring : single),
-      ...{ cron, timezone, slots: slotsOf(coordinator, { cron, timezone }) },
-    }),
+    rulesOf,
     delivery,
     keepResult: Boolean(options.keepResult),
     ttlSeconds: coordinator.ttlSeconds(options.ttlSeconds),

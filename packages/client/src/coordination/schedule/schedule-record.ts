@@ -12,8 +12,10 @@ import { type Operation, op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { busyError, explain, stoppedError } from "../errors.ts";
+import { FinishedNames, type NameHistory } from "./finished-names.ts";
 import { comparedKeys, leaseAfter } from "./schedule-changes.ts";
 import type { ScheduleKind } from "./schedule-hub.ts";
+import { slotsOf } from "./schedule-options.ts";
 import { formatState, type ScheduleState, scheduleKeys, withPause, withRequest } from "./schedule-state.ts";
 import { readRecord, type ScheduleKeys } from "./schedule-status.ts";
 
@@ -23,6 +25,8 @@ export type Found = {
   readonly prefix: string;
   readonly keys: ScheduleKeys;
   readonly revision: number;
+  /** Present if there is no record, and the user may read it. */
+  readonly history?: NameHistory;
 };
 
 /** Where a schedule's record is. */
@@ -53,10 +57,15 @@ export class ScheduleRecord {
   /** Reads the keys of the declared schedule, or else those of the stored one. */
   async find(): Promise<Found> {
     const declared = await this.read("schedule", this.deps.name);
-    const exists = declared.keys.has(scheduleKeys.state) || this.deps.initialState(declared.keys) !== null;
-    if (exists) return declared;
-    const stored = await this.read("stored-schedule", this.deps.name);
-    return stored.keys.has(scheduleKeys.state) ? stored : { ...declared, revision: stored.revision };
+    if (declared.keys.has(scheduleKeys.state)) return declared;
+    const { coordinator, name, signal, initialState } = this.deps;
+    const history = await this.explained(FinishedNames.of(coordinator).read(name, signal), false);
+    if (history?.isStored ?? initialState(declared.keys) === null) {
+      const stored = await this.read("stored-schedule", name);
+      if (stored.keys.has(scheduleKeys.state)) return stored;
+      if (history !== null) return this.find();
+    }
+    return history === null ? declared : { ...declared, history, revision: history.revision };
   }
 
   /** Reads the keys under a schedule's or a handler's name. */
@@ -72,9 +81,12 @@ export class ScheduleRecord {
   }
 
   /** Throws `not-found` if there is no such schedule. */
-  stateOf({ keys }: Found): ScheduleState {
+  stateOf({ keys, history }: Found): ScheduleState {
     const stored = keys.get(scheduleKeys.state);
     const state = stored === undefined ? this.deps.initialState(keys) : readRecord(stored, this.subject);
+    const cursor = Math.max(history?.finishedMs ?? 0, history?.forgottenMs ?? 0);
+    if (state !== null && state.cursor < cursor)
+      return { ...state, cursor, next: slotsOf(this.deps.coordinator, state).next(cursor) };
     if (state !== null) return state;
     throw new ClientError("not-found", `there is no ${this.subject}`, {
       remedy: "check the name against schedules.list(); a single date is deleted soon after its run",
@@ -136,7 +148,7 @@ export class ScheduleRecord {
 
   /** Applies the operations unless the record or the removal has changed. Resolves to their revision, or to null. */
   async swap(
-    { prefix, keys }: Found,
+    { prefix, keys, history }: Found,
     operations: readonly Operation<unknown>[],
     {
       conditions = [],
@@ -148,7 +160,7 @@ export class ScheduleRecord {
       compare.modRevision(prefix + name).equals(keys.get(name)?.modRevision ?? 0),
     );
     const write = beginTxn(coordinator.caller)
-      .if(...unchanged, ...conditions)
+      .if(...unchanged, ...(history?.unchanged ?? []), ...conditions)
       .do(...operations)
       .commit({ ...options, signal });
     const { succeeded, revision } = await this.explained(write, true);

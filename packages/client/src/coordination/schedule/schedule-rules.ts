@@ -5,9 +5,11 @@
 
 import {
   type ActiveRun,
+  type Backlog,
   dateOf,
   isRequested,
   isSameTiming,
+  nextSlotOf,
   type PastRun,
   runId,
   type ScheduleState,
@@ -26,6 +28,8 @@ export type ScheduleRules = Timing & {
   readonly overlap: "skip" | "wait" | "allow";
   readonly graceMs: number;
   readonly attemptsMax: number;
+  /** The rules for a timing in the backlog. Throws ClientError `invalid`. */
+  readonly rulesOf: (timing: Timing) => ScheduleRules;
 };
 
 /** How an attempt on this replica ended. */
@@ -39,6 +43,8 @@ export type ReplicaView = {
   readonly sinceMs: number;
   /** The highest {@link doneUntil} that this replica has seen, which outlives a deletion or a restore of the record. */
   readonly doneMs: number;
+  /** Another schedule with this name has done its slots up to this time. */
+  readonly finishedMs?: number;
   /** The store may lack the claims of slots up to this time. */
   readonly lostUntilMs?: number;
   /** Whether the record has had this replica's expression. Until then the replica writes it. */
@@ -59,6 +65,23 @@ export type Step = {
   readonly wakeAtMs: number | null;
 };
 
+/** The slots in `(cursor, until]` of the record's own timing, or of one in its backlog. */
+type Track = Pick<ScheduleState, "cursor" | "timedAt" | "argument"> & {
+  readonly rules: ScheduleRules;
+  readonly until: number;
+  readonly backlog: Backlog | null;
+};
+
+/** Who records skipped slots, and when. */
+type Recorder = Pick<ReplicaView, "replica" | "nowMs">;
+
+/** How many replaced timings may have slots waiting. */
+export const backlogMax = 16;
+
+const missedReason = "no replica could run it in time";
+const finishedReason = "an earlier schedule with this name may have run it";
+const pastReason = "its date was past when the times were changed";
+const backlogReason = "its times were replaced, and could not be kept";
 const overlapReason = "the previous run had not ended";
 const lossReason = "a replica that is gone may have run it";
 const pauseReason = "the schedule was paused";
@@ -80,17 +103,10 @@ export function newState({ cron, timezone, slots }: ScheduleRules, cursor: numbe
 
 /** Computes a replica's next write. `stored` is null if the schedule is new. */
 export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, view: ReplicaView): Step {
-  const { cron, timezone, slots } = rules;
-  let state = stored ?? newState(rules, Math.max(view.sinceMs, view.doneMs));
-  // A new expression has missed nothing before it was deployed.
-  const isOwn = hasTimingOf(state, rules);
-  const { override: _, ...declared } = state;
-  const kept = rules.isOverride === true ? state : declared;
-  const cursor = isSameTiming(state, rules) ? state.cursor : Math.max(state.cursor, view.sinceMs);
-  const before = isOwn ? state : { ...kept, cron, timezone, cursor };
-  // A record from a backup lacks the later claims. At-least-once repeats them, because their effects may be gone too.
-  const isRestored = rules.delivery === "at-most-once" && before.cursor < view.doneMs;
-  state = isRestored ? { ...before, cursor: view.doneMs } : before;
+  const known = skipDone(stored ?? newState(rules, Math.max(view.sinceMs, view.doneMs)), rules, view);
+  const isOwn = hasTimingOf(known, rules);
+  const before = isOwn ? known : adopt(known, rules, view);
+  let state = before;
   const ended: ActiveRun[] = [];
   for (const run of before.active) {
     if (run.lease === null) continue;
@@ -103,14 +119,49 @@ export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, vie
   if (rules.delivery === "at-most-once") state = skipLost(state, rules, view);
   let claimed: ActiveRun | null = null;
   if (view.mayClaim) ({ state, claimed } = claim(state, rules, view));
-  if (stored !== null && state === before && (isOwn || view.isRegistered))
+  if (known === stored && state === before && (isOwn || view.isRegistered))
     return { state: stored, ended, claimed, wakeAtMs: view.mayClaim ? wakeTime(state, rules) : null };
-  return { state: { ...state, next: slots.next(state.cursor) }, ended, claimed, wakeAtMs: null };
+  // A slot that both timings name, and that this step has claimed or skipped, is done.
+  if (!isSameTiming(known, rules))
+    state = withBacklog(state, known, state.cursor > before.cursor ? state.cursor - 1 : state.cursor);
+  return { state: { ...state, next: rules.slots.next(state.cursor) }, ended, claimed, wakeAtMs: null };
+}
+
+/** Gives a record the timing of a replica's declaration, which has missed nothing before it was deployed. */
+function adopt(before: ScheduleState, rules: ScheduleRules, view: ReplicaView): ScheduleState {
+  const { override: _, ...declared } = before;
+  const state = { ...(rules.isOverride === true ? before : declared), ...timingOf(rules) };
+  if (isSameTiming(before, rules)) return state;
+  const cursor = Math.max(state.cursor, view.sinceMs);
+  const dateMs = dateOf(rules);
+  const isDropped =
+    !view.isRegistered &&
+    dateMs !== null &&
+    dateMs <= cursor &&
+    ![...state.active, ...state.history].some(({ slot }) => slot === dateMs) &&
+    state.backlog?.some(({ next }) => next === dateMs) !== true;
+  return { ...(isDropped ? withSkipped(state, dateMs, dateMs, view, pastReason) : state), cursor };
+}
+
+function timingOf({ cron, timezone }: Timing): Timing {
+  return { cron, timezone };
+}
+
+/** Keeps the slots up to `until` that a record had not done before its timing was replaced. */
+function withBacklog(state: ScheduleState, replaced: ScheduleState, until: number): ScheduleState {
+  const { next, timedAt, argument } = replaced;
+  if (next === null || next > until) return state;
+  const entry = {
+    ...{ ...timingOf(replaced), next, until },
+    ...(timedAt !== undefined && { timedAt }),
+    ...(argument !== undefined && { argument }),
+  };
+  return { ...state, backlog: [...(state.backlog ?? []), entry] };
 }
 
 /**
- * Gives a record another timing, which has missed nothing before now. Returns null for a date that the cursor has passed: it might
- * run a second time.
+ * Gives a record another timing from now on. The slots that are due keep their place. Returns null for a date before the present
+ * second, or one that the cursor has passed.
  */
 export function withTiming(
   state: ScheduleState,
@@ -119,14 +170,44 @@ export function withTiming(
   nowMs: number,
 ): ScheduleState | null {
   if (isSameTiming(state, timing)) return state;
-  const dateMs = dateOf(timing);
-  if (dateMs !== null && dateMs <= state.cursor) return null;
-  const cursor = dateMs === null ? Math.max(state.cursor, nowMs) : state.cursor;
-  return { ...state, ...timing, cursor, next: slots.next(cursor), timedAt: nowMs };
+  const dateMs = dateOf(timing) ?? Number.POSITIVE_INFINITY;
+  if (dateMs <= Math.max(state.cursor, nowMs - 1_000)) return null;
+  const cursor = Math.max(state.cursor, Math.min(nowMs, dateMs - 1));
+  return {
+    ...withBacklog(state, state, cursor),
+    ...timing,
+    cursor,
+    next: slots.next(cursor),
+    timedAt: nowMs,
+  };
 }
 
-/** The time up to which this record may lack claims, if the store may lack what was written up to `lostUntilMs`. */
-function gapOf({ timedAt = 0 }: ScheduleState, lostUntilMs: number): number {
+/** Skips the slots that a replica knows to be done although the record does not, and the backlog that cannot be run. */
+function skipDone(before: ScheduleState, rules: ScheduleRules, view: ReplicaView): ScheduleState {
+  let state = before;
+  for (const [index, each] of (before.backlog ?? []).toReversed().entries())
+    if (index >= backlogMax || readRules(each, rules)?.slots.next(each.next - 1) !== each.next)
+      state = moveBacklog(withSkipped(state, each.next, each.until, view, backlogReason), each, null);
+  // A record from a backup lacks the later claims. At-least-once repeats them, because their effects may be gone too.
+  const restoredMs = rules.delivery === "at-most-once" ? view.doneMs : 0;
+  const untilMs = Math.max(restoredMs, view.finishedMs ?? 0);
+  if (state.cursor >= untilMs) return state;
+  const own = isSameTiming(state, rules) ? rules : (readRules(state, rules) ?? rules);
+  const reason = untilMs === view.finishedMs ? finishedReason : lossReason;
+  for (const track of tracksOf(state, own)) state = skip(state, track, untilMs, view, reason);
+  return { ...state, cursor: untilMs, next: own.slots.next(untilMs) };
+}
+
+function readRules(timing: Timing, { rulesOf }: ScheduleRules): ScheduleRules | null {
+  try {
+    return rulesOf(timing);
+  } catch {
+    return null;
+  }
+}
+
+/** The time up to which this timing may lack claims, if the store may lack what was written up to `lostUntilMs`. */
+function gapOf({ timedAt = 0 }: Pick<ScheduleState, "timedAt">, lostUntilMs: number): number {
   return timedAt < lostUntilMs ? lostUntilMs : 0;
 }
 
@@ -148,10 +229,9 @@ function skipLost(before: ScheduleState, rules: ScheduleRules, view: ReplicaView
     const entry = { slot: request.slot, attempt: 0, replica, startedAt: nowMs, ...passedOver(nowMs) };
     state = { ...withPastRun(state, entry), request: { ...request, isClaimed: true } };
   }
-  const untilMs = Math.min(nowMs, gapOf(state, lostUntilMs));
-  return state.cursor < untilMs && state.isPaused !== true
-    ? skip(state, rules, untilMs, view, lossReason)
-    : state;
+  for (const track of state.isPaused === true ? [] : tracksOf(state, rules))
+    state = skip(state, track, Math.min(nowMs, gapOf(track, lostUntilMs)), view, lossReason);
+  return state;
 }
 
 /** The outcome of an attempt that is not started because it {@link mayHaveRun}. */
@@ -193,7 +273,8 @@ export function isFailing({ history }: ScheduleState): boolean {
 
 /** Whether a run holds up a slot, and has taken over a minute and over twice as long as any recorded success. */
 export function isHung(state: ScheduleState, rules: ScheduleRules, nowMs: number): boolean {
-  if (state.isPaused === true || !isBlocked(state, rules) || (state.next ?? nowMs) >= nowMs) return false;
+  if (state.isPaused === true || !isBlocked(state, rules) || (nextSlotOf(state) ?? nowMs) >= nowMs)
+    return false;
   const usualMs = state.history.flatMap((run) =>
     run.status === "succeeded" ? run.endedAt - run.startedAt : [],
   );
@@ -236,12 +317,15 @@ function endRun(
       active: [...active, { ...run, lease: null, retryAt: delayMs === 0 ? 0 : outcome.endedAt + delayMs }],
     };
   }
-  const rest = { ...recorded, active };
+  let rest: ScheduleState = { ...recorded, active };
   if (!skips) return rest;
-  return (rules.slots.next(state.cursor) ?? 0) > from
-    ? skip(rest, rules, outcome.endedAt, { replica, nowMs: outcome.endedAt }, overlapReason)
-    : { ...rest, busy: { from, until: outcome.endedAt } };
+  if ((firstOf(rest, rules) ?? 0) <= from) return { ...rest, busy: { from, until: outcome.endedAt } };
+  for (const track of tracksOf(rest, rules).filter((each) => each.rules.overlap === "skip"))
+    rest = skip(rest, track, outcome.endedAt, { replica, nowMs: outcome.endedAt }, overlapReason);
+  return rest;
 }
+
+type Start = (slot: number, attempt: number, argument?: unknown) => ActiveRun;
 
 function claim(
   state: ScheduleState,
@@ -249,7 +333,7 @@ function claim(
   view: ReplicaView,
 ): Pick<Step, "state" | "claimed"> {
   const { replica, nowMs, lease } = view;
-  const start = (slot: number, attempt: number, argument = state.argument): ActiveRun => ({
+  const start: Start = (slot, attempt, argument = state.argument) => ({
     slot,
     attempt,
     replica,
@@ -275,42 +359,84 @@ function claim(
     const active = [...state.active, claimed];
     return { state: { ...state, active, request: { ...request, isClaimed: true } }, claimed };
   }
-  if (!isDue) return { state, claimed: null };
-  const slot = rules.missed === "all" ? first : (rules.slots.last(state.cursor, nowMs) ?? first);
-  const skipUntil = (untilMs: number): ScheduleState => {
-    const isPause = (rules.slots.last(state.cursor, untilMs) ?? 0) <= (state.resumedAt ?? 0);
-    return skip(state, rules, untilMs, view, isPause ? pauseReason : "no replica could run it in time");
-  };
-  if (rules.missed === "skip" && nowMs - slot > rules.graceMs)
-    return { state: skipUntil(slot), claimed: null };
-  const claimed = start(slot, 1);
-  const skipped = slot === first ? state : skipUntil(slot - 1);
-  return { state: { ...skipped, cursor: slot, active: [...state.active, claimed] }, claimed };
+  const [track] = tracksOf(state, rules);
+  return isDue && track !== undefined ? claimSlot(state, track, view, start) : { state, claimed: null };
 }
 
-/** Moves the cursor past the slots up to `untilMs`, and records them as one entry. */
+/** Claims or skips the first due slots of a track. */
+function claimSlot(
+  state: ScheduleState,
+  track: Track,
+  view: Recorder,
+  start: Start,
+): Pick<Step, "state" | "claimed"> {
+  const { missed, graceMs, slots } = track.rules;
+  const { nowMs } = view;
+  const untilMs = Math.min(nowMs, track.until);
+  const first = slots.next(track.cursor) ?? untilMs;
+  const slot = missed === "all" ? first : (slots.last(track.cursor, untilMs) ?? first);
+  const { resumedAt = 0 } = state;
+  const skipUntil = (lastMs: number): ScheduleState => {
+    const paused = skip(state, track, Math.min(lastMs, resumedAt), view, pauseReason);
+    const [rest = track] = tracksOf(paused, track.rules);
+    return resumedAt < lastMs ? skip(paused, rest, lastMs, view, missedReason) : paused;
+  };
+  // A pause only postpones a single date, because no later slot would make up for it.
+  const isPostponed = missed === "all" || (track.backlog === null && dateOf(track.rules) !== null);
+  if ((slot <= resumedAt && !isPostponed) || (missed === "skip" && nowMs - slot > graceMs))
+    return { state: skipUntil(slot), claimed: null };
+  const claimed = start(slot, 1, track.argument);
+  const skipped = slot === first ? state : skipUntil(slot - 1);
+  const [rest = track] = tracksOf(skipped, track.rules);
+  return { state: { ...moveCursor(skipped, rest, slot), active: [...state.active, claimed] }, claimed };
+}
+
+/** The backlog and then the record's own timing, in the order of their slots. */
+function tracksOf(state: ScheduleState, rules: ScheduleRules): readonly Track[] {
+  const replaced = (state.backlog ?? []).map((backlog) => ({
+    ...{ ...backlog, backlog },
+    ...{ rules: rules.rulesOf(backlog), cursor: backlog.next - 1 },
+  }));
+  return [...replaced, { ...state, rules, until: Number.POSITIVE_INFINITY, backlog: null }];
+}
+
+function moveCursor(state: ScheduleState, { backlog, rules }: Track, cursor: number): ScheduleState {
+  return backlog === null ? { ...state, cursor } : moveBacklog(state, backlog, rules.slots.next(cursor));
+}
+
+function moveBacklog(state: ScheduleState, entry: Backlog, next: number | null): ScheduleState {
+  const { backlog: before = [], ...rest } = state;
+  const moved = next === null || next > entry.until ? [] : [{ ...entry, next }];
+  const backlog = before.flatMap((each) => (each === entry ? moved : each));
+  return backlog.length === 0 ? rest : { ...rest, backlog };
+}
+
+/** Moves a track past its slots up to `untilMs`, and records them as one entry. */
 function skip(
   state: ScheduleState,
-  { slots }: ScheduleRules,
+  track: Track,
   untilMs: number,
-  { replica, nowMs }: Pick<ReplicaView, "replica" | "nowMs">,
+  recorder: Recorder,
   reason: string,
 ): ScheduleState {
-  const first = slots.next(state.cursor);
-  const last = slots.last(state.cursor, untilMs);
-  if (first === null || last === null) return state;
+  const { cursor, until, rules } = track;
+  const last = cursor < untilMs ? rules.slots.last(cursor, Math.min(untilMs, until)) : null;
+  if (last === null) return state;
+  const first = rules.slots.next(cursor) ?? last;
+  return moveCursor(withSkipped(state, first, last, recorder, reason), track, last);
+}
+
+function withSkipped(
+  state: ScheduleState,
+  first: number,
+  last: number,
+  { replica, nowMs }: Recorder,
+  reason: string,
+): ScheduleState {
   const detail =
     last === first ? reason : `${reason}; all slots up to ${new Date(last).toISOString()} were skipped`;
-  const entry = {
-    slot: first,
-    attempt: 0,
-    replica,
-    startedAt: nowMs,
-    endedAt: nowMs,
-    status: "skipped",
-    detail,
-  } as const;
-  return { ...withPastRun(state, entry), cursor: last };
+  const times = { startedAt: nowMs, endedAt: nowMs };
+  return withPastRun(state, { slot: first, attempt: 0, replica, ...times, status: "skipped", detail });
 }
 
 function isBlocked({ active }: ScheduleState, { overlap }: ScheduleRules): boolean {
@@ -319,7 +445,11 @@ function isBlocked({ active }: ScheduleState, { overlap }: ScheduleRules): boole
 
 /** The slot that can be claimed next; null if none can. */
 function firstSlot(state: ScheduleState, rules: ScheduleRules): number | null {
-  return state.isPaused === true || isBlocked(state, rules) ? null : rules.slots.next(state.cursor);
+  return state.isPaused === true || isBlocked(state, rules) ? null : firstOf(state, rules);
+}
+
+function firstOf(state: ScheduleState, { slots }: ScheduleRules): number | null {
+  return state.backlog?.[0]?.next ?? slots.next(state.cursor);
 }
 
 /** A pause holds back further attempts, unless they belong to a requested run or are in its way. */

@@ -6,6 +6,7 @@
  * A job starts only when the mirror shows this replica's claim, so a lost response neither drops nor repeats it.
  */
 
+import { isDeepStrictEqual } from "node:util";
 import { onAbort } from "../../abort.ts";
 import { backOffMs } from "../../backoff.ts";
 import { within } from "../../calls/within.ts";
@@ -19,6 +20,7 @@ import type { Coordinator } from "../coordinator.ts";
 import { explain, lostError, stoppedError } from "../errors.ts";
 import type { WorkOwner } from "../running-work.ts";
 import { Claims } from "./claims.ts";
+import { FinishedNames, type NameHistory } from "./finished-names.ts";
 import { type Candidate, type Listing, lastWriteMs } from "./listing.ts";
 import { type JobContext, LocalRun, type RunDeps } from "./local-run.ts";
 import type { ScheduleHub } from "./schedule-hub.ts";
@@ -38,6 +40,7 @@ import {
   dateOf,
   formatState,
   isFinished,
+  mustRetire,
   type PastRun,
   runId,
   type ScheduleState,
@@ -52,12 +55,14 @@ import { type Write, writeTimeoutMs } from "./write-batcher.ts";
 export type ScheduleSource = {
   /** Until this is true, the runner calls {@link prepare} instead of taking a step. */
   readonly isPrepared: boolean;
+  /** What {@link prepare} has read. A record is created only if this still holds; otherwise the runner prepares again. */
+  readonly history: NameHistory | null;
   /** Throws ClientError. */
   prepare(): Promise<void>;
   /** The rules for the next step; null if the schedule has been removed. Throws ClientError `invalid`. */
   rulesOf(state: ScheduleState | null, isListed: boolean): ScheduleRules | null;
   /** See `ReplicaView.sinceMs`. */
-  sinceMs(rules: ScheduleRules): number;
+  sinceMs(rules: ScheduleRules, isNew: boolean): number;
   /** How long the record of a finished single date stays in the store. */
   keptMs(state: ScheduleState, rules: ScheduleRules): number;
   /** Whether a runner without a run can stop, because no step is due or will be. */
@@ -121,6 +126,8 @@ export class ScheduleRunner {
   private ownFailure: string | null = null;
   /** The ID of the latest attempt that this runner has claimed, and then passed over. */
   private unstarted: string | null = null;
+  /** The entries that this runner's last write adds to the history, until it is known to be applied. */
+  private unannounced: readonly PastRun[] = [];
   private isRegistered = false;
   /** The number of other candidates at the last step. */
   private rivals = 0;
@@ -285,16 +292,15 @@ export class ScheduleRunner {
     }
     if (!source.isPrepared) {
       if (this.stopping !== null) return false;
-      await within(coordinator.caller, source.prepare(), "", {
-        signal: this.closed,
-        timeoutMs: Number.POSITIVE_INFINITY,
-      });
+      await this.untilClosed(source.prepare());
       return true;
     }
     const isListed = this.claimsOf(listing.candidate)?.candidate.isListed ?? false;
     const state = this.readState();
     const rules = source.rulesOf(state, isListed);
     if (rules === null) return this.end();
+    // The write may have been applied although its response was lost.
+    this.announceWritten((run) => state?.history.some((each) => isDeepStrictEqual(each, run)) === true);
     this.reconcileRuns(state, rules);
     if (this.isDrained) return false;
     if (!this.isBusy && source.isOver(state, rules)) return this.end();
@@ -344,7 +350,8 @@ export class ScheduleRunner {
     const step = nextStep(state, rules, {
       replica: this.deps.coordinator.replica,
       nowMs,
-      sinceMs: source.sinceMs(rules),
+      sinceMs: source.sinceMs(rules, state === null),
+      finishedMs: source.history?.finishedMs ?? 0,
       doneMs: this.doneMs,
       lostUntilMs: this.deps.coordinator.lostUntilMs,
       isRegistered: this.isRegistered,
@@ -357,7 +364,7 @@ export class ScheduleRunner {
     });
     // A cancellation can finish a single date, whose record then still needs its lease.
     const mustExpire =
-      state !== null && isFinished(state) && hasTimingOf(state, rules) && this.stored?.lease === 0n;
+      state !== null && mustRetire(state, this.stored?.lease ?? 0n) && hasTimingOf(state, rules);
     return mustExpire && step.state === state ? { ...step, state: { ...state } } : step;
   }
 
@@ -382,20 +389,28 @@ export class ScheduleRunner {
     rules: ScheduleRules,
   ): Promise<void> {
     const { hub, claims } = this;
-    const { coordinator, prefix } = this.deps;
+    const { coordinator, name, prefix, source } = this.deps;
     const candidate = claims?.candidate;
     const key = prefix + scheduleKeys.state;
     const revision = (): number => this.stored?.modRevision ?? 0;
     const removedAt = (): number => hub.keysOf(prefix).get(scheduleKeys.removed)?.modRevision ?? 0;
     const [modRevision, removal] = [revision(), removedAt()];
-    const lease = isFinished(state) ? await this.expiryOf(state, rules) : 0n;
+    const isLast = isFinished(state);
+    const [lease, remember] = isLast
+      ? await Promise.all([
+          this.expiryOf(state, rules),
+          this.untilClosed(FinishedNames.of(coordinator).remember(name, state.cursor)),
+        ])
+      : [0n, []];
     let txn: Write["txn"] = beginTxn(coordinator.caller)
       .if(compare.modRevision(key).equals(modRevision))
       .do(
-        op.put(key, formatState(state), { lease }),
+        op.put(key, formatState(isLast ? { ...state, remembered: state.cursor } : state), { lease }),
+        ...remember,
         ...ended.map((run) => op.delete(prefix + scheduleKeys.claim(run))),
       );
     if (before === null) txn = txn.if(compare.modRevision(prefix + scheduleKeys.removed).equals(removal));
+    if (before === null) txn = txn.if(...(source.history?.unchanged ?? []));
     if (before === null && candidate?.isListed === true) txn = txn.if(candidate.listed);
     const wasListed = candidate?.isListed;
     if (claimed !== null && claims !== null) {
@@ -404,11 +419,13 @@ export class ScheduleRunner {
       if (revision() !== modRevision || this.stopping !== null) return;
       txn = claims.add(txn, claimed);
     }
+    this.unannounced = state.history.filter(
+      (run) => run.status !== "succeeded" && run.status !== "failed" && !before?.history.includes(run),
+    );
     const hasWon = await hub.writes.write({ prefix, leaseId: candidate?.lease.id ?? 0n, txn }, this.closed);
+    if (hasWon) this.announceWritten(() => true);
+    else if (before === null) return this.untilClosed(source.prepare());
     this.reported = "";
-    for (const run of hasWon ? state.history : [])
-      if (run.status !== "succeeded" && run.status !== "failed" && !before?.history.includes(run))
-        this.announce(run);
     const isUnlisted = (): boolean => !hasWon && wasListed === true && !candidate?.isListed;
     await this.until(
       () => revision() !== modRevision || removedAt() !== removal || isUnlisted(),
@@ -424,6 +441,20 @@ export class ScheduleRunner {
       signal: this.closed,
       timeoutMs: writeTimeoutMs,
     });
+  }
+
+  private untilClosed<Result>(promise: Promise<Result>): Promise<Result> {
+    const options = { signal: this.closed, timeoutMs: Number.POSITIVE_INFINITY };
+    return within(this.deps.coordinator.caller, promise, "", options);
+  }
+
+  private announceWritten(isWritten: (run: PastRun) => boolean): void {
+    const written = this.unannounced.filter(isWritten);
+    this.unannounced = this.unannounced.filter((run) => !written.includes(run));
+    for (const run of written.toReversed()) {
+      if (run.status === "skipped") this.deps.report(skippedError(this.deps.subject, run));
+      this.announce(run);
+    }
   }
 
   /** Passes on a run that has succeeded or failed here, or another one that this replica has recorded. */
@@ -509,4 +540,14 @@ export class ScheduleRunner {
     if (kind !== this.reported) this.deps.report(error);
     this.reported = kind;
   }
+}
+
+function skippedError(subject: string, { slot, detail }: PastRun): ClientError {
+  return new ClientError(
+    "skipped",
+    `${subject} skipped the slot ${new Date(slot).toISOString()}: ${detail}`,
+    {
+      remedy: "call runNow() if the work is still needed",
+    },
+  );
 }

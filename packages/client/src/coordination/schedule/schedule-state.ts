@@ -62,13 +62,17 @@ export type ScheduleRun = {
 /** When a schedule runs. `cron` is an expression, an interval such as `@every 90m`, or a date after {@link datePrefix}. */
 export type Timing = { readonly cron: string; readonly timezone: string };
 
+/** The slots in `[next, until]` of a timing that was replaced after they had become due. */
+export type Backlog = Timing &
+  Pick<ScheduleState, "timedAt" | "argument"> & { readonly next: number; readonly until: number };
+
 /**
  * Format 1, of declared and of stored schedules. Every change is a compare-and-swap of the whole record. Replicas keep the fields that they do not know, as
  * those of release 557648e do with the optional ones.
  */
 export type ScheduleState = Timing & {
   readonly version: 1;
-  /** Every slot up to this time is claimed or skipped. It never decreases. */
+  /** Every slot up to this time is claimed, skipped or in the backlog. It never decreases. */
   readonly cursor: number;
   /** The first slot after the cursor, for readers without a cron library. */
   readonly next: number | null;
@@ -87,6 +91,10 @@ export type ScheduleState = Timing & {
   readonly override?: Timing & { readonly declared: Timing };
   /** When `set` or `reschedule` gave the record its timing. Writes that were lost before then include no claim of its slots. */
   readonly timedAt?: number;
+  /** Oldest first. Replicas of 0.6.0 keep it, and leave its slots to the others. */
+  readonly backlog?: readonly Backlog[];
+  /** The time that was last read from or written to {@link finishedFolder}. Replicas of 0.6.0 do neither. */
+  readonly remembered?: number;
   /** The handler of a stored schedule, and the JSON value that it gets. */
   readonly handler?: string;
   readonly argument?: unknown;
@@ -107,6 +115,11 @@ export const candidateVersion = 2;
 
 /** How long the key `removed` stays, for the replicas that are out of contact. */
 export const removalTtlSeconds = 86_400;
+
+/** After the prefix, the start of the keys that `finished-names.ts` describes. */
+export const finishedFolder = "finished-schedule/";
+/** The guarantees assume that wall clocks agree within this time. */
+export const clockAgreementMs = 30_000;
 
 /** The names of a schedule's keys, after `PREFIX schedule/NAME/` or `PREFIX stored-schedule/NAME/`. */
 export const scheduleKeys = {
@@ -156,7 +169,29 @@ export function isSameTiming(one: Timing, other: Timing): boolean {
 export function isFinished(state: ScheduleState): boolean {
   const { next, active, request, override } = state;
   const isSingle = dateOf(state) !== null && dateOf(override?.declared ?? state) !== null;
-  return isSingle && next === null && active.length === 0 && request?.isClaimed !== false;
+  const isIdle = active.length === 0 && request?.isClaimed !== false && state.backlog === undefined;
+  return isSingle && next === null && isIdle;
+}
+
+/** Whether a finished date still needs the write that remembers it and makes its record expire. `lease` is the record's. */
+export function mustRetire(state: ScheduleState, lease: bigint): boolean {
+  return isFinished(state) && (lease === 0n || state.remembered !== state.cursor);
+}
+
+/** The first slot that is neither claimed nor skipped. */
+export function nextSlotOf({ backlog, next }: Pick<ScheduleState, "backlog" | "next">): number | null {
+  return backlog?.[0]?.next ?? next;
+}
+
+/** Format 1 of a key in {@link finishedFolder}. The texts sort in the order of their times, so the store can compare them. */
+export function formatFinished(untilMs: number): string {
+  return JSON.stringify({ version: 1, until: new Date(untilMs).toISOString() });
+}
+
+/** Reverses {@link formatFinished}. Returns null for a text that is damaged or has a later format. */
+export function parseFinished(text: string): number | null {
+  const untilMs = Date.parse(/^\{"version":1,"until":"([^"]+)"/.exec(text)?.[1] ?? "");
+  return Number.isNaN(untilMs) ? null : untilMs;
 }
 
 /** Adds an entry to the history. */
@@ -228,6 +263,7 @@ export function parseState(text: string): ScheduleState | null {
       (override === undefined || [override, override.declared].every(isTiming)) &&
       (state.handler === undefined || (typeof state.handler === "string" && isTiming(state))) &&
       isTime(state.cursor) &&
+      (state.backlog ?? []).every((each) => isTiming(each) && [each.next, each.until].every(isTime)) &&
       (state.request === undefined || isTime(state.request.slot));
     return isValid && state.active.every(isRun) && state.history.every(isRun) ? state : null;
   } catch {

@@ -6,6 +6,7 @@ import { ClientError } from "../../client-error.ts";
 import type { KeyValue } from "../../keys/key-value.ts";
 import {
   type ActiveRun,
+  nextSlotOf,
   parseState,
   type ScheduleRun,
   type ScheduleState,
@@ -70,7 +71,8 @@ export function infoOf(
   keys: ScheduleKeys,
   replicas: number,
 ): ScheduleInfo {
-  const { cron, timezone, next, isPaused = false, history, handler, argument = null } = state;
+  const { cron, timezone, isPaused = false, history, handler, argument = null } = state;
+  const next = nextSlotOf(state);
   const active = state.active.toReversed();
   const started = (run: ActiveRun): ScheduleRun => {
     const status = keys.has(scheduleKeys.claim(run)) ? "running" : "lost";

@@ -9,7 +9,7 @@ import { Declaration } from "./declaration.ts";
 import type { Job } from "./local-run.ts";
 import { optionNames, readSettings, readTiming, type ScheduleOptions } from "./schedule-options.ts";
 import { ScheduleRecord } from "./schedule-record.ts";
-import { toRun } from "./schedule-state.ts";
+import { nextSlotOf, toRun } from "./schedule-state.ts";
 import type { ScheduleKeys, ScheduleStatus } from "./schedule-status.ts";
 import type { ScheduleTime } from "./timing.ts";
 
@@ -57,7 +57,7 @@ export class Schedule implements AsyncDisposable {
       .filter(({ lease }) => lease !== null)
       .toReversed()
       .map((run) => ({ ...run, status: "running", endedAt: null, detail: "" }) as const);
-    const next = this.declaration.rulesFor(state).slots.next(cursor);
+    const next = nextSlotOf({ ...state, next: this.declaration.rulesFor(state).slots.next(cursor) });
     return {
       next: next === null ? null : new Date(next),
       isPaused,
@@ -83,8 +83,8 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Ends a pause. The slots of the pause count as missed, so with `missed: "all"` each of them runs. Throws ClientError `no-quorum`,
-   * `busy` or `closed`.
+   * Ends a pause. The slots of the pause are skipped, except with `missed: "all"` and for a single date. Throws ClientError
+   * `no-quorum`, `busy` or `closed`.
    */
   resume(): Promise<void> {
     return this.record.setPaused(false);

@@ -13,6 +13,7 @@ import { explain } from "../errors.ts";
 import { encodeSmallJson } from "../json-value.ts";
 import { escapeName, unescapeName } from "../key-layout.ts";
 import { Declaration } from "./declaration.ts";
+import { pastDateError } from "./finished-names.ts";
 import { withReschedule } from "./schedule-changes.ts";
 import { recordOf, ScheduleControl } from "./schedule-control.ts";
 import { ScheduleHandler, type StoredJob } from "./schedule-handler.ts";
@@ -61,8 +62,8 @@ export class Schedules {
     const infos: ScheduleInfo[] = [];
     for (const name of Declaration.names(coordinator)) {
       const state = Declaration.running(coordinator, name).at(-1)?.initialState;
-      const isStored = declared.get(escapeName(name))?.has(scheduleKeys.state) === true;
-      if (state !== undefined && !isStored) infos.push(infoOf(name, state, new Map(), 0));
+      const hasRecord = [declared, stored].some((all) => all.get(escapeName(name))?.has(scheduleKeys.state));
+      if (state !== undefined && !hasRecord) infos.push(infoOf(name, state, new Map(), 0));
     }
     for (const all of [declared, stored])
       for (const [escaped, keys] of all) {
@@ -86,10 +87,10 @@ export class Schedules {
 
   /**
    * Stores a schedule that a handler runs until it is removed, or changes the times and the argument of the one with this name. It
-   * needs no declaration after a restart. A new schedule whose date is past runs at once. Setting a finished date again does not
-   * repeat it while its record is in the store. A cluster can have 20,000 stored schedules.
+   * needs no declaration after a restart. A new schedule whose date is past runs at once. Setting a date that has run does
+   * nothing, even after its removal. A cluster can have 20,000 stored schedules.
    * @throws {ClientError} `busy` at the limit; `already-exists` if the name is declared or has another handler; `too-large`, `invalid`,
-   * `no-quorum` or `closed`; `failed-precondition` for a date before the schedule's last slot, or before it became recurring.
+   * `no-quorum` or `closed`; `failed-precondition` for a change to a past date, or a date that may have run under this name.
    */
   async set(name: string, when: ScheduleTime, options: StoredScheduleOptions): Promise<void> {
     const { coordinator } = this;
@@ -103,8 +104,9 @@ export class Schedules {
     );
     const timing = readTiming(when, options.timezone);
     const slots = slotsOf(coordinator, timing);
+    // The time of the call, so that `new Date()` is not past after a slow read.
+    const nowMs = coordinator.wallMs();
     await record.change(async (found) => {
-      const nowMs = coordinator.wallMs();
       if (found.keys.has(scheduleKeys.state) || Declaration.running(coordinator, name).length > 0) {
         const before = record.stateOf(found);
         if (before.handler !== handler) throw takenError(subject, before);
@@ -113,7 +115,14 @@ export class Schedules {
           ? null
           : { result: null };
       }
-      const cursor = dateOf(timing) === null ? nowMs : 0;
+      const { history } = found;
+      if (history === undefined)
+        throw explain(new ClientError("permission-denied", "permission denied"), subject);
+      const dateMs = dateOf(timing);
+      if (dateMs === history.finishedMs) return { result: null };
+      const error = dateMs === null ? null : pastDateError(subject, dateMs, history);
+      if (error !== null) throw error;
+      const cursor = Math.max(dateMs === null ? nowMs : 0, history.finishedMs);
       const state: ScheduleState = {
         version: 1,
         ...timing,
@@ -122,6 +131,7 @@ export class Schedules {
         active: [],
         history: [],
         timedAt: nowMs,
+        remembered: history.finishedMs,
         handler,
         argument,
       };
