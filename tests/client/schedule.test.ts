@@ -73,16 +73,23 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
   }
 
   test("a daily run on three replicas costs two log entries, also after its replica has stopped", async (context) => {
-    const { time, replicas, entries, untilListed, statuses } = await setUp(context, true);
+    const { time, replicas, observer, url, entries, untilListed, statuses } = await setUp(context, true);
     let ran: Schedule | undefined;
     for (const client of replicas) {
       const schedule: Schedule = client.schedule("cost", daily, () => (ran = schedule));
     }
     await untilListed("cost", 3);
+    // After a few seconds, the leader logs a checkpoint of each lease that has not been renewed yet.
+    for (const id of await observer.leaseIds())
+      await (await fetch(`${url}/v3/lease/keepalive`, { method: "POST", body: `{"ID":"${id}"}` })).text();
     for (const day of [0, 1, 2]) {
       if (day === 2) await ran?.stop();
-      // Each replica's watch shares its connection, and so has caught up.
-      for (const client of replicas) await client.put("barrier", "");
+      // A replica lists a new schedule only when its watch has caught up, and so knows its rank. A response can overtake the watch.
+      for (const client of replicas) {
+        const name = `barrier-${day}-${client.coordination.replica}`;
+        client.schedule(name, "0 2 1 6 *", () => undefined);
+        await untilListed(name, 1);
+      }
       const before = await entries();
       time.wallMs = firstSlotMs + day * dayMs;
       await until(async () => (await statuses("cost")).length > day);
@@ -233,11 +240,11 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     const { time, replicas, open, statuses } = await setUp(context);
     const slots: number[] = [];
     const job = ({ slot }: JobContext) => slots.push(slot.getTime());
-    const [first] = replicas.map((client) => client.schedule("paused", daily, job, { missed: "latest" }));
+    const [first] = replicas.map((client) => client.schedule("paused", daily, job, { missed: "all" }));
     await first?.pause();
     await replicas[0]?.close();
     time.wallMs = firstSlotMs + 5;
-    const schedule = (await open("later")).schedule("paused", daily, job, { missed: "latest" });
+    const schedule = (await open("later")).schedule("paused", daily, job, { missed: "all" });
     const requested = await schedule.runNow();
     await until(async () => (await statuses("paused")).length > 0);
     const { isPaused, next } = await schedule.status();
@@ -286,7 +293,7 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
       const client = await open(replica, {
         coordination: { onRun: (name, { status }) => seen.push(`${name} ${status}`) },
       });
-      client.schedule("seen", daily, job, { onError: () => undefined });
+      client.schedule("seen", daily, job, { missed: "skip", onError: () => undefined });
     }
     await untilListed("seen", 2);
     for (const [index, offsetMs] of [0, dayMs, 2 * dayMs + hourMs].entries()) {
@@ -387,6 +394,29 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     await until(() => runs === 1);
     await schedule.runNow().catch(() => undefined);
     assert.equal(await closed.promise, true);
+  });
+
+  test("a job's close does not wait for another run that has used up its time to stop", async (context) => {
+    const client = await (await setUp(context)).open("job");
+    const [isClosing, closed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    let runs = 0;
+    const job = async ({ signal }: JobContext): Promise<void> => {
+      if (++runs === 1) return new Promise(() => undefined);
+      isClosing.resolve();
+      await once(signal, "abort");
+      await client.close();
+      closed.resolve();
+    };
+    const schedule = client.schedule("late", daily, job, {
+      overlap: "allow",
+      stopTimeoutMs: 0,
+      onError() {},
+    });
+    await schedule.runNow();
+    await until(() => runs === 1);
+    await schedule.runNow();
+    await isClosing.promise;
+    await Promise.all([client.close(), closed.promise]);
   });
 
   test("a stop from outside waits for a job that has stopped its own schedule, and so does another job", async (context) => {
