@@ -29,6 +29,8 @@ type Entry = {
   readonly value: unknown;
   isAcknowledged: boolean;
   untilRevision: number;
+  /** The latest time, by the caller's clock, of a change of times that may have met it. */
+  untilWallMs: number;
 };
 
 const unknownRevision = Number.POSITIVE_INFINITY;
@@ -54,8 +56,12 @@ export class ScheduleLedger {
       ({ property, isAcknowledged }) => isAcknowledged && property in values,
     );
     const added = this.add(values);
+    const ended = new Set(this.entries.filter(({ untilRevision }) => untilRevision !== unknownRevision));
     replica.note(`calls ${subject} ${JSON.stringify(values)}`);
     const outcome = await replica.attempt(subject, call(), codes);
+    if ("cron" in values && outcome.kind !== "refused")
+      for (const entry of this.entries.filter((each) => !ended.has(each)))
+        entry.untilWallMs = Math.max(entry.untilWallMs, replica.highestWallMs);
     if (outcome.kind === "refused") for (const entry of added) entry.untilRevision = 0;
     if (outcome.kind !== "ok") return { outcome, revision: unknownRevision };
     for (const entry of added) entry.isAcknowledged = true;
@@ -72,6 +78,16 @@ export class ScheduleLedger {
     return possibleOf(this.entries.filter(({ untilRevision }) => untilRevision >= revision));
   }
 
+  /** Like {@link at}, with the values that were replaced only after this slot had become due. */
+  sinceWall(revision: number, slotMs: number): Possible {
+    return possibleOf(
+      this.entries.filter(
+        ({ untilRevision, untilWallMs }) =>
+          untilRevision >= revision || (untilRevision > 0 && untilWallMs >= slotMs),
+      ),
+    );
+  }
+
   /** Makes a read, and adds the values that it may have met. */
   async during<Value>(read: () => Promise<Value>): Promise<readonly [Value, Possible]> {
     const ended = new Set(this.entries.filter(({ untilRevision }) => untilRevision !== unknownRevision));
@@ -81,7 +97,7 @@ export class ScheduleLedger {
 
   private add(values: Partial<Properties>): readonly Entry[] {
     const added = Object.entries(values).map(([property, value]) => ({
-      ...{ property, value, isAcknowledged: false, untilRevision: unknownRevision },
+      ...{ property, value, isAcknowledged: false, untilRevision: unknownRevision, untilWallMs: 0 },
     }));
     this.entries.push(...added);
     return added;

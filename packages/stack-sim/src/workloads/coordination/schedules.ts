@@ -39,6 +39,8 @@ export class ScheduleUsers implements PrimitiveUsers {
   private resumeCalls = 0;
   /** The first slot that was not claimed when the schedule was known to be paused; null if it may be running. */
   private pausedFromMs: number | null = null;
+  /** The slots of pauses that are known to have covered them, as `[from, until]`. */
+  private readonly pauses: (readonly [number, number])[] = [];
   private readonly schedules = new Map<Replica, Schedule>();
 
   constructor(round: Round, name: string, timetable: Timetable) {
@@ -134,11 +136,15 @@ export class ScheduleUsers implements PrimitiveUsers {
   }
 
   private async resume(replica: Replica, schedule: Schedule): Promise<void> {
+    const { pausedFromMs } = this;
+    const [untilMs, calls] = [replica.wallMs(), ++this.resumeCalls];
     this.pausedFromMs = null;
-    this.resumeCalls++;
     this.resumesInDoubt++;
     const { kind } = await replica.attempt(`resume of ${this.name}`, schedule.resume(), ["busy", "closed"]);
     if (kind === "ok") this.resumesInDoubt--;
+    // Another call, or a clock that was set back, may have ended the pause at an earlier time.
+    const isOwn = kind === "ok" && calls === this.resumeCalls && replica.wallMs() >= untilMs;
+    if (isOwn && pausedFromMs !== null) this.pauses.push([pausedFromMs, untilMs]);
   }
 
   async checkHealed(replicas: readonly Replica[]): Promise<void> {
@@ -198,6 +204,10 @@ export class ScheduleUsers implements PrimitiveUsers {
       if (attempt === 1 && slot.getTime() > replica.highestWallMs)
         fail("XP5", "before its clock has reached that time");
       if (slot.getTime() >= (this.pausedFromMs ?? Number.POSITIVE_INFINITY)) fail("XP18", "during a pause");
+      const wasPaused = this.pauses.some(
+        ([from, until]) => slot.getTime() >= from && slot.getTime() <= until,
+      );
+      if (wasPaused && this.options.missed !== "all") fail("XP18", "which a pause has covered");
     }
     attempts.set(run, replica.name);
     this.isStored = true;

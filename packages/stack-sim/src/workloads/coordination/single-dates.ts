@@ -1,5 +1,6 @@
 /**
- * One date that every replica declares again and again, and dates that replicas store for a handler and at times postpone.
+ * One date that every replica declares again and again, and dates that replicas store for a handler and at times postpone, remove or
+ * store again.
  */
 
 import type { JobContext, ScheduleHandlerOptions } from "@quorate/client";
@@ -26,6 +27,10 @@ export class SingleDateUsers implements PrimitiveUsers {
   /** Whether a replica has reported that it declares the date too late. */
   private wasRejected = false;
   private stored = 0;
+  /** The names whose runs a removal may have canceled. */
+  private readonly removed = new Set<string>();
+  /** The stored dates that have run to their end. */
+  private readonly finished: { readonly name: string; readonly dateMs: number }[] = [];
 
   constructor(round: Round, wall: WallTime) {
     const { random } = round;
@@ -42,7 +47,10 @@ export class SingleDateUsers implements PrimitiveUsers {
   async use(replica: Replica): Promise<void> {
     const { random } = this.round;
     await this.restart(replica);
-    await replica.repeat(3000, () => (random.chance(400_000) ? this.restart(replica) : this.store(replica)));
+    await replica.repeat(3000, async () => {
+      await (random.chance(400_000) ? this.restart(replica) : this.store(replica));
+      if (replica.isBusy && random.chance(500_000)) await this.storeAgain(replica);
+    });
   }
 
   async checkHealed(replicas: readonly Replica[]): Promise<void> {
@@ -59,7 +67,9 @@ export class SingleDateUsers implements PrimitiveUsers {
     await untilHealed(round, "XP54", async () => {
       const [own = [], stored = []] = await Promise.all(prefixes.map(recordsOf));
       if (own.length > 0 || !this.wasRejected) owed.add(declared);
-      const missed = [...owed].find((run) => !completed.has(run));
+      const missed = [...owed].find(
+        (run) => !completed.has(run) && !this.removed.has(run.split(" ")[0] ?? ""),
+      );
       if (missed !== undefined && this.options.delivery === "at-least-once")
         return `${missed} is not completed`;
       const kept = [...own, ...stored].find(({ lease }) => lease === 0n);
@@ -73,6 +83,7 @@ export class SingleDateUsers implements PrimitiveUsers {
         if (round.nowMs > deadlineMs) round.fail("XP54", `a finished date is still stored under ${prefix}`);
       round.mark("finished dates expired");
       await Promise.all(replicas.map((replica) => this.restart(replica)));
+      await this.storeAgain(round.random.pick(replicas));
       await round.sleep(1500);
     }
   }
@@ -110,7 +121,8 @@ export class SingleDateUsers implements PrimitiveUsers {
       const run = runOf(name, dateMs);
       this.allowed.add(run);
       const set = replica.client.schedules.set(name, new Date(dateMs), { handler, argument: name });
-      if ((await replica.attempt(`set of ${run}`, set, ["busy"])).kind !== "ok") return;
+      if ((await replica.attempt(`set of ${run}`, set, ["busy", "failed-precondition"])).kind !== "ok")
+        return;
       this.owed.add(run);
       if (random.chance(600_000)) return;
       await replica.think(random.below(1500));
@@ -118,6 +130,22 @@ export class SingleDateUsers implements PrimitiveUsers {
       this.owed.delete(run);
       dateMs += 1000;
     }
+  }
+
+  /** Stores a date that has run once more, at times after removing it. */
+  private async storeAgain(replica: Replica): Promise<void> {
+    const { round, finished } = this;
+    if (finished.length === 0) return;
+    const { name, dateMs } = round.random.pick(finished);
+    const { schedules } = replica.client;
+    if (round.random.chance(600_000)) {
+      this.removed.add(name);
+      await replica.attempt(`removal of ${name}`, schedules.get(name).remove(), ["busy"]);
+    }
+    if (replica.hasEnded) return;
+    const set = schedules.set(name, new Date(dateMs), { handler, argument: name });
+    await replica.attempt(`repeated set of ${name}`, set, ["busy", "failed-precondition"]);
+    round.mark("finished date stored again");
   }
 
   private async run(
@@ -143,7 +171,7 @@ export class SingleDateUsers implements PrimitiveUsers {
     if (argument !== name) fail("XP50", `with the argument ${JSON.stringify(argument)}`);
     const works = this.works.get(name) ?? new WorkLedger(round, `the schedule ${name}`);
     this.works.set(name, works);
-    works.begin(work);
+    works.begin(work, 1, () => this.removed.has(name));
     this.attempts.add(id);
     this.owed.add(run);
     const isTroubled = round.isActive && attempt <= 2;
@@ -152,6 +180,7 @@ export class SingleDateUsers implements PrimitiveUsers {
     if (signal.aborted) return;
     if (isTroubled && round.random.chance(200_000)) throw new TaskFailure();
     this.completed.add(run);
+    if (name !== declaredName) this.finished.push({ name, dateMs: slot.getTime() });
   }
 }
 

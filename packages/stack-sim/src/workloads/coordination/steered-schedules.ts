@@ -296,12 +296,15 @@ export class SteeredScheduleUsers implements PrimitiveUsers {
     if (token > declaration.removedAt || (this.isStored && !possible("exists").includes(true)))
       fail("XP52", "after its removal");
     const wasSet = typeof argument === "number" && argument >= 1 && argument <= this.setCalls;
-    if (this.isStored && !(attempt === 1 ? possible("argument").includes(argument) : wasSet))
+    // A slot that was due at a change keeps its times and its argument.
+    const possibleAtSlot = this.ledger.sinceWall(token, slotMs);
+    if (this.isStored && !(attempt === 1 ? possibleAtSlot("argument").includes(argument) : wasSet))
       fail("XP50", `with the argument ${JSON.stringify(argument)}`);
     if (attempt > 1 && this.options.delivery === "at-most-once") fail("XP4", "despite at-most-once");
     for (const other of attempts) {
-      // A schedule that is created again knows nothing of its former runs.
-      const mayBeFormer = this.removals.some(({ revision }) => revision > Math.min(token, other.token));
+      // A schedule that is created again knows its former slots, but not its requests.
+      const mayBeFormer =
+        slotMs % 1000 !== 0 && this.removals.some(({ revision }) => revision > Math.min(token, other.token));
       if (other.slotMs !== slotMs || (mayBeFormer && other.token !== token)) continue;
       if (other.attempt === attempt) fail("XP4", "which has run");
       if (other.argument !== argument) fail("XP50", "with another argument than its earlier attempt");
@@ -314,8 +317,9 @@ export class SteeredScheduleUsers implements PrimitiveUsers {
       const requested = new Set(attempts.map((each) => each.slotMs).filter((atMs) => atMs % 1000 !== 0));
       if (requested.size > this.requestCalls) fail("XP19", "without a request");
     } else if (attempt === 1) {
-      if (!this.timings.some((timing) => possible("cron").includes(timing.cron) && timing.isSlot(slotMs)))
-        fail("XP50", `which is no slot of ${possible("cron").join(" or ")}`);
+      const crons = possibleAtSlot("cron");
+      if (!this.timings.some((timing) => crons.includes(timing.cron) && timing.isSlot(slotMs)))
+        fail("XP50", `which is no slot of ${crons.join(" or ")}`);
       if (slotMs > replica.highestWallMs) fail("XP5", "before its clock has reached that time");
       if (!possible("isPaused").includes(false)) fail("XP18", "during a pause");
     }

@@ -47,7 +47,7 @@ export function drawJobLimits(round: Round): { stopTimeoutMs?: number; timeoutMs
 
 /** The errors that a schedule with these limits may report. */
 export function jobCodes({ timeoutMs }: Pick<Terms, "timeoutMs">): readonly ClientErrorCode[] {
-  return timeoutMs === undefined ? ["lost", "closed"] : ["lost", "closed", "timeout"];
+  return timeoutMs === undefined ? ["lost", "closed", "skipped"] : ["lost", "closed", "skipped", "timeout"];
 }
 
 export class Work<Host extends WorkHost = WorkHost> {
