@@ -14,7 +14,7 @@ export type Duration = { readonly [Unit in keyof typeof unitsMs]?: number };
 
 /** When a task runs, and how long a run may take. */
 export type TaskSchedule = {
-  readonly frequency: { readonly cron: string } | Duration;
+  readonly frequency: { readonly cron: string } | { readonly trigger: "manual" } | Duration;
   readonly timeout: Duration;
 };
 
@@ -45,7 +45,12 @@ export class QuorateScheduler {
   /** Every replica that can run the task makes this call. A run that is due during another starts after it. */
   async scheduleTask({ id, fn, signal, frequency, timeout }: TaskSchedule & Task): Promise<void> {
     if (signal?.aborted) return;
-    const when = "cron" in frequency ? frequency.cron : { everyMs: msOf(frequency) };
+    const when =
+      "cron" in frequency
+        ? frequency.cron
+        : "trigger" in frequency
+          ? "@manual"
+          : { everyMs: msOf(frequency) };
     const options = { timeoutMs: msOf(timeout), overlap: "wait", missed: "latest" } as const;
     const schedule = this.cluster.schedule(this.prefix + id, when, (run) => fn(run.signal), options);
     signal?.addEventListener("abort", () => void schedule.stop(), { once: true });

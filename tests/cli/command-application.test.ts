@@ -122,7 +122,18 @@ suite("schedule", { timeout: 60_000 }, () => {
       ...{ name: "report", cron: "@at 2999-01-01T00:00:00.000Z", timezone: "Asia/Tokyo" },
       ...{ isPaused: false, next: "2999-01-01T00:00:00.000Z" },
     });
+    assert.equal(
+      (await reschedule("@manual")).stdout,
+      "Rescheduled report to @manual; it runs only on request\n",
+    );
+    assert.match((await run("schedule", "list")).stdout, /^report +@manual +- /m);
+    assert.match(
+      (await reschedule("@every 7d from 2999-01-07T09:00+01:00")).stdout,
+      /next slot is 2999-01-07T08:00:00Z\n$/,
+    );
     for (const [args, code, message] of [
+      [["0 0 9 ? * 2"], 128, /TUE in cron, and MON in Quartz/],
+      [["@every 1d", "--timezone=Asia/Tokyo"], 128, /two readings/],
       [[], 128, /its times in quotes/],
       [["@every", "90m"], 128, /its times in quotes/],
       [["often"], 128, /"often" is not a cron expression/],
@@ -137,6 +148,26 @@ suite("schedule", { timeout: 60_000 }, () => {
     assert.equal((await schedule.status()).next?.getUTCFullYear(), 2999);
     await reschedule("@every 1s");
     await ran.promise;
+  });
+
+  test("warns of a stored schedule whose times have two readings", async (context) => {
+    const { cluster, run } = await alone(context);
+    const record = {
+      version: 1,
+      cron: "0 9 */1 * 5",
+      timezone: "UTC",
+      cursor: 0,
+      next: 0,
+      active: [],
+      history: [],
+      handler: "mail",
+    };
+    await cluster.put("/quorate/stored-schedule/old/state", JSON.stringify(record));
+    for (const args of [[], ["old"]])
+      assert.match(
+        (await run("schedule", "list", ...args)).stderr,
+        /^Warning: old: .*0 9 \*\/1 \* 5.* has two readings/,
+      );
   });
 
   test("removes a declared schedule and a damaged record", async (context) => {

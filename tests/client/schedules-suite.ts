@@ -312,6 +312,66 @@ export function schedulesSuite({ replicas, connect }: CoordinationBackend): void
       );
     });
 
+    test("a declared and a stored interval begin at startAt", async (context) => {
+      const [worker] = await workers(context);
+      // An odd second, which is no multiple of the interval.
+      const startMs = Math.ceil(Date.now() / 2_000) * 2_000 + 5_000;
+      const when = { everyMs: 2_000, startAt: new Date(startMs) };
+      const slots: [number[], number[]] = [[], []];
+      const options = { missed: "all", overlap: "wait" } as const;
+      worker.schedule("start/declared", when, ({ slot }) => slots[0].push(slot.getTime()), options);
+      worker.schedules.handle("start", ({ slot }) => slots[1].push(slot.getTime()), options);
+      await worker.schedules.set("start/stored", when, { handler: "start" });
+      await until(() => slots.every(({ length }) => length >= 2));
+      for (const each of slots) assert.deepEqual(each.slice(0, 2), [startMs, startMs + 2_000]);
+    });
+
+    test("a declared and a stored schedule on request have no next slot, and run once for each request", async (context) => {
+      const [worker] = await workers(context);
+      worker.schedule("manual/declared", "@manual", ignore);
+      worker.schedules.handle("manual", ignore);
+      await worker.schedules.set("manual/stored", "@manual", { handler: "manual" });
+      for (const name of ["manual/declared", "manual/stored"]) {
+        await untilReplicas(name, 1);
+        for (const expected of ["succeeded", "succeeded,succeeded"]) {
+          await control(name).runNow();
+          await until(async () => String(await statuses(name)) === expected);
+        }
+        const { cron, next } = await control(name).status();
+        assert.deepEqual([cron, next], ["@manual", null]);
+      }
+    });
+
+    test("the result of schedule changes, cancels and removes the schedule on another replica", async (context) => {
+      const [worker, other = assert.fail()] = await workers(context, 2);
+      const { job, started } = hanging();
+      const own = worker.schedule("own", "@manual", job, { onError: ignore });
+      other.schedule("own", "@manual", job, { onError: ignore });
+      await untilReplicas("own", 2);
+      await own.stop();
+      await own.reschedule(everySecond);
+      const first = await started();
+      assert.equal(await own.cancel(), true);
+      const second = await started(2);
+      assert.equal(await own.remove(), true);
+      await until(() => second.signal.aborted);
+      assert.equal(first.signal.aborted, true);
+      await assert.rejects(own.cancel(), { code: "not-found" });
+    });
+
+    test("reschedule at once after a declaration with new times outlasts that declaration's first write", async (context) => {
+      const [worker] = await workers(context);
+      const earlier = worker.schedule("redeclared", yearly, ignore);
+      await untilReplicas("redeclared", 1);
+      await earlier.stop();
+      const schedule = worker.schedule("redeclared", "0 3 1 1 *", ignore, { timezone: "Asia/Tokyo" });
+      await schedule.reschedule("0 4 1 1 *");
+      await schedule.runNow();
+      await until(async () => (await statuses("redeclared")).includes("succeeded"));
+      const { cron, timezone } = await control("redeclared").status();
+      assert.deepEqual([cron, timezone], ["0 4 1 1 *", "Asia/Tokyo"]);
+    });
+
     test("bad arguments of schedules name the remedy, and change nothing", async (context) => {
       const [worker] = await workers(context);
       const { schedules } = worker;
@@ -330,6 +390,13 @@ export function schedulesSuite({ replicas, connect }: CoordinationBackend): void
         [() => worker.schedule("x", "2030-01-31T12:00:00Z", ignore), "invalid", /pass a Date/],
         [() => worker.schedule("x", "@at 2030-01-31T12:00", ignore), "invalid", /with a time zone/],
         [() => worker.schedule("x", "@every 5 minutes", ignore), "invalid", /@every 1h30m/],
+        [() => worker.schedule("x", "0 0 9 ? * 2", ignore), "invalid", /two readings/],
+        [() => schedules.set("x", yearly, { handler, timezone: "EST" }), "invalid", /two readings/],
+        [
+          () => schedules.get("bad/stored").reschedule(everySecond, { timezone: "Asia/Tokyo" }),
+          "invalid",
+          /two readings/,
+        ],
         [() => schedules.get(""), "invalid", /name of a schedule/],
         [() => schedules.handle("", ignore), "invalid", /name of a handler/],
         [() => schedules.handle("x", null as never), "invalid", /must be a function/],

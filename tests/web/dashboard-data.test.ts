@@ -273,6 +273,12 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
       await browser.sees(/Next run/, "dialog");
       await submitAndClose("Change");
       assert.match((await schedule.status()).next?.toJSON() ?? "", /-01-01T00:00:00/);
+      await typeTimes("report", "0 0 9 ? * 2");
+      await browser.sees(/TUE in cron, and MON in Quartz/, "dialog");
+      await browser.type("dialog [name=when]", "@manual");
+      assert.doesNotMatch(await browser.sees(/runs only on request/, "dialog"), /time zone/);
+      await submitAndClose("Change");
+      await sees("Schedules", /on request\s+@manual\n/);
       await typeTimes("report", "@at 2999-01-01T01:00:00+01:00");
       await submitAndClose("Change");
       await sees("Schedules", /@at 2999-01-01T00:00:00.000Z\n/);
@@ -304,6 +310,14 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
         assert.doesNotMatch(text, /damaged/);
         await act("Pause", "once");
         assert.equal(await leaseOf(), lease);
+        const oldReplica = "/quorate/stored-schedule/mail/candidate/old";
+        await client.put(oldReplica, '{"replica":"old","candidate":"old","version":2}');
+        await typeTimes("once", "@every 7d from 2999-01-07T09:00Z");
+        await submit("Change");
+        await browser.sees(/Nothing was changed: .* release 0.6.0/, "dialog");
+        await client.delete(oldReplica);
+        await submitAndClose("Change");
+        await sees("Stored schedules", /@every 7d from 2999-01-07T09:00:00.000Z/);
         await typeTimes("once", "@every 1h30m");
         await submitAndClose("Change");
         assert.deepEqual(

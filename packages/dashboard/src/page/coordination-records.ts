@@ -11,6 +11,7 @@ import {
   readRequests,
   unescapeName,
 } from "@quorate/client/key-layout";
+import { shownText, warningOf } from "@quorate/client/schedule-changes";
 import {
   type ActiveRun,
   isRequested,
@@ -60,6 +61,8 @@ export type Run = {
 export type Schedule = {
   readonly cron: string;
   readonly timezone: string;
+  /** Names the two readings of the times, if they have two. */
+  readonly warning: string | null;
   readonly nextMs: number | null;
   readonly isPaused: boolean;
   /** The handler of a stored schedule, and its argument as JSON. Each is empty if there is none. */
@@ -117,8 +120,9 @@ export function scheduleOf({ keys }: Group): Schedule | null {
     return { ...runOf(run), status: run.lease === null ? "waiting to retry" : isAlive ? "running" : "lost" };
   };
   return {
-    cron: textOf(state.cron),
+    cron: shownText(textOf(state.cron)),
     timezone: textOf(state.timezone),
+    warning: warningOf(state),
     nextMs: timeOf(state.next),
     isPaused: state.isPaused === true,
     handler: textOf(state.handler),

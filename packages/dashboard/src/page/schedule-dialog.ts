@@ -3,7 +3,7 @@
  */
 
 import { ClientError } from "@quorate/client/error";
-import { parseTiming } from "@quorate/client/schedule-changes";
+import { parseTiming, usesZone } from "@quorate/client/schedule-changes";
 import { errorMessage } from "@quorate/foundation";
 import { type Api, ApiError } from "./api.ts";
 import { nameOfGroup, scheduleOf } from "./coordination-records.ts";
@@ -129,7 +129,7 @@ export class ScheduleDialog {
     const field = (name: "when" | "timezone", label: string): Child =>
       h(
         "label",
-        {},
+        { key: name },
         label,
         h("input", {
           ...{ name, value: draft[name], maxlength: 200, autocomplete: "off", spellcheck: "false" },
@@ -143,9 +143,12 @@ export class ScheduleDialog {
     return h(
       "form",
       { key: "timing" },
-      field("when", "A cron expression, an interval (@every 90m) or a date (@at 2030-01-31T12:00:00Z)"),
-      field("timezone", "The time zone of the expression"),
-      h("p", { role: "status" }, draft.failure === "" && outlookOf(draft, this.deps.nowMs())),
+      field(
+        "when",
+        "A cron expression, an interval (@every 90m, @every 7d from 2030-01-07T09:00Z), a date (@at 2030-01-31T12:00Z) or @manual",
+      ),
+      usesZone(draft.when) && field("timezone", "The time zone of the expression"),
+      h("p", { key: "outlook", role: "status" }, draft.failure === "" && outlookOf(draft, this.deps.nowMs())),
     );
   }
 
@@ -179,7 +182,8 @@ export class ScheduleDialog {
 /** The first slot of the times that the user has typed, or what is wrong with them. */
 function outlookOf({ when, timezone }: Draft, nowMs: number): string {
   try {
-    const nextMs = parseTiming(when, timezone, nowMs).slots.next(nowMs);
+    if (when.trim() === "@manual") return "The job runs only on request.";
+    const nextMs = parseTiming(when, timezone, "UTC", nowMs).slots.next(nowMs);
     return nextMs === null
       ? "These times have no slot in the future."
       : `Next run (local time): ${dayAndTimeText(nextMs)}`;

@@ -2,6 +2,7 @@
  * A schedule's row in the coordination section: its next slot, its runs, how reliable they are, and its buttons.
  */
 
+import { usesZone } from "@quorate/client/schedule-changes";
 import { spanText } from "../assessment.ts";
 import { candidatesOf, nameOfGroup, type Run, scheduleOf } from "./coordination-records.ts";
 import { type Child, h } from "./dom.ts";
@@ -24,7 +25,12 @@ export function scheduleCells(
   const schedule = scheduleOf(group);
   if (schedule === null) return [quiet("The record is damaged, or from a later release."), "", ""];
   const { cron, timezone, nextMs, isPaused, hasRequest, active, history, handler, argument } = schedule;
-  const next = nextMs === null ? "never" : [dayAndTimeText(nextMs), " ", dueText(nextMs - nowMs, active)];
+  const next =
+    cron === "@manual"
+      ? "on request"
+      : nextMs === null
+        ? "never"
+        : [dayAndTimeText(nextMs), " ", dueText(nextMs - nowMs, active)];
   const button = (action: ScheduleAction): Child => {
     const { verb } = scheduleActions[action];
     const label = `${verb}: ${nameOfGroup(group)}`;
@@ -33,7 +39,8 @@ export function scheduleCells(
   return [
     [
       h("p", {}, isPaused ? h("span", { class: "badge" }, "paused") : next),
-      h("p", { class: "quiet" }, h("code", {}, cron), !/^@(?:every|at) /.test(cron) && ` ${timezone}`),
+      h("p", { class: "quiet" }, h("code", {}, cron), usesZone(cron) && ` ${timezone}`),
+      schedule.warning !== null && h("p", {}, levelSign("warning"), ` ${schedule.warning}`),
       handler !== "" &&
         h("p", { class: "quiet" }, `handler ${handler} `, argument !== "" && h("code", {}, argument)),
       handler === "" &&

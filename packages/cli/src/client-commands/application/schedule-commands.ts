@@ -5,6 +5,7 @@
 import type { ClientEvent, ScheduleControl, ScheduleInfo, ScheduleRun, Schedules } from "@quorate/client";
 import type { Command } from "commander";
 import type { Column, RowColour } from "../../terminal/table.ts";
+import { escapeText } from "../../terminal-text.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, defineGroup, rejectExtraArguments } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";
@@ -24,6 +25,7 @@ type RunRow = Pick<ScheduleRun, "attempt" | "replica" | "detail"> & {
 
 type ScheduleRow = Pick<ScheduleInfo, "name" | "cron" | "timezone" | "isPaused" | "replicas"> & {
   readonly next: string | null;
+  readonly warning?: string;
   /** Only a stored schedule has these two. */
   readonly handler?: string;
   readonly argument?: GoJson;
@@ -152,14 +154,16 @@ export function addScheduleCommands(program: Command, io: CommandIo): void {
       const [name] = args;
       if (name === undefined) {
         const rows = (await withSchedules(context, prefix, (schedules) => schedules.list())).map(rowOf);
+        for (const row of rows) warnOfTiming(io, row);
         const hasStored = rows.some(({ handler }) => handler !== undefined);
         const columns = hasStored ? scheduleColumns.toSpliced(1, 0, handlerColumn) : scheduleColumns;
         const whenEmpty = `There are no schedules under ${prefix}schedule/`;
         return showRows(context, { columns, rows, whenEmpty, colourOf, errorColumn: lastErrorColumn });
       }
-      const { runs } = rowOf(await withSchedule(context, prefix, name, (schedule) => schedule.status()));
+      const row = rowOf(await withSchedule(context, prefix, name, (schedule) => schedule.status()));
+      warnOfTiming(io, row);
       showRows(context, {
-        ...{ columns: runColumns, rows: runs, whenEmpty: `The schedule ${name} has not run yet` },
+        ...{ columns: runColumns, rows: row.runs, whenEmpty: `The schedule ${name} has not run yet` },
         errorColumn: detailColumn,
         colourOf: (run) => (hasFailed(run) ? "bad" : null),
       });
@@ -185,11 +189,13 @@ export function addScheduleCommands(program: Command, io: CommandIo): void {
     usage: "<name> <when>",
     summary: "change a schedule's times on all replicas",
     details:
-      "The times are a cron expression, an interval or a single date. A declared schedule keeps the change until a replica starts with other times in its code.",
+      "The times are a cron expression, an interval, a single date, or @manual for a job that runs only on request. A declared schedule keeps the change until a replica starts with other times in its code.",
     examples: [
       'quorate schedule reschedule report "0 3 * * *" --timezone Europe/Paris',
       'quorate schedule reschedule report "@every 90m"',
+      'quorate schedule reschedule report "@every 7d from 2030-01-07T09:00:00+01:00"',
       'quorate schedule reschedule report "@at 2030-01-31T12:00:00Z"',
+      "quorate schedule reschedule report @manual",
     ],
     flags: {
       timezone: text("zone", "the IANA time zone of the expression (default: the schedule's present one)", {
@@ -210,7 +216,9 @@ export function addScheduleCommands(program: Command, io: CommandIo): void {
         const outlook = isPaused
           ? "it is paused"
           : next === null
-            ? "it has no further slot"
+            ? cron === "@manual"
+              ? "it runs only on request"
+              : "it has no further slot"
             : `the next slot is ${seconds(next)}`;
         return {
           lines: [`Rescheduled ${name} to ${timingOf(row)}; ${outlook}`],
@@ -305,6 +313,10 @@ function warnIfUnreadable(io: CommandIo, error: unknown): boolean {
   return name !== null;
 }
 
+function warnOfTiming(io: CommandIo, { name, warning }: ScheduleRow): void {
+  if (warning !== undefined) io.stderr.write(`Warning: ${escapeText(`${name}: ${warning}`)}\n`);
+}
+
 function unknownSchedule(name: string): CommandFailure {
   return new CommandFailure(
     clientExitCode.failure,
@@ -313,7 +325,7 @@ function unknownSchedule(name: string): CommandFailure {
 }
 
 function rowOf(info: ScheduleInfo): ScheduleRow {
-  const { name, isPaused, replicas, handler, runs, retries } = info;
+  const { name, isPaused, replicas, handler, runs, retries, warning } = info;
   const active = [
     ...runs.filter(({ endedAt }) => endedAt === null),
     ...retries.map((run) => ({ ...run, status: "waiting to retry", endedAt: null, detail: "" })),
@@ -321,6 +333,7 @@ function rowOf(info: ScheduleInfo): ScheduleRow {
   return {
     ...{ name, cron: textOf(info.cron), timezone: textOf(info.timezone), isPaused, replicas },
     next: isPaused ? null : timeOf(info.next),
+    ...(warning !== undefined && { warning }),
     ...(handler !== null && { handler, argument: info.argument as GoJson }),
     runs: [...active, ...runs.filter(({ endedAt }) => endedAt !== null)].map(runRowOf),
   };
@@ -335,9 +348,9 @@ function runRowOf(run: Omit<ScheduleRun, "status"> & { readonly status: string }
   };
 }
 
-/** The time zone has no effect on an interval or a date. */
+/** The time zone has an effect only on an expression. */
 function timingOf({ cron, timezone }: ScheduleRow): string {
-  return /^@(?:every|at) /.test(cron) ? cron : `${cron} ${timezone}`;
+  return /^@(?:every|at|manual)\b/.test(cron) ? cron : `${cron} ${timezone}`;
 }
 
 /** Any client can write the record, so its fields may have other types. */

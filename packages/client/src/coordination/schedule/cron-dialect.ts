@@ -2,9 +2,6 @@
  * Translates the forms that node-cron has and Croner lacks: full names, ranges that wrap around, steps beyond the field, and `L-3`.
  */
 
-/** Receives a warning about an expression that is valid, but probably a mistake. */
-export type Warn = (text: string) => void;
-
 /** A part of an expression in Croner's syntax. A schedule has the slots of all its parts. */
 export type CronPart = {
   readonly expression: string;
@@ -13,30 +10,42 @@ export type CronPart = {
 };
 
 /** A field's values are `[first, first + count)`, and its names are in that order. */
-type Field = { readonly first: number; readonly count: number; readonly names?: readonly string[] };
+type Field = {
+  readonly unit: string;
+  readonly first: number;
+  readonly count: number;
+  readonly names?: readonly string[];
+};
 
-const fields: readonly Field[] = [
-  { first: 0, count: 60 },
-  { first: 0, count: 60 },
-  { first: 0, count: 24 },
-  { first: 1, count: 31 },
+/** The fields of an expression with seconds. */
+export const cronFields: readonly Field[] = [
+  { unit: "seconds", first: 0, count: 60 },
+  { unit: "minutes", first: 0, count: 60 },
+  { unit: "hours", first: 0, count: 24 },
+  { unit: "days", first: 1, count: 31 },
   {
+    unit: "months",
     first: 1,
     count: 12,
     names: "january february march april may june july august september october november december".split(" "),
   },
-  { first: 0, count: 7, names: "sunday monday tuesday wednesday thursday friday saturday".split(" ") },
+  {
+    unit: "days",
+    first: 0,
+    count: 7,
+    names: "sunday monday tuesday wednesday thursday friday saturday".split(" "),
+  },
 ];
 const [dayField, weekdayField] = [3, 5];
 const beforeLastPattern = /^L-([1-9]|[12]\d|30|0[1-9])$/i;
 const monthLengths = [28, 29, 30, 31];
 
 /** Leaves whatever it does not recognize for Croner to judge. */
-export function translateCron(expression: string, warn: Warn): readonly CronPart[] {
+export function translateCron(expression: string): readonly CronPart[] {
   const given = expression.trim().split(/\s+/);
   if (given.length < 5) return [{ expression }];
   const lists = (given.length === 5 ? ["0", ...given] : given).map((text, index) =>
-    text.split(",").map((item) => translateItem(item, fields[index], warn)),
+    text.split(",").map((item) => translateItem(item, cronFields[index])),
   );
   const join = (days: readonly (string | number)[], weekdays = lists[weekdayField] ?? []): string =>
     lists
@@ -54,17 +63,12 @@ export function translateCron(expression: string, warn: Warn): readonly CronPart
   return [{ expression: own, daysBeforeLast }, ...rest.map((each) => ({ expression: each }))];
 }
 
-function translateItem(item: string, field: Field | undefined, warn: Warn): string {
+function translateItem(item: string, field: Field | undefined): string {
   if (field === undefined) return item;
   const { first, count, names = [] } = field;
   const short = names.reduce((text, name) => text.replaceAll(new RegExp(name, "gi"), name.slice(0, 3)), item);
   const [, range, longStep] = /^([^/]+)\/(\d{1,9})$/.exec(short) ?? [];
-  if (Number(longStep) > count) {
-    warn(
-      `the step of "${item}" in a cron expression exceeds its field, so only the first value matches; for an interval, use { everyMs }`,
-    );
-    return translateItem(`${range}/${count}`, field, warn);
-  }
+  if (Number(longStep) > count) return translateItem(`${range}/${count}`, field);
   const [, plus = "", from = "", to = "", step = "1"] =
     /^(\+?)(\w{1,3})-(\w{1,3})(?:\/(\d{1,2}))?$/.exec(short) ?? [];
   const valueOf = (text: string): number => {

@@ -23,8 +23,10 @@ import {
   isSameTiming,
   type ScheduleState,
   scheduleKeys,
+  type Timing,
 } from "./schedule-state.ts";
 import type { ScheduleKeys } from "./schedule-status.ts";
+import { warningOf } from "./timing.ts";
 import { writeTimeoutMs } from "./write-batcher.ts";
 
 /** What a declaration consists of. */
@@ -58,6 +60,8 @@ export class Declaration implements ScheduleSource {
   private wasListed = false;
   private hadRecord = false;
   private wasFailing = false;
+  /** The rules whose timing was last checked for a second reading. */
+  private checked: ScheduleRules | null = null;
 
   /** Starts the runner. Throws ClientError `closed`, `busy`. */
   constructor(deps: DeclarationDeps) {
@@ -141,6 +145,16 @@ export class Declaration implements ScheduleSource {
     return this.overriding;
   }
 
+  /** The declared timing, if this declaration is new and has yet to put it in the place of the record's; otherwise null. */
+  pendingTiming(state: ScheduleState): Timing | null {
+    const { cron, timezone } = this.rules;
+    const isPending =
+      !this.wasListed &&
+      state.handler === undefined &&
+      !isSameTiming(state.override?.declared ?? state, this.rules);
+    return isPending ? { cron, timezone } : null;
+  }
+
   get isPrepared(): boolean {
     return this.declaredAt > 0;
   }
@@ -173,6 +187,7 @@ export class Declaration implements ScheduleSource {
     this.wasListed ||= isListed;
     this.hadRecord ||= state !== null;
     const rules = this.rulesFor(state ?? {});
+    if (state !== null && rules.isOverride === true) this.checkOverride(state, rules);
     this.noteHealth(state !== null && (isFailing(state) || isHung(state, rules, coordinator.wallMs())));
     return rules;
   }
@@ -223,6 +238,19 @@ export class Declaration implements ScheduleSource {
     const candidate = await listing.setListed(isListed, runner.closed);
     if (candidate !== null)
       await runner.until(() => candidate.isListed === isListed || !candidate.lease.isHeld(), writeTimeoutMs);
+  }
+
+  private checkOverride(state: ScheduleState, rules: ScheduleRules): void {
+    if (rules === this.checked) return;
+    this.checked = rules;
+    const warning = warningOf({ ...state, cron: rules.cron, timezone: rules.timezone });
+    if (warning === null) return;
+    const { coordinator, settings } = this.deps;
+    coordinator.report(
+      this.subject,
+      new ClientError("invalid", `${this.subject}: ${warning}`),
+      settings.onError,
+    );
   }
 
   private noteHealth(isFailingNow: boolean): void {

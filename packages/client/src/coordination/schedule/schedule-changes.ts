@@ -4,7 +4,6 @@
  */
 
 import { ClientError } from "../../client-error.ts";
-import { checkText } from "../../value-checks.ts";
 import { backlogMax, withTiming } from "./schedule-rules.ts";
 import {
   clockAgreementMs,
@@ -16,7 +15,9 @@ import {
   type Timing,
 } from "./schedule-state.ts";
 import { Slots } from "./slots.ts";
-import { canonicalText } from "./timing.ts";
+import { canonicalText, checkedTiming, usesZone } from "./timing.ts";
+
+export { hasStart, shownText, usesZone, warningOf } from "./timing.ts";
 
 /** A checked timing and its slots. */
 export type NewTiming = { readonly timing: Timing; readonly slots: Slots };
@@ -32,10 +33,25 @@ export type Removal = {
 /** A change applies only if these keys still have the revisions that were read. */
 export const comparedKeys = [scheduleKeys.state, scheduleKeys.removed] as const;
 
-/** Reads a timing that a user has typed. Throws ClientError `invalid`. */
-export function parseTiming(when: string, timezone: string, nowMs: number): NewTiming {
-  const timing = { cron: canonicalText(when), timezone: checkText("timezone", timezone, 100) };
-  return { timing, slots: new Slots(timing.cron, timezone, nowMs) };
+/** Reads a timing from a form, whose field for the zone counts only for an expression. Throws ClientError `invalid`. */
+export function parseTiming(when: string, timezone: string, presentZone: string, nowMs: number): NewTiming {
+  const timing = checkedTiming(canonicalText(when), usesZone(when) ? timezone : undefined, presentZone);
+  return { timing, slots: new Slots(timing.cron, timing.timezone, nowMs) };
+}
+
+/**
+ * Guards a timing that `hasStart`. A replica that cannot read it could not even record the end of its run. `candidates` are the
+ * values of the candidate keys. Throws ClientError `failed-precondition`.
+ */
+export function checkReaders(subject: string, candidates: readonly string[]): void {
+  if (!candidates.some((value) => value.endsWith(',"version":2}'))) return;
+  throw new ClientError(
+    "failed-precondition",
+    `${subject} cannot get an interval with a start while a replica of release 0.6.0 runs it`,
+    {
+      remedy: "upgrade all replicas first",
+    },
+  );
 }
 
 /** The record after `reschedule`. That of a declared schedule names the declaration. Throws ClientError `failed-precondition`. */
@@ -45,7 +61,8 @@ export function withReschedule(
   { timing, slots }: NewTiming,
   nowMs: number,
 ): ScheduleState {
-  const changed = withTiming(state, timing, slots, Math.floor(nowMs));
+  const isZoneKept = !usesZone(timing.cron) && timing.timezone !== "UTC";
+  const changed = withTiming(isZoneKept ? { ...state, isZoneKept } : state, timing, slots, Math.floor(nowMs));
   if (changed === null) {
     const text = `${subject} cannot get that date, because a change starts no slot up to ${new Date(Math.max(state.cursor, nowMs)).toISOString()}`;
     throw new ClientError("failed-precondition", text, { remedy: "give a later date, or use runNow()" });

@@ -8,6 +8,7 @@
 import { onAbort } from "../../abort.ts";
 import { checkFunction, checkOptions, checkText } from "../../arguments.ts";
 import { backOffMs } from "../../backoff.ts";
+import { ClientError } from "../../client-error.ts";
 import { wallSleepMs } from "../../fake-timers.ts";
 import type { KeyValue } from "../../keys/key-value.ts";
 import type { Coordinator } from "../coordinator.ts";
@@ -33,6 +34,7 @@ import {
   type ScheduleState,
   scheduleKeys,
 } from "./schedule-state.ts";
+import { warningOf } from "./timing.ts";
 import { Wakeups } from "./wakeups.ts";
 import { writeTimeoutMs } from "./write-batcher.ts";
 
@@ -73,6 +75,7 @@ export class ScheduleHandler implements AsyncDisposable {
   /** No entry without a runner is due before this time. */
   private wakeAtMs = Number.POSITIVE_INFINITY;
   private stopping: Promise<void> | null = null;
+  private hasWarned = false;
 
   /** Use `client.schedules.handle`. */
   constructor(
@@ -207,6 +210,7 @@ export class ScheduleHandler implements AsyncDisposable {
     if (stored === undefined || state?.handler !== this.name) return void entries.delete(prefix);
     const { createRevision } = stored;
     const known = entries.get(prefix);
+    if (known === undefined) this.checkTiming(prefix, state);
     const doneMs = Math.max(
       known?.createRevision === createRevision ? known.doneMs : 0,
       doneUntil(state, this.settings),
@@ -218,9 +222,24 @@ export class ScheduleHandler implements AsyncDisposable {
     this.wakeups.wake();
   }
 
+  /** Reports only the first schedule with two readings, because there may be thousands. */
+  private checkTiming(prefix: string, state: ScheduleState): void {
+    const warning = this.hasWarned ? null : warningOf(state);
+    if (warning === null) return;
+    this.hasWarned = true;
+    const error = new ClientError("invalid", `schedule "${this.nameOf(prefix)}": ${warning}`, {
+      remedy: `quorate schedule list shows whether ${this.subject} has more such schedules`,
+    });
+    this.coordinator.report(this.subject, error, this.settings.onError);
+  }
+
+  private nameOf(prefix: string): string {
+    return unescapeName(prefix.slice(this.hub.root.length, -1));
+  }
+
   private start(prefix: string, { createRevision, doneMs }: Entry): void {
     const { coordinator, hub, listing, settings, runners } = this;
-    const name = unescapeName(prefix.slice(hub.root.length, -1));
+    const name = this.nameOf(prefix);
     const runner = new ScheduleRunner({
       ...{ coordinator, hub, listing, settings, name, prefix, owner: this, subject: `schedule "${name}"` },
       source: this.sourceOf(name, prefix, createRevision),

@@ -3,28 +3,21 @@
  */
 
 import { isDate } from "node:util/types";
-import {
-  checkChoice,
-  checkInteger,
-  checkOptions,
-  checkText,
-  type Rules,
-  rule,
-  warnOnce,
-} from "../../arguments.ts";
+import { checkChoice, checkInteger, type Rules, rule } from "../../arguments.ts";
 import { ClientError } from "../../client-error.ts";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "../coordinator.ts";
 import { checkStopTimeout } from "../shutdown.ts";
 import type { ScheduleRules } from "./schedule-rules.ts";
 import { dateOf, type Timing } from "./schedule-state.ts";
 import { Slots } from "./slots.ts";
-import { canonicalText, dateText, intervalText, type ScheduleTime } from "./timing.ts";
+import { canonicalText, checkedTiming, dateText, intervalText, type ScheduleTime } from "./timing.ts";
 
 /** Options of `schedule`. */
 export type ScheduleOptions = {
   /**
    * The IANA time zone of the expression, such as `Europe/Paris`. If daylight saving time skips a fixed time, the job runs at the
-   * moment of the change. If a fixed time occurs twice, the job runs once. Default: `"UTC"`.
+   * moment of the change. If a fixed time occurs twice, the job runs once. An abbreviation such as `EST` is rejected, and so
+   * is a zone with an interval or a date. Default: `"UTC"`.
    */
   readonly timezone?: string;
   /**
@@ -147,15 +140,15 @@ export function readSettings(coordinator: Coordinator, options: ScheduleHandlerO
   };
 }
 
-/** Checks the form of a time and a time zone; {@link slotsOf} checks their meaning. Throws ClientError `invalid`. */
-export function readTiming(when: ScheduleTime, timezone = "UTC"): Timing {
-  return { cron: timingText(when), timezone: checkText("timezone", timezone, 100) };
+/** Checks the form of a time and a time zone, as `checkedTiming` does; {@link slotsOf} checks their meaning. Throws ClientError `invalid`. */
+export function readTiming(when: ScheduleTime, timezone?: string, presentZone?: string): Timing {
+  return checkedTiming(timingText(when), timezone, presentZone);
 }
 
 /** Schedules with the same expression calculate each slot once. Throws ClientError `invalid`. */
 export function slotsOf(coordinator: Coordinator, timing: Timing): Slots {
   const { cron, timezone } = timing;
-  const create = (): Slots => new Slots(cron, timezone, coordinator.wallMs(), warnOnce);
+  const create = (): Slots => new Slots(cron, timezone, coordinator.wallMs());
   return dateOf(timing) === null
     ? coordinator.share(JSON.stringify(["slots", cron, timezone]), create)
     : create();
@@ -165,8 +158,17 @@ export function slotsOf(coordinator: Coordinator, timing: Timing): Slots {
 export function timingText(when: ScheduleTime): string {
   if (isDate(when)) return dateText(when.getTime());
   if (typeof when === "object" && when !== null && "everyMs" in when) {
-    checkOptions("an interval", when, { everyMs: true });
-    return intervalText(when.everyMs);
+    const { everyMs, startAt, ...rest } = when;
+    const [other] = Object.entries(rest).find(([, value]) => value !== undefined) ?? [];
+    if (other !== undefined)
+      throw new ClientError("invalid", `an interval has no option ${other}`, {
+        remedy: "give only everyMs and startAt; for a local time, use a cron expression",
+      });
+    if (startAt !== undefined && !isDate(startAt))
+      throw new ClientError("invalid", "startAt must be a Date", {
+        remedy: 'give a date such as new Date("2030-01-07T09:00:00Z")',
+      });
+    return intervalText({ everyMs, startMs: startAt?.getTime() ?? null });
   }
   if (typeof when !== "string")
     throw new ClientError("invalid", "a cron expression must be a string", {

@@ -91,6 +91,8 @@ export type ScheduleState = Timing & {
   readonly override?: Timing & { readonly declared: Timing };
   /** When `set` or `reschedule` gave the record its timing. Writes that were lost before then include no claim of its slots. */
   readonly timedAt?: number;
+  /** The time zone is left from an earlier expression, and was not given with the present interval or date. */
+  readonly isZoneKept?: true;
   /** Oldest first. Replicas of 0.6.0 keep it, and leave its slots to the others. */
   readonly backlog?: readonly Backlog[];
   /** The time that was last read from or written to {@link finishedFolder}. Replicas of 0.6.0 do neither. */
@@ -110,8 +112,8 @@ const historyMax = 10;
 
 /** The start of a single date's text. */
 export const datePrefix = "@at ";
-/** The `version` in a candidate key. Release 0.6.0 rejects some changes of a schedule while a candidate has none. */
-export const candidateVersion = 2;
+/** The `version` in a candidate key. Release 0.6.0 has 2, and cannot read an interval with a start. */
+export const candidateVersion = 3;
 
 /** How long the key `removed` stays, for the replicas that are out of contact. */
 export const removalTtlSeconds = 86_400;

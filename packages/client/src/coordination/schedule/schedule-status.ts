@@ -13,6 +13,7 @@ import {
   scheduleKeys,
   toRun,
 } from "./schedule-state.ts";
+import { shownText, warningOf } from "./timing.ts";
 
 /** The state of a schedule across all replicas. */
 export type ScheduleStatus = {
@@ -28,10 +29,12 @@ export type ScheduleStatus = {
 export type ScheduleInfo = ScheduleStatus & {
   /** The schedule's name. */
   readonly name: string;
-  /** The cron expression, an interval such as `@every 90m`, or a date such as `@at 2030-01-31T12:00:00.000Z`. */
+  /** The cron expression, an interval such as `@every 90m`, a date such as `@at 2030-01-31T12:00:00.000Z`, or `@manual`. */
   readonly cron: string;
   /** The time zone of the expression. */
   readonly timezone: string;
+  /** Present if the times have two readings, and were stored before such times were rejected. It names both, and the remedy. */
+  readonly warning?: string;
   /** The number of running replicas that have the job or the handler. */
   readonly replicas: number;
   /** The attempts that have failed or were lost, and whose slots wait for another attempt. */
@@ -74,12 +77,20 @@ export function infoOf(
   const { cron, timezone, isPaused = false, history, handler, argument = null } = state;
   const next = nextSlotOf(state);
   const active = state.active.toReversed();
+  const warning = warningOf(state);
   const started = (run: ActiveRun): ScheduleRun => {
     const status = keys.has(scheduleKeys.claim(run)) ? "running" : "lost";
     return toRun({ ...run, status, endedAt: null, detail: "" }, handler);
   };
   return {
-    ...{ name, cron, timezone, next: typeof next === "number" ? new Date(next) : null, isPaused, replicas },
+    ...{
+      name,
+      cron: shownText(cron),
+      timezone,
+      next: typeof next === "number" ? new Date(next) : null,
+      isPaused,
+      replicas,
+    },
     runs: [
       ...active.filter(({ lease }) => lease !== null).map(started),
       ...history.map((run) => toRun(run, handler)),
@@ -93,5 +104,6 @@ export function infoOf(
         startedAt: new Date(startedAt),
       })),
     ...{ handler: handler ?? null, argument },
+    ...(warning !== null && { warning }),
   };
 }

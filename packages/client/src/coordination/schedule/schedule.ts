@@ -7,6 +7,7 @@ import { checkFunction, checkOptions } from "../../arguments.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { Declaration } from "./declaration.ts";
 import type { Job } from "./local-run.ts";
+import { type RescheduleOptions, ScheduleControl } from "./schedule-control.ts";
 import { optionNames, readSettings, readTiming, type ScheduleOptions } from "./schedule-options.ts";
 import { ScheduleRecord } from "./schedule-record.ts";
 import { nextSlotOf, toRun } from "./schedule-state.ts";
@@ -88,6 +89,30 @@ export class Schedule implements AsyncDisposable {
    */
   resume(): Promise<void> {
     return this.record.setPaused(false);
+  }
+
+  /**
+   * Aborts the signals of the runs on all replicas, as `ScheduleControl.cancel` does. Resolves to whether there was a run to cancel.
+   * Throws ClientError `no-quorum`, `busy` or `closed`.
+   */
+  async cancel(): Promise<boolean> {
+    return new ScheduleControl(this.coordinator, this.name).cancel();
+  }
+
+  /**
+   * Changes the times on all replicas, as `ScheduleControl.reschedule` does, until a replica starts with another declaration. Throws
+   * ClientError `invalid`, `failed-precondition`, `no-quorum`, `busy` or `closed`.
+   */
+  async reschedule(when: ScheduleTime, options: RescheduleOptions = {}): Promise<void> {
+    return new ScheduleControl(this.coordinator, this.name).reschedule(when, options);
+  }
+
+  /**
+   * Stops the schedule on all replicas and deletes its record, as `ScheduleControl.remove` does, also after {@link stop}. Resolves to
+   * whether the schedule existed. Throws ClientError `no-quorum`, `busy` or `closed`.
+   */
+  async remove(): Promise<boolean> {
+    return new ScheduleControl(this.coordinator, this.name).remove();
   }
 
   /**

@@ -23,7 +23,7 @@ import { putOf } from "./schedule-record.ts";
 import { dateOf, type ScheduleState, scheduleKeys } from "./schedule-state.ts";
 import { candidatesOf, infoOf, readRecord, type ScheduleInfo } from "./schedule-status.ts";
 import { StoredLimit } from "./stored-limit.ts";
-import type { ScheduleTime } from "./timing.ts";
+import { hasStart, type ScheduleTime } from "./timing.ts";
 
 /** Options of `schedules.set`. */
 export type StoredScheduleOptions = {
@@ -106,6 +106,7 @@ export class Schedules {
     const slots = slotsOf(coordinator, timing);
     // The time of the call, so that `new Date()` is not past after a slow read.
     const nowMs = coordinator.wallMs();
+    if (hasStart(timing.cron)) await record.checkReaders(handler);
     await record.change(async (found) => {
       if (found.keys.has(scheduleKeys.state) || Declaration.running(coordinator, name).length > 0) {
         const before = record.stateOf(found);

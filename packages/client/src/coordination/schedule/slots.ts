@@ -1,12 +1,14 @@
 /**
  * The times at which a cron expression, an interval or a single date is due. All are milliseconds since 1970.
+ *
+ * The slots of a text must never change, because replicas of two releases read the same records. `ambiguity.ts` rejects texts instead.
  */
 
 import { Cron, CronPattern } from "croner";
 import { ClientError } from "../../client-error.ts";
-import { type CronPart, translateCron, type Warn } from "./cron-dialect.ts";
+import { type CronPart, translateCron } from "./cron-dialect.ts";
 import { dateOf } from "./schedule-state.ts";
-import { intervalOf } from "./timing.ts";
+import { type Interval, intervalOf, manualText } from "./timing.ts";
 
 const cachedMax = 8;
 /** As in Vixie cron, listed times such as "0 2,14 * * *" run once across a daylight-saving change. `0/5` is accepted. */
@@ -23,7 +25,7 @@ export class Slots {
   private cached: readonly { readonly afterMs: number; readonly nextMs: number | null }[] = [];
 
   /** `expression` is the text of a timing. Throws ClientError `invalid`. */
-  constructor(expression: string, timezone: string, nowMs: number, warn: Warn = () => undefined) {
+  constructor(expression: string, timezone: string, nowMs: number) {
     try {
       if (timezone !== "UTC") offsetFormat(timezone);
     } catch (cause) {
@@ -33,11 +35,11 @@ export class Slots {
       });
     }
     const dateMs = dateOf({ cron: expression, timezone });
-    const everyMs = intervalOf(expression);
+    const interval = intervalOf(expression);
     if (dateMs !== null) this.prepare = () => (afterMs) => (dateMs > afterMs ? dateMs : null);
-    else if (everyMs !== null)
-      this.prepare = () => (afterMs) => (Math.floor(afterMs / everyMs) + 1) * everyMs;
-    else this.prepare = prepareCron(expression, timezone, nowMs, warn);
+    else if (interval !== null) this.prepare = () => (afterMs) => nextOf(interval, afterMs);
+    else if (expression === manualText) this.prepare = () => () => null;
+    else this.prepare = prepareCron(expression, timezone, nowMs);
   }
 
   /** The first slot after `afterMs`; null if there is none. */
@@ -67,15 +69,21 @@ export class Slots {
   }
 }
 
+function nextOf({ everyMs, startMs }: Interval, afterMs: number): number {
+  if (startMs !== null && afterMs < startMs) return startMs;
+  const originMs = startMs ?? 0;
+  return originMs + (Math.floor((afterMs - originMs) / everyMs) + 1) * everyMs;
+}
+
 /** Throws ClientError `invalid`. */
-function prepareCron(text: string, zone: string, nowMs: number, warn: Warn): () => Calculation {
+function prepareCron(text: string, zone: string, nowMs: number): () => Calculation {
   const remedy =
     'write minute, hour, day, month and weekday, as in "0 2 * * *", with optional seconds in front';
   let parts: readonly (CronPart & { readonly local: Cron })[];
   try {
     // The library would take a text with a colon for a date.
     if (text.includes(":")) throw new Error("it has a colon; for a single run, pass a Date");
-    parts = translateCron(text, warn).map((part) => ({
+    parts = translateCron(text).map((part) => ({
       ...part,
       local: new Cron(part.expression, { utcOffset: 0, ...syntax }),
     }));

@@ -75,8 +75,12 @@ export function drawCalendar(random: RandomStream): Calendar {
   const daily = timetable(`${fixed % 60} ${minuteOf(fixed)} ${hours.join(",")} * * *`, (at) =>
     isInGap ? at === change : timeOfDay(at) === fixed && !isRepeated(at),
   );
-  // An interval ignores the zone and its changes.
-  const interval = timetable(`@every ${step}s`, (at) => at % step === 0);
+  const start = hour === null ? 0 : focus - daySeconds - 1;
+  const from = start === 0 ? "" : ` from ${new Date(start * 1000).toISOString()}`;
+  const interval = {
+    ...timetable(`@every ${step}s${from}`, (at) => (at - start) % step === 0),
+    timezone: "UTC",
+  };
   return { focusMs: focus * 1000, frequent: random.chance(200_000) ? interval : frequent, daily };
 }
 
