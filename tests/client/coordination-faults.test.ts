@@ -442,9 +442,8 @@ test("a shared refund that cannot be written serves the next request", async (co
   await using cluster = await startTestbed("quorate", { members: 1 });
   const proxy = await proxyFor(context, cluster);
   const client = await clientFor(context, { endpoints: [proxy.url] });
-  const limiter = Object.assign(client.rateLimit("api", { limit: 1, ...longWindow, timeoutMs: 3000 }), {
-    sharesRefunds: true,
-  });
+  const limiter = client.rateLimit("api", { limit: 1, ...longWindow, timeoutMs: 3000 });
+  limiter.pool.sharesRefunds = true;
   await limiter.consume();
   await proxy.stop();
   limiter.refund();
@@ -458,16 +457,12 @@ test("a replica keeps at most one batch of shared refunds", async (context) => {
   await using cluster = await startTestbed("quorate", { members: 1 });
   const { url } = await proxyFor(context, cluster);
   const open = async () =>
-    Object.assign(
-      (await clientFor(context, { endpoints: [url] })).rateLimit("api", {
-        limit: 10,
-        ...longWindow,
-      }),
-      {
-        sharesRefunds: true,
-      },
-    );
+    (await clientFor(context, { endpoints: [url] })).rateLimit("api", {
+      limit: 10,
+      ...longWindow,
+    });
   const [one, other] = [await open(), await open()];
+  for (const { pool } of [one, other]) pool.sharesRefunds = true;
   await one.consume("ann", 5);
   one.refund("ann", 5);
   // This write is not earlier than that of the refund.

@@ -83,9 +83,9 @@ export class QuorateStore {
     try {
       this.limiter = this.createLimiter(limit, windowMs);
       if (this.limiter && (skipSuccessfulRequests || skipFailedRequests)) {
-        this.limiter.sharesRefunds = true;
+        this.limiter.pool.sharesRefunds = true;
         // A key's own limit may be far below the highest.
-        if (this.hasLimitFunction) this.limiter.keptShare = 0;
+        if (this.hasLimitFunction) this.limiter.pool.keptShare = 0;
       }
     } catch (error) {
       this.limiter = error as ClientError;

@@ -38,7 +38,8 @@ export type {
 } from "./coordination/mutex.ts";
 export type { MutexOwner } from "./coordination/owned-locks.ts";
 export type { AcquireOptions, Permit } from "./coordination/permit.ts";
-export type { RateLimiter, RateLimitOptions, RateLimitResult } from "./coordination/rate-limiter.ts";
+export type { RateLimitResult } from "./coordination/permit-bucket.ts";
+export type { RateLimiter, RateLimitOptions } from "./coordination/rate-limiter.ts";
 export type { Job, JobContext } from "./coordination/schedule/local-run.ts";
 export type { Schedule } from "./coordination/schedule/schedule.ts";
 export type { RescheduleOptions, ScheduleControl } from "./coordination/schedule/schedule-control.ts";

@@ -1,0 +1,110 @@
+/** What a replica knows about one key of a rate limit in one window, and the arithmetic on it. */
+
+import type { ClientError } from "../client-error.ts";
+
+/** The decision on a request. */
+export type RateLimitResult = {
+  /** Whether the request is within the limit. */
+  readonly isAllowed: boolean;
+  /** The number of permits per window. */
+  readonly limit: number;
+  /** At most this many permits are left in the window. Other replicas may have used some of them. */
+  readonly remaining: number;
+  /** The end of the window, in milliseconds since 1970. */
+  readonly resetAtMs: number;
+  /** The time until the window ends, or 0 if the request is allowed. */
+  readonly retryAfterMs: number;
+};
+
+type Request = {
+  readonly cost: number;
+  /** By `runningMs`. */
+  endMs: number;
+  /** Whether its key has been read for it. */
+  isChecked?: true;
+  /** The error of a write that may have stranded its permits. A denial could then be wrong. */
+  failure?: ClientError;
+  readonly result: PromiseWithResolvers<RateLimitResult>;
+};
+
+/** One key in one window. */
+export type Bucket = {
+  readonly key: string;
+  readonly startMs: number;
+  /** Permits that all replicas have requested, and this one's part, as of `revision`. */
+  taken: number;
+  takenHere: number;
+  /** When this replica last read or wrote the key; 0 if never. */
+  revision: number;
+  /** Permits of this replica: unused and used. */
+  available: number;
+  used: number;
+  /** The part of `takenHere` that exceeded the limit or is being returned, and the revision of this replica's key. */
+  excess: number;
+  ownRevision: number;
+  /** When the last transaction on the key began. */
+  readAtMs: number;
+  waiting: Request[];
+};
+
+export function newBucket(key: string, startMs: number): Bucket {
+  return {
+    key,
+    startMs,
+    taken: 0,
+    takenHere: 0,
+    revision: 0,
+    available: 0,
+    used: 0,
+    ...{ excess: 0, ownRevision: 0, readAtMs: 0 },
+    waiting: [],
+  };
+}
+
+/** The permits that this replica can still get, from its bucket and a read of the store. Either may be the older one. */
+export function remainingOf(
+  bucket: Bucket | undefined,
+  read: Pick<Bucket, "taken" | "takenHere" | "revision">,
+  limit: number,
+): number {
+  if (bucket === undefined) return Math.max(0, limit - read.taken);
+  const { taken, takenHere } = bucket.revision > read.revision ? bucket : read;
+  // The store may already count a batch whose response is on its way. A new bucket cannot tell that from earlier use.
+  const isRefilling = bucket.waiting.length > 0 && bucket.revision > 0;
+  const arriving = isRefilling ? Math.max(0, takenHere - bucket.takenHere) : 0;
+  // A reset that this replica has not seen yet has deleted its batch.
+  return Math.min(bucket.available, takenHere) + Math.max(0, limit - taken + arriving);
+}
+
+/** Stops using a bucket's unused permits, and returns by how much its number may fall. */
+export function giveUp(bucket: Bucket): number {
+  const permits = Math.max(0, Math.min(bucket.takenHere - bucket.used, bucket.available + bucket.excess));
+  bucket.available = 0;
+  bucket.excess = permits;
+  // Requests that arrive meanwhile must wait for the store.
+  bucket.taken = Math.max(0, bucket.taken - permits);
+  return permits;
+}
+
+export function batchOf(
+  { waiting, available, used, taken }: Bucket,
+  limit: number,
+  batchSize: number,
+): number {
+  const untaken = Math.max(0, limit - taken);
+  // The key is read first, because a costly request that no longer fits would strand the rest of the window.
+  const [first] = waiting;
+  if (first && !first.isChecked && waiting.some(({ cost }) => cost > Math.max(batchSize, limit / 10))) {
+    for (const request of waiting) request.isChecked = true;
+    return 0;
+  }
+  let needed = 0;
+  for (const { cost } of waiting) if (needed + cost <= available + untaken) needed += cost;
+  const inAdvance = Math.min(batchSize, used, Math.ceil(untaken / 8));
+  return Math.min(untaken, Math.max(1, needed - available, inAdvance));
+}
+
+/** A response below the revision that was seen before its request comes from a restored store, whose numbers count from now on. */
+export function noteRestore(bucket: Bucket, seenRevision: number, revision: number): void {
+  if (revision < seenRevision) Object.assign(bucket, { revision: 0, available: 0, used: 0, excess: 0 });
+}

@@ -1,0 +1,537 @@
+/**
+ * A rate limit's permits in fixed windows. Requests are decided in memory, from batches that are taken from the store.
+ *
+ * Each replica writes the number of permits that it has requested to a key of its own, and reads all replicas' numbers
+ * in the same transaction. It gets what the others have left of the limit, so no replica can lose a race and starve. A
+ * batch grows with the replica's use and shrinks as the window's permits run out, so writes grow with the logarithm of
+ * the limit and few permits are stranded. One transaction serves many keys, and only one is in flight.
+ */
+
+import { Deadline, pause } from "@quorate/foundation";
+import { onAbort } from "../abort.ts";
+import { ClientError, closedError } from "../client-error.ts";
+import { grantExpiringLease } from "../keys/expiring-lease.ts";
+import { get, range } from "../keys/kv.ts";
+import { op } from "../keys/operation.ts";
+import { beginTxn, compare } from "../keys/txn.ts";
+import { releaseTimeoutMs } from "../leases/lease.ts";
+import { Watch } from "../watches/watch.ts";
+import type { Coordinator } from "./coordinator.ts";
+import { busyError, explain } from "./errors.ts";
+import { counterPrefix } from "./key-layout.ts";
+import {
+  type Bucket,
+  batchOf,
+  giveUp,
+  newBucket,
+  noteRestore,
+  type RateLimitResult,
+  remainingOf,
+} from "./permit-bucket.ts";
+
+/** The checked options of a rate limit, with the start of its keys and its name in errors. */
+export type PoolSettings = {
+  readonly prefix: string;
+  readonly subject: string;
+  readonly limit: number;
+  readonly windowMs: number;
+  readonly batchSize: number;
+  readonly keysMax: number;
+  readonly timeoutMs: number;
+};
+
+/** How often per `timeoutMs` the waiting requests are checked. */
+const expiryChecks = 40;
+/** See `extend`. */
+const lateMs = 100;
+const waitingMax = 100_000;
+/** etcd allows 128 operations in a transaction. */
+const bucketsPerTxnMax = 100;
+/** A window's keys outlive it by this much, for replicas whose clocks are behind. */
+const clockSkewMsMax = 30_000;
+/** The expiry of a lease deletes its keys in one revision. */
+const writesPerLeaseMax = 10_000;
+/** A limiter that has not been used for this long after the end of a window frees its watch and its buckets. */
+const idleMs = 1_000;
+/** The longest wait between two checks for that, after which a change of the wall clock is noticed. */
+const idleCheckMsMax = 60_000;
+/** With shared refunds, a key counts as used up for this long after it was read. */
+const usedUpMs = 100;
+
+/** See the top of this file. Its methods take keys in their stored form. */
+export class PermitPool {
+  readonly limit: number;
+  readonly windowMs: number;
+  sharesRefunds = false;
+  keptShare = 0.5;
+  private readonly coordinator: Coordinator;
+  private readonly subject: string;
+  private readonly prefix: string;
+  private readonly batchSize: number;
+  private readonly keysMax: number;
+  private readonly timeoutMs: number;
+  /** Names this limiter in its keys: the ID of its first lease, which the cluster makes unique. */
+  private taker = "";
+  private startMs = 0;
+  private buckets = new Map<string, Bucket>();
+  /** Buckets with waiting requests, in the order of their next transaction. */
+  private readonly hungry = new Set<Bucket>();
+  /** Those of them that have permits to return. */
+  private readonly returning = new Set<Bucket>();
+  private waitingCount = 0;
+  private isRefilling = false;
+  /** An outage that no response has ended yet. During one, requests do not queue behind the next attempt. */
+  private outage: { readonly error: ClientError; readonly responses: number } | null = null;
+  private lease: { readonly id: bigint; readonly endMs: number; writes: number } | null = null;
+  private isWatching = false;
+  private isStopped = false;
+  private writeStartMs = 0;
+  /** The timeout of the present write, and the stalls during the earlier ones. */
+  private deadline: Deadline | null = null;
+  private stalledMs = 0;
+  private cancelExpiry: () => void = () => undefined;
+
+  constructor(coordinator: Coordinator, settings: PoolSettings) {
+    this.coordinator = coordinator;
+    this.prefix = settings.prefix;
+    this.subject = settings.subject;
+    this.limit = settings.limit;
+    this.windowMs = settings.windowMs;
+    this.batchSize = settings.batchSize;
+    this.keysMax = settings.keysMax;
+    this.timeoutMs = settings.timeoutMs;
+  }
+
+  consume(stored: string, cost: number): RateLimitResult | Promise<RateLimitResult> {
+    if (this.current().size >= this.keysMax && !this.buckets.has(stored)) {
+      const remedy = "raise keysMax, or shorten the window";
+      const text = `${this.subject} is busy: it has seen ${this.keysMax} keys in this window`;
+      throw new ClientError("busy", text, { remedy, isTransient: true, exceeded: "keysMax" });
+    }
+    const bucket = this.bucketOf(stored);
+    const decision = bucket.waiting.length === 0 ? this.decide(bucket, cost) : null;
+    if (decision !== null && (decision.isAllowed || !this.mayHaveRefunds(bucket))) return decision;
+    const failure = this.isRefilling ? this.outageError() : null;
+    if (failure !== null) throw failure;
+    if (this.waitingCount >= waitingMax)
+      throw busyError(`${this.subject} is busy: ${waitingMax} requests are waiting for the store`);
+    const result = Promise.withResolvers<RateLimitResult>();
+    bucket.waiting.push({ cost, endMs: this.runningMs() + this.timeoutMs, result });
+    this.waitingCount++;
+    this.hungry.add(bucket);
+    if (!this.isRefilling) void this.refillAll();
+    return result.promise;
+  }
+
+  async peek(stored: string): Promise<RateLimitResult> {
+    const { caller } = this.coordinator;
+    const buckets = this.current();
+    const { startMs, limit } = this;
+    const known = buckets.get(stored);
+    if (known?.available === 0 && known.taken >= limit && !this.mayHaveRefunds(known))
+      return this.resultOf(false, 0, startMs);
+    const prefix = this.prefix + counterPrefix(startMs, this.windowMs, stored);
+    const found = await range(caller, { prefix }, { timeoutMs: this.timeoutMs }).catch((error: unknown) => {
+      throw explain(error, this.subject);
+    });
+    let [taken, takenHere] = [0, 0];
+    for (const keyValue of found.keyValues) {
+      const permits = this.readTaken(keyValue.text());
+      taken += permits;
+      if (keyValue.keyText() === prefix + this.taker) takenHere = permits;
+    }
+    const remaining = remainingOf(buckets.get(stored), { taken, takenHere, revision: found.revision }, limit);
+    return this.resultOf(remaining > 0, remaining, startMs);
+  }
+
+  refund(stored: string, cost: number): void {
+    const bucket = this.current().get(stored);
+    if (bucket === undefined) return;
+    const permits = Math.min(cost, bucket.used);
+    bucket.used -= permits;
+    bucket.available += permits;
+    if (bucket.available > this.batchSize || bucket.taken > this.keptShare * this.limit)
+      this.returnLater(bucket);
+  }
+
+  async reset(stored: string): Promise<void> {
+    const bucket = this.bucketOf(stored);
+    const seenRevision = bucket.revision;
+    try {
+      const lease = await this.leaseFor(bucket.startMs, 1, this.timeoutMs);
+      const { revision } = await beginTxn(this.coordinator.caller)
+        .do(
+          op.delete({ prefix: this.prefixOf(bucket) }),
+          op.put(`${this.prefix}reset`, bucket.key, { lease }),
+        )
+        .commit({ timeoutMs: this.timeoutMs });
+      noteRestore(bucket, seenRevision, revision);
+      this.forget(bucket.key, revision);
+    } catch (error) {
+      this.lease = null;
+      throw explain(error, this.subject);
+    }
+  }
+
+  private mayHaveRefunds({ taken, takenHere, readAtMs }: Bucket): boolean {
+    return (
+      this.sharesRefunds &&
+      taken > takenHere &&
+      this.coordinator.clock.now() - readAtMs >= usedUpMs &&
+      this.outageError() === null
+    );
+  }
+
+  /** A bucket without waiting requests returns its unused permits in its next transaction. */
+  private returnLater(bucket: Bucket): void {
+    if (!this.sharesRefunds || this.isStopped) return;
+    this.returning.add(bucket);
+    this.hungry.add(bucket);
+    if (!this.isRefilling) void this.refillAll();
+  }
+
+  /** The buckets of the current window. */
+  private current(): Map<string, Bucket> {
+    const nowMs = this.coordinator.wallMs();
+    const startMs = nowMs - (nowMs % this.windowMs);
+    if (startMs !== this.startMs) {
+      this.startMs = startMs;
+      this.buckets = new Map();
+    }
+    return this.buckets;
+  }
+
+  private bucketOf(key: string): Bucket {
+    let bucket = this.current().get(key);
+    if (bucket === undefined) {
+      bucket = newBucket(key, this.startMs);
+      this.buckets.set(key, bucket);
+    }
+    return bucket;
+  }
+
+  /** Returns null if only the store can decide. */
+  private decide(bucket: Bucket, cost: number): RateLimitResult | null {
+    const { limit } = this;
+    const untaken = Math.max(0, limit - bucket.taken);
+    const isAllowed = cost <= bucket.available;
+    if (!isAllowed && cost <= bucket.available + untaken) return null;
+    if (isAllowed) {
+      bucket.available -= cost;
+      bucket.used += cost;
+    }
+    return this.resultOf(isAllowed, bucket.available + untaken, bucket.startMs);
+  }
+
+  private resultOf(isAllowed: boolean, remaining: number, startMs: number): RateLimitResult {
+    const resetAtMs = startMs + this.windowMs;
+    const retryAfterMs = isAllowed ? 0 : Math.max(1, resetAtMs - this.coordinator.wallMs());
+    return { isAllowed, limit: this.limit, remaining, resetAtMs, retryAfterMs };
+  }
+
+  private async refillAll(): Promise<void> {
+    this.isRefilling = true;
+    let deadline = this.nextDeadline();
+    // Lets the requests of the same task join.
+    await Promise.resolve();
+    for (let writes = 0; this.hungry.size > 0; writes++) {
+      if (writes > 0) deadline = this.nextDeadline();
+      this.writeStartMs = this.coordinator.clock.now();
+      const endMs = this.runningMs() + this.timeoutMs;
+      // The requests of the first write are no older than it, and get its error.
+      if (writes === 1) this.expireRequests();
+      const buckets: Bucket[] = [];
+      const keys = new Set<string>();
+      for (const bucket of this.hungry) {
+        if (buckets.length === bucketsPerTxnMax) break;
+        // A transaction may write a key only once, and a clock that is set back gives a window a second bucket.
+        if (keys.has(bucket.key)) continue;
+        keys.add(bucket.key);
+        buckets.push(bucket);
+      }
+      try {
+        await this.refill(buckets, deadline);
+        for (const bucket of buckets) this.serve(bucket);
+      } catch (cause) {
+        this.lease = null;
+        const error = explain(cause, this.subject);
+        if (error.code === "lease-not-found") for (const bucket of buckets) this.serve(bucket);
+        else {
+          if (deadline.leftMs() < -lateMs) this.extend(buckets, error);
+          this.fail(buckets, endMs, error);
+        }
+      }
+    }
+    this.endDeadline();
+    this.cancelExpiry();
+    this.isRefilling = false;
+  }
+
+  /** The time without the stalls of this process. Requests wait only during writes, whose deadlines notice those. */
+  private runningMs(): number {
+    return this.coordinator.clock.now() - this.stalledMs - (this.deadline?.stalledMs() ?? 0);
+  }
+
+  private nextDeadline(): Deadline {
+    this.endDeadline();
+    this.deadline = new Deadline(this.coordinator.clock, this.timeoutMs);
+    return this.deadline;
+  }
+
+  private endDeadline(): void {
+    this.stalledMs += this.deadline?.stalledMs() ?? 0;
+    this.deadline?.cancel();
+    this.deadline = null;
+  }
+
+  private async refill(buckets: readonly Bucket[], deadline: Deadline): Promise<void> {
+    const { caller, history } = this.coordinator;
+    const lease = await this.leaseFor(
+      Math.max(...buckets.map(({ startMs }) => startMs)),
+      buckets.length,
+      this.timeoutMs,
+    );
+    // A late copy of a return would otherwise give back permits that are taken now.
+    if (this.isStopped) throw closedError();
+    const plans = buckets.map((bucket) => ({
+      bucket,
+      before: bucket.takenHere,
+      seenRevision: bucket.revision,
+      permits:
+        this.sharesRefunds && (bucket.waiting.length === 0 || bucket.excess > 0)
+          ? -this.giveUp(bucket)
+          : batchOf(bucket, this.limit, this.batchSize),
+    }));
+    const takes = plans.map(({ bucket, before, permits }) => {
+      const prefix = this.prefixOf(bucket);
+      const key = prefix + this.taker;
+      const after = before + permits;
+      // The comparison keeps a late copy of an earlier request from lowering the number.
+      const isUnchanged = this.sharesRefunds
+        ? compare.modRevision(key).equals(bucket.ownRevision)
+        : compare.value(key).equals(String(before));
+      const change =
+        permits === 0 ? op.get(key) : after === 0 ? op.delete(key) : op.put(key, String(after), { lease });
+      return beginTxn(caller)
+        .if(before === 0 ? compare.missing(key) : isUnchanged)
+        .do(change, op.range({ prefix }))
+        .else(op.range({ prefix }))
+        .nested();
+    });
+    // If a response is lost, the repetition finds the permits taken: they are stranded, and never used twice.
+    const result = await beginTxn(caller)
+      .do(...takes)
+      .commit({ timeoutMs: Math.max(1, deadline.leftMs()), repeatable: true });
+    if (!result.succeeded) throw new ClientError("internal", "an unconditional transaction did not succeed");
+    for (const [index, { bucket, before, permits, seenRevision }] of plans.entries()) {
+      noteRestore(bucket, seenRevision, result.revision);
+      const take = result.results[index];
+      if (take === undefined || bucket.revision > result.revision) continue;
+      bucket.revision = result.revision;
+      const own = this.prefixOf(bucket) + this.taker;
+      bucket.readAtMs = this.writeStartMs;
+      bucket.taken = 0;
+      bucket.takenHere = 0;
+      for (const keyValue of (take.succeeded ? take.results[1] : take.results[0]).keyValues) {
+        const taken = this.readTaken(keyValue.text());
+        bucket.taken += taken;
+        if (keyValue.keyText() === own)
+          [bucket.takenHere, bucket.ownRevision] = [taken, keyValue.modRevision];
+      }
+      bucket.excess = Math.max(0, bucket.excess - Math.max(0, before - bucket.takenHere));
+      if (!take.succeeded || permits <= 0) continue;
+      const excess = Math.min(permits, Math.max(0, bucket.taken - this.limit));
+      bucket.available += permits - excess;
+      bucket.excess += excess;
+      if (excess > 0) this.returnLater(bucket);
+    }
+    history.noteWrite(`${this.prefix}reset`, result.revision);
+    if (!this.isWatching) void this.watchResets(result.revision + 1);
+  }
+
+  private giveUp(bucket: Bucket): number {
+    this.returning.delete(bucket);
+    return giveUp(bucket);
+  }
+
+  /** Returns the unused permits when the client closes, the largest batches first. What fails is stranded, as after a crash. */
+  private async returnPermits(): Promise<void> {
+    const { caller, clock } = this.coordinator;
+    this.isStopped = true;
+    const endMs = clock.now() + releaseTimeoutMs;
+    // The number of a bucket that is being refilled may be about to change.
+    const unused = [...this.current().values()]
+      .filter((bucket) => !this.hungry.has(bucket) && bucket.available > 0 && bucket.used < bucket.takenHere)
+      .toSorted((one, other) => other.available - one.available);
+    while (unused.length > 0 && clock.now() < endMs) {
+      const returns = unused.splice(0, bucketsPerTxnMax).map((bucket) => {
+        const key = this.prefixOf(bucket) + this.taker;
+        const kept = Math.max(bucket.used, bucket.takenHere - bucket.available);
+        bucket.available = 0;
+        return beginTxn(caller)
+          .if(compare.value(key).equals(String(bucket.takenHere)))
+          .do(kept === 0 ? op.delete(key) : op.put(key, String(kept), { keepLease: true }))
+          .nested();
+      });
+      await beginTxn(caller)
+        .do(...returns)
+        .commit({ timeoutMs: Math.max(1, endMs - clock.now()), repeatable: true })
+        .catch(() => unused.splice(0));
+    }
+  }
+
+  /** A value that another program has damaged counts as a used-up window. */
+  private readTaken(text: string): number {
+    return /^[1-9]\d{0,15}$/.test(text) ? Number(text) : this.limit;
+  }
+
+  /** Decides the waiting requests in order. Those of a window that has ended move to the current one. */
+  private serve(previous: Bucket): void {
+    const requests = previous.waiting;
+    previous.waiting = [];
+    this.hungry.delete(previous);
+    if (this.returning.has(previous)) this.hungry.add(previous);
+    const current = this.bucketOf(previous.key);
+    const bucket = current.startMs === previous.startMs ? previous : current;
+    const nowMs = this.runningMs();
+    for (const request of requests) {
+      const decision = bucket.waiting.length === 0 ? this.decide(bucket, request.cost) : null;
+      if (decision === null && nowMs < request.endMs) {
+        bucket.waiting.push(request);
+        continue;
+      }
+      this.waitingCount--;
+      if (decision?.isAllowed === false && request.failure) request.result.reject(request.failure);
+      else if (decision !== null) request.result.resolve(decision);
+      else
+        request.result.reject(busyError(`${this.subject} is busy: no decision within ${this.timeoutMs} ms`));
+    }
+    if (bucket.waiting.length > 0) this.hungry.add(bucket);
+  }
+
+  /** An error that is handled long after its deadline may be out of date, so its requests get their time once more. */
+  private extend(buckets: readonly Bucket[], failure: ClientError): void {
+    const endMs = this.runningMs() + this.timeoutMs;
+    for (const { waiting } of buckets)
+      for (const request of waiting) if (!request.failure) Object.assign(request, { endMs, failure });
+  }
+
+  /** Regularly fails the requests that have waited for `timeoutMs` behind other writes. */
+  private expireRequests(): void {
+    const { clock } = this.coordinator;
+    this.cancelExpiry = clock.setTimer(() => {
+      const nowMs = clock.now();
+      const text = `no decision within ${this.timeoutMs} ms`;
+      // A write that has only just begun says nothing about the cluster.
+      const error =
+        nowMs - this.writeStartMs < this.timeoutMs / 2 && this.outageError() === null
+          ? busyError(`${this.subject} is busy: ${text}`)
+          : explain(new ClientError("timeout", text, { outcome: "unknown" }), this.subject);
+      this.reject(this.hungry, this.runningMs(), error);
+      this.expireRequests();
+    }, this.timeoutMs / expiryChecks);
+  }
+
+  /** Fails the requests that were part of a write. Later ones have time left, and get a write of their own. */
+  private fail(buckets: readonly Bucket[], endMs: number, error: ClientError): void {
+    const { caller } = this.coordinator;
+    const { timeoutMs } = this;
+    for (const bucket of buckets) this.returning.delete(bucket);
+    this.reject(buckets, endMs, error);
+    this.outage = null;
+    if (error.code !== "no-quorum" || buckets.some(({ waiting }) => waiting[0]?.failure)) return;
+    const outage = { error, responses: caller.leaderResponses };
+    this.outage = outage;
+    // A response to this read ends the outage. If neither it nor a write is pending, the error is out of date.
+    get(caller, `${this.prefix}reset`, { timeoutMs }).catch(() => {
+      if (this.outage === outage && !this.isRefilling) this.outage = null;
+    });
+  }
+
+  private outageError(): ClientError | null {
+    return this.outage?.responses === this.coordinator.caller.leaderResponses ? this.outage.error : null;
+  }
+
+  /** Rejects the requests whose time ends at `untilMs` or earlier. */
+  private reject(buckets: Iterable<Bucket>, untilMs: number, error: ClientError): void {
+    for (const bucket of buckets) {
+      const ended = bucket.waiting.filter(({ endMs }) => endMs <= untilMs);
+      bucket.waiting = bucket.waiting.filter(({ endMs }) => endMs > untilMs);
+      this.waitingCount -= ended.length;
+      for (const { cost, result } of ended) {
+        // A key that was used up stays so while the store does not respond.
+        const decision = this.sharesRefunds ? this.decide(bucket, cost) : null;
+        if (decision === null) result.reject(error);
+        else result.resolve(decision);
+      }
+      if (bucket.waiting.length === 0 && !this.returning.has(bucket)) this.hungry.delete(bucket);
+    }
+  }
+
+  private prefixOf({ startMs, key }: Bucket): string {
+    return this.prefix + counterPrefix(startMs, this.windowMs, key);
+  }
+
+  /** A lease that outlives the window. Short windows share one. */
+  private async leaseFor(startMs: number, writes: number, timeoutMs: number): Promise<bigint> {
+    const { coordinator } = this;
+    const nowMs = coordinator.clock.now();
+    // The leader's clock may run 5 % faster.
+    const neededMs = 1.05 * Math.max(0, startMs + this.windowMs - coordinator.wallMs()) + clockSkewMsMax;
+    if (
+      this.lease === null ||
+      this.lease.endMs < nowMs + neededMs ||
+      this.lease.writes >= writesPerLeaseMax
+    ) {
+      const ttlSeconds = Math.ceil((neededMs + clockSkewMsMax) / 1_000);
+      const id = await grantExpiringLease(coordinator.caller, ttlSeconds, { timeoutMs });
+      this.taker ||= id.toString(16);
+      this.lease = { id, endMs: nowMs + ttlSeconds * 1_000, writes: 0 };
+    }
+    this.lease.writes += writes;
+    return this.lease.id;
+  }
+
+  private async watchResets(startRevision: number): Promise<void> {
+    this.isWatching = true;
+    const ended = new AbortController();
+    void this.endWhenIdle(ended);
+    try {
+      onAbort(
+        ended.signal,
+        this.coordinator.shutdown.add("rest", { subject: this.subject, stop: () => this.returnPermits() }),
+      );
+      const options = {
+        key: `${this.prefix}reset`,
+        startRevision,
+        without: "deletes",
+        onCompacted: "restart",
+        signal: ended.signal,
+      } as const;
+      for await (const { keyValue } of new Watch(this.coordinator.watches, options).events())
+        this.forget(keyValue.text(), keyValue.modRevision);
+    } catch {
+      // The next transaction starts another watch. A missed reset only keeps a key limited until its window ends.
+    }
+    ended.abort();
+    this.isWatching = false;
+  }
+
+  /** A limiter has no `close`, and a program may create one per tenant. The next transaction starts another watch. */
+  private async endWhenIdle(watching: AbortController): Promise<void> {
+    const { coordinator } = this;
+    const leftMs = (): number => this.startMs + this.windowMs + idleMs - coordinator.wallMs();
+    while (this.isRefilling || leftMs() > 0) {
+      await pause(coordinator.clock, Math.min(idleCheckMsMax, Math.max(idleMs, leftMs())), watching.signal);
+      if (watching.signal.aborted) return;
+    }
+    this.buckets = new Map();
+    watching.abort();
+  }
+
+  private forget(key: string, revision: number): void {
+    const bucket = this.buckets.get(key);
+    if (bucket !== undefined && bucket.revision < revision)
+      Object.assign(bucket, { taken: 0, takenHere: 0, revision, available: 0, used: 0, excess: 0 });
+  }
+}
