@@ -438,12 +438,11 @@ test("a rate limit keeps deciding on its keys after the store has gone back", as
   assert.equal((await limiter.consume("bob")).isAllowed, true);
 });
 
-test("a shared refund that cannot be written serves the next request", async (context) => {
+test("a refund that cannot be written serves the next request", async (context) => {
   await using cluster = await startTestbed("quorate", { members: 1 });
   const proxy = await proxyFor(context, cluster);
   const client = await clientFor(context, { endpoints: [proxy.url] });
   const limiter = client.rateLimit("api", { limit: 1, ...longWindow, timeoutMs: 3000 });
-  limiter.pool.sharesRefunds = true;
   await limiter.consume();
   await proxy.stop();
   limiter.refund();
@@ -453,7 +452,7 @@ test("a shared refund that cannot be written serves the next request", async (co
   assert.deepEqual([(await limiter.consume()).isAllowed, (await limiter.consume()).isAllowed], [true, false]);
 });
 
-test("a replica keeps at most one batch of shared refunds", async (context) => {
+test("a replica keeps at most one batch of refunds", async (context) => {
   await using cluster = await startTestbed("quorate", { members: 1 });
   const { url } = await proxyFor(context, cluster);
   const open = async () =>
@@ -462,7 +461,6 @@ test("a replica keeps at most one batch of shared refunds", async (context) => {
       ...longWindow,
     });
   const [one, other] = [await open(), await open()];
-  for (const { pool } of [one, other]) pool.sharesRefunds = true;
   await one.consume("ann", 5);
   one.refund("ann", 5);
   // This write is not earlier than that of the refund.

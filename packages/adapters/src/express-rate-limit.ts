@@ -8,7 +8,6 @@
 import { createHash } from "node:crypto";
 import { type Client, ClientError, type RateLimiter } from "@quorate/client";
 import { checkInteger, checkText } from "@quorate/client/arguments";
-import { emitWarning } from "@quorate/client/warning";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { checkClient } from "./client-argument.ts";
 
@@ -20,7 +19,7 @@ export type QuorateStoreOptions = {
   readonly limitMax?: number;
   /** As for `client.rateLimit`. Default: a tenth of the limit, or 1 if the limit is a function. */
   readonly batchSize?: number;
-  /** Distinct keys per window that this replica shares with the others; default 100,000. It counts further ones alone. */
+  /** How many keys this replica keeps in memory; default 100,000. Beyond that, it asks the cluster again about the least recent ones. */
   readonly keysMax?: number;
   /** How long a request waits for the cluster before the store fails; default 2,000. */
   readonly timeoutMs?: number;
@@ -50,7 +49,6 @@ export class QuorateStore {
   private isInitialized = false;
   private hasLimitFunction = false;
   private skipsFailed = false;
-  private hasWarned = false;
   /** Hits without a permit in the window that ends at `resetAtMs`, by key; the most recent key is last. */
   private rejected = new Map<string, number>();
   private resetAtMs = 0;
@@ -74,7 +72,7 @@ export class QuorateStore {
     readonly skipSuccessfulRequests?: boolean;
     readonly skipFailedRequests?: boolean;
   }): void {
-    const { limit, windowMs, skipSuccessfulRequests, skipFailedRequests } = options;
+    const { limit, windowMs, skipFailedRequests } = options;
     if (this.isInitialized)
       throw this.invalid("already belongs to a limiter", "create a store with its own name for each limiter");
     this.isInitialized = true;
@@ -82,11 +80,7 @@ export class QuorateStore {
     this.hasLimitFunction = typeof limit === "function";
     try {
       this.limiter = this.createLimiter(limit, windowMs);
-      if (this.limiter && (skipSuccessfulRequests || skipFailedRequests)) {
-        this.limiter.pool.sharesRefunds = true;
-        // A key's own limit may be far below the highest.
-        if (this.hasLimitFunction) this.limiter.pool.keptShare = 0;
-      }
+      if (this.limiter) this.limiter.pool.evictsKeys = true;
     } catch (error) {
       this.limiter = error as ClientError;
       throw error;
@@ -98,19 +92,18 @@ export class QuorateStore {
     const limiter = this.readLimiter();
     if (limiter === null) return { totalHits: 1, resetTime: undefined };
     const id = shorten(key);
-    const shared = await limiter.consume(id).catch((error: unknown) => this.countAlone(error));
-    const resetAtMs = shared?.resetAtMs ?? (Math.floor(Date.now() / limiter.windowMs) + 1) * limiter.windowMs;
+    const shared = await limiter.consume(id);
+    const { resetAtMs } = shared;
     const resetTime = new Date(resetAtMs);
     if (resetAtMs !== this.resetAtMs) this.rejected = new Map();
     this.resetAtMs = resetAtMs;
     const rejections = (this.rejected.get(id) ?? 0) + 1;
     // With `skipFailedRequests`, earlier rejections may still be taken back.
-    if (!shared?.isAllowed || !this.skipsFailed) this.rejected.delete(id);
-    if (shared?.isAllowed) return { totalHits: Math.max(1, shared.limit - shared.remaining), resetTime };
+    if (!shared.isAllowed || !this.skipsFailed) this.rejected.delete(id);
+    if (shared.isAllowed) return { totalHits: Math.max(1, shared.limit - shared.remaining), resetTime };
     if (this.rejected.size >= rejectedKeysMax)
       this.rejected = new Map([...this.rejected].slice(rejectedKeysMax / 10));
     this.rejected.set(id, rejections);
-    if (shared === null) return { totalHits: rejections, resetTime };
     // A limit function may return more than `limitMax`, and each replica would then allow the difference.
     return {
       totalHits: this.hasLimitFunction ? Number.MAX_SAFE_INTEGER : shared.limit + rejections,
@@ -130,17 +123,6 @@ export class QuorateStore {
   /** Starts the window of a key afresh, here at once and on other replicas shortly. Throws ClientError `no-quorum`. */
   async resetKey(key: string): Promise<void> {
     await this.readLimiter()?.reset(shorten(key));
-  }
-
-  /** Returns null, and warns once, if the error only says that the window has too many keys. */
-  private countAlone(error: unknown): null {
-    if (!(error instanceof Error && "exceeded" in error && error.exceeded === "keysMax")) throw error;
-    if (!this.hasWarned)
-      emitWarning(`${error.message}. Until then, each replica counts further keys alone`, {
-        code: "QUORATE_COORDINATION",
-      });
-    this.hasWarned = true;
-    return null;
   }
 
   private createLimiter(given: unknown, windowMs: number): RateLimiter | null {

@@ -114,14 +114,19 @@ test("concurrent requests use the whole limit and no more", async (context) => {
   );
 });
 
-test("keys beyond keysMax are counted by the replica alone", async (context) => {
-  const client = await (await startTestServer(context)).connect();
-  const warned = once(process, "warning");
-  const { get } = await startReplica(context, client, { limit: 2 }, { keysMax: 1 });
-  const statuses = [];
-  for (const user of ["ann", "bob", "bob", "bob"]) statuses.push((await get(user)).status);
-  assert.deepEqual(statuses, [200, 200, 200, 429]);
-  assert.match(String(await warned), /raise keysMax/);
+test("keys beyond keysMax share their limit, and an evicted key keeps its count", async (context) => {
+  const replicas = await startReplicas(context, { limit: 4 }, { keysMax: 1 });
+  const passed = { ann: 0, bob: 0 };
+  for (let round = 0; round < 3; round++)
+    for (const user of ["ann", "bob"] as const) passed[user] += await passing(replicas, 1, user);
+  assert.deepEqual(passed, { ann: 4, bob: 4 });
+});
+
+test("an evicted key's batch goes back to the other replicas", async (context) => {
+  const [one, other] = await startReplicas(context, { limit: 40 }, { keysMax: 1 });
+  assert.equal(await passing([one], 5), 5);
+  assert.equal(await passing([one], 1, "bob"), 1);
+  assert.equal(await passing([other], 40), 35);
 });
 
 test("a limit function gives each key its own limit", async (context) => {
@@ -218,9 +223,10 @@ for (const limit of [1, () => 1])
       ),
     );
     const observer = await server.connect();
+    const counters = `/quorate/rate-limit/api/${Date.now() - (Date.now() % windowMs)}-`;
     for (const { get } of [...replicas, ...replicas]) {
       assert.equal((await get()).status, 200);
-      await until(async () => (await observer.count({ prefix: "/quorate/rate-limit/" })) === 0);
+      await until(async () => (await observer.count({ prefix: counters })) === 0);
     }
     assert.equal((await replicas[0]?.get("ann", 401))?.status, 401);
     assert.equal(await passing(replicas, 3), 0);

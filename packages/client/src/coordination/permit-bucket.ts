@@ -42,8 +42,8 @@ export type Bucket = {
   /** The part of `takenHere` that exceeded the limit or is being returned, and the revision of this replica's key. */
   excess: number;
   ownRevision: number;
-  /** When the last transaction on the key began. */
-  readAtMs: number;
+  /** The revision at which a replica last returned permits of the key; 0 if none has. */
+  returnedRevision: number;
   waiting: Request[];
 };
 
@@ -56,7 +56,7 @@ export function newBucket(key: string, startMs: number): Bucket {
     revision: 0,
     available: 0,
     used: 0,
-    ...{ excess: 0, ownRevision: 0, readAtMs: 0 },
+    ...{ excess: 0, ownRevision: 0, returnedRevision: 0 },
     waiting: [],
   };
 }
@@ -72,8 +72,9 @@ export function remainingOf(
   // The store may already count a batch whose response is on its way. A new bucket cannot tell that from earlier use.
   const isRefilling = bucket.waiting.length > 0 && bucket.revision > 0;
   const arriving = isRefilling ? Math.max(0, takenHere - bucket.takenHere) : 0;
+  const leaving = bucket.revision <= read.revision && takenHere === bucket.takenHere ? bucket.excess : 0;
   // A reset that this replica has not seen yet has deleted its batch.
-  return Math.min(bucket.available, takenHere) + Math.max(0, limit - taken + arriving);
+  return Math.min(bucket.available, takenHere) + Math.max(0, limit - taken + arriving + leaving);
 }
 
 /** Stops using a bucket's unused permits, and returns by how much its number may fall. */
@@ -92,7 +93,7 @@ export function batchOf(
   batchSize: number,
 ): number {
   const untaken = Math.max(0, limit - taken);
-  // The key is read first, because a costly request that no longer fits would strand the rest of the window.
+  // The key is read first, because a costly request that no longer fits would hold the rest of the window until it is returned.
   const [first] = waiting;
   if (first && !first.isChecked && waiting.some(({ cost }) => cost > Math.max(batchSize, limit / 10))) {
     for (const request of waiting) request.isChecked = true;
@@ -100,11 +101,13 @@ export function batchOf(
   }
   let needed = 0;
   for (const { cost } of waiting) if (needed + cost <= available + untaken) needed += cost;
+  if (needed <= available) return 0;
   const inAdvance = Math.min(batchSize, used, Math.ceil(untaken / 8));
-  return Math.min(untaken, Math.max(1, needed - available, inAdvance));
+  return Math.min(untaken, Math.max(needed - available, inAdvance));
 }
 
 /** A response below the revision that was seen before its request comes from a restored store, whose numbers count from now on. */
 export function noteRestore(bucket: Bucket, seenRevision: number, revision: number): void {
-  if (revision < seenRevision) Object.assign(bucket, { revision: 0, available: 0, used: 0, excess: 0 });
+  if (revision < seenRevision)
+    Object.assign(bucket, { revision: 0, available: 0, used: 0, excess: 0, returnedRevision: 0 });
 }

@@ -5,12 +5,16 @@
  * in the same transaction. It gets what the others have left of the limit, so no replica can lose a race and starve. A
  * batch grows with the replica's use and shrinks as the window's permits run out, so writes grow with the logarithm of
  * the limit and few permits are stranded. One transaction serves many keys, and only one is in flight.
+ *
+ * A replica lowers its number to return permits, and names the keys in a notice that the others watch. So a used-up key is
+ * rejected from memory until there is a reason to read it again.
  */
 
 import { Deadline, pause } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import { ClientError, closedError } from "../client-error.ts";
 import { grantExpiringLease } from "../keys/expiring-lease.ts";
+import type { KeyValue } from "../keys/key-value.ts";
 import { get, range } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
@@ -55,15 +59,15 @@ const writesPerLeaseMax = 10_000;
 const idleMs = 1_000;
 /** The longest wait between two checks for that, after which a change of the wall clock is noticed. */
 const idleCheckMsMax = 60_000;
-/** With shared refunds, a key counts as used up for this long after it was read. */
-const usedUpMs = 100;
+/** Refunded permits within a batch serve this replica's next requests for this long, which saves two writes for each. */
+const refundKeptMs = 1_000;
 
 /** See the top of this file. Its methods take keys in their stored form. */
 export class PermitPool {
   readonly limit: number;
   readonly windowMs: number;
-  sharesRefunds = false;
-  keptShare = 0.5;
+  /** Whether a key beyond `keysMax` replaces the least recently used one, instead of failing. The store keeps the count. */
+  evictsKeys = false;
   private readonly coordinator: Coordinator;
   private readonly subject: string;
   private readonly prefix: string;
@@ -78,6 +82,11 @@ export class PermitPool {
   private readonly hungry = new Set<Bucket>();
   /** Those of them that have permits to return. */
   private readonly returning = new Set<Bucket>();
+  /** Buckets whose refunds are returned when the timer fires. */
+  private readonly refunded = new Set<Bucket>();
+  private hasRefunds = false;
+  /** The position of the next eviction. A new iterator would pass all deleted entries again. */
+  private oldest: Iterator<Bucket, undefined> | null = null;
   private waitingCount = 0;
   private isRefilling = false;
   /** An outage that no response has ended yet. During one, requests do not queue behind the next attempt. */
@@ -103,14 +112,10 @@ export class PermitPool {
   }
 
   consume(stored: string, cost: number): RateLimitResult | Promise<RateLimitResult> {
-    if (this.current().size >= this.keysMax && !this.buckets.has(stored)) {
-      const remedy = "raise keysMax, or shorten the window";
-      const text = `${this.subject} is busy: it has seen ${this.keysMax} keys in this window`;
-      throw new ClientError("busy", text, { remedy, isTransient: true, exceeded: "keysMax" });
-    }
+    if (this.current().size >= this.keysMax) this.makeRoom(stored);
     const bucket = this.bucketOf(stored);
     const decision = bucket.waiting.length === 0 ? this.decide(bucket, cost) : null;
-    if (decision !== null && (decision.isAllowed || !this.mayHaveRefunds(bucket))) return decision;
+    if (decision !== null && (decision.isAllowed || !this.mayHaveReturns(bucket))) return decision;
     const failure = this.isRefilling ? this.outageError() : null;
     if (failure !== null) throw failure;
     if (this.waitingCount >= waitingMax)
@@ -128,7 +133,7 @@ export class PermitPool {
     const buckets = this.current();
     const { startMs, limit } = this;
     const known = buckets.get(stored);
-    if (known?.available === 0 && known.taken >= limit && !this.mayHaveRefunds(known))
+    if (known?.available === 0 && known.taken >= limit && !this.mayHaveReturns(known))
       return this.resultOf(false, 0, startMs);
     const prefix = this.prefix + counterPrefix(startMs, this.windowMs, stored);
     const found = await range(caller, { prefix }, { timeoutMs: this.timeoutMs }).catch((error: unknown) => {
@@ -146,12 +151,14 @@ export class PermitPool {
 
   refund(stored: string, cost: number): void {
     const bucket = this.current().get(stored);
-    if (bucket === undefined) return;
+    if (bucket === undefined || bucket.used === 0) return;
     const permits = Math.min(cost, bucket.used);
     bucket.used -= permits;
     bucket.available += permits;
-    if (bucket.available > this.batchSize || bucket.taken > this.keptShare * this.limit)
-      this.returnLater(bucket);
+    this.hasRefunds = true;
+    if (this.batchSize === 1 || bucket.available > this.batchSize) return this.returnLater(bucket);
+    if (this.refunded.size === 0) void this.returnRefunds();
+    this.refunded.add(bucket);
   }
 
   async reset(stored: string): Promise<void> {
@@ -173,18 +180,44 @@ export class PermitPool {
     }
   }
 
-  private mayHaveRefunds({ taken, takenHere, readAtMs }: Bucket): boolean {
-    return (
-      this.sharesRefunds &&
-      taken > takenHere &&
-      this.coordinator.clock.now() - readAtMs >= usedUpMs &&
-      this.outageError() === null
-    );
+  private makeRoom(key: string): void {
+    const { buckets } = this;
+    const known = buckets.get(key);
+    if (!this.evictsKeys) {
+      if (known !== undefined) return;
+      const remedy = "raise keysMax, or shorten the window";
+      const text = `${this.subject} is busy: it has seen ${this.keysMax} keys in this window`;
+      throw new ClientError("busy", text, { remedy, isTransient: true, exceeded: "keysMax" });
+    }
+    if (known !== undefined) {
+      buckets.delete(key);
+      buckets.set(key, known);
+      return;
+    }
+    // Keys with waiting requests stay, even beyond `keysMax`. The second try makes up for them later.
+    for (let tries = 0; tries < 2 && buckets.size >= this.keysMax; tries++) {
+      const bucket = (this.oldest ??= buckets.values()).next().value;
+      if (bucket === undefined) return void (this.oldest = null);
+      buckets.delete(bucket.key);
+      if (bucket.waiting.length > 0) buckets.set(bucket.key, bucket);
+      else if (bucket.available + bucket.excess > 0) this.returnLater(bucket);
+    }
+  }
+
+  private mayHaveReturns({ revision, returnedRevision }: Bucket): boolean {
+    return returnedRevision > revision && this.outageError() === null;
+  }
+
+  private async returnRefunds(): Promise<void> {
+    const { clock, caller } = this.coordinator;
+    await pause(clock, refundKeptMs, caller.lifetime);
+    for (const bucket of this.refunded) if (bucket.available > 0) this.returnLater(bucket);
+    this.refunded.clear();
   }
 
   /** A bucket without waiting requests returns its unused permits in its next transaction. */
   private returnLater(bucket: Bucket): void {
-    if (!this.sharesRefunds || this.isStopped) return;
+    if (this.isStopped || this.coordinator.caller.lifetime.aborted) return;
     this.returning.add(bucket);
     this.hungry.add(bucket);
     if (!this.isRefilling) void this.refillAll();
@@ -196,9 +229,14 @@ export class PermitPool {
     const startMs = nowMs - (nowMs % this.windowMs);
     if (startMs !== this.startMs) {
       this.startMs = startMs;
-      this.buckets = new Map();
+      this.dropBuckets();
     }
     return this.buckets;
+  }
+
+  private dropBuckets(): void {
+    this.buckets = new Map();
+    this.oldest = null;
   }
 
   private bucketOf(key: string): Bucket {
@@ -298,7 +336,7 @@ export class PermitPool {
       before: bucket.takenHere,
       seenRevision: bucket.revision,
       permits:
-        this.sharesRefunds && (bucket.waiting.length === 0 || bucket.excess > 0)
+        bucket.waiting.length === 0 || bucket.excess > 0
           ? -this.giveUp(bucket)
           : batchOf(bucket, this.limit, this.batchSize),
     }));
@@ -307,9 +345,7 @@ export class PermitPool {
       const key = prefix + this.taker;
       const after = before + permits;
       // The comparison keeps a late copy of an earlier request from lowering the number.
-      const isUnchanged = this.sharesRefunds
-        ? compare.modRevision(key).equals(bucket.ownRevision)
-        : compare.value(key).equals(String(before));
+      const isUnchanged = compare.modRevision(key).equals(bucket.ownRevision);
       const change =
         permits === 0 ? op.get(key) : after === 0 ? op.delete(key) : op.put(key, String(after), { lease });
       return beginTxn(caller)
@@ -318,18 +354,18 @@ export class PermitPool {
         .else(op.range({ prefix }))
         .nested();
     });
+    const returned = plans.filter(({ permits }) => permits < 0).map(({ bucket }) => bucket);
     // If a response is lost, the repetition finds the permits taken: they are stranded, and never used twice.
     const result = await beginTxn(caller)
-      .do(...takes)
+      .do(...takes, ...this.noticeOf(returned, lease))
       .commit({ timeoutMs: Math.max(1, deadline.leftMs()), repeatable: true });
     if (!result.succeeded) throw new ClientError("internal", "an unconditional transaction did not succeed");
-    for (const [index, { bucket, before, permits, seenRevision }] of plans.entries()) {
+    for (const [index, { bucket, permits, seenRevision }] of plans.entries()) {
       noteRestore(bucket, seenRevision, result.revision);
       const take = result.results[index];
       if (take === undefined || bucket.revision > result.revision) continue;
       bucket.revision = result.revision;
       const own = this.prefixOf(bucket) + this.taker;
-      bucket.readAtMs = this.writeStartMs;
       bucket.taken = 0;
       bucket.takenHere = 0;
       for (const keyValue of (take.succeeded ? take.results[1] : take.results[0]).keyValues) {
@@ -338,15 +374,23 @@ export class PermitPool {
         if (keyValue.keyText() === own)
           [bucket.takenHere, bucket.ownRevision] = [taken, keyValue.modRevision];
       }
-      bucket.excess = Math.max(0, bucket.excess - Math.max(0, before - bucket.takenHere));
+      // A return whose comparison has failed may have happened earlier, so it is not repeated.
+      bucket.excess = 0;
       if (!take.succeeded || permits <= 0) continue;
       const excess = Math.min(permits, Math.max(0, bucket.taken - this.limit));
       bucket.available += permits - excess;
-      bucket.excess += excess;
-      if (excess > 0) this.returnLater(bucket);
+      bucket.excess = excess;
+      // An excess only hides permits that are returned, so it costs no write before there are any.
+      if (excess > 0 && (this.hasRefunds || bucket.returnedRevision > 0)) this.returnLater(bucket);
     }
     history.noteWrite(`${this.prefix}reset`, result.revision);
-    if (!this.isWatching) void this.watchResets(result.revision + 1);
+    if (!this.isWatching) void this.watchNotices(result.revision + 1);
+  }
+
+  /** The write that reports returned permits to the other replicas, if there are any. */
+  private noticeOf(returned: readonly Bucket[], lease: bigint | undefined) {
+    if (returned.length === 0 || lease === undefined) return [];
+    return [op.put(`${this.prefix}returned`, JSON.stringify(returned.map(({ key }) => key)), { lease })];
   }
 
   private giveUp(bucket: Bucket): number {
@@ -359,14 +403,18 @@ export class PermitPool {
     const { caller, clock } = this.coordinator;
     this.isStopped = true;
     const endMs = clock.now() + releaseTimeoutMs;
-    // The number of a bucket that is being refilled may be about to change.
+    // The number of a bucket with waiting requests may be about to change.
     const unused = [...this.current().values()]
-      .filter((bucket) => !this.hungry.has(bucket) && bucket.available > 0 && bucket.used < bucket.takenHere)
+      .filter(
+        ({ waiting, available, excess, used, takenHere }) =>
+          waiting.length === 0 && available + excess > 0 && used < takenHere,
+      )
       .toSorted((one, other) => other.available - one.available);
     while (unused.length > 0 && clock.now() < endMs) {
-      const returns = unused.splice(0, bucketsPerTxnMax).map((bucket) => {
+      const buckets = unused.splice(0, bucketsPerTxnMax);
+      const returns = buckets.map((bucket) => {
         const key = this.prefixOf(bucket) + this.taker;
-        const kept = Math.max(bucket.used, bucket.takenHere - bucket.available);
+        const kept = Math.max(bucket.used, bucket.takenHere - bucket.available - bucket.excess);
         bucket.available = 0;
         return beginTxn(caller)
           .if(compare.value(key).equals(String(bucket.takenHere)))
@@ -374,7 +422,7 @@ export class PermitPool {
           .nested();
       });
       await beginTxn(caller)
-        .do(...returns)
+        .do(...returns, ...this.noticeOf(buckets, this.lease?.id))
         .commit({ timeoutMs: Math.max(1, endMs - clock.now()), repeatable: true })
         .catch(() => unused.splice(0));
     }
@@ -395,7 +443,9 @@ export class PermitPool {
     const bucket = current.startMs === previous.startMs ? previous : current;
     const nowMs = this.runningMs();
     for (const request of requests) {
-      const decision = bucket.waiting.length === 0 ? this.decide(bucket, request.cost) : null;
+      // A request that got only a part of its cost is decided once that part is back in the store.
+      const isShort = bucket.excess > 0 && bucket.available > 0 && bucket.available < request.cost;
+      const decision = bucket.waiting.length === 0 && !isShort ? this.decide(bucket, request.cost) : null;
       if (decision === null && nowMs < request.endMs) {
         bucket.waiting.push(request);
         continue;
@@ -407,6 +457,8 @@ export class PermitPool {
         request.result.reject(busyError(`${this.subject} is busy: no decision within ${this.timeoutMs} ms`));
     }
     if (bucket.waiting.length > 0) this.hungry.add(bucket);
+    // These permits were taken for requests that have failed meanwhile.
+    else if (bucket.available >= this.batchSize) this.returnLater(bucket);
   }
 
   /** An error that is handled long after its deadline may be out of date, so its requests get their time once more. */
@@ -458,9 +510,9 @@ export class PermitPool {
       const ended = bucket.waiting.filter(({ endMs }) => endMs <= untilMs);
       bucket.waiting = bucket.waiting.filter(({ endMs }) => endMs > untilMs);
       this.waitingCount -= ended.length;
-      for (const { cost, result } of ended) {
+      for (const { cost, result, failure } of ended) {
         // A key that was used up stays so while the store does not respond.
-        const decision = this.sharesRefunds ? this.decide(bucket, cost) : null;
+        const decision = failure ? null : this.decide(bucket, cost);
         if (decision === null) result.reject(error);
         else result.resolve(decision);
       }
@@ -492,7 +544,7 @@ export class PermitPool {
     return this.lease.id;
   }
 
-  private async watchResets(startRevision: number): Promise<void> {
+  private async watchNotices(startRevision: number): Promise<void> {
     this.isWatching = true;
     const ended = new AbortController();
     void this.endWhenIdle(ended);
@@ -502,16 +554,17 @@ export class PermitPool {
         this.coordinator.shutdown.add("rest", { subject: this.subject, stop: () => this.returnPermits() }),
       );
       const options = {
-        key: `${this.prefix}reset`,
+        // No counter's key begins with a letter.
+        prefix: `${this.prefix}re`,
         startRevision,
         without: "deletes",
         onCompacted: "restart",
         signal: ended.signal,
       } as const;
       for await (const { keyValue } of new Watch(this.coordinator.watches, options).events())
-        this.forget(keyValue.text(), keyValue.modRevision);
+        this.notice(keyValue);
     } catch {
-      // The next transaction starts another watch. A missed reset only keeps a key limited until its window ends.
+      // The next transaction starts another watch. A missed notice only keeps a key limited until its window ends.
     }
     ended.abort();
     this.isWatching = false;
@@ -525,8 +578,20 @@ export class PermitPool {
       await pause(coordinator.clock, Math.min(idleCheckMsMax, Math.max(idleMs, leftMs())), watching.signal);
       if (watching.signal.aborted) return;
     }
-    this.buckets = new Map();
+    this.dropBuckets();
     watching.abort();
+  }
+
+  private notice(keyValue: KeyValue): void {
+    const name = keyValue.keyText().slice(this.prefix.length);
+    if (name === "reset") this.forget(keyValue.text(), keyValue.modRevision);
+    if (name !== "returned") return;
+    for (const key of keyValue.json() as string[]) {
+      const bucket = this.buckets.get(key);
+      if (bucket === undefined) continue;
+      bucket.returnedRevision = keyValue.modRevision;
+      if (bucket.excess > 0 && bucket.revision < keyValue.modRevision) this.returnLater(bucket);
+    }
   }
 
   private forget(key: string, revision: number): void {

@@ -18,9 +18,8 @@ export type RateLimitOptions = {
   readonly windowMs: number;
   /**
    * How many permits a replica takes in advance, so that it can decide most requests from memory. A replica can reject a request
-   * while each other replica still has up to `batchSize` − 1 unused permits. A replica can also keep a remainder that was too small
-   * for a costly request. A `batchSize` of 1 makes the limit exact for requests that cost 1, but needs a write for each allowed
-   * request. Default: a tenth of `limit`, rounded up.
+   * while each other replica still has up to `batchSize` − 1 unused permits. A `batchSize` of 1 makes the limit exact, but needs a write
+   * for each allowed request and each refund. Default: a tenth of `limit`, rounded up.
    */
   readonly batchSize?: number;
   /** How many different keys this replica accepts per window. A request for a further key fails with `busy`. Default: 100,000. */
@@ -82,11 +81,17 @@ export class RateLimiter {
 
   /**
    * Requests `cost` permits for a key, such as a user or an address. A rejected request uses no permits.
-   * @throws {ClientError} `no-quorum` if the decision needs the cluster and no majority is reachable, or `busy`, `invalid` or
-   * `closed`.
+   * @throws {ClientError} `no-quorum` if the decision needs the cluster and no majority is reachable, `invalid` if `cost` exceeds
+   * the limit, or `busy` or `closed`.
    */
   async consume(key = "", cost = 1): Promise<RateLimitResult> {
     checkInteger("the cost", cost, 1);
+    if (cost > this.limit)
+      throw new ClientError(
+        "invalid",
+        `a cost of ${cost} can never pass rate limit "${this.name}", whose limit is ${this.limit}`,
+        { remedy: "reject or split such a request, or raise the limit" },
+      );
     if (this.coordinator.caller.lifetime.aborted) throw closedError();
     return this.pool.consume(storedKey(key), cost);
   }
@@ -103,7 +108,10 @@ export class RateLimiter {
     return this.pool.peek(storedKey(key));
   }
 
-  /** Gives back permits that this replica has used in the current window. Only this replica can use them again. */
+  /**
+   * Gives back permits that this replica has used in the current window. This replica can use them at once, and the others after about
+   * a second at most.
+   */
   refund(key = "", cost = 1): void {
     checkInteger("the cost", cost, 1);
     this.pool.refund(storedKey(key), cost);

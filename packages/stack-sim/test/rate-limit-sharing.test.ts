@@ -1,0 +1,97 @@
+/** What one replica's rejections, refunds and settings mean for the other replicas of a rate limit. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Client, RateLimiter } from "@quorate/client";
+import { withClients } from "./scripted-clients.ts";
+
+const perMinute = { limit: 100, windowMs: 60_000 };
+const exact = { ...perMinute, batchSize: 1 };
+
+/** The number of permits that limiters allow in turn, until all of them reject. */
+async function useUp(...limiters: RateLimiter[]): Promise<number> {
+  let allowed = 0;
+  for (let before = -1; allowed > before; ) {
+    before = allowed;
+    for (const limiter of limiters) if ((await limiter.consume()).isAllowed) allowed++;
+  }
+  return allowed;
+}
+
+async function revisionOf(client: Client): Promise<number> {
+  return (await client.range({ prefix: "/" })).revision;
+}
+
+test("rate limit: a request is rejected only after the permits taken for it are back", () =>
+  withClients(async ({ start }) => {
+    const [one, other] = [
+      start("a").client.rateLimit("api", exact),
+      start("b").client.rateLimit("api", exact),
+    ];
+    await one.consume("", 91);
+    const { isAllowed, remaining } = await other.consume("", 10);
+    assert.deepEqual([isAllowed, remaining], [false, 9]);
+    assert.equal(await useUp(one), 9);
+  }));
+
+test("rate limit: the permits of a request that timed out go back", () =>
+  withClients(async ({ start, sleep }) => {
+    const replica = start("a");
+    const limiter = replica.client.rateLimit("api", exact);
+    await limiter.consume("warm");
+    replica.delayResponse(1500);
+    const first = limiter.consume("first");
+    await sleep(100);
+    replica.delayResponse(1500);
+    await assert.rejects(limiter.consume("", 10));
+    await first;
+    await sleep(2000);
+    assert.equal(await useUp(start("b").client.rateLimit("api", exact)), 100);
+  }));
+
+test("rate limit: a refund reaches a replica that has found the key used up, despite other rejections", () =>
+  withClients(async ({ start, sleep }) => {
+    const open = (name: string) => start(name).client.rateLimit("api", exact);
+    const [one, other, third] = [open("a"), open("b"), open("c")];
+    await one.consume("", 100);
+    assert.equal(await useUp(other, third), 0);
+    one.refund("", 3);
+    await sleep(500);
+    assert.equal(await useUp(other), 3);
+  }));
+
+test("rate limit: refunds within a batch go back after a second, and cost no write each", () =>
+  withClients(async ({ start, sleep }) => {
+    const { client } = start("a");
+    const limiter = client.rateLimit("api", perMinute);
+    await limiter.consume();
+    const before = await revisionOf(client);
+    for (let count = 0; count < 50; count++) {
+      limiter.refund();
+      await limiter.consume();
+    }
+    assert.equal(await revisionOf(client), before);
+    limiter.refund();
+    await sleep(1500);
+    assert.equal(await useUp(start("b").client.rateLimit("api", perMinute)), 100);
+  }));
+
+test("rate limit: a used-up key is rejected from memory, and its first rejection costs one write", () =>
+  withClients(async ({ start, sleep }) => {
+    await start("a").client.rateLimit("api", exact).consume("", 100);
+    const replica = start("b");
+    const limiter = replica.client.rateLimit("api", exact);
+    const before = await revisionOf(replica.client);
+    assert.equal(await useUp(limiter), 0);
+    await sleep(5000);
+    assert.equal(await revisionOf(replica.client), before + 1);
+    replica.onNextTxn(() => assert.fail("the store was asked"));
+    assert.equal(await useUp(limiter), 0);
+  }));
+
+test("rate limit: a cost above the limit is an error that uses nothing", () =>
+  withClients(async ({ start }) => {
+    const limiter = start("a").client.rateLimit("api", perMinute);
+    await assert.rejects(limiter.consume("", 101), { code: "invalid", message: /101.*100.*raise the limit/ });
+    assert.equal((await limiter.consume("", 100)).isAllowed, true);
+  }));
