@@ -95,18 +95,19 @@ export class QuorateStore {
     const shared = await limiter.consume(id);
     const { resetAtMs } = shared;
     const resetTime = new Date(resetAtMs);
-    if (resetAtMs !== this.resetAtMs) this.rejected = new Map();
-    this.resetAtMs = resetAtMs;
+    // While replicas use different windows, a result describes the one with the fewest permits left.
+    if (resetAtMs > this.resetAtMs) [this.rejected, this.resetAtMs] = [new Map(), resetAtMs];
+    const { limit } = this.hasLimitFunction ? shared : limiter;
     const rejections = (this.rejected.get(id) ?? 0) + 1;
     // With `skipFailedRequests`, earlier rejections may still be taken back.
     if (!shared.isAllowed || !this.skipsFailed) this.rejected.delete(id);
-    if (shared.isAllowed) return { totalHits: Math.max(1, shared.limit - shared.remaining), resetTime };
+    if (shared.isAllowed) return { totalHits: Math.max(1, limit - shared.remaining), resetTime };
     if (this.rejected.size >= rejectedKeysMax)
       this.rejected = new Map([...this.rejected].slice(rejectedKeysMax / 10));
     this.rejected.set(id, rejections);
     // A limit function may return more than `limitMax`, and each replica would then allow the difference.
     return {
-      totalHits: this.hasLimitFunction ? Number.MAX_SAFE_INTEGER : shared.limit + rejections,
+      totalHits: this.hasLimitFunction ? Number.MAX_SAFE_INTEGER : limit + rejections,
       resetTime,
     };
   }

@@ -129,6 +129,15 @@ test("an evicted key's batch goes back to the other replicas", async (context) =
   assert.equal(await passing([other], 40), 35);
 });
 
+test("replicas with different windows and limits allow what the former setting allows", async (context) => {
+  const server = await startTestServer(context);
+  const old = await startReplica(context, await server.connect(), { limit: 10 });
+  const young = await startReplica(context, await server.connect(), { limit: 5, windowMs: windowMs - 1 });
+  assert.equal(await passing([old], 7), 7);
+  assert.equal(await passing([young], 5), 3);
+  assert.equal(await passing([old], 1), 0);
+});
+
 test("a limit function gives each key its own limit", async (context) => {
   const limit = ({ headers }: IncomingMessage): number => (headers["user"] === "paying" ? 20 : 7);
   const replicas = await startReplicas(context, { limit }, { limitMax: 1_000 });

@@ -95,3 +95,49 @@ test("rate limit: a cost above the limit is an error that uses nothing", () =>
     await assert.rejects(limiter.consume("", 101), { code: "invalid", message: /101.*100.*raise the limit/ });
     assert.equal((await limiter.consume("", 100)).isAllowed, true);
   }));
+
+for (const [former, next] of [
+  [60_000, 3_600_000],
+  [3_600_000, 60_000],
+] as const)
+  test(`rate limit: replicas with windows of ${former} and ${next} ms share one limit`, () =>
+    withClients(async ({ start, sleep }) => {
+      const open = (name: string, windowMs: number) =>
+        start(name).client.rateLimit("api", { limit: 10, windowMs });
+      const [old, young] = [open("old", former), open("young", next)];
+      await old.consume("", 4);
+      assert.equal((await young.peek()).remaining, 6);
+      assert.equal(await useUp(young, old), 6);
+      await open("operator", next).reset();
+      await sleep(500);
+      assert.equal((await young.consume()).isAllowed, true);
+      young.refund();
+      await sleep(500);
+      assert.equal(await useUp(old, young), 10);
+    }));
+
+for (const ending of ["closes", "crashes"])
+  test(`rate limit: a former window stops counting after its last replica ${ending}`, () =>
+    withClients(async ({ start, sleep }) => {
+      const old = start("old");
+      await old.client.rateLimit("api", { limit: 2, windowMs: 60_000 }).consume();
+      const young = start("young").client.rateLimit("api", { limit: 10, windowMs: 3_600_000 });
+      assert.equal(await useUp(young), 1);
+      const { limit, retryAfterMs } = await young.consume();
+      assert.ok(limit === 2 && retryAfterMs < 60_000);
+      if (ending === "closes") await old.client.close();
+      else old.client.destroy(new Error("killed"));
+      await sleep(ending === "closes" ? 2000 : 130_000);
+      assert.equal(await useUp(young), 9);
+    }));
+
+test("rate limit: a program that uses one name with two windows charges each once", () =>
+  withClients(async ({ start }) => {
+    const tiers = ["a", "b"].map((name) => {
+      const { client } = start(name);
+      return [60_000, 3_600_000].map((windowMs) => client.rateLimit("api", { limit: 4, windowMs }));
+    });
+    for (const limiter of [...tiers, ...tiers].flat())
+      assert.equal((await limiter.consume()).isAllowed, true);
+    assert.equal(await useUp(...tiers.flat()), 0);
+  }));

@@ -14,11 +14,11 @@ import { Deadline, pause } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
 import { ClientError, closedError } from "../client-error.ts";
 import { grantExpiringLease } from "../keys/expiring-lease.ts";
-import type { KeyValue } from "../keys/key-value.ts";
 import { get, range } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { releaseTimeoutMs } from "../leases/lease.ts";
+import type { WatchEvent } from "../watches/subscription.ts";
 import { Watch } from "../watches/watch.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { busyError, explain } from "./errors.ts";
@@ -32,6 +32,7 @@ import {
   type RateLimitResult,
   remainingOf,
 } from "./permit-bucket.ts";
+import type { WindowRegistry } from "./window-registry.ts";
 
 /** The checked options of a rate limit, with the start of its keys and its name in errors. */
 export type PoolSettings = {
@@ -68,7 +69,11 @@ export class PermitPool {
   readonly windowMs: number;
   /** Whether a key beyond `keysMax` replaces the least recently used one, instead of failing. The store keeps the count. */
   evictsKeys = false;
+  /** Whether notices and registrations arrive. Only this class changes it. */
+  isWatching = false;
   private readonly coordinator: Coordinator;
+  /** Null in a pool that follows another replica's window. */
+  private readonly registry: WindowRegistry | null;
   private readonly subject: string;
   private readonly prefix: string;
   private readonly batchSize: number;
@@ -92,7 +97,7 @@ export class PermitPool {
   /** An outage that no response has ended yet. During one, requests do not queue behind the next attempt. */
   private outage: { readonly error: ClientError; readonly responses: number } | null = null;
   private lease: { readonly id: bigint; readonly endMs: number; writes: number } | null = null;
-  private isWatching = false;
+  private registeredLease = 0n;
   private isStopped = false;
   private writeStartMs = 0;
   /** The timeout of the present write, and the stalls during the earlier ones. */
@@ -100,7 +105,8 @@ export class PermitPool {
   private stalledMs = 0;
   private cancelExpiry: () => void = () => undefined;
 
-  constructor(coordinator: Coordinator, settings: PoolSettings) {
+  constructor(coordinator: Coordinator, settings: PoolSettings, registry: WindowRegistry | null) {
+    this.registry = registry;
     this.coordinator = coordinator;
     this.prefix = settings.prefix;
     this.subject = settings.subject;
@@ -128,17 +134,31 @@ export class PermitPool {
     return result.promise;
   }
 
+  /** The rejection of a request, if this replica can tell from memory. */
+  knownRejection(stored: string, cost: number): RateLimitResult | null {
+    const bucket = this.current().get(stored);
+    if (bucket === undefined || bucket.waiting.length > 0 || this.mayHaveReturns(bucket)) return null;
+    const remaining = bucket.available + Math.max(0, this.limit - bucket.taken);
+    return cost > remaining ? this.resultOf(false, remaining, bucket.startMs) : null;
+  }
+
   async peek(stored: string): Promise<RateLimitResult> {
     const { caller } = this.coordinator;
     const buckets = this.current();
     const { startMs, limit } = this;
-    const known = buckets.get(stored);
-    if (known?.available === 0 && known.taken >= limit && !this.mayHaveReturns(known))
-      return this.resultOf(false, 0, startMs);
+    const rejection = this.knownRejection(stored, 1);
+    if (rejection !== null) return rejection;
     const prefix = this.prefix + counterPrefix(startMs, this.windowMs, stored);
-    const found = await range(caller, { prefix }, { timeoutMs: this.timeoutMs }).catch((error: unknown) => {
+    const registry = this.isWatching ? null : this.registry;
+    const seenRevision = registry?.revision ?? 0;
+    const options = { timeoutMs: this.timeoutMs };
+    const [found, registered] = await Promise.all([
+      range(caller, { prefix }, options),
+      registry && range(caller, { prefix: registry.prefix }, options),
+    ]).catch((error: unknown) => {
       throw explain(error, this.subject);
     });
+    if (registered !== null) registry?.load(registered.keyValues, registered.revision, seenRevision);
     let [taken, takenHere] = [0, 0];
     for (const keyValue of found.keyValues) {
       const permits = this.readTaken(keyValue.text());
@@ -166,12 +186,15 @@ export class PermitPool {
     const seenRevision = bucket.revision;
     try {
       const lease = await this.leaseFor(bucket.startMs, 1, this.timeoutMs);
-      const { revision } = await beginTxn(this.coordinator.caller)
+      const registryRevision = this.registry?.revision ?? 0;
+      const { revision, results } = await beginTxn(this.coordinator.caller)
         .do(
           op.delete({ prefix: this.prefixOf(bucket) }),
           op.put(`${this.prefix}reset`, bucket.key, { lease }),
+          ...(this.registry === null ? [] : [op.range({ prefix: this.registry.prefix })]),
         )
         .commit({ timeoutMs: this.timeoutMs });
+      this.registry?.load(results[2]?.keyValues ?? [], revision, registryRevision);
       noteRestore(bucket, seenRevision, revision);
       this.forget(bucket.key, revision);
     } catch (error) {
@@ -355,15 +378,23 @@ export class PermitPool {
         .nested();
     });
     const returned = plans.filter(({ permits }) => permits < 0).map(({ bucket }) => bucket);
+    const registry = lease === this.registeredLease && this.isWatching ? null : this.registry;
+    const registryRevision = registry?.revision ?? 0;
+    const registration =
+      registry === null ? [] : [registry.register(this.taker, lease), op.range({ prefix: registry.prefix })];
     // If a response is lost, the repetition finds the permits taken: they are stranded, and never used twice.
     const result = await beginTxn(caller)
-      .do(...takes, ...this.noticeOf(returned, lease))
+      .do(...takes, ...this.noticeOf(returned, lease), ...registration)
       .commit({ timeoutMs: Math.max(1, deadline.leftMs()), repeatable: true });
     if (!result.succeeded) throw new ClientError("internal", "an unconditional transaction did not succeed");
+    const registered = result.results.at(-1);
+    if (registered !== undefined && "keyValues" in registered)
+      registry?.load(registered.keyValues, result.revision, registryRevision);
+    this.registeredLease = lease;
     for (const [index, { bucket, permits, seenRevision }] of plans.entries()) {
       noteRestore(bucket, seenRevision, result.revision);
       const take = result.results[index];
-      if (take === undefined || bucket.revision > result.revision) continue;
+      if (take === undefined || !("succeeded" in take) || bucket.revision > result.revision) continue;
       bucket.revision = result.revision;
       const own = this.prefixOf(bucket) + this.taker;
       bucket.taken = 0;
@@ -398,7 +429,7 @@ export class PermitPool {
     return giveUp(bucket);
   }
 
-  /** Returns the unused permits when the client closes, the largest batches first. What fails is stranded, as after a crash. */
+  /** At the close, withdraws the registration and returns unused permits, the largest batches first. What fails is stranded, as after a crash. */
   private async returnPermits(): Promise<void> {
     const { caller, clock } = this.coordinator;
     this.isStopped = true;
@@ -410,7 +441,8 @@ export class PermitPool {
           waiting.length === 0 && available + excess > 0 && used < takenHere,
       )
       .toSorted((one, other) => other.available - one.available);
-    while (unused.length > 0 && clock.now() < endMs) {
+    const withdrawal = this.registry === null ? [] : [op.delete(this.registry.prefix + this.taker)];
+    while (unused.length + withdrawal.length > 0 && clock.now() < endMs) {
       const buckets = unused.splice(0, bucketsPerTxnMax);
       const returns = buckets.map((bucket) => {
         const key = this.prefixOf(bucket) + this.taker;
@@ -422,7 +454,7 @@ export class PermitPool {
           .nested();
       });
       await beginTxn(caller)
-        .do(...returns, ...this.noticeOf(buckets, this.lease?.id))
+        .do(...returns, ...this.noticeOf(buckets, this.lease?.id), ...withdrawal.splice(0))
         .commit({ timeoutMs: Math.max(1, endMs - clock.now()), repeatable: true })
         .catch(() => unused.splice(0));
     }
@@ -557,12 +589,10 @@ export class PermitPool {
         // No counter's key begins with a letter.
         prefix: `${this.prefix}re`,
         startRevision,
-        without: "deletes",
         onCompacted: "restart",
         signal: ended.signal,
       } as const;
-      for await (const { keyValue } of new Watch(this.coordinator.watches, options).events())
-        this.notice(keyValue);
+      for await (const event of new Watch(this.coordinator.watches, options).events()) this.notice(event);
     } catch {
       // The next transaction starts another watch. A missed notice only keeps a key limited until its window ends.
     }
@@ -582,8 +612,10 @@ export class PermitPool {
     watching.abort();
   }
 
-  private notice(keyValue: KeyValue): void {
+  private notice({ type, keyValue }: WatchEvent): void {
     const name = keyValue.keyText().slice(this.prefix.length);
+    if (name.startsWith("registered/")) this.registry?.note(keyValue);
+    if (type === "delete") return;
     if (name === "reset") this.forget(keyValue.text(), keyValue.modRevision);
     if (name !== "returned") return;
     for (const key of keyValue.json() as string[]) {

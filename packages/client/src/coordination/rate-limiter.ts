@@ -1,11 +1,12 @@
-/** The public face of a rate limit: its options and the checks of its arguments. `permit-pool.ts` does the counting. */
+/** A rate limit, which charges each request to its own pool of permits, and to one for each other window that replicas use. */
 
 import { createHash } from "node:crypto";
 import { checkInteger, checkOptions, type Rules } from "../arguments.ts";
 import { ClientError, closedError } from "../client-error.ts";
 import type { Coordinator } from "./coordinator.ts";
 import type { RateLimitResult } from "./permit-bucket.ts";
-import { PermitPool } from "./permit-pool.ts";
+import { PermitPool, type PoolSettings } from "./permit-pool.ts";
+import { WindowRegistry } from "./window-registry.ts";
 
 /** Options of `rateLimit`. */
 export type RateLimitOptions = {
@@ -13,7 +14,7 @@ export type RateLimitOptions = {
   readonly limit: number;
   /**
    * The length of a window, from 100 ms to 366 days. Windows are fixed: with 60,000, one begins at each full minute, by each
-   * replica's own clock.
+   * replica's own clock. While replicas use different lengths, a request must pass each one's limit.
    */
   readonly windowMs: number;
   /**
@@ -42,6 +43,7 @@ const optionNames: Rules<RateLimitOptions> = {
 /** Longer keys are stored as their hash. */
 const keyLengthMax = 200;
 const windowMsMax = 366 * 86_400_000;
+const noPools: readonly PermitPool[] = [];
 
 /** A limit that all replicas share. It never allows more than `limit` in a window. */
 export class RateLimiter {
@@ -54,6 +56,10 @@ export class RateLimiter {
   /** @internal */
   readonly pool: PermitPool;
   private readonly coordinator: Coordinator;
+  private readonly settings: PoolSettings;
+  private readonly registry: WindowRegistry;
+  /** The pools for other replicas' settings, by the length of their windows. */
+  private readonly followers = new Map<number, PermitPool>();
 
   /** Use `client.rateLimit`. */
   constructor(coordinator: Coordinator, name: string, options: RateLimitOptions) {
@@ -68,15 +74,10 @@ export class RateLimiter {
     this.coordinator = coordinator;
     const subject = `rate limit "${name}"`;
     const { limit, windowMs } = this;
-    this.pool = new PermitPool(coordinator, {
-      prefix,
-      subject,
-      limit,
-      windowMs,
-      batchSize,
-      keysMax,
-      timeoutMs,
-    });
+    const localLengths = coordinator.share(`${prefix}lengths`, () => new Set<number>()).add(windowMs);
+    this.settings = { prefix, subject, limit, windowMs, batchSize, keysMax, timeoutMs };
+    this.registry = new WindowRegistry(prefix, this.settings, localLengths);
+    this.pool = new PermitPool(coordinator, this.settings, this.registry);
   }
 
   /**
@@ -93,7 +94,17 @@ export class RateLimiter {
         { remedy: "reject or split such a request, or raise the limit" },
       );
     if (this.coordinator.caller.lifetime.aborted) throw closedError();
-    return this.pool.consume(storedKey(key), cost);
+    const stored = storedKey(key);
+    // Otherwise each rejected request would take a permit here, and return it.
+    for (const other of this.pool.isWatching ? this.otherPools() : noPools) {
+      const rejection = other.knownRejection(stored, cost);
+      if (rejection !== null) return rejection;
+    }
+    const decision = this.pool.consume(stored, cost);
+    const result = decision instanceof Promise ? await decision : decision;
+    return result.isAllowed && this.registry.others.length > 0
+      ? this.consumeOthers(stored, cost, result)
+      : result;
   }
 
   /**
@@ -105,7 +116,9 @@ export class RateLimiter {
    */
   async peek(key = ""): Promise<RateLimitResult> {
     if (this.coordinator.caller.lifetime.aborted) throw closedError();
-    return this.pool.peek(storedKey(key));
+    const stored = storedKey(key);
+    const own = await this.pool.peek(stored);
+    return (await Promise.all(this.otherPools().map((pool) => pool.peek(stored)))).reduce(stricter, own);
   }
 
   /**
@@ -114,7 +127,9 @@ export class RateLimiter {
    */
   refund(key = "", cost = 1): void {
     checkInteger("the cost", cost, 1);
-    this.pool.refund(storedKey(key), cost);
+    const stored = storedKey(key);
+    this.pool.refund(stored, cost);
+    for (const pool of this.otherPools()) pool.refund(stored, cost);
   }
 
   /**
@@ -122,8 +137,49 @@ export class RateLimiter {
    * ClientError `no-quorum`.
    */
   async reset(key = ""): Promise<void> {
-    await this.pool.reset(storedKey(key));
+    const stored = storedKey(key);
+    await this.pool.reset(stored);
+    await Promise.all(this.otherPools().map((pool) => pool.reset(stored)));
   }
+
+  /** Charges a request that this limiter's own window has allowed to the others, or else to none. */
+  private async consumeOthers(stored: string, cost: number, own: RateLimitResult): Promise<RateLimitResult> {
+    const charged = [{ pool: this.pool, result: own }];
+    try {
+      for (const pool of this.otherPools()) {
+        const result = await pool.consume(stored, cost);
+        if (!result.isAllowed) return result;
+        charged.push({ pool, result });
+      }
+      return charged
+        .splice(0)
+        .map(({ result }) => result)
+        .reduce(stricter);
+    } finally {
+      for (const { pool, result } of charged)
+        if (this.coordinator.wallMs() < result.resetAtMs) pool.refund(stored, cost);
+    }
+  }
+
+  private otherPools(): readonly PermitPool[] {
+    const { others } = this.registry;
+    if (others.length === 0) return noPools;
+    return others.map(({ windowMs, limit }) => {
+      let pool = this.followers.get(windowMs);
+      if (pool?.limit !== limit) {
+        const batchSize = Math.min(this.settings.batchSize, Math.ceil(limit / 10));
+        pool = new PermitPool(this.coordinator, { ...this.settings, windowMs, limit, batchSize }, null);
+        pool.evictsKeys = true;
+        this.followers.set(windowMs, pool);
+      }
+      return pool;
+    });
+  }
+}
+
+/** The result with fewer permits left, or else with the longer wait. */
+function stricter(one: RateLimitResult, other: RateLimitResult): RateLimitResult {
+  return (other.remaining - one.remaining || one.retryAfterMs - other.retryAfterMs) < 0 ? other : one;
 }
 
 function storedKey(key: string): string {

@@ -1,0 +1,71 @@
+/**
+ * The window lengths that the replicas of one rate limit use.
+ *
+ * Each length has its own counts, so during a change of `windowMs` a key would get both limits. A limiter therefore registers its
+ * setting with each of its leases, and reads all registrations in the same transaction. Of two limiters, the later one always sees the
+ * earlier one, and charges each request to that one's counts too.
+ */
+
+import type { KeyValue } from "../keys/key-value.ts";
+import { op } from "../keys/operation.ts";
+
+/** What a limiter registers. */
+export type WindowSetting = { readonly windowMs: number; readonly limit: number };
+
+/** One limiter's copy of the registrations. */
+export class WindowRegistry {
+  /** The revision of the copy. */
+  revision = 0;
+  readonly prefix: string;
+  private readonly own: WindowSetting;
+  private readonly localLengths: ReadonlySet<number>;
+  private readonly settings = new Map<string, WindowSetting>();
+  private highest: readonly WindowSetting[] = [];
+
+  /** A program that has several limiters of one name charges each by itself. `localLengths` has the lengths of their windows. */
+  constructor(limitPrefix: string, own: WindowSetting, localLengths: ReadonlySet<number>) {
+    this.prefix = `${limitPrefix}registered/`;
+    this.own = own;
+    this.localLengths = localLengths;
+  }
+
+  /** The lengths of other programs' windows, each with its highest limit. */
+  get others(): readonly WindowSetting[] {
+    const { highest } = this;
+    return highest.length === 0
+      ? highest
+      : highest.filter(({ windowMs }) => !this.localLengths.has(windowMs));
+  }
+
+  /** The write that registers this limiter. */
+  register(taker: string, lease: bigint): ReturnType<typeof op.put> {
+    return op.put(this.prefix + taker, `${this.own.windowMs} ${this.own.limit}`, { lease });
+  }
+
+  /** Takes over a read that began when the copy was at `seenRevision`. A read below that comes from a restored store. */
+  load(keyValues: readonly KeyValue[], revision: number, seenRevision: number): void {
+    if (revision < this.revision && revision >= seenRevision) return;
+    this.settings.clear();
+    for (const keyValue of keyValues) this.set(keyValue);
+    this.update(revision);
+  }
+
+  /** Takes over an event of the watch. A deletion has an empty value. */
+  note(keyValue: KeyValue): void {
+    this.set(keyValue);
+    this.update(keyValue.modRevision);
+  }
+
+  private set(keyValue: KeyValue): void {
+    const [, windowMs, limit] = /^([1-9]\d{2,10}) ([1-9]\d{0,15})$/.exec(keyValue.text()) ?? [];
+    if (limit === undefined || Number(windowMs) === this.own.windowMs)
+      this.settings.delete(keyValue.keyText());
+    else this.settings.set(keyValue.keyText(), { windowMs: Number(windowMs), limit: Number(limit) });
+  }
+
+  private update(revision: number): void {
+    const ascending = [...this.settings.values()].sort((one, other) => one.limit - other.limit);
+    this.highest = [...new Map(ascending.map((setting) => [setting.windowMs, setting])).values()];
+    this.revision = revision;
+  }
+}
