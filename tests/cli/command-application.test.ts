@@ -435,6 +435,10 @@ suite("map", { timeout: 60_000 }, () => {
     await run("map", "set", "flags", "beta", '"half"', "--force");
     await flags.sync();
     assert.equal(flags.get("beta"), "half");
+    await cluster.put("/quorate/map/damaged/beta", "on");
+    assert.match((await run("map", "set", "damaged", "beta", "true")).stderr, /not exact JSON; add --force/);
+    await run("map", "set", "damaged", "beta", "true", "--force");
+    assert.equal((await cluster.get("/quorate/map/damaged/beta"))?.text(), "true");
   });
 
   test("put and map know the application's prefix", async (context) => {

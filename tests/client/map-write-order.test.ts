@@ -24,7 +24,7 @@ test("an update's function can set and delete its key, while others' writes keep
     undefined,
     1,
   ]);
-  await map.update("key", async () => void (await map.delete("key")));
+  await map.update("key", () => map.delete("key").then(() => map.deletion));
   assert.deepEqual([map.has("key"), warn.mock.callCount()], [false, 0]);
 });
 

@@ -54,7 +54,13 @@ export type { ScheduleInfo, ScheduleStatus } from "./coordination/schedule/sched
 export type { Schedules, StoredScheduleOptions } from "./coordination/schedule/schedules.ts";
 export type { ScheduleTime } from "./coordination/schedule/timing.ts";
 export type { Semaphore, SemaphoreOptions } from "./coordination/semaphore.ts";
-export type { MapChange, MapWriteOptions, SharedMap, SharedMapOptions } from "./coordination/shared-map.ts";
+export type {
+  MapChange,
+  MapUpdate,
+  MapWriteOptions,
+  SharedMap,
+  SharedMapOptions,
+} from "./coordination/shared-map.ts";
 export type {
   Singleton,
   SingletonHolder,

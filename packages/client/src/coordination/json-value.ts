@@ -12,8 +12,8 @@ const opaqueClasses = [Map, Set, Promise, Error, RegExp, ArrayBuffer];
 const accessoryClasses = /^(?:Weak(?:Map|Set)|Abort(?:Signal|Controller)|Intl\.(?:\w+Format|Collator))$/;
 const smallBytesMax = 1_024;
 
-/** Encodes a value. A Date becomes its ISO text. Throws ClientError `invalid` for what JSON would drop or distort. */
-export function encodeJson(value: unknown, subject: string): string {
+/** Encodes a value. A Date becomes its ISO text, if it is allowed. Throws ClientError `invalid` for what JSON would drop or distort. */
+export function encodeJson(value: unknown, subject: string, { allowsDates = true } = {}): string {
   const reject = (what: string, cause?: unknown): never => {
     const remedy = "use objects, arrays, strings, finite numbers, booleans and null";
     throw new ClientError("invalid", `${subject} cannot be stored as JSON: ${what}`, { remedy, cause });
@@ -25,6 +25,10 @@ export function encodeJson(value: unknown, subject: string): string {
       if (part === undefined && original === value) reject("it is undefined");
       if (part === undefined && Array.isArray(this)) reject("it has undefined in an array");
       if (original instanceof Date && part === null) reject("it has an invalid Date");
+      if (original instanceof Date && !allowsDates)
+        reject(
+          "it has a Date, which would be read as a string; call toISOString(), or give the map a schema that converts it back",
+        );
       if (ArrayBuffer.isView(original)) reject(`it has a ${original.constructor.name}`);
       if (typeof part === "number" && !Number.isFinite(part)) reject(`it has the number ${part}`);
       if (typeof part === "function" || typeof part === "symbol" || typeof part === "bigint")

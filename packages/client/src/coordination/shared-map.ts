@@ -5,7 +5,7 @@
 import { type Deadline, pause, withDeadline } from "@quorate/foundation";
 import { checkFunction, checkInteger, checkOptions, checkText, type Rules } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
-import { ClientError, toClientError } from "../client-error.ts";
+import { ClientError, problemOf, toClientError } from "../client-error.ts";
 import { hasFakeTimers, responseMs, setWaitTimer } from "../fake-timers.ts";
 import { grantExpiringLease, ttlSecondsMax } from "../keys/expiring-lease.ts";
 import type { KeyValue } from "../keys/key-value.ts";
@@ -19,13 +19,15 @@ import { busyError, explain } from "./errors.ts";
 import { encodeJson, freeze } from "./json-value.ts";
 import { type KeyChange, Mirror } from "./mirror.ts";
 import { type StandardSchema, validate } from "./standard-schema.ts";
+import { findUnreadData } from "./unread-data.ts";
 import { WriteOrder } from "./write-order.ts";
 
 /** Options of `map`. */
 export type SharedMapOptions<Value, Input = Value> = {
   /**
    * A Standard Schema, such as one from Zod, Valibot or ArkType, that validates the values and gives the map its type. An invalid
-   * write fails with `invalid`. An invalid stored value counts as missing, and is reported to `onError`. Default: any JSON value.
+   * write fails with `invalid`. Reads treat an invalid stored value as missing, and report it to `onError`; `update` rejects it.
+   * Default: any JSON value.
    */
   readonly schema?: StandardSchema<Input, Value>;
   /**
@@ -64,6 +66,13 @@ export type MapChange<Value> = {
   readonly previous: Value | undefined;
 };
 
+/** What the function of an `update` returns: a value, or the map's `deletion`. Never undefined. */
+export type MapUpdate<Input> =
+  | symbol
+  | (unknown extends Input
+      ? string | number | boolean | null | (object & { then?: never })
+      : Exclude<Input, undefined>);
+
 const optionNames: Rules<SharedMapOptions<unknown>> = {
   schema: true,
   ttlSeconds: true,
@@ -74,6 +83,7 @@ const keyLengthMax = 1_024;
 const leaseAttemptsMax = 3;
 const entriesMax = 100_000;
 
+const deletion = Symbol("deletion");
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /**
@@ -84,6 +94,8 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]>, AsyncDisposable {
   /** The map's name. */
   readonly name: string;
+  /** Return this from the function of an `update` to delete the entry. */
+  readonly deletion: symbol = deletion;
   private readonly coordinator: Coordinator;
   private readonly subject: string;
   private readonly prefix: string;
@@ -179,8 +191,8 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
 
   /**
    * Writes an entry. When the call resolves, the write is durable, and the local copy has it unless the map is stale. Writes of one
-   * key take effect in the order of the calls. A value that JSON cannot represent, such as a `Map` or `NaN`, is rejected. A `Date`
-   * becomes its ISO text. Throws ClientError `invalid`, `too-large`, `closed` or `no-quorum`.
+   * key take effect in the order of the calls. A value that JSON cannot represent, such as a `Map` or `NaN`, is rejected. So is a
+   * `Date`, unless the map has a schema, which gets its ISO text. Throws ClientError `invalid`, `too-large`, `closed` or `no-quorum`.
    */
   set(key: string, value: Input, options: MapWriteOptions = {}): Promise<void> {
     return this.write(key, async (storeKey) => {
@@ -214,14 +226,14 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
 
   /**
    * Replaces an entry atomically, and resolves to its new value. `change` gets the current value, and returns the new one, or
-   * undefined to delete the entry. `change` is called again if another replica wrote in between, so it must have no side effects. It
-   * must not wait for another `update` of the same key. This replica's later sets and deletes of the key wait for up to 5 s, unless
-   * `change` itself makes them. Rejects with the error of `change`, or with `busy` if other writers keep winning for
-   * `requestTimeoutMs`.
+   * the map's `deletion`. `change` is called again if another replica wrote in between, so it must have no side effects. It must not
+   * wait for another `update` of the same key. This replica's later sets and deletes of the key wait for up to 5 s, unless `change`
+   * itself makes them. Rejects with the error of `change`, or with `busy` if other writers keep winning for `requestTimeoutMs`. Rejects
+   * with `invalid`, and changes nothing, if `change` returns undefined, or if the schema rejects, strips or replaces stored data.
    */
   async update(
     key: string,
-    change: (current: Value | undefined) => Input | undefined | Promise<Input | undefined>,
+    change: (current: Value | undefined) => MapUpdate<Input> | Promise<MapUpdate<Input>>,
     options: MapWriteOptions = {},
   ): Promise<Value | undefined> {
     checkFunction("the change of an update", change);
@@ -295,16 +307,24 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     deadline: Deadline,
     key: string,
     storeKey: string,
-    change: (current: Value | undefined) => Input | undefined | Promise<Input | undefined>,
+    change: (current: Value | undefined) => MapUpdate<Input> | Promise<MapUpdate<Input>>,
     options: MapWriteOptions,
   ): Promise<{ revision: number | null; value: Value | undefined }> {
     const { caller, clock, random } = this.coordinator;
     let current = await get(caller, storeKey, {});
     for (let conflicts = 0; ; conflicts++) {
-      const value = await this.decode(key, current).catch(() => undefined);
+      const value = current === null ? undefined : await this.decodeWhole(key, current);
       const input = await this.order.change(key, () => change(value));
-      if (input === undefined && current === null) return { revision: null, value: undefined };
-      const next = input === undefined ? null : await this.encode(key, input);
+      if (input === undefined)
+        throw new ClientError(
+          "invalid",
+          `the function of an update of "${key}" in ${this.subject} returned nothing`,
+          {
+            remedy: "return the current value to keep it, or the map's `deletion` to leave no entry",
+          },
+        );
+      if (input === deletion && current === null) return { revision: null, value: undefined };
+      const next = input === deletion ? null : await this.encode(key, input);
       const { modRevision = 0, lease: currentLease = 0n } = current ?? {};
       const replace = (lease: bigint | null) => {
         const lifetime = lease === null ? { keepLease: currentLease !== 0n } : { lease };
@@ -364,12 +384,12 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   }
 
   /** The schema checks what readers will parse, which differs from the input if that has a Date. */
-  private async encode(key: string, input: Input): Promise<{ text: string; value: Value }> {
+  private async encode(key: string, input: unknown): Promise<{ text: string; value: Value }> {
     if (this.mirror.size >= entriesMax && !this.cache.has(key)) {
       const remedy = "every replica holds a map in memory; delete entries, or use the client's put and get";
       throw new ClientError("too-large", `${this.subject} has ${entriesMax} entries`, { remedy });
     }
-    const text = encodeJson(input, this.subjectOf(key));
+    const text = encodeJson(input, this.subjectOf(key), { allowsDates: this.options.schema !== undefined });
     return { text, value: await this.check(key, JSON.parse(text)) };
   }
 
@@ -384,6 +404,20 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
       });
     }
     return this.check(key, parsed);
+  }
+
+  /** Decodes a value that is about to be replaced, and throws unless the result has all of its data. */
+  private async decodeWhole(key: string, keyValue: KeyValue): Promise<Value | undefined> {
+    const remedy = "update it with a schema that reads all of it, or replace it with set or delete";
+    const value = await this.decode(key, keyValue).catch((cause: unknown) => {
+      if (!(cause instanceof ClientError)) throw cause;
+      throw new ClientError("invalid", `an update would lose data: ${problemOf(cause)}`, { remedy, cause });
+    });
+    const unread = await findUnreadData(keyValue, this.options.schema, value);
+    if (unread === null) return value;
+    throw new ClientError("invalid", `an update would lose data: ${this.subjectOf(key)} ${unread}`, {
+      remedy,
+    });
   }
 
   private async check(key: string, parsed: unknown): Promise<Value> {

@@ -2,6 +2,7 @@
  * `map get|set|delete`: the entries of an application's shared maps.
  */
 
+import type { MapUpdate } from "@quorate/client";
 import { escapeName } from "@quorate/client/key-layout";
 import type { Command } from "commander";
 import { defineCommand, defineGroup, rejectEmpty, rejectExtraArguments } from "../command-definition.ts";
@@ -102,7 +103,7 @@ treats a value that fails it as missing. A value of another type than the presen
           `the value of "${key}" is not JSON; a text needs quotes inside the shell's, as in '"blue"'`,
         );
       rejectRoundedIntegers(json);
-      const { createClient } = await import("@quorate/client");
+      const { ClientError, createClient } = await import("@quorate/client");
       const client = createClient({
         ...(await connect()).clientOptions(),
         coordination: { prefix: await prefixOf(flags, context) },
@@ -112,14 +113,24 @@ treats a value that fails it as missing. A value of another type than the presen
         const map = await client.map(name, { onError: () => undefined });
         if (map.size === 0) io.stderr.write(`Warning: the map "${name}" had no entries; check its name\n`);
         let previous: unknown;
-        await map.update(key, (current) => {
+        const replacing = map.update(key, (current) => {
           const [before, after] = [typeOf(current), typeOf(value)];
           if (!flags.force && current !== undefined && before !== after)
             throw badArguments(
               `"${key}" is ${before}, and the new value is ${after}; add --force if the application expects that`,
             );
           previous = current;
-          return value;
+          return value as MapUpdate<unknown>;
+        });
+        await replacing.catch(async (error: unknown) => {
+          if (!(error instanceof ClientError) || !error.message.includes("would lose data")) throw error;
+          if (!flags.force)
+            throw badArguments(`the present value of "${key}" is not exact JSON; add --force to replace it`);
+          await client.put(
+            `${client.coordination.prefix}map/${escapeName(name)}/${key}`,
+            JSON.stringify(value),
+            { keepLease: true },
+          );
         });
         output.line(output.format === "json" ? JSON.stringify({ key, value, previous }) : "OK");
       } finally {
