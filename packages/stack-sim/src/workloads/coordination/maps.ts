@@ -68,10 +68,20 @@ export class MapUsers implements PrimitiveUsers {
     };
     const increment = (): Promise<void> => this.increment(replica, map);
     const write = (): Promise<void> => this.write(replica, map);
+    const returnNothing = async (): Promise<void> => {
+      const outcome = await replica.attempt(
+        "map update",
+        map.update("sum", () => undefined as never),
+        ["invalid"],
+      );
+      if (outcome.kind === "ok")
+        round.fail("XP11", `${replica.name} has accepted an update without a result`);
+    };
     const incrementTwice = (): Promise<unknown> => Promise.all([increment(), increment()]);
     await Promise.all([
       replica.repeat(1000, () => round.random.pick([increment, incrementTwice, write, write])()),
       replica.repeat(700, sync),
+      replica.repeat(5000, returnNothing),
       replica.repeat(300, async () => inspect()),
     ]);
   }
@@ -157,7 +167,16 @@ export class MapUsers implements PrimitiveUsers {
       this.fail(replica, `lacks its own entry ${key}`);
     if (kind !== "deleted") return;
     entry.endangeredMs = round.nowMs;
-    const deleted = await replica.attempt("map delete", map.delete(key));
+    const deleteByUpdate = async (): Promise<boolean> => {
+      let isFound = false;
+      await map.update(key, (value) => {
+        isFound = value !== undefined;
+        return map.deletion;
+      });
+      return isFound;
+    };
+    const deleting = round.random.chance(300_000) ? deleteByUpdate() : map.delete(key);
+    const deleted = await replica.attempt("map delete", deleting);
     if (deleted.kind !== "ok") return;
     entry.absentMs = round.nowMs;
     if (!deleted.value) this.fail(replica, `did not find ${key} to delete`);

@@ -1,5 +1,6 @@
 /**
- * Bursts of requests against one rate limit, with refunds, resets and peeks. The replicas' clocks differ by less than 30 s.
+ * Bursts of requests against one rate limit, with refunds, resets and peeks. The replicas' clocks differ by less than 30 s. On a
+ * second rate limit, the replicas disagree about the window.
  */
 
 import type { RateLimiter, RateLimitOptions } from "@quorate/client";
@@ -29,12 +30,17 @@ const settings: readonly Required<Pick<RateLimitOptions, "limit" | "windowMs" | 
   { limit: 200, windowMs: 3_600_000, batchSize: 20 },
 ];
 
+const changingLimit = 3;
+
 export class RateLimitUsers implements PrimitiveUsers {
   private readonly round: Round;
   private readonly wall: WallTime;
   private readonly options: (typeof settings)[number];
   /** By their part of the keys in the store. */
   private readonly usages = new Map<string, Usage>();
+  /** Each replica, with the number of times that it has read a key that it knew to be used up. */
+  private readonly rereads = new Map<Replica, number>();
+  private allowedWithTwoWindows = 0;
   private pending = 0;
 
   constructor(round: Round, wall: WallTime) {
@@ -46,6 +52,9 @@ export class RateLimitUsers implements PrimitiveUsers {
   use(replica: Replica): Promise<void> {
     const { random } = this.round;
     const limiter = replica.client.rateLimit("api", this.options);
+    const windowMs = (365 + (this.rereads.size % 2)) * 86_400_000;
+    const changing = replica.client.rateLimit("changing", { limit: changingLimit, windowMs });
+    this.rereads.set(replica, 0);
     const burst = async (key: string): Promise<void> => {
       for (
         let left = random.between(1, Math.ceil(this.options.limit / 3));
@@ -63,6 +72,7 @@ export class RateLimitUsers implements PrimitiveUsers {
         const keys = random.pick([["a"], ["a", "a"], ["a", "b"]]);
         await Promise.all([
           ...keys.map(burst),
+          this.consumeWithTwoWindows(replica, changing),
           this.peek(replica, limiter, random.pick(["a", "a", "b", "unused"])),
         ]);
       }
@@ -79,19 +89,19 @@ export class RateLimitUsers implements PrimitiveUsers {
     const stored = await round.insist(() => client.getAll(prefix));
     if (stored.some((one) => one.keyText().includes("/unused/")))
       round.fail("XP41", "peek() has written a key");
-    for (const [id, { allowed, rejected, peeked, takers, hasStranded }] of this.usages) {
+    for (const [id, { allowed, rejected, peeked, takers, refunded, hasStranded }] of this.usages) {
       // A reset of one window also empties the batches of replicas whose clocks are in another.
       if (hasStranded || id.endsWith("/b")) continue;
       const usedBy = (endMs: number): number =>
         allowed.reduce((sum, one) => (one.startMs <= endMs ? sum + one.cost : sum), 0);
       for (const { endMs, remaining } of peeked) {
         round.mark("peek checked");
-        // Each replica may keep a batch, and a part of a request that was rejected.
+        // Each replica may keep a batch, and has a part of a rejected request until it is returned.
         const keptMax = takers.size * (batchSize - 1 + Math.max(1, ...rejected.map(({ cost }) => cost)) - 1);
         if (usedBy(endMs) + keptMax + remaining < limit)
           round.fail("XP41", `${id} showed ${remaining} permits when ${usedBy(endMs)} of ${limit} were used`);
       }
-      // The request that reaches the limit may get only a part of its cost, which stays with its replica.
+      // The request that reaches the limit may get only a part of its cost, which is hidden until it is returned.
       const slack = (takers.size - 1) * (batchSize - 1) + Math.max(...rejected.map(({ cost }) => cost)) - 1;
       for (const { endMs, cost } of rejected) {
         round.mark("rejection checked");
@@ -103,8 +113,13 @@ export class RateLimitUsers implements PrimitiveUsers {
           );
       }
       // A taker's batches double up to `batchSize`, and shrink again to an eighth of what is left.
+      // A refund, or a costly request that no longer fits, may add a return and a take.
+      const returns = refunded + rejected.filter(({ cost }) => cost > 1).length;
       const writesMax =
-        takers.size * (Math.log2(batchSize) + 4) + limit / batchSize + 8 * (Math.log(batchSize) + 1);
+        2 * returns +
+        takers.size * (Math.log2(batchSize) + 4) +
+        limit / batchSize +
+        8 * (Math.log(batchSize) + 1);
       const writes = stored
         .filter((one) => one.keyText().startsWith(`${prefix}${id}/`))
         .reduce((sum, { version }) => sum + version, 0);
@@ -143,7 +158,13 @@ export class RateLimitUsers implements PrimitiveUsers {
   }
 
   /** Resolves to whether the request was allowed. */
-  private async consume(replica: Replica, limiter: RateLimiter, key: string, cost: number): Promise<boolean> {
+  private async consume(
+    replica: Replica,
+    limiter: RateLimiter,
+    key: string,
+    cost: number,
+    mayRepeat = true,
+  ): Promise<boolean> {
     const { round, wall } = this;
     const { limit, windowMs } = this.options;
     const startMs = round.nowMs;
@@ -166,7 +187,7 @@ export class RateLimitUsers implements PrimitiveUsers {
     usage.takers.add(`${replica.name} ${replica.wallSteps}`);
     if (!isAllowed) {
       usage.rejected.push({ endMs: round.nowMs, cost });
-      if (remaining === 0 && key === "a" && usage === current)
+      if (mayRepeat && remaining === 0 && key === "a" && usage === current)
         await this.checkFromMemory(replica, limiter, key);
       return false;
     }
@@ -182,14 +203,31 @@ export class RateLimitUsers implements PrimitiveUsers {
     return true;
   }
 
-  /** A replica that knows that a window is used up must not ask the store, which would take time. */
+  /** Replicas with two windows share one limit, until one of them closes and so withdraws its setting. */
+  private async consumeWithTwoWindows(replica: Replica, limiter: RateLimiter): Promise<void> {
+    const { round, wall } = this;
+    const outcome = await replica.attempt("rate limit", limiter.consume(), ["busy"]);
+    if (outcome.kind !== "ok" || [...this.rereads.keys()].some((one) => one.hasEnded && !one.isDestroyed))
+      return;
+    const isNearBoundary = [365, 366].some(
+      (days) => (wall.originMs + 3_600_000) % (days * 86_400_000) < 7_200_000,
+    );
+    if (!outcome.value.isAllowed) round.mark("rejection with two windows");
+    else if (++this.allowedWithTwoWindows > changingLimit && !isNearBoundary)
+      round.failUnlessRolledBack(
+        "XP13",
+        `replicas with two windows have allowed more than ${changingLimit} requests`,
+      );
+  }
+
+  /** A replica that knows that a window is used up asks the store, which takes time, only after a return of permits. */
   private async checkFromMemory(replica: Replica, limiter: RateLimiter, key: string): Promise<void> {
     const { round } = this;
     const startMs = round.nowMs;
-    const outcome = await replica.attempt("rate limit", limiter.consume(key));
-    if (round.nowMs > startMs)
+    await this.consume(replica, limiter, key, 1, false);
+    const rereads = (this.rereads.get(replica) ?? 0) + Number(round.nowMs > startMs);
+    this.rereads.set(replica, rereads);
+    if (rereads > [...this.rereads.keys()].reduce((sum, one) => sum + one.connections.permitReturns, 0))
       round.fail("XP15", `${replica.name} asked the store about a window that is used up`);
-    // A concurrent request may have refunded a permit.
-    if (outcome.kind === "ok" && outcome.value.isAllowed) limiter.refund(key);
   }
 }
