@@ -441,7 +441,7 @@ export class PermitPool {
           waiting.length === 0 && available + excess > 0 && used < takenHere,
       )
       .toSorted((one, other) => other.available - one.available);
-    const withdrawal = this.registry === null ? [] : [op.delete(this.registry.prefix + this.taker)];
+    const withdrawal = this.registry === null ? [] : [op.delete(this.registry.keyOf(this.taker))];
     while (unused.length + withdrawal.length > 0 && clock.now() < endMs) {
       const buckets = unused.splice(0, bucketsPerTxnMax);
       const returns = buckets.map((bucket) => {

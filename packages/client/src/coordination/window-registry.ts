@@ -37,9 +37,14 @@ export class WindowRegistry {
       : highest.filter(({ windowMs }) => !this.localLengths.has(windowMs));
   }
 
+  /** A key that ended with the taker, which is a lease's ID, would be listed as a lock. */
+  keyOf(taker: string): string {
+    return `${this.prefix}${taker}/window`;
+  }
+
   /** The write that registers this limiter. */
   register(taker: string, lease: bigint): ReturnType<typeof op.put> {
-    return op.put(this.prefix + taker, `${this.own.windowMs} ${this.own.limit}`, { lease });
+    return op.put(this.keyOf(taker), `${this.own.windowMs} ${this.own.limit}`, { lease });
   }
 
   /** Takes over a read that began when the copy was at `seenRevision`. A read below that comes from a restored store. */
