@@ -96,7 +96,8 @@ export class QuorateStore {
     const { resetAtMs } = shared;
     const resetTime = new Date(resetAtMs);
     // While replicas use different windows, a result describes the one with the fewest permits left.
-    if (resetAtMs > this.resetAtMs) [this.rejected, this.resetAtMs] = [new Map(), resetAtMs];
+    if (resetAtMs > this.resetAtMs) this.rejected = new Map();
+    this.resetAtMs = Math.max(this.resetAtMs, resetAtMs);
     const { limit } = this.hasLimitFunction ? shared : limiter;
     const rejections = (this.rejected.get(id) ?? 0) + 1;
     // With `skipFailedRequests`, earlier rejections may still be taken back.

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { StandardSchema } from "@quorate/client";
+import type { MapUpdate, StandardSchema } from "@quorate/client";
 import * as v from "valibot";
 import { withClients } from "./scripted-clients.ts";
 
@@ -21,7 +21,7 @@ async function replace(stored: string | Uint8Array, schema?: StandardSchema): Pr
     const { client } = start("a");
     const { revision } = await client.put(key, stored);
     const map = await client.map("accounts", { ...(schema && { schema }), onError: () => undefined });
-    await map.update("ann", () => map.deletion).catch((error: Error) => (message = error.message));
+    await map.update("ann", () => map.deletion).catch((error: unknown) => (message = String(error)));
     assert.equal((await client.get(key))?.modRevision, message === "" ? undefined : revision);
   });
   return message;
@@ -88,18 +88,18 @@ test("map update: a function that returns nothing is an error, and only the dele
     const { client } = start("a");
     const [typed, untyped] = [await client.map<number>("scores"), await client.map("scores")];
     await typed.set("ann", 900);
-    const updates = [
-      // @ts-expect-error
-      () => typed.update("ann", (old = 0) => (old < 300 ? 300 : undefined)),
-      // @ts-expect-error
-      () => typed.update("ann", async () => undefined),
-      // @ts-expect-error
-      () => untyped.update("ann", () => undefined),
-      // @ts-expect-error
-      () => untyped.update("absent", async () => undefined),
-    ];
-    for (const update of updates)
-      await assert.rejects(update(), { code: "invalid", message: /returned nothing.*deletion/ });
+    type IsAccepted<Result, Input> = [Result] extends [MapUpdate<Input> | Promise<MapUpdate<Input>>]
+      ? true
+      : false;
+    false satisfies IsAccepted<number | undefined, number | undefined> &
+      IsAccepted<undefined, unknown> &
+      IsAccepted<Promise<void>, unknown>;
+    for (const name of ["ann", "absent"])
+      for (const nothing of [undefined, Promise.resolve()])
+        await assert.rejects(
+          typed.update(name, () => nothing as never),
+          { code: "invalid", message: /returned nothing.*deletion/ },
+        );
     assert.deepEqual(await untyped.update("ann", async (best) => ({ best })), { best: 900 });
     for (const name of ["ann", "absent"])
       assert.equal(await typed.update(name, async () => typed.deletion), undefined);

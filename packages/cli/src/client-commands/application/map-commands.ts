@@ -2,7 +2,6 @@
  * `map get|set|delete`: the entries of an application's shared maps.
  */
 
-import type { MapUpdate } from "@quorate/client";
 import { escapeName } from "@quorate/client/key-layout";
 import type { Command } from "commander";
 import { defineCommand, defineGroup, rejectEmpty, rejectExtraArguments } from "../command-definition.ts";
@@ -120,7 +119,7 @@ treats a value that fails it as missing. A value of another type than the presen
               `"${key}" is ${before}, and the new value is ${after}; add --force if the application expects that`,
             );
           previous = current;
-          return value as MapUpdate<unknown>;
+          return value;
         });
         await replacing.catch(async (error: unknown) => {
           if (!(error instanceof ClientError) || !error.message.includes("would lose data")) throw error;
