@@ -91,9 +91,9 @@ test("map update: a function that returns nothing is an error, and only the dele
     type IsAccepted<Result, Input> = [Result] extends [MapUpdate<Input> | Promise<MapUpdate<Input>>]
       ? true
       : false;
-    false satisfies IsAccepted<number | undefined, number | undefined> &
-      IsAccepted<undefined, unknown> &
-      IsAccepted<Promise<void>, unknown>;
+    false satisfies IsAccepted<number | undefined, number | undefined>;
+    false satisfies IsAccepted<undefined, unknown>;
+    false satisfies IsAccepted<Promise<void>, unknown>;
     for (const name of ["ann", "absent"])
       for (const nothing of [undefined, Promise.resolve()])
         await assert.rejects(
