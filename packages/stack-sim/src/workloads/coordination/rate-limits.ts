@@ -18,6 +18,8 @@ class Usage {
   /** Allowed and not refunded. */
   used = 0;
   refunded = 0;
+  /** Refunds, and rejections of a costly request that went to the store. Each may add a return and a take. */
+  returns = 0;
   resets = 0;
   /** Whether permits may be stranded beyond the slack: by a failed call, or by a request that outlasted the window. */
   hasStranded = false;
@@ -89,7 +91,7 @@ export class RateLimitUsers implements PrimitiveUsers {
     const stored = await round.insist(() => client.getAll(prefix));
     if (stored.some((one) => one.keyText().includes("/unused/")))
       round.fail("XP41", "peek() has written a key");
-    for (const [id, { allowed, rejected, peeked, takers, refunded, hasStranded }] of this.usages) {
+    for (const [id, { allowed, rejected, peeked, takers, returns, hasStranded }] of this.usages) {
       // A reset of one window also empties the batches of replicas whose clocks are in another.
       if (hasStranded || id.endsWith("/b")) continue;
       const usedBy = (endMs: number): number =>
@@ -113,8 +115,6 @@ export class RateLimitUsers implements PrimitiveUsers {
           );
       }
       // A taker's batches double up to `batchSize`, and shrink again to an eighth of what is left.
-      // A refund, or a costly request that no longer fits, may add a return and a take.
-      const returns = refunded + rejected.filter(({ cost }) => cost > 1).length;
       const writesMax =
         2 * returns +
         takers.size * (Math.log2(batchSize) + 4) +
@@ -187,6 +187,7 @@ export class RateLimitUsers implements PrimitiveUsers {
     usage.takers.add(`${replica.name} ${replica.wallSteps}`);
     if (!isAllowed) {
       usage.rejected.push({ endMs: round.nowMs, cost });
+      if (cost > 1 && round.nowMs > startMs) usage.returns++;
       if (mayRepeat && remaining === 0 && key === "a" && usage === current)
         await this.checkFromMemory(replica, limiter, key);
       return false;
@@ -199,6 +200,7 @@ export class RateLimitUsers implements PrimitiveUsers {
       limiter.refund(key, cost);
       usage.used -= cost;
       usage.refunded += cost;
+      usage.returns++;
     }
     return true;
   }

@@ -27,8 +27,9 @@ export class SingleDateUsers implements PrimitiveUsers {
   /** Whether a replica has reported that it declares the date too late. */
   private wasRejected = false;
   private stored = 0;
-  /** The names whose runs a removal may have canceled. */
-  private readonly removed = new Set<string>();
+  /** When the `set` of each stored run began, and when the removals of each name ended. One in doubt never ends. */
+  private readonly setAtMs = new Map<string, number>();
+  private readonly removals = new Map<string, readonly { endMs: number }[]>();
   /** The stored dates that have run to their end. */
   private readonly finished: { readonly name: string; readonly dateMs: number }[] = [];
 
@@ -67,9 +68,7 @@ export class SingleDateUsers implements PrimitiveUsers {
     await untilHealed(round, "XP54", async () => {
       const [own = [], stored = []] = await Promise.all(prefixes.map(recordsOf));
       if (own.length > 0 || !this.wasRejected) owed.add(declared);
-      const missed = [...owed].find(
-        (run) => !completed.has(run) && !this.removed.has(run.split(" ")[0] ?? ""),
-      );
+      const missed = [...owed].find((run) => !completed.has(run) && !this.mayBeCanceled(run));
       if (missed !== undefined && this.options.delivery === "at-least-once")
         return `${missed} is not completed`;
       const kept = [...own, ...stored].find(({ lease }) => lease === 0n);
@@ -117,11 +116,15 @@ export class SingleDateUsers implements PrimitiveUsers {
     const { random } = this.round;
     const name = `${declaredName}-${++this.stored}`;
     let dateMs = wholeSecond(replica.wallMs() + random.between(-3000, 2000));
-    for (;;) {
+    for (let isFirst = true; ; isFirst = false) {
       const run = runOf(name, dateMs);
       this.allowed.add(run);
+      this.setAtMs.set(run, this.round.nowMs);
       const set = replica.client.schedules.set(name, new Date(dateMs), { handler, argument: name });
-      if ((await replica.attempt(`set of ${run}`, set, ["busy", "failed-precondition"])).kind !== "ok")
+      if (
+        (await replica.attempt(`set of ${run}`, set, isFirst ? ["busy"] : ["busy", "failed-precondition"]))
+          .kind !== "ok"
+      )
         return;
       this.owed.add(run);
       if (random.chance(600_000)) return;
@@ -139,13 +142,20 @@ export class SingleDateUsers implements PrimitiveUsers {
     const { name, dateMs } = round.random.pick(finished);
     const { schedules } = replica.client;
     if (round.random.chance(600_000)) {
-      this.removed.add(name);
-      await replica.attempt(`removal of ${name}`, schedules.get(name).remove(), ["busy"]);
+      const removal = { endMs: Number.POSITIVE_INFINITY };
+      this.removals.set(name, [...(this.removals.get(name) ?? []), removal]);
+      const { kind } = await replica.attempt(`removal of ${name}`, schedules.get(name).remove(), ["busy"]);
+      if (kind === "ok") removal.endMs = round.nowMs;
     }
     if (replica.hasEnded) return;
     const set = schedules.set(name, new Date(dateMs), { handler, argument: name });
     await replica.attempt(`repeated set of ${name}`, set, ["busy", "failed-precondition"]);
     round.mark("finished date stored again");
+  }
+
+  private mayBeCanceled(run: string): boolean {
+    const setAtMs = this.setAtMs.get(run) ?? 0;
+    return (this.removals.get(run.split(" ")[0] ?? "") ?? []).some(({ endMs }) => setAtMs <= endMs);
   }
 
   private async run(
@@ -171,7 +181,7 @@ export class SingleDateUsers implements PrimitiveUsers {
     if (argument !== name) fail("XP50", `with the argument ${JSON.stringify(argument)}`);
     const works = this.works.get(name) ?? new WorkLedger(round, `the schedule ${name}`);
     this.works.set(name, works);
-    works.begin(work, 1, () => this.removed.has(name));
+    works.begin(work, 1, () => this.mayBeCanceled(run));
     this.attempts.add(id);
     this.owed.add(run);
     const isTroubled = round.isActive && attempt <= 2;
