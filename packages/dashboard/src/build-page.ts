@@ -55,7 +55,7 @@ export async function buildPage(
     ],
   });
   const bundle = outputFiles[0]?.text ?? "";
-  const mangleProps = new RegExp(`^(?:${privateMethods(sources.join("\n"), bundle).join("|")})$`);
+  const mangleProps = new RegExp(`^(?:${privateNames(sources.join("\n"), bundle).join("|")})$`);
   const { code: script } = await transform(bundle, { ...options, charset: "utf8", mangleProps });
   const { code: style } = await transform(await readFile(files.style, "utf8"), { ...options, loader: "css" });
   const picture = Buffer.from(await readFile(icon)).toString("base64");
@@ -74,11 +74,11 @@ export async function buildPage(
 `;
 }
 
-/** The names of private methods that can be shortened, because the bundle has them only where a method begins and after `this.`. */
-function privateMethods(sources: string, bundle: string): string[] {
+/** The names of private methods and fields that can be shortened, because the bundle has them only in declarations and after `this.`. */
+function privateNames(sources: string, bundle: string): string[] {
   const others = new Set(
-    bundle.replaceAll(/\bthis\.[\w$]+|(?<=[{};]|async )\w{1,60}\(/g, " ").match(/[\w$]+/g),
+    bundle.replaceAll(/\bthis\.[\w$]+|(?<=[{};]|async )\w{1,60}(?=[(;=])/g, " ").match(/[\w$]+/g),
   );
-  const names = [...sources.matchAll(/\bprivate (?:async )?(\w+)\(/g)].map(([, name = ""]) => name);
+  const names = [...sources.matchAll(/\bprivate (?:async |readonly )?(\w+)/g)].map(([, name = ""]) => name);
   return names.filter((name) => !others.has(name));
 }
