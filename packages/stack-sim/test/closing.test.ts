@@ -89,7 +89,7 @@ test("a close waits for the release of an acquired permit, and for one TTL at mo
     });
 });
 
-test("a close leaves a scheduled job its locks, and aborts the other permits at once", () =>
+test("a close leaves a scheduled job its locks, and aborts earlier permits at once", () =>
   withClients(async (scene) => {
     const { sleep, until } = scene;
     const { client } = startObserved(scene);
@@ -103,12 +103,16 @@ test("a close leaves a scheduled job its locks, and aborts the other permits at 
       });
       await client.withLock("later", ({ signal }) => steps.push(`aborted: ${signal.aborted}`));
     };
+    const earlier = await client.mutex("request").acquire();
     await client.schedule("report", yearly, job).runNow();
     await until(() => steps.length === 1);
-    const permit = await client.mutex("request").acquire();
+    const later = await client.mutex("another request").acquire();
     const closed = client.close();
-    assert.equal(permit.signal.aborted, true);
-    await permit.release();
+    assert.deepEqual([earlier.signal.aborted, later.signal.aborted], [true, false]);
+    await earlier.release();
+    await aborted(later.signal);
+    assert.equal(steps.length, 3);
+    await later.release();
     await closed;
     assert.deepEqual(steps, ["started", "aborted: false", "aborted: false"]);
   }));

@@ -133,6 +133,28 @@ test("a close leaves permits to the scheduled job that has requested them, until
     assertWithin(now() - closeMs, 8000, 8500, "the job's permit was aborted");
   }));
 
+test("a close leaves a job the lock that a queue has requested for it", () =>
+  withClients(async ({ start, sleep }) => {
+    const { client } = start("old");
+    const [queued, held] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const wasAborted = Promise.withResolvers<boolean>();
+    // As with p-limit or a stream, nothing but a callback links the request to the job.
+    void queued.promise.then(() =>
+      client.mutex("report").run(async ({ signal }) => {
+        held.resolve();
+        await sleep(3000);
+        wasAborted.resolve(signal.aborted);
+      }),
+    );
+    client.schedule("report", "* * * * * *", () => {
+      queued.resolve();
+      return wasAborted.promise;
+    });
+    await held.promise;
+    await client.close();
+    assert.equal(await wasAborted.promise, false);
+  }));
+
 test("a close stops waiting for a task after stopTimeoutMs, and its singleton passes on when the TTL has passed", () =>
   withClients(async ({ start, now, sleep }) => {
     const { client } = start("old");

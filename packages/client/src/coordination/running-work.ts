@@ -54,11 +54,6 @@ export class RunningWork {
     return this.jobCount > 0;
   }
 
-  /** Whether a scheduled job has called the current function, or awaits it. */
-  isCalledByJob(): boolean {
-    return this.hasJobs && this.callers().some(({ kind }) => kind === "job");
-  }
-
   /** Calls the work at once. It counts as running until it returns, or until `givenUp` resolves. */
   call<Result>(
     kind: WorkKind,

@@ -9,7 +9,7 @@
  * | `jobs` | schedules and handlers | at once |
  * | `singletons` | singletons | at once |
  * | `permits` | permits, locks with work, and requests for them | at once |
- * | `work` | those that a scheduled job has requested, or anybody while the close waits for a job, and the callbacks under all of them | after `jobs` |
+ * | `work` | those that were requested while a scheduled job ran, and the callbacks under all of them | after `jobs` |
  * | `rest` | counters and rate limits, which all work may use | last |
  */
 
@@ -56,8 +56,8 @@ export class Shutdown {
   /** Registers a task, and returns the function that removes it. Throws ClientError `closed`, `busy`. */
   add(wanted: Phase, task: Task): () => void {
     const isClosing = this.phases.has("jobs");
-    const phase = wanted === "permits" && (isClosing || this.work.isCalledByJob()) ? "work" : wanted;
-    // No trace shows every request of a job, so all requests are served while one runs.
+    // A job may request a permit through a queue or a stream, so every request during a job counts as the job's.
+    const phase = wanted === "permits" && (isClosing || this.work.hasJobs) ? "work" : wanted;
     const isNew = phase === "work" && isClosing && !this.work.hasJobs;
     if (isNew || this.phases.has(phase) || this.caller.lifetime.aborted) throw closedError();
     const tasks = this.tasks[phase];
