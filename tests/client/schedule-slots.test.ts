@@ -2,7 +2,14 @@
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { type Client, type ClientError, connect, type JobContext, op } from "@quorate/client";
+import {
+  type Client,
+  type ClientError,
+  connect,
+  type JobContext,
+  op,
+  type ScheduleOptions,
+} from "@quorate/client";
 import { formatFinished } from "@quorate/client/schedule-state";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { until } from "@quorate/testkit";
@@ -15,9 +22,12 @@ const hourMs = 3_600_000;
 const handler = "mail";
 const at = (hours: number): Date => new Date(startMs + hours * hourMs);
 
-onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (start) => {
+onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (start, kind) => {
+  /** On etcd, a late slot runs only if that is asked for. */
+  const runsLate: ScheduleOptions = kind === "etcd" ? { missed: "latest" } : {};
+
   /** Starts a store, and a client whose wall clock shows `time.hours`. */
-  async function setUp(context: TestContext) {
+  async function setUp(context: TestContext, choice: ScheduleOptions = runsLate) {
     const cluster = await start();
     const time = { hours: 0.5 };
     const clock = {
@@ -34,7 +44,7 @@ onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (
     const runs: number[] = [];
     const errors: ClientError[] = [];
     const job = ({ slot }: JobContext) => runs.push((slot.getTime() - startMs) / hourMs);
-    const options = { onError: (error: Error) => errors.push(error as ClientError) };
+    const options = { ...choice, onError: (error: Error) => errors.push(error as ClientError) };
     const control = client.schedules.get("job");
     const history = async (): Promise<string[]> =>
       (await control.status()).runs
@@ -54,7 +64,7 @@ onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (
     };
   }
 
-  test("the latest slot of an outage runs by default, and the others are reported", async (context) => {
+  test("the latest slot of an outage runs, and the others are reported", async (context) => {
     const { time, declare, runs, untilHistory, untilReported } = await setUp(context);
     await (await declare(hourly)).stop();
     time.hours = 3.5;
@@ -63,6 +73,30 @@ onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (
     assert.equal((await untilReported(/01:00:00.000Z: no replica could run it.*02:00:00/)).code, "skipped");
     assert.deepEqual(runs, [3]);
   });
+
+  if (kind === "etcd")
+    test("by default, a store that records no restore runs no late slot, but a date that is set late", async (context) => {
+      const { client, time, declare, job, options, runs, untilHistory, untilReported } = await setUp(
+        context,
+        {},
+      );
+      await (await declare(hourly)).stop();
+      await client.schedules.set("date", at(1.25), { handler });
+      time.hours = 1.5;
+      await declare(hourly);
+      await untilHistory("1 skipped");
+      assert.equal(
+        (await untilReported(/01:00:00.000Z: .*records no restore.*missed: "latest"/)).code,
+        "skipped",
+      );
+      client.schedules.handle(handler, job, options);
+      await untilReported(/01:15:00.000Z: .*records no restore/);
+      await client.schedules.set("past", at(0.25), { handler });
+      await until(() => runs.length === 1);
+      time.hours = 2;
+      await untilHistory("1 skipped", "2 succeeded");
+      assert.deepEqual(runs, [0.25, 2]);
+    });
 
   test("the slots of a pause and of an overlap are recorded and reported", async (context) => {
     const { time, declare, untilHistory, untilReported } = await setUp(context);

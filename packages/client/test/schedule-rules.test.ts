@@ -225,6 +225,26 @@ test("missed: latest runs no slot from before a restore, and records it", () => 
   }
 });
 
+test("without a record of restores, the default runs a slot only within graceMs of when it could start", () => {
+  const view = { hidesRestores: true };
+  const options = { missed: "latest", needsRestoreRecord: true, overlap: "wait" } as const;
+  assert.deepEqual(
+    [scheduler(options).at(35, view), scheduler(options).at(30.5, view), scheduler(options).at(35)],
+    [null, "30#1", "30#1"],
+  );
+  const delayed = scheduler(options);
+  delayed.at(10);
+  const outcomeOf = (): RunOutcome => ({ status: "succeeded", detail: "", endedAt: 25 * minute });
+  assert.equal(delayed.at(25, { ...view, outcomeOf }), "20#1");
+  // A backup may hold a claim whose run has long ended.
+  assert.equal(delayed.at(35, { ...view, isAlive: () => false }), null);
+  const postponed = scheduler({ ...options, cron: dateAt(10) });
+  postponed.at(1);
+  postponed.setPaused(true);
+  postponed.setPaused(false, 25);
+  assert.equal(postponed.at(25, view), "10#1");
+});
+
 test("the slots that were due at a change of times run by the usual rules, and no earlier slot of the new times", () => {
   const old = scheduler();
   old.at(1);

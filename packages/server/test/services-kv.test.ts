@@ -20,7 +20,7 @@ describe("put", () => {
       clusterId: server.core.clusterId,
       memberId: server.id,
       revision: 2,
-      lostUntilMs: 0,
+      lostUntilMs: 1,
       raftTerm: server.storeMember.member.term,
     });
     assert.equal(prevKv, null);

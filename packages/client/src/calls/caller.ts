@@ -128,7 +128,7 @@ export class Caller {
   leaderResponses = 0;
   /** The revision of this client's last write in each recent Raft term. A restore begins a new term. @internal */
   readonly writtenRevisions = new Map<number, number>();
-  /** The store may lack what was written up to this time, in milliseconds since 1970, by the headers of its responses. @internal */
+  /** The store may lack what was written up to this time, in milliseconds since 1970, by the headers of its responses. 0 if none says. @internal */
   lostUntilMs = 0;
   /** @internal */
   readonly leasedWrites = new LeasedWrites();

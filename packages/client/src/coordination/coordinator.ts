@@ -89,6 +89,11 @@ export class Coordinator {
     return hasFakeDate(this.clock) ? 0 : this.caller.lostUntilMs;
   }
 
+  /** Whether no response has said if the store was restored. etcd and release 0.6.0 never do. */
+  get hidesRestores(): boolean {
+    return this.caller.lostUntilMs === 0;
+  }
+
   /** Milliseconds since 1970. */
   wallMs(): number {
     return Math.floor(this.clock.wallNow?.() ?? Date.now());

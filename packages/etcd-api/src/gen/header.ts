@@ -14,7 +14,7 @@ export type ResponseHeader = {
   readonly revision: number;
   /** Raft term of the member. */
   readonly raftTerm: number;
-  /** Quorate's extension, which JSON omits: the time of the latest start that may have lost writes, in milliseconds since 1970, or 0. */
+  /** Quorate's extension, which JSON omits: the time of the latest start that may have lost writes, in milliseconds since 1970. 1: none. 0: unknown. */
   readonly lostUntilMs: number;
 };
 

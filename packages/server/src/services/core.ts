@@ -95,7 +95,8 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
       memberId: this.memberId,
       revision,
       raftTerm: this.storeMember.member.term,
-      lostUntilMs: this.storeMember.store.startRecord.atMs,
+      // 0 is left to the servers that record no such start.
+      lostUntilMs: Math.max(1, this.storeMember.store.startRecord.atMs),
     };
   }
 

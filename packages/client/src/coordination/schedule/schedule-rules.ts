@@ -25,6 +25,8 @@ export type ScheduleRules = Timing & {
   readonly slots: Slots;
   readonly delivery: "at-most-once" | "at-least-once";
   readonly missed: "skip" | "latest" | "all";
+  /** Whether a late slot runs only on a store that records restores. */
+  readonly needsRestoreRecord?: boolean;
   readonly overlap: "skip" | "wait" | "allow";
   readonly graceMs: number;
   readonly attemptsMax: number;
@@ -47,6 +49,8 @@ export type ReplicaView = {
   readonly finishedMs?: number;
   /** The store may lack the claims of slots up to this time. */
   readonly lostUntilMs?: number;
+  /** Whether the store may have been restored without a record of that. */
+  readonly hidesRestores?: boolean;
   /** Whether the record has had this replica's expression. Until then the replica writes it. */
   readonly isRegistered: boolean;
   readonly mayClaim: boolean;
@@ -78,6 +82,8 @@ type Recorder = Pick<ReplicaView, "replica" | "nowMs">;
 /** How many replaced timings may have slots waiting. */
 export const backlogMax = 16;
 
+/** Why the default skips a late slot on etcd, or on a member of 0.6.0. */
+export const hiddenRestoreReason = "it was late, and this store records no restore, so it may have run";
 const missedReason = "no replica could run it in time";
 const finishedReason = "an earlier schedule with this name may have run it";
 const pastReason = "its date was past when the times were changed";
@@ -367,7 +373,7 @@ function claim(
 function claimSlot(
   state: ScheduleState,
   track: Track,
-  view: Recorder,
+  view: ReplicaView,
   start: Start,
 ): Pick<Step, "state" | "claimed"> {
   const { missed, graceMs, slots } = track.rules;
@@ -376,19 +382,30 @@ function claimSlot(
   const first = slots.next(track.cursor) ?? untilMs;
   const slot = missed === "all" ? first : (slots.last(track.cursor, untilMs) ?? first);
   const { resumedAt = 0 } = state;
-  const skipUntil = (lastMs: number): ScheduleState => {
+  const skipUntil = (lastMs: number, reason = missedReason): ScheduleState => {
     const paused = skip(state, track, Math.min(lastMs, resumedAt), view, pauseReason);
     const [rest = track] = tracksOf(paused, track.rules);
-    return resumedAt < lastMs ? skip(paused, rest, lastMs, view, missedReason) : paused;
+    return resumedAt < lastMs ? skip(paused, rest, lastMs, view, reason) : paused;
   };
   // A pause only postpones a single date, because no later slot would make up for it.
   const isPostponed = missed === "all" || (track.backlog === null && dateOf(track.rules) !== null);
   if ((slot <= resumedAt && !isPostponed) || (missed === "skip" && nowMs - slot > graceMs))
     return { state: skipUntil(slot), claimed: null };
+  const isUnsure = view.hidesRestores === true && track.rules.needsRestoreRecord === true;
+  if (isUnsure && nowMs - readySince(state, track, slot) > graceMs)
+    return { state: skipUntil(slot, hiddenRestoreReason), claimed: null };
   const claimed = start(slot, 1, track.argument);
   const skipped = slot === first ? state : skipUntil(slot - 1);
   const [rest = track] = tracksOf(skipped, track.rules);
   return { state: { ...moveCursor(skipped, rest, slot), active: [...state.active, claimed] }, claimed };
+}
+
+/** No replica can have claimed a slot before this time. A lost run does not count, because it may be from a backup. */
+function readySince({ history, resumedAt = 0 }: ScheduleState, { timedAt = 0 }: Track, slot: number): number {
+  const delays = history.filter(
+    ({ status, startedAt }) => (status === "succeeded" || status === "failed") && startedAt <= slot,
+  );
+  return Math.max(slot, timedAt, resumedAt, ...delays.map(({ endedAt }) => endedAt));
 }
 
 /** The backlog and then the record's own timing, in the order of their slots. */

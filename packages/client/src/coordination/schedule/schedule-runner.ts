@@ -29,6 +29,7 @@ import {
   doneUntil,
   failedReplicas,
   hasTimingOf,
+  hiddenRestoreReason,
   mayHaveRun,
   nextStep,
   passedOver,
@@ -354,6 +355,7 @@ export class ScheduleRunner {
       finishedMs: source.history?.finishedMs ?? 0,
       doneMs: this.doneMs,
       lostUntilMs: this.deps.coordinator.lostUntilMs,
+      hidesRestores: this.deps.coordinator.hidesRestores,
       isRegistered: this.isRegistered,
       mayClaim: isFree && !yields && this.stopping === null && source.mayClaim(),
       lease: claims?.candidate.lease.id.toString(16) ?? "",
@@ -547,7 +549,9 @@ function skippedError(subject: string, { slot, detail }: PastRun): ClientError {
     "skipped",
     `${subject} skipped the slot ${new Date(slot).toISOString()}: ${detail}`,
     {
-      remedy: "call runNow() if the work is still needed",
+      remedy: detail.startsWith(hiddenRestoreReason)
+        ? 'call runNow() if the work is still needed; to run late slots, use members of Quorate newer than 0.6.0, or set missed: "latest" and accept a second run after a restore'
+        : "call runNow() if the work is still needed",
     },
   );
 }
