@@ -24,6 +24,7 @@ import {
   withRequest,
 } from "../src/coordination/schedule/schedule-state.ts";
 import { Slots } from "../src/coordination/schedule/slots.ts";
+import { Versions } from "../src/coordination/schedule/versions.ts";
 
 const minute = 60_000;
 
@@ -299,6 +300,16 @@ test("stored data open: a record with a backlog, and a finished name", () => {
   const finished = '{"version":1,"until":"1970-01-01T00:10:00.000Z"}';
   assert.deepEqual([formatFinished(10 * minute), parseFinished(finished)], [finished, 10 * minute]);
   assert.equal(parseFinished(finished.replace("1", "2")), null);
+});
+
+test("stored data open: a candidate key with its times, and a record that reschedule has moved past them", () => {
+  const key =
+    '{"replica":"a","candidate":"0001-1f-1","version":3,"cron":"3 * * * *","timezone":"UTC","since":60000}';
+  const record =
+    '{"version":1,"cron":"9 * * * *","timezone":"UTC","cursor":240000,"next":540000,"active":[],"history":[],"passed":{"cron":"5 * * * *","timezone":"UTC","cursor":120000,"next":300000,"until":240000}}';
+  const versions = new Versions().update([{ json: (): unknown => JSON.parse(key) }], 0, 4 * minute);
+  const { at, end } = scheduler({ cron: "9 * * * *", missed: "all" }, parseState(record));
+  assert.deepEqual([at(4, { versions }), end(5), at(5, { versions })], ["3#1", null, null]);
 });
 
 test("the latest slot of a per-second schedule is found after a ten-year gap", () => {

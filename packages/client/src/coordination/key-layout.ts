@@ -142,7 +142,8 @@ function parseRequest(entry: QueueEntry): Demand {
   };
 }
 
-function fieldsOf(entry: QueueEntry): Readonly<Record<string, unknown>> {
+/** The fields of a JSON value; none if it is damaged. */
+export function fieldsOf(entry: Pick<QueueEntry, "json">): Readonly<Record<string, unknown>> {
   try {
     return (entry.json() ?? {}) as Record<string, unknown>;
   } catch {

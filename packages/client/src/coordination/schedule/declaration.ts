@@ -74,7 +74,16 @@ export class Declaration implements ScheduleSource {
     this.subject = subject;
     this.declaredAtMs = coordinator.wallMs();
     const { ttlSeconds } = settings;
-    const listing = new Listing({ coordinator, hub, prefix, ttlSeconds, onLost: () => this.runner.wake() });
+    const { cron, timezone } = this.rules;
+    const declared = { cron, timezone, since: this.sinceMs(this.rules, false) };
+    const listing = new Listing({
+      coordinator,
+      hub,
+      prefix,
+      ttlSeconds,
+      declared,
+      onLost: () => this.runner.wake(),
+    });
     const remove = coordinator.shutdown.add("jobs", { subject, stop: () => this.stop() });
     this.listing = listing;
     this.runner = new ScheduleRunner({

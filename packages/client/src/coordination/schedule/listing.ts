@@ -15,7 +15,10 @@ import type { LeaseUse } from "../../leases/shared-leases.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { readReplica } from "../key-layout.ts";
 import type { ScheduleHub } from "./schedule-hub.ts";
-import { candidateVersion, scheduleKeys } from "./schedule-state.ts";
+import type { Version } from "./schedule-rules.ts";
+import { candidateVersion, scheduleKeys, type Timing } from "./schedule-state.ts";
+import { candidatesOf } from "./schedule-status.ts";
+import { Versions } from "./versions.ts";
 import { type Write, writeTimeoutMs } from "./write-batcher.ts";
 
 /** What a listing needs. */
@@ -25,6 +28,8 @@ export type ListingDeps = {
   /** The start of the keys of the schedule or the handler. */
   readonly prefix: string;
   readonly ttlSeconds: number;
+  /** The times of a declaration, which has the slots after `since`. */
+  readonly declared?: Timing & { readonly since: number };
   /** Called when a candidate's lease is lost. */
   readonly onLost: () => void;
 };
@@ -60,6 +65,17 @@ export class Listing {
     return candidate;
   }
 
+  /** What the candidates declare, or have declared after `cursor`. */
+  versions(cursor: number, nowMs: number): readonly Version[] {
+    const { declared, hub, prefix } = this.deps;
+    if (declared === undefined) return [];
+    return (this.candidate?.versions ?? new Versions()).update(
+      candidatesOf(hub.keysOf(prefix)),
+      cursor,
+      nowMs,
+    );
+  }
+
   /** Gives up a candidate whose lease is gone. */
   abandon(candidate: Candidate | null): void {
     if (candidate === null || candidate !== this.current) return;
@@ -81,6 +97,7 @@ export class Candidate {
   readonly lease: Lease;
   /** The value of its key and of its claims. It is unique, because one client may run a schedule twice under one lease. */
   readonly value: string;
+  readonly versions = new Versions();
   private readonly deps: ListingDeps;
   private readonly use: LeaseUse;
   private readonly key: string;
@@ -100,7 +117,12 @@ export class Candidate {
     this.use = use;
     this.name = scheduleKeys.candidates + id;
     this.key = deps.prefix + this.name;
-    this.value = JSON.stringify({ replica: coordinator.replica, candidate: id, version: candidateVersion });
+    this.value = JSON.stringify({
+      replica: coordinator.replica,
+      candidate: id,
+      version: candidateVersion,
+      ...deps.declared,
+    });
     this.forgetLease = onAbort(use.lease.signal, deps.onLost);
     use.own(this.key);
   }

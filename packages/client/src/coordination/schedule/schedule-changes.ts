@@ -73,7 +73,11 @@ export function withReschedule(
   }
   if (state.handler !== undefined) return changed;
   const { cron, timezone } = state.override?.declared ?? state;
-  return { ...changed, override: { ...timing, declared: { cron, timezone } } };
+  const { cursor, next } = state;
+  const passed = state.override === undefined && {
+    passed: { cron, timezone, cursor, next, until: changed.cursor },
+  };
+  return { ...changed, ...passed, override: { ...timing, declared: { cron, timezone } } };
 }
 
 /** A stored schedule needs no marker, because no replica creates it again. */

@@ -11,6 +11,7 @@ import {
   isSameTiming,
   nextSlotOf,
   type PastRun,
+  type Position,
   runId,
   type ScheduleState,
   type Timing,
@@ -37,12 +38,16 @@ export type ScheduleRules = Timing & {
 /** How an attempt on this replica ended. */
 export type RunOutcome = Pick<PastRun, "status" | "detail" | "endedAt" | "result">;
 
+/** A timing that a replica declares, or has declared, with the slots in `(sinceMs, untilMs]`. */
+export type Version = Timing & { readonly sinceMs: number; readonly untilMs: number };
+
 /** What one replica knows besides the record. */
 export type ReplicaView = {
   readonly replica: string;
   readonly nowMs: number;
   /** A timing that is new to the record has no slots up to this time. */
   readonly sinceMs: number;
+  readonly versions?: readonly Version[];
   /** The highest {@link doneUntil} that this replica has seen, which outlives a deletion or a restore of the record. */
   readonly doneMs: number;
   /** Another schedule with this name has done its slots up to this time. */
@@ -109,9 +114,16 @@ export function newState({ cron, timezone, slots }: ScheduleRules, cursor: numbe
 
 /** Computes a replica's next write. `stored` is null if the schedule is new. */
 export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, view: ReplicaView): Step {
-  const known = skipDone(stored ?? newState(rules, Math.max(view.sinceMs, view.doneMs)), rules, view);
+  const record = stored ?? newState(rules, Math.max(view.sinceMs, view.doneMs));
+  const known = skipDone(keepRescheduled(record, rules, view), rules, view);
   const isOwn = hasTimingOf(known, rules);
-  const before = isOwn ? known : adopt(known, rules, view);
+  // An override replaces all declarations.
+  const versions = known.override === undefined ? (view.versions ?? []) : [];
+  const peers = versions.filter((each) => isSameTiming(each, rules));
+  const others = versions.filter((each) => !peers.includes(each));
+  const sinceMs = Math.min(view.sinceMs, ...peers.map((each) => each.sinceMs));
+  const adopted = isOwn ? known : adopt(known, rules, { ...view, sinceMs });
+  const before = passDeparted(adopted, rules, others);
   let state = before;
   const ended: ActiveRun[] = [];
   for (const run of before.active) {
@@ -125,11 +137,12 @@ export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, vie
   if (rules.delivery === "at-most-once") state = skipLost(state, rules, view);
   let claimed: ActiveRun | null = null;
   if (view.mayClaim) ({ state, claimed } = claim(state, rules, view));
-  if (known === stored && state === before && (isOwn || view.isRegistered))
+  if (known === stored && state === adopted && (isOwn || view.isRegistered))
     return { state: stored, ended, claimed, wakeAtMs: view.mayClaim ? wakeTime(state, rules) : null };
   // A slot that both timings name, and that this step has claimed or skipped, is done.
-  if (!isSameTiming(known, rules))
-    state = withBacklog(state, known, state.cursor > before.cursor ? state.cursor - 1 : state.cursor);
+  const passedMs = state.cursor > before.cursor ? state.cursor - 1 : state.cursor;
+  const replaced = isSameTiming(known, rules) ? { ...known, next: null } : known;
+  state = keepPassed(withBacklog(state, replaced, passedMs), replaced, passedMs, others, rules, view);
   return { state: { ...state, next: rules.slots.next(state.cursor) }, ended, claimed, wakeAtMs: null };
 }
 
@@ -147,6 +160,64 @@ function adopt(before: ScheduleState, rules: ScheduleRules, view: ReplicaView): 
     ![...state.active, ...state.history].some(({ slot }) => slot === dateMs) &&
     state.backlog?.some(({ next }) => next === dateMs) !== true;
   return { ...(isDropped ? withSkipped(state, dateMs, dateMs, view, pastReason) : state), cursor };
+}
+
+/** The first and the last slot that a version has in `(cursor, untilMs]`. */
+function spanOf(
+  version: Version,
+  cursor: number,
+  untilMs: number,
+  rules: ScheduleRules,
+): { readonly next: number; readonly until: number } | null {
+  const [lo, hi] = [Math.max(cursor, version.sinceMs), Math.min(untilMs, version.untilMs)];
+  const slots = lo < hi ? readRules(version, rules)?.slots : undefined;
+  const until = slots?.last(lo, hi) ?? null;
+  return until === null ? null : { next: slots?.next(lo) ?? until, until };
+}
+
+/** Moves the cursor past the slots of replicas that have left, which nobody else would claim, but past none of this timing. */
+function passDeparted(state: ScheduleState, rules: ScheduleRules, others: readonly Version[]): ScheduleState {
+  const departed = others.filter(({ untilMs }) => Number.isFinite(untilMs));
+  if (departed.length === 0) return state;
+  const untilMs = (rules.slots.next(state.cursor) ?? Number.POSITIVE_INFINITY) - 1;
+  const lasts = departed.flatMap((each) => spanOf(each, state.cursor, untilMs, rules)?.until ?? []);
+  return lasts.length === 0 ? state : { ...state, cursor: Math.max(...lasts) };
+}
+
+/**
+ * Keeps the slots of other versions that a step has passed since the `known` record. Only one timing gets a backlog for that time,
+ * because two could name the same slot. The slots of further ones are recorded as skipped.
+ */
+function keepPassed(
+  passed: ScheduleState,
+  known: Position,
+  passedMs: number,
+  others: readonly Version[],
+  rules: ScheduleRules,
+  recorder: Recorder,
+): ScheduleState {
+  let state = passed;
+  let hasBacklog = known.next !== null && known.next <= passedMs;
+  const unrecorded = others.filter((each) => !isSameTiming(each, known));
+  for (const same of Map.groupBy(unrecorded, ({ cron, timezone }) => `${cron} ${timezone}`).values()) {
+    const spans = same.flatMap((each) => spanOf(each, known.cursor, passedMs, rules) ?? []);
+    if (same[0] === undefined || spans.length === 0) continue;
+    const next = Math.min(...spans.map((span) => span.next));
+    const until = Math.max(...spans.map((span) => span.until));
+    state = hasBacklog
+      ? withSkipped(state, next, until, recorder, backlogReason)
+      : { ...state, backlog: [...(state.backlog ?? []), { ...timingOf(same[0]), next, until }] };
+    hasBacklog = true;
+  }
+  return state;
+}
+
+/** `reschedule` keeps only the due slots of the record's own timing. This keeps those of the other versions. */
+function keepRescheduled(state: ScheduleState, rules: ScheduleRules, view: ReplicaView): ScheduleState {
+  const { passed, ...rest } = state;
+  if (passed === undefined) return state;
+  const kept = keepPassed(rest, passed, passed.until, view.versions ?? [], rules, view);
+  return kept === rest ? state : kept;
 }
 
 function timingOf({ cron, timezone }: Timing): Timing {

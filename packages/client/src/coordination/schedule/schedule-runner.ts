@@ -352,6 +352,7 @@ export class ScheduleRunner {
       replica: this.deps.coordinator.replica,
       nowMs,
       sinceMs: source.sinceMs(rules, state === null),
+      versions: this.deps.listing.versions(state?.cursor ?? nowMs, nowMs),
       finishedMs: source.history?.finishedMs ?? 0,
       doneMs: this.doneMs,
       lostUntilMs: this.deps.coordinator.lostUntilMs,

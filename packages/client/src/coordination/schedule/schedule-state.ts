@@ -89,6 +89,8 @@ export type ScheduleState = Timing & {
   readonly request?: { readonly slot: number; readonly isClaimed: boolean };
   /** The timing from `reschedule`, and the declaration that it replaces. */
   readonly override?: Timing & { readonly declared: Timing };
+  /** What `reschedule` has replaced, and moved the cursor to. A replica keeps the slots of other versions in between. */
+  readonly passed?: Position & { readonly until: number };
   /** When `set` or `reschedule` gave the record its timing. Writes that were lost before then include no claim of its slots. */
   readonly timedAt?: number;
   /** The time zone is left from an earlier expression, and was not given with the present interval or date. */
@@ -101,6 +103,9 @@ export type ScheduleState = Timing & {
   readonly handler?: string;
   readonly argument?: unknown;
 };
+
+/** How far a record was in a timing. */
+export type Position = Timing & { readonly cursor: number; readonly next: number | null };
 
 /** A paused record has a cursor that no clock reaches, which also stops the replicas that know nothing of pauses. */
 type StoredState = Omit<ScheduleState, "isPaused"> & {
@@ -259,12 +264,13 @@ export function parseState(text: string): ScheduleState | null {
       Number.isSafeInteger(time) && !Number.isNaN(new Date(time).getTime());
     const isTiming = ({ cron, timezone }: Timing): boolean =>
       typeof cron === "string" && typeof timezone === "string";
-    const { override } = state;
+    const { override, passed } = state;
     const isValid =
       state.version === 1 &&
       (override === undefined || [override, override.declared].every(isTiming)) &&
       (state.handler === undefined || (typeof state.handler === "string" && isTiming(state))) &&
       isTime(state.cursor) &&
+      (passed === undefined || (isTiming(passed) && [passed.cursor, passed.until].every(isTime))) &&
       (state.backlog ?? []).every((each) => isTiming(each) && [each.next, each.until].every(isTime)) &&
       (state.request === undefined || isTime(state.request.slot));
     return isValid && state.active.every(isRun) && state.history.every(isRun) ? state : null;
