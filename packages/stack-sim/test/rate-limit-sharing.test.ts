@@ -141,3 +141,52 @@ test("rate limit: a program that uses one name with two windows charges each onc
       assert.equal((await limiter.consume()).isAllowed, true);
     assert.equal(await useUp(...tiers.flat()), 0);
   }));
+
+/** Format 1 of the values that replicas of different releases share. */
+const stored = {
+  returned: '{"version":1,"keys":["alice"]}',
+  window: '{"version":1,"windowMs":60000,"limit":2}',
+};
+
+test("rate limit: a limiter writes format 1 of its registration and of its notice", () =>
+  withClients(async ({ start, sleep }) => {
+    const { client } = start("a");
+    const limiter = client.rateLimit("api", { limit: 2, windowMs: 60_000 });
+    await limiter.consume("alice");
+    limiter.refund("alice");
+    await sleep(500);
+    const written = await client.getAll("/quorate/rate-limit/api/re");
+    assert.deepEqual(
+      written.map((each) => [each.keyText().split("/").at(-1), each.text()]),
+      [
+        ["window", stored.window],
+        ["returned", stored.returned],
+      ],
+    );
+  }));
+
+test("rate limit: a limiter reads format 1, and passes over damaged values and later formats", () =>
+  withClients(async ({ start, sleep }) => {
+    const { client } = start("a");
+    const prefix = "/quorate/rate-limit/api/";
+    const limiter = client.rateLimit("api", { limit: 1, windowMs: 3_600_000 });
+    await start("b").client.rateLimit("api", { limit: 1, windowMs: 3_600_000 }).consume("alice");
+    assert.equal((await limiter.consume("alice")).isAllowed, false);
+    for (const each of await client.getAll(prefix))
+      if (each.keyText().includes("/alice/")) await client.delete(each.keyText());
+    const unreadable = (text: string): string[] => [text.replace("1", "2"), "null", "{", '{"version":1}'];
+    for (const text of unreadable(stored.returned)) await client.put(`${prefix}returned`, text);
+    await sleep(500);
+    assert.equal((await limiter.consume("alice")).isAllowed, false);
+    await client.put(`${prefix}returned`, stored.returned);
+    await sleep(500);
+    assert.equal((await limiter.consume("alice")).isAllowed, true);
+
+    const other = client.rateLimit("other", { limit: 10, windowMs: 3_600_000 });
+    const register = (taker: number, text: string) =>
+      client.put(`/quorate/rate-limit/other/registered/${taker}/window`, text);
+    for (const [taker, text] of unreadable(stored.window).entries()) await register(taker, text);
+    assert.equal((await other.peek()).remaining, 10);
+    await register(9, stored.window);
+    assert.equal(await useUp(other), 2);
+  }));

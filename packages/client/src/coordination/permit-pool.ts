@@ -22,7 +22,7 @@ import type { WatchEvent } from "../watches/subscription.ts";
 import { Watch } from "../watches/watch.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { busyError, explain } from "./errors.ts";
-import { counterPrefix } from "./key-layout.ts";
+import { counterPrefix, fieldsOf } from "./key-layout.ts";
 import {
   type Bucket,
   batchOf,
@@ -421,7 +421,8 @@ export class PermitPool {
   /** The write that reports returned permits to the other replicas, if there are any. */
   private noticeOf(returned: readonly Bucket[], lease: bigint | undefined) {
     if (returned.length === 0 || lease === undefined) return [];
-    return [op.put(`${this.prefix}returned`, JSON.stringify(returned.map(({ key }) => key)), { lease })];
+    const notice = JSON.stringify({ version: 1, keys: returned.map(({ key }) => key) });
+    return [op.put(`${this.prefix}returned`, notice, { lease })];
   }
 
   private giveUp(bucket: Bucket): number {
@@ -618,8 +619,10 @@ export class PermitPool {
     if (type === "delete") return;
     if (name === "reset") this.forget(keyValue.text(), keyValue.modRevision);
     if (name !== "returned") return;
-    for (const key of keyValue.json() as string[]) {
-      const bucket = this.buckets.get(key);
+    const { version, keys } = fieldsOf(keyValue);
+    if (version !== 1 || !Array.isArray(keys)) return;
+    for (const key of keys) {
+      const bucket = this.buckets.get(String(key));
       if (bucket === undefined) continue;
       bucket.returnedRevision = keyValue.modRevision;
       if (bucket.excess > 0 && bucket.revision < keyValue.modRevision) this.returnLater(bucket);

@@ -8,8 +8,9 @@
 
 import type { KeyValue } from "../keys/key-value.ts";
 import { op } from "../keys/operation.ts";
+import { fieldsOf } from "./key-layout.ts";
 
-/** What a limiter registers. */
+/** What a limiter registers, in format 1. A value of another format is passed over. */
 export type WindowSetting = { readonly windowMs: number; readonly limit: number };
 
 /** One limiter's copy of the registrations. */
@@ -44,7 +45,8 @@ export class WindowRegistry {
 
   /** The write that registers this limiter. */
   register(taker: string, lease: bigint): ReturnType<typeof op.put> {
-    return op.put(this.keyOf(taker), `${this.own.windowMs} ${this.own.limit}`, { lease });
+    const { windowMs, limit } = this.own;
+    return op.put(this.keyOf(taker), JSON.stringify({ version: 1, windowMs, limit }), { lease });
   }
 
   /** Takes over a read that began when the copy was at `seenRevision`. A read below that comes from a restored store. */
@@ -62,10 +64,10 @@ export class WindowRegistry {
   }
 
   private set(keyValue: KeyValue): void {
-    const [, windowMs, limit] = /^([1-9]\d{2,10}) ([1-9]\d{0,15})$/.exec(keyValue.text()) ?? [];
-    if (limit === undefined || Number(windowMs) === this.own.windowMs)
-      this.settings.delete(keyValue.keyText());
-    else this.settings.set(keyValue.keyText(), { windowMs: Number(windowMs), limit: Number(limit) });
+    const { version, windowMs, limit } = fieldsOf(keyValue);
+    if (version === 1 && isAtLeast(windowMs, 100) && isAtLeast(limit, 1) && windowMs !== this.own.windowMs)
+      this.settings.set(keyValue.keyText(), { windowMs, limit });
+    else this.settings.delete(keyValue.keyText());
   }
 
   private update(revision: number): void {
@@ -73,4 +75,8 @@ export class WindowRegistry {
     this.highest = [...new Map(ascending.map((setting) => [setting.windowMs, setting])).values()];
     this.revision = revision;
   }
+}
+
+function isAtLeast(value: unknown, min: number): value is number {
+  return typeof value === "number" && Number.isSafeInteger(value) && value >= min;
 }
