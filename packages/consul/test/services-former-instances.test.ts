@@ -62,6 +62,21 @@ describe("an instance whose ID has moved on", { timeout: 60_000 }, () => {
     for (const name of ["web", "admin"]) await assertOffered(hosts, name, hostA, hostB, hostC);
   });
 
+  for (const hasFailed of [false, true])
+    it(`${hasFailed ? "is removed if its check has failed" : "stays if its check has kept passing"} since the ID moved`, async () => {
+      const hosts = await Hosts.started();
+      const Check = { ...ttl, TTL: "10s" };
+      await hosts.register(1, hostA, { ID: "web-0", Address: hostA, Check });
+      await arrive(hosts, 2, "web", hostB);
+      for (let beat = 0; beat < 6; beat++) {
+        await hosts.wait(5_000);
+        const status = hasFailed && beat === 3 ? "fail" : "pass";
+        assert.equal(await hosts.put(1, hostA, `check/${status}/service:web-0`), 200);
+      }
+      await arrive(hosts, 3, "admin", hostA);
+      await assertOffered(hosts, "web", ...(hasFailed ? [hostB] : [hostA, hostB]));
+    });
+
   it("is removed under authentication only by a request from its address", async () => {
     const hosts = await Hosts.started();
     hosts.cluster.isOpen = false;

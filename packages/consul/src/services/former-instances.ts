@@ -9,10 +9,19 @@
  *    *newcomer*); or
  * 3. it has exchanged addresses with the newcomer.
  *
+ * Rule 2 spares an instance whose check has passed between those two registrations, and has never failed: it outlived its successor's start.
+ *
  * The rules read only the records, so they hold for registrations through any API, and after a partition.
  */
 
-import { claimOf, type Instance, keyOf, routableAddressOf } from "@quorate/registry";
+import {
+  type Check,
+  claimOf,
+  type Instance,
+  keyOf,
+  reportedStatusOf,
+  routableAddressOf,
+} from "@quorate/registry";
 import type { RegistryCaller } from "@quorate/server";
 import { asServer } from "@quorate/store-member";
 import { type CatalogDeps, endpointNameOf, type ServiceCatalog } from "./catalog.ts";
@@ -98,7 +107,11 @@ export class FormerInstances {
     );
     this.setContested(instance, strangers.length > 0);
     return strangers.some((newcomer) =>
-      successors.some((successor) => this.isLater(newcomer, successor) || this.hasLeft(newcomer, successor)),
+      successors.some(
+        (successor) =>
+          (this.isLater(newcomer, successor) && !hasOutlived(instance, successor, newcomer)) ||
+          this.hasLeft(newcomer, successor),
+      ),
     );
   }
 
@@ -149,4 +162,22 @@ export class FormerInstances {
     if (isContested) this.contested.set(id, (keys ?? new Set<string>()).add(keyOf(instance)));
     else if (keys?.delete(keyOf(instance)) === true && keys.size === 0) this.contested.delete(id);
   }
+}
+
+/** Whether a check that has never failed would have noticed the instance's end before the newcomer came. */
+function hasOutlived(instance: Instance, successor: Instance, newcomer: Instance): boolean {
+  return instance.checks.some((check) => {
+    const noticeMs = noticeMsOf(check);
+    return (
+      reportedStatusOf(check) === "passing" &&
+      check.sinceMs <= instance.registeredMs + noticeMs &&
+      successor.registeredMs + noticeMs < newcomer.registeredMs
+    );
+  });
+}
+
+/** The longest time that a check needs to notice a failure. */
+function noticeMsOf({ probe, intervalMs, timeoutMs, failuresBeforeCritical }: Check): number {
+  if (probe.kind === "none" || probe.kind === "alias") return Number.POSITIVE_INFINITY;
+  return probe.kind === "ttl" ? probe.ttlMs : Math.max(1, failuresBeforeCritical) * (intervalMs + timeoutMs);
 }
