@@ -208,7 +208,7 @@ test(
         return instances.every(
           ({ offered, protection }) => protection !== null && offered === (failing === "offer"),
         );
-      }, 20_000);
+      });
       const [service] = (await json<{ services: { healthy: number; protected: number }[] }>("list")).services;
       assert.equal(service?.healthy, 0);
       assert.ok(service.protected > 0);

@@ -30,6 +30,8 @@ describe("an instance whose ID has moved on", { timeout: 60_000 }, () => {
       if (isolated !== 0) await hosts.heal();
       await assertOffered(hosts, "orders", hostB);
       await assertOffered(hosts, "billing", hostA);
+      const warnings = [1, 2, 3].flatMap((at) => hosts.member(at).sharedIdWarnings);
+      assert.match(warnings.join("\n"), /removing the instance of the service ID "orders-0" at 10\.0\.0\.1/);
     });
 
   it("is removed when two services exchange their addresses", async () => {

@@ -34,6 +34,8 @@ export type FormerInstancesDeps = Pick<CatalogDeps, "clock" | "registry"> & {
   readonly api: Pick<RegistryAccess, "deregister">;
   /** Whether authentication is disabled. Default: it is. */
   readonly isOpen?: () => boolean;
+  /** Receives the warnings that a service ID has gained a second instance, or lost a former one. Default: nothing does. */
+  readonly warnOfSharedId?: (message: string) => void;
 };
 
 /** An endpoint with more instances is a gateway's, and is not examined. */
@@ -87,7 +89,11 @@ export class FormerInstances {
     ]);
     // All are judged before any is removed: each of two that have exchanged addresses is evidence against the other.
     const formers = [...new Set(suspects)].filter((each) => claimOf(each) !== null && this.isFormer(each));
-    for (const { namespace, id, fence } of formers) {
+    for (const former of formers) {
+      const { namespace, id, fence, address } = former;
+      this.deps.warnOfSharedId?.(
+        `removing the instance of the service ID ${JSON.stringify(consulIdOf(former))} at ${address}, because that ID has been registered again and its place is taken; if it still runs there, give each host its own IDs, and register it again`,
+      );
       const options = { fence, keepsRoleHolder: true, by: "its ID has moved on" };
       // After a failure, the next change of one of these instances or the next start of a member repeats it.
       this.deps.api.deregister(namespace, id, options, server).catch(() => undefined);

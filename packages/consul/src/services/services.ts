@@ -15,12 +15,10 @@ import { watchSharedIds } from "./shared-id-warning.ts";
 
 /** The dependencies of the service routes. */
 export type ServicesDeps = CatalogDeps &
-  Pick<FormerInstancesDeps, "isOpen"> & {
+  Pick<FormerInstancesDeps, "isOpen" | "warnOfSharedId"> & {
     readonly api: RegistryAccess;
     /** Receives warnings for the operator. */
     readonly warn: (message: string) => void;
-    /** Receives the warning that a service ID has gained a second instance. Default: nothing does. */
-    readonly warnOfSharedId?: (message: string) => void;
     /** Identifies the caller and its permissions. @throws ConsulError, RpcError */
     readonly callerOf: (request: ConsulRequest) => Promise<RegistryCaller>;
   };
