@@ -128,20 +128,25 @@ describe("a consistent namespace", { concurrency: true, timeout: 60_000 }, () =>
     await until(() => members.every((member) => member.lists("web", "core") === ""));
   });
 
-  test("notifies a primary of its loss while its onRegistered still runs", async (context) => {
-    const members = await startMembers(1);
-    await makeConsistent(members, "core");
-    const { registry } = open(context, urlsOf(members), { namespace: "core" });
-    const stopped = Promise.withResolvers<void>();
-    const registration = await registry.register({
-      ...{ service: "web", id: "a", address: "127.0.0.1", port: 0, role: "primary", stopMs: 1000 },
-      onRegistered: () => stopped.promise,
-      onLost: () => stopped.resolve(),
+  for (const [subject, more] of [
+    ["a primary", { role: "primary" }],
+    ["a primary with stopMs", { role: "primary", stopMs: 1000 }],
+    ["an instance without a role", {}],
+  ] as const)
+    test(`notifies ${subject} of its loss while its onRegistered still runs`, async (context) => {
+      const members = await startMembers(1);
+      await makeConsistent(members, "core");
+      const { registry } = open(context, urlsOf(members), { namespace: "core" });
+      const stopped = Promise.withResolvers<void>();
+      const registration = await registry.register({
+        ...{ service: "web", id: "a", address: "127.0.0.1", port: 0, ...more },
+        onRegistered: () => stopped.promise,
+        onLost: () => stopped.resolve(),
+      });
+      await deregister(registry.client, "a");
+      registration.report("passing");
+      await stopped.promise;
     });
-    await deregister(registry.client, "a");
-    registration.report("passing");
-    await stopped.promise;
-  });
 
   test("gives a primary its grace period before the same instance takes the role again", async (context) => {
     const members = await startMembers(1);

@@ -175,10 +175,23 @@ describe("the holder of a role", { timeout: 60_000 }, () => {
       });
       const ended = call === "deregister" ? registration.deregister() : registry[call]();
       await outlastTtl(registration, 2000);
-      assert.deepEqual([story, await roleRevision()], [["aborted", "onLost"], registration.fence]);
+      assert.deepEqual([story.toSorted(), await roleRevision()], [["aborted", "onLost"], registration.fence]);
       stopped.resolve();
       await ended;
       assert.equal(await roleRevision(), call === "close" ? registration.fence : undefined);
+    });
+
+  for (const call of ["leave", "deregister", "close"] as const)
+    test(`calls onLost at ${call}() while onRegistered still runs`, async (context) => {
+      const { registry } = (await start(context)).openOne();
+      const work = Promise.withResolvers<void>();
+      const registration = await registry.register({
+        ...primary,
+        onRegistered: () => work.promise,
+        onLost: () => work.resolve(),
+      });
+      await (call === "deregister" ? registration.deregister() : registry[call]());
+      await work.promise;
     });
 
   test("has its signal aborted before the application's exit listeners, and leaves the role to expire", async (context) => {

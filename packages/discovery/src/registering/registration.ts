@@ -51,8 +51,6 @@ export type RegisterOptions = InstanceDescription & {
   /**
    * The time that the process needs to stop its work: `signal` is aborted and `onLost` runs this long before the registration can
    * expire, so that the work has stopped when another instance gets the role. At most half of the TTL; default 0.
-   *
-   * With it, `onLost` does not wait for `onRegistered` to finish.
    */
   readonly stopMs?: number;
   /**
@@ -67,7 +65,7 @@ export type RegisterOptions = InstanceDescription & {
   /**
    * Runs when the registration may have been lost, before the instance re-registers. An instance with a role must stop
    * its work here. For the holder of a role it also runs at `leave`, `deregister` and `close`, with the code `closed`, and they
-   * wait for it. Errors that it throws are ignored.
+   * wait for it. It does not wait for `onRegistered` to finish. Errors that it throws are ignored.
    */
   readonly onLost?: (error: Error) => void | Promise<void>;
   /** Runs after each registration, including the first. A role is not given up while it runs. Errors that it throws are ignored. */
@@ -419,8 +417,7 @@ export class Registration implements AsyncDisposable {
       const { signal } = this;
       const endWork = role === "" ? undefined : this.work.begin();
       const started = this.tell("onRegistered", () => this.options.onRegistered?.(this));
-      // The time to stop is short, and work that is still starting must stop too.
-      if (stopMs === 0) await started;
+      // `started` may cover the work that `onLost` stops.
       await untilAborted(signal, ended);
       if (ended.aborted) return endWork?.();
       const error = signal.reason as Error;
