@@ -46,6 +46,35 @@ test("map update: rejects a stored value that it cannot read whole, and names th
   for (const [stored, schema, problem] of cases) assert.match(await replace(stored, schema), problem);
 });
 
+test("map update: rejects a stored value whose fallback differs from call to call", async () => {
+  for (const period of [2, 3, Number.POSITIVE_INFINITY]) {
+    let calls = 0;
+    const next = (): number => calls++ % period;
+    const whole = v.fallback(v.object({ used }), () => ({ used: next() }));
+    for (const schema of [v.object({ used: v.fallback(used, next) }), whole])
+      assert.match(await replace('{"used":"much"}', schema), /at used/);
+  }
+});
+
+test("map: set and update reject a value that the schema would not read back whole", () =>
+  withClients(async ({ start }) => {
+    const { client } = start("a");
+    const schema: StandardSchema = v.object({ used, plan: v.fallback(plan, "free") });
+    const map = await client.map("accounts", { schema });
+    await map.set("ann", { used: 1 });
+    for (const [value, message] of [
+      [{ used: 2, extra: 1 }, /at extra.*leave that data out/],
+      [{ used: 2, plan: "team" }, /at plan/],
+    ] as const) {
+      await assert.rejects(map.set("ann", value), { code: "invalid", message });
+      await assert.rejects(
+        map.update("ann", () => value),
+        { code: "invalid", message },
+      );
+    }
+    assert.equal((await client.get(key))?.text(), '{"used":1}');
+  }));
+
 test("map update: accepts a schema that adds, converts, renames or keeps data", async () => {
   const cases: [string, StandardSchema | undefined][] = [
     ['{"large":100000000000000000000,"id":"12345678901234567891"}', undefined],
@@ -54,6 +83,7 @@ test("map update: accepts a schema that adds, converts, renames or keeps data", 
     ['{"used":1,"extra":[1]}', v.looseObject({ used })],
     ['["2030-01-01","2030-01-01T00:00:00.000Z"]', v.array(date)],
     ['" Ann "', v.pipe(v.string(), v.trim())],
+    ['" Ann "', v.fallback(v.pipe(v.string(), v.trim()), () => String(Math.random()))],
     [
       '{"used":1}',
       v.pipe(

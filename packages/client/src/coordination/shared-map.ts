@@ -19,14 +19,15 @@ import { busyError, explain } from "./errors.ts";
 import { encodeJson, freeze } from "./json-value.ts";
 import { type KeyChange, Mirror } from "./mirror.ts";
 import { type StandardSchema, validate } from "./standard-schema.ts";
-import { findUnreadData } from "./unread-data.ts";
+import { findDroppedData, findUnreadData } from "./unread-data.ts";
 import { WriteOrder } from "./write-order.ts";
 
 /** Options of `map`. */
 export type SharedMapOptions<Value, Input = Value> = {
   /**
    * A Standard Schema, such as one from Zod, Valibot or ArkType, that validates the values and gives the map its type. An invalid
-   * write fails with `invalid`. Reads treat an invalid stored value as missing, and report it to `onError`; `update` rejects it.
+   * write fails with `invalid`, as does one with data that the schema strips or replaces.
+   * Reads treat an invalid stored value as missing, and report it to `onError`; `update` rejects it.
    * Default: any JSON value.
    */
   readonly schema?: StandardSchema<Input, Value>;
@@ -390,7 +391,13 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
       throw new ClientError("too-large", `${this.subject} has ${entriesMax} entries`, { remedy });
     }
     const text = encodeJson(input, this.subjectOf(key), { allowsDates: this.options.schema !== undefined });
-    return { text, value: await this.check(key, JSON.parse(text)) };
+    const value = await this.check(key, JSON.parse(text));
+    // No read would return such data, and no update could replace them.
+    const dropped = await findDroppedData(text, this.options.schema, value);
+    if (dropped === null) return { text, value };
+    throw new ClientError("invalid", `${this.subjectOf(key)} ${dropped}`, {
+      remedy: "leave that data out, or let the schema keep it",
+    });
   }
 
   private async decode(key: string, keyValue: KeyValue | null): Promise<Value | undefined> {

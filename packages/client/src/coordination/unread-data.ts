@@ -7,6 +7,8 @@ import type { StandardSchema } from "./standard-schema.ts";
 
 /** No schema can make sense of it. */
 const nonsense = Symbol("a test of whether the schema reads this part");
+/** A fallback that picks one of two values at random passes for a conversion once in 2 ** 33 times. */
+const repetitions = 32;
 
 /** Describes the first such part of a valid value, or returns null. `output` is what `schema` has made of the value. */
 export async function findUnreadData(
@@ -16,13 +18,30 @@ export async function findUnreadData(
 ): Promise<string | null> {
   if (!isUtf8(keyValue.value)) return "is not valid UTF-8";
   if (hasRoundedInteger(keyValue.text())) return "has an integer that JavaScript would round";
+  return findDroppedData(keyValue.text(), schema, output);
+}
+
+/** The part of {@link findUnreadData} that depends on the schema, for a JSON text. */
+export async function findDroppedData(
+  text: string,
+  schema: StandardSchema<unknown, unknown> | undefined,
+  output: unknown,
+): Promise<string | null> {
   if (schema === undefined) return null;
-  for (const path of changedPaths(keyValue.json(), output, [])) {
+  for (const path of changedPaths(JSON.parse(text), output, [])) {
+    /** Whether a value gives the same output at this path; null if the schema rejects it. */
+    const givesSame = async (value: unknown): Promise<boolean | null> => {
+      const validate = async () => schema["~standard"].validate(value);
+      const result = await validate().catch(() => null);
+      if (result === null || result.issues !== undefined) return null;
+      return isDeepStrictEqual(path.reduce(partOf, result.value), path.reduce(partOf, output));
+    };
     // A schema that converts or renames a part depends on it. One that strips it, or has put a fallback in its place, does not.
-    const probe = async () => schema["~standard"].validate(withNonsense(keyValue.json(), path));
-    const result = await probe().catch(() => null);
-    if (result === null || result.issues !== undefined) continue;
-    if (isDeepStrictEqual(path.reduce(partOf, result.value), path.reduce(partOf, output)))
+    let isDropped = await givesSame(withNonsense(JSON.parse(text), path));
+    // The difference may come from a fallback that varies, such as a random ID. A conversion repeats its result.
+    for (let count = 0; isDropped === false && count < repetitions; count++)
+      isDropped = (await givesSame(JSON.parse(text))) !== true;
+    if (isDropped === true)
       return `has data that the schema drops or replaces${path.length > 0 ? `, at ${path.join(".")}` : ""}`;
   }
   return null;
