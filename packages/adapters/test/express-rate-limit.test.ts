@@ -129,6 +129,20 @@ test("an evicted key's batch goes back to the other replicas", async (context) =
   assert.equal(await passing([other], 40), 35);
 });
 
+for (const isBack of [false, true])
+  test(`a request is taken back after its key was evicted${isBack ? " and used again" : ""}`, async (context) => {
+    const client = await (await startTestServer(context)).connect();
+    const store = new QuorateStore(client, { name: "api", keysMax: 1 });
+    store.init({ limit: 5, windowMs, skipSuccessfulRequests: true });
+    const observer = client.rateLimit("api", { limit: 5, windowMs });
+    for (const user of ["ann", "ann", "ann", "bob", ...(isBack ? ["ann"] : [])]) await store.increment(user);
+    for (let count = isBack ? 3 : 2; count > 0; count--) store.decrement("ann");
+    await until(async () => (await observer.peek("ann")).remaining === 4);
+    const hits = [];
+    for (let count = 0; count < 5; count++) hits.push((await store.increment("ann")).totalHits);
+    assert.deepEqual(hits, [2, 3, 4, 5, 6]);
+  });
+
 test("replicas with different windows and limits allow what the former setting allows", async (context) => {
   const server = await startTestServer(context);
   const old = await startReplica(context, await server.connect(), { limit: 10 });

@@ -39,6 +39,8 @@ export type Bucket = {
   /** Permits of this replica: unused and used. */
   available: number;
   used: number;
+  /** Refunds of permits that were used before the key was evicted. They wait for a read of the key. */
+  owed: number;
   /** The part of `takenHere` that exceeded the limit or is being returned, and the revision of this replica's key. */
   excess: number;
   ownRevision: number;
@@ -56,6 +58,7 @@ export function newBucket(key: string, startMs: number): Bucket {
     revision: 0,
     available: 0,
     used: 0,
+    owed: 0,
     ...{ excess: 0, ownRevision: 0, returnedRevision: 0 },
     waiting: [],
   };
@@ -75,6 +78,13 @@ export function remainingOf(
   const leaving = bucket.revision <= read.revision && takenHere === bucket.takenHere ? bucket.excess : 0;
   // A reset that this replica has not seen yet has deleted its batch.
   return Math.min(bucket.available, takenHere) + Math.max(0, limit - taken + arriving + leaving);
+}
+
+/** Makes the owed permits available, as far as the store counts permits of this replica that the bucket does not know. */
+export function settleOwed(bucket: Bucket): void {
+  const earlier = bucket.takenHere - bucket.used - bucket.available - bucket.excess;
+  bucket.available += Math.max(0, Math.min(bucket.owed, earlier));
+  bucket.owed = 0;
 }
 
 /** Stops using a bucket's unused permits, and returns by how much its number may fall. */
@@ -109,5 +119,5 @@ export function batchOf(
 /** A response below the revision that was seen before its request comes from a restored store, whose numbers count from now on. */
 export function noteRestore(bucket: Bucket, seenRevision: number, revision: number): void {
   if (revision < seenRevision)
-    Object.assign(bucket, { revision: 0, available: 0, used: 0, excess: 0, returnedRevision: 0 });
+    Object.assign(bucket, { revision: 0, available: 0, used: 0, owed: 0, excess: 0, returnedRevision: 0 });
 }

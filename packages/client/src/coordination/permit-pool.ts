@@ -31,6 +31,7 @@ import {
   noteRestore,
   type RateLimitResult,
   remainingOf,
+  settleOwed,
 } from "./permit-bucket.ts";
 import type { WindowRegistry } from "./window-registry.ts";
 
@@ -90,6 +91,8 @@ export class PermitPool {
   /** Buckets whose refunds are returned when the timer fires. */
   private readonly refunded = new Set<Bucket>();
   private hasRefunds = false;
+  /** Whether a key has been evicted in this window, so that a bucket may not know all of its used permits. */
+  private hasEvicted = false;
   /** The position of the next eviction. A new iterator would pass all deleted entries again. */
   private oldest: Iterator<Bucket, undefined> | null = null;
   private waitingCount = 0;
@@ -170,9 +173,14 @@ export class PermitPool {
   }
 
   refund(stored: string, cost: number): void {
-    const bucket = this.current().get(stored);
-    if (bucket === undefined || bucket.used === 0) return;
+    if (this.current().size >= this.keysMax && this.hasEvicted) this.makeRoom(stored);
+    const bucket = this.hasEvicted ? this.bucketOf(stored) : this.buckets.get(stored);
+    if (bucket === undefined) return;
     const permits = Math.min(cost, bucket.used);
+    if (this.hasEvicted && permits < cost) {
+      bucket.owed += cost - permits;
+      this.returnLater(bucket);
+    } else if (permits === 0) return;
     bucket.used -= permits;
     bucket.available += permits;
     this.hasRefunds = true;
@@ -222,6 +230,7 @@ export class PermitPool {
       const bucket = (this.oldest ??= buckets.values()).next().value;
       if (bucket === undefined) return void (this.oldest = null);
       buckets.delete(bucket.key);
+      this.hasEvicted = true;
       if (bucket.waiting.length > 0) buckets.set(bucket.key, bucket);
       else if (bucket.available + bucket.excess > 0) this.returnLater(bucket);
     }
@@ -259,6 +268,7 @@ export class PermitPool {
 
   private dropBuckets(): void {
     this.buckets = new Map();
+    this.hasEvicted = false;
     this.oldest = null;
   }
 
@@ -312,7 +322,11 @@ export class PermitPool {
       }
       try {
         await this.refill(buckets, deadline);
-        for (const bucket of buckets) this.serve(bucket);
+        for (const bucket of buckets) {
+          if (bucket.owed > 0) this.returning.add(bucket);
+          settleOwed(bucket);
+          this.serve(bucket);
+        }
       } catch (cause) {
         this.lease = null;
         const error = explain(cause, this.subject);
@@ -632,6 +646,6 @@ export class PermitPool {
   private forget(key: string, revision: number): void {
     const bucket = this.buckets.get(key);
     if (bucket !== undefined && bucket.revision < revision)
-      Object.assign(bucket, { taken: 0, takenHere: 0, revision, available: 0, used: 0, excess: 0 });
+      Object.assign(bucket, { taken: 0, takenHere: 0, revision, available: 0, used: 0, owed: 0, excess: 0 });
   }
 }
