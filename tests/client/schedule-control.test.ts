@@ -123,6 +123,49 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
     assert.match(reports.join(), /the list of stored schedules cannot use its keys/);
   });
 
+  test("a date runs once for a user with some of the keys, who gets the remedy for the rest", async (context) => {
+    const { open, admin } = await setUp(context);
+    for (const name of ["root", "app"]) {
+      await admin.auth.addUser(name, "secret");
+      await admin.auth.addRole(name);
+      await admin.auth.grantRole(name, name);
+    }
+    await admin.auth.grantPermission("app", "readwrite", { prefix: "/quorate/schedule/" });
+    await admin.auth.enable();
+    const root = await open({ credentials: { username: "root", password: "secret" } });
+    const reports: string[] = [];
+    const app = await open({
+      credentials: { username: "app", password: "secret" },
+      onEvent: (event) => event.type === "callback-failed" && reports.push(String(event.error)),
+    });
+    const remedy = /\/quorate\/finished-schedule\/.*let the user read and write/;
+    const date = new Date();
+    let runs = 0;
+    const job = (): void => void runs++;
+    root.schedule("once", date, job);
+    await succeeded(root, "once");
+    await root.schedules.get("once").remove();
+
+    const again = app.schedule("once", date, job);
+    await until(() => runs + reports.length > 1);
+    assert.match(reports.splice(0).join(), remedy);
+    await assert.rejects(again.pause(), { code: "permission-denied", message: remedy });
+    await again.stop();
+
+    // A date that is still far away cannot have run.
+    const later = app.schedule("later", new Date(Date.now() + 3_600_000), ignore);
+    await until(() => root.get("/quorate/schedule/later/state"));
+    await later.reschedule(new Date(Date.now() + 500));
+    await succeeded(root, "later");
+    assert.match(reports.splice(0).join(), remedy);
+
+    await root.auth.grantPermission("app", "readwrite", { prefix: "/quorate/finished-schedule/" });
+    app.schedule("once", date, job);
+    app.schedule("new", date, ignore);
+    await until(() => root.get("/quorate/finished-schedule/new"));
+    assert.deepEqual([runs, reports], [1, []]);
+  });
+
   test("a removal reaches a replica that was out of contact, also after the name is declared again", async (context) => {
     const { open, admin, url } = await setUp(context);
     const proxy = new Proxy(url);

@@ -168,7 +168,7 @@ export class Declaration implements ScheduleSource {
     return this.declaredAt > 0;
   }
 
-  /** Throws `already-exists` while a stored schedule has the name. The runner reports that, and tries again. */
+  /** Throws `already-exists` while a stored schedule has the name, and as `checkUnread` does. The runner reports that, and tries again. */
   async prepare(): Promise<void> {
     const { coordinator, name, prefix } = this.deps;
     const [history] = await Promise.all([
@@ -183,6 +183,8 @@ export class Declaration implements ScheduleSource {
           remedy: "rename the declaration, or remove the stored schedule",
         },
       );
+    if (history === null && !this.hub.keysOf(prefix).has(scheduleKeys.state))
+      FinishedNames.of(coordinator).checkUnread(this.rules);
     this.declaredAt ||= this.hub.revisionOf(prefix);
     this.history = history;
   }

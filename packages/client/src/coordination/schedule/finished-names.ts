@@ -12,8 +12,17 @@ import { range } from "../../keys/kv.ts";
 import { type Operation, op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
 import type { Coordinator } from "../coordinator.ts";
+import { explain } from "../errors.ts";
 import { escapeName } from "../key-layout.ts";
-import { finishedFolder, formatFinished, parseFinished, scheduleKeys } from "./schedule-state.ts";
+import {
+  clockAgreementMs,
+  dateOf,
+  finishedFolder,
+  formatFinished,
+  parseFinished,
+  scheduleKeys,
+  type Timing,
+} from "./schedule-state.ts";
 
 /** What a new schedule must know of its name. Times are 0 if nothing is remembered. */
 export type NameHistory = {
@@ -21,8 +30,8 @@ export type NameHistory = {
   readonly finishedMs: number;
   /** A schedule with any name may have done its slots up to this time. */
   readonly forgottenMs: number;
-  /** Whether a stored schedule has the name. */
-  readonly isStored: boolean;
+  /** Whether a stored schedule has the name; null if the user may not read that. */
+  readonly isStored: boolean | null;
   /** The conditions under which all this is still true. */
   readonly unchanged: readonly Compare[];
   readonly revision: number;
@@ -40,6 +49,7 @@ export class FinishedNames {
   private readonly folder: string;
   private room: Promise<boolean> | null = null;
   private writes = 0;
+  private hasReported = false;
 
   private constructor(coordinator: Coordinator) {
     this.coordinator = coordinator;
@@ -50,12 +60,45 @@ export class FinishedNames {
     return coordinator.share("finished names", () => new FinishedNames(coordinator));
   }
 
-  /** Resolves to null for a user whose role grants only some schedules' own keys. */
+  /** Resolves to null for a user who lacks the permission. */
   async read(name: string, signal?: AbortSignal): Promise<NameHistory | null> {
     const { coordinator, folder } = this;
     const stored = `${coordinator.keyOf("stored-schedule", name)}/${scheduleKeys.state}`;
-    const keys = [folder + escapeName(name), folder, stored];
-    const read = await beginTxn(coordinator.caller)
+    const own = [folder + escapeName(name), folder];
+    // A role for declared schedules need not cover the stored ones.
+    return (await this.readKeys([...own, stored], signal)) ?? this.readKeys(own, signal);
+  }
+
+  /** For a new record of a user who cannot {@link read}: throws `permission-denied` if its date may have run. */
+  checkUnread(timing: Timing): void {
+    const dateMs = dateOf(timing);
+    if (dateMs === null || dateMs > this.coordinator.wallMs() + clockAgreementMs) return;
+    const text = `its date does not run, because only ${this.folder} shows whether it has run before`;
+    throw new ClientError("permission-denied", text, { remedy: "let the user read and write those keys" });
+  }
+
+  /** Makes room for a name, and resolves to the operations that remember it. A user who lacks the permission gets none, and one report. */
+  async remember(name: string, untilMs: number): Promise<readonly Operation<unknown>[]> {
+    if (untilMs <= 0) return [];
+    if (this.room === null || ++this.writes % writesPerCount === 0)
+      this.room = this.trim().catch((error: unknown) => {
+        this.room = null;
+        return unlessDenied(error) ?? false;
+      });
+    if (await this.room) return [this.raise(this.folder + escapeName(name), untilMs)];
+    const subject = `schedule "${name}"`;
+    const text = `its end is not recorded under ${this.folder}, so a later schedule with its name may repeat a slot`;
+    if (!this.hasReported)
+      this.coordinator.report(subject, explain(new ClientError("permission-denied", text), subject));
+    this.hasReported = true;
+    return [];
+  }
+
+  private async readKeys(
+    keys: readonly string[],
+    signal: AbortSignal | undefined,
+  ): Promise<NameHistory | null> {
+    const read = await beginTxn(this.coordinator.caller)
       .do(...keys.map((key) => op.get(key)))
       .commit({ repeatable: true, signal })
       .catch(unlessDenied);
@@ -64,21 +107,10 @@ export class FinishedNames {
     return {
       finishedMs: timeOf(found[0]),
       forgottenMs: timeOf(found[1]),
-      isStored: found[2] !== null,
+      isStored: found[2] === undefined ? null : found[2] !== null,
       unchanged: keys.map((key, index) => compare.modRevision(key).equals(found[index]?.modRevision ?? 0)),
       revision: read.revision,
     };
-  }
-
-  /** Makes room for a name, and resolves to the operations that remember it. There are none for a user who lacks the permission. */
-  async remember(name: string, untilMs: number): Promise<readonly Operation<unknown>[]> {
-    if (untilMs <= 0) return [];
-    if (this.room === null || ++this.writes % writesPerCount === 0)
-      this.room = this.trim().catch((error: unknown) => {
-        this.room = null;
-        return unlessDenied(error) ?? false;
-      });
-    return (await this.room) ? [this.raise(this.folder + escapeName(name), untilMs)] : [];
   }
 
   private raise(key: string, untilMs: number): Operation<unknown> {

@@ -84,6 +84,8 @@ export class ScheduleRecord {
   stateOf({ keys, history }: Found): ScheduleState {
     const stored = keys.get(scheduleKeys.state);
     const state = stored === undefined ? this.deps.initialState(keys) : readRecord(stored, this.subject);
+    if (stored === undefined && state !== null && history === undefined)
+      FinishedNames.of(this.deps.coordinator).checkUnread(state);
     const cursor = Math.max(history?.finishedMs ?? 0, history?.forgottenMs ?? 0);
     if (state !== null && state.cursor < cursor)
       return { ...state, cursor, next: slotsOf(this.deps.coordinator, state).next(cursor) };
