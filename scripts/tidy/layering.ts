@@ -20,7 +20,7 @@ function layer(imports: string, rules: Partial<Layer> = {}): Layer {
   return { imports: names, testImports: [], isPure: false, isSeamed: false, ...rules };
 }
 
-const memberStack = "bytes raft storage transport member store registry store-member";
+const memberStack = "bytes raft storage transport machine member store registry store-member";
 const serverStack = `${memberStack} registry-server etcd-api rpc server`;
 
 const libraries = {
@@ -33,7 +33,8 @@ const libraries = {
   transport: layer("bytes raft"),
   store: layer("bytes", { isSeamed: true }),
   registry: layer("bytes raft", { isPure: true, isSeamed: true }),
-  member: layer("bytes raft storage transport", { testImports: ["store"], isSeamed: true }),
+  machine: layer("bytes", { testImports: ["member"], isPure: true }),
+  member: layer("bytes raft storage transport machine", { testImports: ["store"], isSeamed: true }),
   "store-member": layer("budget bytes raft storage transport member store registry", { isSeamed: true }),
   "registry-server": layer("budget storage member store registry store-member etcd-api", { isSeamed: true }),
   archive: layer("bytes raft storage transport member store store-member", {
@@ -55,7 +56,9 @@ const libraries = {
   discovery: layer("etcd-api registry client", { testImports: ["rpc", "server"] }),
   adapters: layer("client", { testImports: ["daemon"] }),
   operations: layer("bytes storage registry store-member archive etcd-api server client doctor"),
-  quorate: layer("bytes storage transport member store store-member etcd-api rpc server daemon client"),
+  quorate: layer(
+    "bytes storage transport machine member store store-member etcd-api rpc server daemon client",
+  ),
   testkit: layer("budget raft transport store member store-member archive client"),
   sim: layer(`${serverStack} client discovery testkit`),
   playground: layer("raft transport dashboard sim"),

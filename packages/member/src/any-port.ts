@@ -3,9 +3,9 @@
  * member of a static cluster, and for members that join by name.
  */
 
+import { definiteError, MemberError } from "@quorate/foundation/member-error";
 import { isAddress, isAnyPort } from "@quorate/transport";
 import type { Member } from "./member.ts";
-import { definiteError, MemberError } from "./member-error.ts";
 
 /** How long a restarted member waits for a leader before it trusts its own log. */
 const leaderWaitMs = 1000;

@@ -2,6 +2,8 @@
  * Assembles a member from its seams, identically in production and in simulation.
  */
 
+import { definiteError } from "@quorate/foundation/member-error";
+import type { StateMachine } from "@quorate/machine";
 import type { NodeId, Random } from "@quorate/raft";
 import type { IsolationMark, RecordFile } from "@quorate/storage";
 import { type Transport, TransportError, type TransportHandlers } from "@quorate/transport";
@@ -33,7 +35,6 @@ import { LinkErrors } from "./loop/link-errors.ts";
 import { Scrubber } from "./loop/scrubber.ts";
 import type { LostMajorityPlugIn } from "./lost-majority-plug-in.ts";
 import { Member } from "./member.ts";
-import { definiteError } from "./member-error.ts";
 import type { LogPlace, MemberLog } from "./member-log.ts";
 import { completeLimits, type MemberLimits } from "./options.ts";
 import { requestKind } from "./peer-requests.ts";
@@ -43,7 +44,6 @@ import { type ClusterOrigin, checkOrigin, type FirstMember, makeFirstState } fro
 import { Replica } from "./replica/replica.ts";
 import { describeMember } from "./replica/roster.ts";
 import { checkNewMember, latestSnapshot, loadReplica } from "./replica/state-loading.ts";
-import type { StateMachine } from "./replica/state-machine.ts";
 import { type StartLimits, throwIfAborted, withStartSignal } from "./start-signal.ts";
 import { encodeTail, noTail } from "./tail-survey.ts";
 import { resolveTiming, restMs, type Timing, type TimingProfile, tickMs } from "./timing.ts";

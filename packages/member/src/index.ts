@@ -2,6 +2,39 @@
  * The public interface of `@quorate/member`. See README.md.
  */
 
+export { FormatError } from "@quorate/bytes/record-reader";
+export {
+  definiteError,
+  indeterminateError,
+  MemberError,
+  type MemberErrorCode,
+} from "@quorate/foundation/member-error";
+export {
+  type Command,
+  createStateMachine,
+  decodeEntry,
+  encodeEntry,
+  type MachineOutcome,
+  MachineRunner,
+  type PacedWriter,
+  type ResultCodec,
+  type SnapshotPurpose,
+  type SnapshotReader,
+  type SnapshotWriter,
+  type StateMachine,
+} from "@quorate/machine";
+export {
+  type CommandContext,
+  type CommandInput,
+  type CommandResult,
+  defineMachine,
+  isMachine,
+  type Machine,
+  type MachineCommands,
+  type MachineSpec,
+  type MachineVersion,
+  versionsOf,
+} from "@quorate/machine/define";
 export {
   assembleMember,
   closeLinks,
@@ -44,7 +77,6 @@ export {
   type ReplicaRole,
 } from "./discovery/settings.ts";
 export type { EventSink, MemberEvent, SourcedEvent } from "./event.ts";
-export { FormatError } from "./format.ts";
 export { clusterIdOf, memberIdOf, newMemberId } from "./ids.ts";
 export { LeaderLoss, type LeaderLossReason, type LostLeader } from "./leader-loss.ts";
 export { foundingMsMax, InitHandler, type InitReport, type InitRequest } from "./life-cycle/init-handler.ts";
@@ -56,21 +88,7 @@ export type { PeerHealth } from "./loop/failure-detector.ts";
 export type { WriteReport } from "./loop/log-writer.ts";
 export type { PendingRead, Proposed, Waiter } from "./loop/waiters.ts";
 export type { WriteTimesReport } from "./loop/write-times.ts";
-export {
-  type CommandContext,
-  type CommandInput,
-  type CommandResult,
-  defineMachine,
-  isMachine,
-  type Machine,
-  type MachineCommands,
-  type MachineSpec,
-  type MachineVersion,
-  versionsOf,
-} from "./machine/define-machine.ts";
-export { decodeEntry, encodeEntry } from "./machine/machine-format.ts";
 export { MachineMember, type MachineSession, type ProposeArguments } from "./machine/machine-member.ts";
-export { createStateMachine, type MachineOutcome, MachineRunner } from "./machine/machine-runner.ts";
 export { VersionSwitch } from "./machine/version-switch.ts";
 export {
   type AddOptions,
@@ -81,7 +99,6 @@ export {
   type ReadyOptions,
   type SetStatusOptions,
 } from "./member.ts";
-export { definiteError, indeterminateError, MemberError, type MemberErrorCode } from "./member-error.ts";
 export type { LogPlace, MemberLog } from "./member-log.ts";
 export { type MemberLimits, memberLimitsDefault } from "./options.ts";
 export { requestKind } from "./peer-requests.ts";
@@ -95,15 +112,6 @@ export { checkStateMachine, type StateMachineReport } from "./replica/check-stat
 export type { ClusterOrigin } from "./replica/first-state.ts";
 export { OfflineReplica } from "./replica/offline-replica.ts";
 export type { AutopilotState, ConfigVersion, MemberInfo, NewMember, Placement } from "./replica/roster.ts";
-export type {
-  Command,
-  PacedWriter,
-  ResultCodec,
-  SnapshotPurpose,
-  SnapshotReader,
-  SnapshotWriter,
-  StateMachine,
-} from "./replica/state-machine.ts";
 export { type StartLimits, throwIfAborted, withStartSignal } from "./start-signal.ts";
 export { resolveTiming, type TickTiming, type Timing, type TimingProfile, tickMs } from "./timing.ts";
 export type { MemberTracer, SendTraceNote } from "./tracer.ts";

@@ -2,9 +2,9 @@
  * What a continuous backup needs from a running member.
  */
 
+import { definiteError } from "@quorate/foundation/member-error";
 import { type Entry, RaftError, type Snapshot } from "@quorate/raft";
 import type { ArchiveRole, Engine } from "./loop/engine.ts";
-import { definiteError } from "./member-error.ts";
 import { HeadSplitter } from "./replica/replica-head.ts";
 
 /** @internal */

@@ -3,6 +3,7 @@
  */
 
 import type { Clock } from "@quorate/foundation";
+import { definiteError, indeterminateError } from "@quorate/foundation/member-error";
 import { type ConfState, type CoreView, EntryType, type NodeId, none, Role, roleName } from "@quorate/raft";
 import type { Handover } from "./autopilot/handover.ts";
 import type { ApplicationHandler } from "./cluster/application-requests.ts";
@@ -30,7 +31,6 @@ import type { LifeCycle } from "./life-cycle/life-cycle.ts";
 import type { MemberOutcome } from "./life-cycle/outcome.ts";
 import { LogAccess } from "./log-access.ts";
 import type { Consistency, Engine } from "./loop/engine.ts";
-import { definiteError, indeterminateError } from "./member-error.ts";
 import type { MemberLimits } from "./options.ts";
 import type { DamageWatch } from "./repair/damage-watch.ts";
 import { decodeEnvelope } from "./replica/envelope.ts";

@@ -2,7 +2,10 @@
  * The entry point `@quorate/member/node`: members on Node, with real disks, sockets and time.
  */
 
+import { definiteError } from "@quorate/foundation/member-error";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
+import type { StateMachine } from "@quorate/machine";
+import { isMachine, type Machine } from "@quorate/machine/define";
 import type { NodeId } from "@quorate/raft";
 import { DataDirectory, LogStore, NodeDisk, Volume } from "@quorate/storage";
 import {
@@ -28,15 +31,12 @@ import { IdentityGuard } from "./identity/identity-guard.ts";
 import { clusterIdOf, memberIdOf } from "./ids.ts";
 import type { LifeCycle } from "./life-cycle/life-cycle.ts";
 import { LinkErrors } from "./loop/link-errors.ts";
-import { isMachine, type Machine } from "./machine/define-machine.ts";
 import type { MachineMember } from "./machine/machine-member.ts";
 import type { Member } from "./member.ts";
-import { definiteError } from "./member-error.ts";
 import { type NodeSettings, nodeSettingNames, type StartSettings, type TlsFiles } from "./node-settings.ts";
 import { memberLimitsDefault } from "./options.ts";
 import { checkPeerCredentials, linkSecurityOf } from "./peer-credentials.ts";
 import { placeOfState } from "./repair/repairable-state.ts";
-import type { StateMachine } from "./replica/state-machine.ts";
 import { makeLifeCycle, Start, type StartPlan } from "./start.ts";
 import { withStartSignal } from "./start-signal.ts";
 import { ownId, readIntactIdentity, readMemberIdentity, readMemberIdentityOn } from "./stored-identity.ts";
@@ -95,7 +95,7 @@ export async function startMember(
   if ("stateMachine" in settings) return startStateMachine(host, settings);
   const { machine, ...rest } = settings;
   // Servers load this file too, and have no use for typed machines.
-  const { MachineRunner } = await import("./machine/machine-runner.ts");
+  const { MachineRunner } = await import("@quorate/machine");
   const { MachineMember } = await import("./machine/machine-member.ts");
   const runner = new MachineRunner(machine);
   return new MachineMember(

@@ -2,7 +2,7 @@
  * The limits and intervals of a member, with their defaults and reasons.
  */
 
-import { definiteError } from "./member-error.ts";
+import { definiteError } from "@quorate/foundation/member-error";
 
 /** All limits; each comment ends with the default. Times are milliseconds of the monotonic clock. */
 export type MemberLimits = {

@@ -2,10 +2,10 @@
  * When a member needs credentials for its peer port, and what counts as credentials.
  */
 
+import { definiteError } from "@quorate/foundation/member-error";
 import { isLoopbackAddress, type TlsOptions } from "@quorate/transport";
 import { peerSpecs } from "./assemble.ts";
 import { namesToJoin } from "./discovery/settings.ts";
-import { definiteError } from "./member-error.ts";
 import type { NodeSettings } from "./node-settings.ts";
 
 /** How a node authenticates to its peers. */

@@ -3,8 +3,13 @@
  */
 
 import { ByteWriter, putBefore } from "@quorate/bytes";
-import { ByteReader } from "./format.ts";
-import { definiteError, indeterminateError, type MemberError, type MemberErrorCode } from "./member-error.ts";
+import { ByteReader } from "@quorate/bytes/record-reader";
+import {
+  definiteError,
+  indeterminateError,
+  type MemberError,
+  type MemberErrorCode,
+} from "@quorate/foundation/member-error";
 
 /** Kinds of requests. The numbers are stable: members of different versions talk to each other. */
 export const requestKind = {

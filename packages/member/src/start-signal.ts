@@ -2,8 +2,8 @@
  * Ends a start that waits for other members, after a timeout or on the caller's signal.
  */
 
+import { definiteError, MemberError } from "@quorate/foundation/member-error";
 import type { MemberClock } from "./clock.ts";
-import { definiteError, MemberError } from "./member-error.ts";
 
 /** Limits how long a start waits for other members. */
 export type StartLimits = {

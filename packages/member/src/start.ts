@@ -2,6 +2,7 @@
  * The start of a member: reads its data directory, and carries out the steps of the life cycle until the member runs.
  */
 
+import { definiteError } from "@quorate/foundation/member-error";
 import type { NodeId } from "@quorate/raft";
 import type { DataDirectory, Identity, RecoveryNote } from "@quorate/storage";
 import type { MemberSeams } from "./assemble.ts";
@@ -13,7 +14,6 @@ import type { Evidence } from "./life-cycle/decide.ts";
 import { type Decision, LifeCycle, type Recovery } from "./life-cycle/life-cycle.ts";
 import { RestartRequest } from "./life-cycle/outcome.ts";
 import type { LostMajorityPlugIn } from "./lost-majority-plug-in.ts";
-import { definiteError } from "./member-error.ts";
 import type { NodeSettings } from "./node-settings.ts";
 import type { RepairSeams } from "./repair/damage-watch.ts";
 import { repairData } from "./repair/node-repair.ts";

@@ -16,11 +16,11 @@
  */
 
 import { ByteWriter } from "@quorate/bytes";
+import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
 import type { Message, NodeId } from "@quorate/raft";
 import type { LogStart } from "@quorate/storage";
 import { type Transport, TransportError } from "@quorate/transport";
 import type { MemberClock } from "./clock.ts";
-import { ByteReader, FormatError } from "./format.ts";
 import { requestKind } from "./peer-requests.ts";
 
 /** The last entry of a voter's log. */

@@ -2,7 +2,7 @@
  * Timing: converts configured milliseconds to the core's ticks, and validates the timeouts against each other.
  */
 
-import { definiteError } from "./member-error.ts";
+import { definiteError } from "@quorate/foundation/member-error";
 
 /** Timeouts in milliseconds. */
 export type Timing = {

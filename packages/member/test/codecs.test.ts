@@ -3,12 +3,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ByteWriter } from "@quorate/bytes";
+import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
+import { definiteError } from "@quorate/foundation/member-error";
 import { type ConfState, type Entry, EntryType } from "@quorate/raft";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 import fc from "fast-check";
-import { ByteReader, FormatError } from "../src/format.ts";
 import { MemberError } from "../src/index.ts";
-import { definiteError } from "../src/member-error.ts";
 import { decodePlacement, decodeProposals, encodePlacement, encodeProposals } from "../src/peer-requests.ts";
 import { decodeEnvelope, type EnvelopeBody, encodeEnvelope, type Origin } from "../src/replica/envelope.ts";
 import { Replica } from "../src/replica/replica.ts";

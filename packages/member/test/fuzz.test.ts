@@ -2,6 +2,8 @@
  * Fuzz test of the payloads of requests, responses and inquiries between members.
  */
 
+import { FormatError } from "@quorate/bytes/record-reader";
+import { definiteError } from "@quorate/foundation/member-error";
 import { emptyConfState, makeEntry } from "@quorate/raft";
 import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
 import {
@@ -11,8 +13,6 @@ import {
   encodeBootstrapResponse,
 } from "../src/cluster/bootstrap.ts";
 import { answerLookUp, decodeLookUpAnswer, decodeLookUpQuestion } from "../src/cluster/look-up.ts";
-import { FormatError } from "../src/format.ts";
-import { definiteError } from "../src/member-error.ts";
 import {
   decodePlacement,
   decodeProposals,

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { definiteError, indeterminateError } from "@quorate/foundation/member-error";
 import { text } from "@quorate/testkit/fixtures/member/tally";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import { MemberError } from "../src/index.ts";
-import { definiteError, indeterminateError } from "../src/member-error.ts";
 
 function assertError(error: Error, code: string, definite: boolean, pattern = /./): void {
   assert.ok(error instanceof MemberError, String(error));

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { MemberError } from "@quorate/foundation/member-error";
 import { ProposalTable } from "../src/loop/proposals.ts";
-import type { MemberError } from "../src/member-error.ts";
 import type { Applied } from "../src/replica/replica.ts";
 
 function tableWith(serial: number): {

@@ -7,12 +7,12 @@ import { type AddressInfo, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { defineMachine } from "@quorate/machine/define";
 import { freePort } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import { findRunningMember, openDiscovery } from "../src/discovery/node-discovery.ts";
 import { makeNodeHost } from "../src/host.ts";
-import { defineMachine } from "../src/machine/define-machine.ts";
 import { startMember } from "../src/node.ts";
 
 const identity = { clusterId: 1n, memberId: 1 };

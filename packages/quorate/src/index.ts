@@ -31,6 +31,8 @@ export type {
   StoredJobContext,
 } from "@quorate/client";
 export { ClientError, type ClientErrorCode } from "@quorate/client/error";
+export { MemberError, type MemberErrorCode } from "@quorate/foundation/member-error";
+export { defineMachine } from "@quorate/machine/define";
 export type {
   Command,
   CommandContext,
@@ -42,8 +44,6 @@ export type {
   SnapshotWriter,
   StateMachine,
 } from "@quorate/member";
-export { defineMachine } from "@quorate/member/define-machine";
-export { MemberError, type MemberErrorCode } from "@quorate/member/error";
 export type { StartMachineSettings, StartSettings } from "@quorate/member/node";
 export type { Server, ServerOptions, ServerSettings } from "@quorate/server";
 export type { StoreMember } from "@quorate/store-member";

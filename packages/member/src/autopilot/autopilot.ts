@@ -3,6 +3,7 @@
  * is a configuration change, so the history shows it with its reason.
  */
 
+import { definiteError, MemberError } from "@quorate/foundation/member-error";
 import { type ConfChangeSingle, ConfChangeType, type NodeId, Role } from "@quorate/raft";
 import { TransportError } from "@quorate/transport";
 import type { MembershipChanger, Said } from "../cluster/membership-change.ts";
@@ -13,7 +14,6 @@ import { type Admitted, membersMax, votersMax } from "../discovery/messages.ts";
 import type { AutopilotTiming } from "../discovery/settings.ts";
 import { addressKey } from "../loop/address-book.ts";
 import type { Engine } from "../loop/engine.ts";
-import { definiteError, MemberError } from "../member-error.ts";
 import { hasChosenVoters } from "../migrations.ts";
 import { requestKind } from "../peer-requests.ts";
 import type {

@@ -3,14 +3,14 @@
  * "Departures" in the README.
  */
 
+import { decodeText } from "@quorate/bytes/record-reader";
 import { pause } from "@quorate/foundation";
+import { definiteError, MemberError } from "@quorate/foundation/member-error";
 import { majoritySize, type NodeId, none, Role } from "@quorate/raft";
 import { TransportError } from "@quorate/transport";
 import type { ManagementDeps } from "../cluster/peer-server.ts";
 import { waitFor } from "../cluster/waiting.ts";
 import type { ReplicaRole } from "../discovery/settings.ts";
-import { decodeText } from "../format.ts";
-import { definiteError, MemberError } from "../member-error.ts";
 import { type Drain, requestKind } from "../peer-requests.ts";
 import type { Candidate, ConfigVersion, Departure, MemberInfo } from "../replica/roster.ts";
 import type { HandoverVerdict } from "./decide.ts";

@@ -2,6 +2,7 @@
  * Connects a running member to the nodes that look for a cluster and, if it found its own by name, to its autopilot.
  */
 
+import { definiteError, type MemberError } from "@quorate/foundation/member-error";
 import { none } from "@quorate/raft";
 import type { AutopilotRequest, Management, ManagementDeps } from "../cluster/peer-server.ts";
 import type { Discovery } from "../discovery/discovery.ts";
@@ -12,7 +13,6 @@ import type { IdentityGuard } from "../identity/identity-guard.ts";
 import { describeMembership, Presence } from "../identity/presence.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { MemberRecovery } from "../lost-majority-plug-in.ts";
-import { definiteError, type MemberError } from "../member-error.ts";
 import type { Candidate, ClientWhen } from "../replica/roster.ts";
 import { settingName } from "../terms.ts";
 import { Autopilot } from "./autopilot.ts";

@@ -4,6 +4,7 @@
  */
 
 import { pause } from "@quorate/foundation";
+import { definiteError } from "@quorate/foundation/member-error";
 import type { NodeId, Random } from "@quorate/raft";
 import type { RecordFile } from "@quorate/storage";
 import { isAddress, isLoopback, parseAddress } from "@quorate/transport";
@@ -32,7 +33,6 @@ import { describeSilence } from "../life-cycle/init-handler.ts";
 import type { Decision, FoundingOrder, LifeCycle, ListedAddress } from "../life-cycle/life-cycle.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
 import type { ClusterExpiry, Sighting } from "../lost-majority-plug-in.ts";
-import { definiteError } from "../member-error.ts";
 import type { Candidate } from "../replica/roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
 import { initCommand, settingName } from "../terms.ts";

@@ -3,11 +3,11 @@
  * code and definiteness.
  */
 
+import { FormatError } from "@quorate/bytes/record-reader";
+import { definiteError, indeterminateError, MemberError } from "@quorate/foundation/member-error";
 import type { NodeId } from "@quorate/raft";
 import { TransportError } from "@quorate/transport";
-import { FormatError } from "../format.ts";
 import type { Engine } from "../loop/engine.ts";
-import { definiteError, indeterminateError, MemberError } from "../member-error.ts";
 import { decodeReply, encodeReply, requestKind } from "../peer-requests.ts";
 
 /** Handles a peer's request. `bytes` is a view: copy what you keep. */

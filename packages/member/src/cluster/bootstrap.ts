@@ -23,15 +23,15 @@
  */
 
 import { ByteWriter } from "@quorate/bytes";
+import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
 import { pause } from "@quorate/foundation";
+import { definiteError, type MemberError } from "@quorate/foundation/member-error";
 import { majoritySize, type NodeId, none, type Random } from "@quorate/raft";
 import { type Transport, TransportError } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import type { MemberEvent } from "../event.ts";
-import { ByteReader, FormatError } from "../format.ts";
 import { lockedOrigin, voterListId } from "../ids.ts";
 import type { LifeCycle } from "../life-cycle/life-cycle.ts";
-import { definiteError, type MemberError } from "../member-error.ts";
 import { requestKind } from "../peer-requests.ts";
 import type { FirstMember } from "../replica/first-state.ts";
 import { throwIfAborted } from "../start-signal.ts";

@@ -8,13 +8,13 @@
  */
 
 import { encodeText } from "@quorate/bytes";
+import { decodeText } from "@quorate/bytes/record-reader";
 import { errorMessage } from "@quorate/foundation";
+import { definiteError, indeterminateError, type MemberError } from "@quorate/foundation/member-error";
 import { majoritySize, type NodeId, none, Role } from "@quorate/raft";
 import type { IsolationMark } from "@quorate/storage";
 import { TransportError } from "@quorate/transport";
-import { decodeText } from "../format.ts";
 import type { Engine } from "../loop/engine.ts";
-import { definiteError, indeterminateError, type MemberError } from "../member-error.ts";
 import { requestKind } from "../peer-requests.ts";
 import { describeMember } from "../replica/roster.ts";
 import { tickMs } from "../timing.ts";

@@ -9,9 +9,9 @@
  */
 
 import { aborted, pause } from "@quorate/foundation";
+import { definiteError, MemberError } from "@quorate/foundation/member-error";
 import { Role } from "@quorate/raft";
 import type { Engine } from "../loop/engine.ts";
-import { definiteError, MemberError } from "../member-error.ts";
 import { tickMs } from "../timing.ts";
 
 /** The abort signal and fencing token passed to work that runs only on the leader. */

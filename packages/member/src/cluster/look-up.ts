@@ -7,12 +7,12 @@
  */
 
 import { encodeText } from "@quorate/bytes";
+import { decodeText, FormatError } from "@quorate/bytes/record-reader";
 import { errorMessage, pause } from "@quorate/foundation";
+import { definiteError, type MemberError } from "@quorate/foundation/member-error";
 import type { ConfState, NodeId } from "@quorate/raft";
 import type { MemberClock } from "../clock.ts";
-import { decodeText, FormatError } from "../format.ts";
 import { addressKey } from "../loop/address-book.ts";
-import { definiteError, type MemberError } from "../member-error.ts";
 import { describeMember, type MemberInfo } from "../replica/roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
 

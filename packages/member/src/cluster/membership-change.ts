@@ -3,6 +3,7 @@
  * rolled back if they do not (thesis §4.2.1). Runs on the leader.
  */
 
+import { definiteError, indeterminateError, MemberError } from "@quorate/foundation/member-error";
 import {
   type ConfChangeSingle,
   ConfChangeTransition,
@@ -12,7 +13,6 @@ import {
   Role,
 } from "@quorate/raft";
 import type { Engine } from "../loop/engine.ts";
-import { definiteError, indeterminateError, MemberError } from "../member-error.ts";
 import {
   type ChangeContext,
   describeMember,

@@ -5,10 +5,10 @@
  * healthy *now* must form a quorum after the change, or the cluster would stall in the middle of it.
  */
 
+import { definiteError, type MemberError } from "@quorate/foundation/member-error";
 import { majoritySize, type NodeId } from "@quorate/raft";
 import { addressKey } from "../loop/address-book.ts";
 import type { Engine } from "../loop/engine.ts";
-import { definiteError, type MemberError } from "../member-error.ts";
 import { describeMember, type MemberInfo, type NewMember } from "../replica/roster.ts";
 
 /** The role in which a member is added. */

@@ -3,12 +3,17 @@
  */
 
 import { encodeText } from "@quorate/bytes";
+import { decodeText } from "@quorate/bytes/record-reader";
 import { errorMessage, pause } from "@quorate/foundation";
+import {
+  definiteError,
+  indeterminateError,
+  MemberError,
+  type MemberErrorCode,
+} from "@quorate/foundation/member-error";
 import { type NodeId, none, Role } from "@quorate/raft";
 import { TransportError, type TransportHandlers } from "@quorate/transport";
-import { decodeText } from "../format.ts";
 import type { Engine } from "../loop/engine.ts";
-import { definiteError, indeterminateError, MemberError, type MemberErrorCode } from "../member-error.ts";
 import { type Drain, decodeProposals, encodePlacement, requestKind } from "../peer-requests.ts";
 import type { AutopilotState, Candidate, ClientWhen, Departure } from "../replica/roster.ts";
 import { encodeTail } from "../tail-survey.ts";

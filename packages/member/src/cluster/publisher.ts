@@ -3,8 +3,8 @@
  */
 
 import { pause } from "@quorate/foundation";
+import { MemberError } from "@quorate/foundation/member-error";
 import type { Engine } from "../loop/engine.ts";
-import { MemberError } from "../member-error.ts";
 
 /** What a member publishes about itself. Null leaves the client URLs unchanged. */
 export type Publication = { readonly name: string; readonly clientUrls: readonly string[] | null };

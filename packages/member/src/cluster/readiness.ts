@@ -3,8 +3,8 @@
  */
 
 import { pause } from "@quorate/foundation";
+import { MemberError } from "@quorate/foundation/member-error";
 import type { Engine } from "../loop/engine.ts";
-import { MemberError } from "../member-error.ts";
 import type { PeerServer } from "./peer-server.ts";
 
 const retryMs = 50;

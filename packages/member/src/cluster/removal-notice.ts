@@ -8,8 +8,8 @@
  */
 
 import { ByteWriter } from "@quorate/bytes";
+import { ByteReader } from "@quorate/bytes/record-reader";
 import { type Message, MessageType, makeMessage, type NodeId } from "@quorate/raft";
-import { ByteReader } from "../format.ts";
 import type { Engine } from "../loop/engine.ts";
 import { requestKind } from "../peer-requests.ts";
 

@@ -17,8 +17,9 @@
  * rescue modifies that copy, which may then become the new member's. A survey changes nothing and can use the original.
  */
 
+import { definiteError } from "@quorate/foundation/member-error";
+import type { StateMachine } from "@quorate/machine";
 import { type ConfState, type Entry, EntryType } from "@quorate/raft";
-import { definiteError } from "../member-error.ts";
 import type { MemberLog } from "../member-log.ts";
 import { rescueRequester } from "../migrations.ts";
 import { decodeEnvelope } from "../replica/envelope.ts";
@@ -26,7 +27,6 @@ import { flushed } from "../replica/first-state.ts";
 import { Replica } from "../replica/replica.ts";
 import { contextOfChange, type MemberInfo, type NewMember } from "../replica/roster.ts";
 import { latestSnapshot, loadReplica, readHead } from "../replica/state-loading.ts";
-import type { StateMachine } from "../replica/state-machine.ts";
 
 /** The term, log position and membership stored by a surviving member. */
 export type Survey = {

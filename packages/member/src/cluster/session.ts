@@ -3,8 +3,8 @@
  */
 
 import { pause } from "@quorate/foundation";
+import { indeterminateError, MemberError } from "@quorate/foundation/member-error";
 import type { Engine } from "../loop/engine.ts";
-import { indeterminateError, MemberError } from "../member-error.ts";
 
 const retryable: ReadonlySet<string> = new Set([
   "no-leader",

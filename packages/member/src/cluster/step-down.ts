@@ -2,9 +2,9 @@
  * Leadership transfer with safety checks (thesis §3.10): the target must be able to take over immediately.
  */
 
+import { definiteError, indeterminateError } from "@quorate/foundation/member-error";
 import { type NodeId, none, type Outcome, Role } from "@quorate/raft";
 import type { Engine } from "../loop/engine.ts";
-import { definiteError, indeterminateError } from "../member-error.ts";
 import { requestKind } from "../peer-requests.ts";
 import { tickMs } from "../timing.ts";
 import { waitFor } from "./waiting.ts";

@@ -3,11 +3,11 @@
  * from incoming requests and from each other's contacts, so one common name is enough.
  */
 
+import { FormatError } from "@quorate/bytes/record-reader";
 import { pause, toError } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
 import type { InquiryResponse, RefusalCauseName, Tunnel } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
-import { FormatError } from "../format.ts";
 import type { Placement } from "../replica/roster.ts";
 import { type FoundMember, isUnrelated } from "./affiliation.ts";
 import { Congestion } from "./congestion.ts";

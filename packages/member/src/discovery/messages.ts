@@ -3,9 +3,9 @@
  */
 
 import { encodeText } from "@quorate/bytes";
+import { decodeText, FormatError } from "@quorate/bytes/record-reader";
 import type { NodeId } from "@quorate/raft";
 import { isAddress } from "@quorate/transport";
-import { decodeText, FormatError } from "../format.ts";
 import type { Claim } from "../life-cycle/identity-verdicts.ts";
 import type { Candidate, ClientWhen } from "../replica/roster.ts";
 

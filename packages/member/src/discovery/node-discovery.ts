@@ -2,6 +2,7 @@
  * What a self-forming member needs from its host before it starts: its ID, its address, and a way to find the others.
  */
 
+import { definiteError } from "@quorate/foundation/member-error";
 import type { NodeId } from "@quorate/raft";
 import type { DataDirectory, Identity } from "@quorate/storage";
 import {
@@ -15,7 +16,6 @@ import {
   resolveName,
 } from "@quorate/transport";
 import type { Host } from "../host.ts";
-import { definiteError } from "../member-error.ts";
 import type { NodeSettings } from "../node-settings.ts";
 import { lacksCredentials, linkSecurityOf, type PeerCredentials } from "../peer-credentials.ts";
 import { settingName } from "../terms.ts";

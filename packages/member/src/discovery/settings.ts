@@ -2,10 +2,10 @@
  * The settings of a member that discovers its cluster, and their validation.
  */
 
+import { definiteError } from "@quorate/foundation/member-error";
 import { isAddress, type Tunnel } from "@quorate/transport";
 import { clusterIdOf } from "../ids.ts";
 import type { InitHandler } from "../life-cycle/init-handler.ts";
-import { definiteError } from "../member-error.ts";
 import type { ClientWhen, Placement } from "../replica/roster.ts";
 import { addressesPolledMax, type Terms, votersMax } from "./messages.ts";
 

@@ -2,6 +2,7 @@
  * Keeps a running member findable: it keeps its entry in the member list current, and responds to polls.
  */
 
+import { MemberError } from "@quorate/foundation/member-error";
 import { none } from "@quorate/raft";
 import type { Discovery } from "../discovery/discovery.ts";
 import {
@@ -13,7 +14,6 @@ import {
 import { findShortage } from "../discovery/shortage.ts";
 import { lockedOrigin } from "../ids.ts";
 import type { Engine } from "../loop/engine.ts";
-import { MemberError } from "../member-error.ts";
 import type { Candidate } from "../replica/roster.ts";
 import { settingName } from "../terms.ts";
 import { departureIndex } from "./departure-proof.ts";

@@ -3,9 +3,9 @@
  * which peers are alive, and whether this member is isolated.
  */
 
+import { definiteError, type MemberError } from "@quorate/foundation/member-error";
 import { type NodeId, none, Role } from "@quorate/raft";
 import type { PeerStats } from "@quorate/transport";
-import { definiteError, type MemberError } from "../member-error.ts";
 import { requestKind } from "../peer-requests.ts";
 import { describeMember } from "../replica/roster.ts";
 import { adaptedWindow, type LinkTiming, splitVoteFactor, tickMs } from "../timing.ts";

@@ -2,8 +2,8 @@
  * Configures the Raft core for this member, and converts the core's rejections to errors for callers.
  */
 
+import { definiteError, indeterminateError, type MemberError } from "@quorate/foundation/member-error";
 import type { RaftConfig, Refusal, Storage } from "@quorate/raft";
-import { definiteError, indeterminateError, type MemberError } from "../member-error.ts";
 import type { EngineDeps } from "./context.ts";
 
 /** Settings of the core over a view of the log. */

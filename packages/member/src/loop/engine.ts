@@ -4,6 +4,12 @@
 
 import { errorMessage, isCausedBy, toError } from "@quorate/foundation";
 import {
+  definiteError,
+  indeterminateError,
+  type MemberError,
+  type MemberErrorCode,
+} from "@quorate/foundation/member-error";
+import {
   appendThread,
   applyThread,
   type Message,
@@ -20,12 +26,6 @@ import type { Transport } from "@quorate/transport";
 import { type MemberClock, nextIteration } from "../clock.ts";
 import type { MemberEvent } from "../event.ts";
 import { RestartRequest } from "../life-cycle/outcome.ts";
-import {
-  definiteError,
-  indeterminateError,
-  type MemberError,
-  type MemberErrorCode,
-} from "../member-error.ts";
 import type { MemberLog } from "../member-log.ts";
 import type { MemberLimits } from "../options.ts";
 import type { Replica } from "../replica/replica.ts";

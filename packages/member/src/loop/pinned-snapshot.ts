@@ -6,11 +6,11 @@
  */
 
 import { encodeText } from "@quorate/bytes";
+import type { SnapshotReader } from "@quorate/machine";
 import type { Snapshot } from "@quorate/raft";
 import { ContentChecksum } from "@quorate/storage";
 import type { SnapshotReader as Transfer } from "@quorate/transport";
 import { type MemberClock, nextIteration } from "../clock.ts";
-import type { SnapshotReader } from "../replica/state-machine.ts";
 
 /** The most downloads by repairing peers at a time. The one that has been idle longest is ended for a new one. */
 const downloadsMax = 4;

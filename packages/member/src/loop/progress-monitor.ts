@@ -6,8 +6,8 @@
  */
 
 import { ByteWriter } from "@quorate/bytes";
+import { ByteReader } from "@quorate/bytes/record-reader";
 import { type Message, MessageType, type NodeId, Role } from "@quorate/raft";
-import { ByteReader } from "../format.ts";
 import { requestKind } from "../peer-requests.ts";
 import type { Conditions } from "./conditions.ts";
 import type { LoopContext } from "./context.ts";

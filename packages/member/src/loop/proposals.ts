@@ -10,9 +10,9 @@
  */
 
 import { errorMessage, RisingMap } from "@quorate/foundation";
+import { definiteError, indeterminateError, MemberError } from "@quorate/foundation/member-error";
 import { type ConfChangeV2, type NodeId, none, Role } from "@quorate/raft";
 import { TransportError } from "@quorate/transport";
-import { definiteError, indeterminateError, MemberError } from "../member-error.ts";
 import { decodePlacement, encodeProposals, type Placement, requestKind } from "../peer-requests.ts";
 import { type EnvelopeBody, encodeEnvelope, type Origin } from "../replica/envelope.ts";
 import type { Applied } from "../replica/replica.ts";

@@ -7,8 +7,8 @@
  * serves the reads.
  */
 
+import { definiteError, type MemberError } from "@quorate/foundation/member-error";
 import { none } from "@quorate/raft";
-import { definiteError, type MemberError } from "../member-error.ts";
 import { tickMs } from "../timing.ts";
 import type { LoopContext } from "./context.ts";
 import { toMemberError } from "./core.ts";

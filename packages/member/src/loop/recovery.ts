@@ -5,7 +5,7 @@
  * miss writes that this member has acknowledged, and on a joining member it would find nothing at all.
  */
 
-import { definiteError, type MemberError } from "../member-error.ts";
+import { definiteError, type MemberError } from "@quorate/foundation/member-error";
 import type { LoopContext } from "./context.ts";
 import type { PendingRead } from "./waiters.ts";
 

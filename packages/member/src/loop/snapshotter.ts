@@ -8,6 +8,7 @@
  */
 
 import { isCausedBy, toError } from "@quorate/foundation";
+import type { SnapshotReader } from "@quorate/machine";
 import {
   emptyConfState,
   type HardState,
@@ -21,7 +22,6 @@ import { nextIteration } from "../clock.ts";
 import type { Replica } from "../replica/replica.ts";
 import { concatenate, encodeHead, readerOf } from "../replica/replica-head.ts";
 import { restoreReplica } from "../replica/state-loading.ts";
-import type { SnapshotReader } from "../replica/state-machine.ts";
 import type { LoopContext } from "./context.ts";
 import { type Followers, LogRetention } from "./log-retention.ts";
 import { Abandoned, PinnedSnapshot } from "./pinned-snapshot.ts";

@@ -5,8 +5,8 @@
  * backlog that builds up during a commit is split into several. An in-memory machine needs none of this.
  */
 
+import type { DurableState } from "@quorate/machine";
 import { nextIteration } from "../clock.ts";
-import type { DurableState } from "../replica/state-machine.ts";
 import type { LoopContext } from "./context.ts";
 
 /** Schedules the commits of one state machine. */

@@ -2,7 +2,7 @@
  * The types of the pending proposals and reads in a member's loop.
  */
 
-import type { MemberError } from "../member-error.ts";
+import type { MemberError } from "@quorate/foundation/member-error";
 
 /** The result of an applied proposal, and its log index. */
 export type Proposed = { readonly result: unknown; readonly index: number };

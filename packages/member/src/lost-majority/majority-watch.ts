@@ -3,6 +3,7 @@
  * rules in `life-cycle/majority-verdicts.ts`.
  */
 
+import { definiteError } from "@quorate/foundation/member-error";
 import type { Waits } from "@quorate/storage";
 import { foundingTimeOf } from "../cluster/bootstrap.ts";
 import type { FoundMember } from "../discovery/affiliation.ts";
@@ -13,7 +14,6 @@ import type { Judgement } from "../life-cycle/identity-verdicts.ts";
 import type { Prospects } from "../life-cycle/life-cycle.ts";
 import { judgeSuccession, judgeSurvival, rankOf } from "../life-cycle/majority-verdicts.ts";
 import type { RecoveryDeps } from "../lost-majority-plug-in.ts";
-import { definiteError } from "../member-error.ts";
 import type { Candidate, MemberInfo } from "../replica/roster.ts";
 import { addressesOf, type Roll, rollOf } from "./member-roll.ts";
 import { type Contact, type LeaseView, ServingLease } from "./serving-lease.ts";

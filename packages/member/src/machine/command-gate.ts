@@ -3,9 +3,9 @@
  */
 
 import type { CancelTimer } from "@quorate/foundation";
+import { definiteError, type MemberError } from "@quorate/foundation/member-error";
 import type { MemberClock } from "../clock.ts";
 import type { CallOptions } from "../member.ts";
-import { definiteError, type MemberError } from "../member-error.ts";
 
 const whileHeld = "while the cluster switches the machine's version";
 

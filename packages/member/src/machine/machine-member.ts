@@ -3,13 +3,12 @@
  */
 
 import { pause } from "@quorate/foundation";
+import { definiteError, MemberError } from "@quorate/foundation/member-error";
+import { type MachineOutcome, type MachineRunner, runQuery } from "@quorate/machine";
+import type { CommandInput, CommandResult } from "@quorate/machine/define";
 import type { MemberClock } from "../clock.ts";
 import { type CallOptions, type Member, type ReadOptions, untilAborted } from "../member.ts";
-import { definiteError, MemberError } from "../member-error.ts";
 import { CommandGate } from "./command-gate.ts";
-import type { CommandInput, CommandResult } from "./define-machine.ts";
-import type { MachineOutcome, MachineRunner } from "./machine-runner.ts";
-import { runQuery } from "./transaction.ts";
 import { VersionSwitch } from "./version-switch.ts";
 
 /** A command's input, which may be omitted if it takes none, and the options of the call. */

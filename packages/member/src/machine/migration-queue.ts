@@ -2,12 +2,11 @@
  * Runs the migrations that reads and trials need before a switch, a few milliseconds per event-loop iteration.
  */
 
+import { definiteError } from "@quorate/foundation/member-error";
+import { type MachineRunner, type Migration } from "@quorate/machine";
+import type { MachineVersion } from "@quorate/machine/define";
 import { type MemberClock, nextIteration } from "../clock.ts";
 import type { Member } from "../member.ts";
-import { definiteError } from "../member-error.ts";
-import type { MachineVersion } from "./define-machine.ts";
-import type { MachineRunner } from "./machine-runner.ts";
-import type { Migration } from "./migration.ts";
 
 const iterationMs = 5;
 

@@ -10,14 +10,14 @@
  */
 
 import { ByteWriter } from "@quorate/bytes";
+import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
 import type { CancelTimer } from "@quorate/foundation";
+import { definiteError, MemberError } from "@quorate/foundation/member-error";
+import { type MachineOutcome, type MachineRunner, messageOf } from "@quorate/machine";
 import type { MemberClock } from "../clock.ts";
-import { ByteReader, FormatError } from "../format.ts";
 import type { Member } from "../member.ts";
-import { definiteError, MemberError } from "../member-error.ts";
 import { describeMember, type MemberInfo } from "../replica/roster.ts";
 import type { CommandGate } from "./command-gate.ts";
-import { type MachineOutcome, type MachineRunner, messageOf } from "./machine-runner.ts";
 import { MigrationQueue } from "./migration-queue.ts";
 
 const pollEveryMs = 250;

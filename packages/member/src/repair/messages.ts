@@ -3,9 +3,9 @@
  */
 
 import { ByteWriter } from "@quorate/bytes";
+import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
 import { type Entry, type EntryType, makeEntry } from "@quorate/raft";
 import type { LogStart } from "@quorate/storage";
-import { ByteReader, FormatError } from "../format.ts";
 import type { Link, LogFragment } from "./log-chain.ts";
 
 /** The most that one response holds, apart from a last entry that exceeds it. */

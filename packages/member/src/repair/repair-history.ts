@@ -3,10 +3,10 @@
  */
 
 import { encodeText } from "@quorate/bytes";
+import { decodeText } from "@quorate/bytes/record-reader";
 import type { NodeId } from "@quorate/raft";
 import { type RecordFile, StorageError } from "@quorate/storage";
 import type { Damage } from "../damage.ts";
-import { decodeText } from "../format.ts";
 
 /** Damage, with what the member knew of its cluster, which the damage may have destroyed. */
 export type PendingRepair = Damage & {

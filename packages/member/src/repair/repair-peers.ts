@@ -2,12 +2,12 @@
  * The links of a member under repair: it queries its peers, serves those that are under repair too, and votes.
  */
 
+import { FormatError } from "@quorate/bytes/record-reader";
 import type { Message, NodeId } from "@quorate/raft";
 import type { DamagedLog } from "@quorate/storage";
 import { TransportError, type TransportHandlers } from "@quorate/transport";
 import type { MemberSeams } from "../assemble.ts";
 import { decodeQuestion, encodeMessage } from "../discovery/messages.ts";
-import { FormatError } from "../format.ts";
 import { requestKind } from "../peer-requests.ts";
 import type { Roster } from "../replica/roster.ts";
 import { encodeTail, noTail, TailSurvey } from "../tail-survey.ts";

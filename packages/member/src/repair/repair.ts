@@ -2,6 +2,7 @@
  * One repair: reassembles the log, finds a state that it continues from, and replaces the damaged files. The README has the protocol.
  */
 
+import { definiteError } from "@quorate/foundation/member-error";
 import { type NodeId, none } from "@quorate/raft";
 import {
   type DamagedLog,
@@ -12,7 +13,6 @@ import {
 } from "@quorate/storage";
 import type { MemberClock } from "../clock.ts";
 import type { MemberEvent } from "../event.ts";
-import { definiteError } from "../member-error.ts";
 import { encodeHead, HeadSplitter } from "../replica/replica-head.ts";
 import { describeMember } from "../replica/roster.ts";
 import { throwIfAborted } from "../start-signal.ts";

@@ -2,10 +2,10 @@
  * What a repair needs of a state machine that has its own disk.
  */
 
+import type { DurableState } from "@quorate/machine";
 import type { NodeId } from "@quorate/raft";
 import type { LogStart } from "@quorate/storage";
 import { sidecarNames } from "../replica/replica-head.ts";
-import type { DurableState } from "../replica/state-machine.ts";
 
 /** The last entry in a state on disk, and its encoded roster. @internal */
 export type StatePlace = LogStart & { readonly roster: Uint8Array };

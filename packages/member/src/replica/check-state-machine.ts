@@ -2,7 +2,7 @@
  * A checker for the usual mistakes in state machines.
  */
 
-import type { Command, SnapshotReader, StateMachine } from "./state-machine.ts";
+import type { Command, SnapshotReader, StateMachine } from "@quorate/machine";
 
 /** The result of `checkStateMachine`. */
 export type StateMachineReport = { readonly ok: boolean; readonly problems: readonly string[] };

@@ -12,8 +12,8 @@
  */
 
 import { ByteWriter, putBefore, Slab } from "@quorate/bytes";
+import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
 import type { NodeId } from "@quorate/raft";
-import { ByteReader, FormatError } from "../format.ts";
 
 /** Identifies a proposal: its member, that member's incarnation, and a serial number. */
 export type Origin = {

@@ -4,13 +4,13 @@
  * The state machines are empty at that point unless all were restored from the same backup, the cluster's *origin*.
  */
 
+import { definiteError } from "@quorate/foundation/member-error";
+import type { DurableState } from "@quorate/machine";
 import { lockedOrigin } from "../ids.ts";
-import { definiteError } from "../member-error.ts";
 import type { MemberLog } from "../member-log.ts";
 import type { Replica } from "./replica.ts";
 import { encodeHead } from "./replica-head.ts";
 import type { MemberInfo, NewMember } from "./roster.ts";
-import type { DurableState } from "./state-machine.ts";
 
 /** The initial state of a new cluster's state machines. */
 export type ClusterOrigin = {

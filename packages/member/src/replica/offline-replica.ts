@@ -2,6 +2,7 @@
  * Rebuilds a durable state machine from a snapshot and the committed entries after it, without a member.
  */
 
+import type { DurableState, StateMachine } from "@quorate/machine";
 import { type Entry, EntryType } from "@quorate/raft";
 import type { MemberLog } from "../member-log.ts";
 import { memberLimitsDefault } from "../options.ts";
@@ -9,7 +10,6 @@ import { flushed, makeFirstState } from "./first-state.ts";
 import { Replica } from "./replica.ts";
 import { contextOfChange, type MemberInfo, type NewMember } from "./roster.ts";
 import { loadChunks } from "./state-loading.ts";
-import type { DurableState, StateMachine } from "./state-machine.ts";
 
 /** How many bytes the machine may buffer before it is flushed. */
 const bufferedBytesMax = 32 * 1024 * 1024;

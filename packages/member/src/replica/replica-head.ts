@@ -13,8 +13,8 @@
  */
 
 import { ByteWriter } from "@quorate/bytes";
-import { ByteReader, FormatError } from "../format.ts";
-import type { PacedWriter, SnapshotReader, SnapshotWriter } from "./state-machine.ts";
+import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
+import type { PacedWriter, SnapshotReader, SnapshotWriter } from "@quorate/machine";
 
 /** The snapshot header, which precedes the machine's state. */
 export type Head = {

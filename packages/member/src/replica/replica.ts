@@ -6,14 +6,9 @@
  */
 
 import { ByteWriter, encodeText } from "@quorate/bytes";
+import { ByteReader, decodeText } from "@quorate/bytes/record-reader";
 import { errorMessage } from "@quorate/foundation";
-import { type ConfState, type Entry, EntryType, emptyConfState, type NodeId } from "@quorate/raft";
-import { ByteReader, decodeText } from "../format.ts";
-import { definiteError, type MemberError } from "../member-error.ts";
-import { decodeEnvelope, type Envelope, type Origin } from "./envelope.ts";
-import { concatenate, encodeHead, type Head, ReplicaWriter, readerOf, sidecarNames } from "./replica-head.ts";
-import { Roster } from "./roster.ts";
-import { SessionTable } from "./session-table.ts";
+import { definiteError, type MemberError } from "@quorate/foundation/member-error";
 import type {
   Command,
   DurableState,
@@ -23,7 +18,12 @@ import type {
   SnapshotReader,
   SnapshotWriter,
   StateMachine,
-} from "./state-machine.ts";
+} from "@quorate/machine";
+import { type ConfState, type Entry, EntryType, emptyConfState, type NodeId } from "@quorate/raft";
+import { decodeEnvelope, type Envelope, type Origin } from "./envelope.ts";
+import { concatenate, encodeHead, type Head, ReplicaWriter, readerOf, sidecarNames } from "./replica-head.ts";
+import { Roster } from "./roster.ts";
+import { SessionTable } from "./session-table.ts";
 
 /** The outcome of an applied entry, for its waiting caller. */
 export type Applied = {

@@ -6,7 +6,9 @@
  */
 
 import { encodeText } from "@quorate/bytes";
+import { decodeText, FormatError } from "@quorate/bytes/record-reader";
 import { errorMessage } from "@quorate/foundation";
+import { definiteError, type MemberError } from "@quorate/foundation/member-error";
 import {
   asV2,
   type ConfState,
@@ -16,9 +18,7 @@ import {
   EntryType,
   type NodeId,
 } from "@quorate/raft";
-import { decodeText, FormatError } from "../format.ts";
 import { lockedOrigin, voterListId } from "../ids.ts";
-import { definiteError, type MemberError } from "../member-error.ts";
 import { describeMember } from "../terms.ts";
 
 /** What the autopilot knows of a member that it manages. Every release stores the fields that it does not know unchanged. */

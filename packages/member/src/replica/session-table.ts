@@ -5,7 +5,7 @@
  */
 
 import { ByteWriter } from "@quorate/bytes";
-import { ByteReader, FormatError } from "../format.ts";
+import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
 
 /** How a session's command is to be treated. */
 export type SessionVerdict =

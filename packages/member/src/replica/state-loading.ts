@@ -4,12 +4,12 @@
  */
 
 import { isCausedBy } from "@quorate/foundation";
+import { definiteError } from "@quorate/foundation/member-error";
+import type { DurableState, PacedWriter, StateMachine } from "@quorate/machine";
 import type { Snapshot } from "@quorate/raft";
-import { definiteError } from "../member-error.ts";
 import type { MemberLog } from "../member-log.ts";
 import type { Replica } from "./replica.ts";
 import { type Head, HeadSplitter } from "./replica-head.ts";
-import type { DurableState, PacedWriter, StateMachine } from "./state-machine.ts";
 
 /** An in-memory machine builds objects from its snapshot, which is far more work per byte than copying it to a disk. */
 const pieceBytes = 64 * 1024;

@@ -3,18 +3,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
+import { FormatError } from "@quorate/bytes/record-reader";
+import { checkStateMachine } from "@quorate/member";
 import { randomStream } from "@quorate/testkit/random";
-import {
-  checkStateMachine,
-  defineMachine,
-  encodeEntry,
-  FormatError,
-  type MachineOutcome,
-  MachineRunner,
-  type MachineVersion,
-  type SnapshotReader,
-} from "../src/index.ts";
-import { runCommand } from "../src/machine/transaction.ts";
+import { defineMachine, type MachineVersion } from "../src/define-machine.ts";
+import { encodeEntry, type MachineOutcome, MachineRunner, type SnapshotReader } from "../src/index.ts";
+import { runCommand } from "../src/transaction.ts";
 
 function run(runner: MachineRunner, name: string, input?: unknown): MachineOutcome {
   const data = runner.encode({ kind: "command", name, input });

@@ -6,15 +6,8 @@
  */
 
 import { ByteWriter } from "@quorate/bytes";
-import { ByteReader, FormatError } from "../format.ts";
-import { definiteError } from "../member-error.ts";
-import type {
-  Command,
-  ResultCodec,
-  SnapshotReader,
-  SnapshotWriter,
-  StateMachine,
-} from "../replica/state-machine.ts";
+import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
+import { definiteError } from "@quorate/foundation/member-error";
 import { isMachine, type MachineCommands, type MachineVersion, versionsOf } from "./define-machine.ts";
 import {
   decodeEntry,
@@ -26,6 +19,7 @@ import {
   type VersionedState,
 } from "./machine-format.ts";
 import { Digest, Migration, migrationsOf, stepSizeMax, stepSizes } from "./migration.ts";
+import type { Command, ResultCodec, SnapshotReader, SnapshotWriter, StateMachine } from "./state-machine.ts";
 import { runCommand, runQuery } from "./transaction.ts";
 import { copyValue, readValue, UnsupportedValueError, writeValue } from "./value-codec.ts";
 

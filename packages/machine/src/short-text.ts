@@ -4,7 +4,7 @@
  */
 
 import type { ByteWriter } from "@quorate/bytes";
-import { type ByteReader, decodeText } from "../format.ts";
+import { type ByteReader, decodeText } from "@quorate/bytes/record-reader";
 
 const shortMax = 40;
 const hashMask = 1023;

@@ -1,8 +1,9 @@
 /**
- * The reader for this package's records. Malformed bytes raise a {@link FormatError}.
+ * The reader for the records of members and state machines. Malformed bytes raise a {@link FormatError}.
  */
 
-import { decodeText as decodeStrictly, ByteReader as Reader } from "@quorate/bytes";
+import { ByteReader as Reader } from "./byte-reader.ts";
+import { decodeText as decodeStrictly } from "./text.ts";
 
 /** Bytes that are not what this package writes. */
 export class FormatError extends Error {
@@ -12,7 +13,7 @@ export class FormatError extends Error {
   }
 }
 
-/** Reads records of this package. Every method throws a {@link FormatError} where the bytes are not what they must be. */
+/** Reads records. Every method throws a {@link FormatError} where the bytes are not what they must be. */
 export type ByteReader = Reader;
 export const ByteReader: new (bytes?: Uint8Array, position?: number) => Reader = Reader.bind(
   null,

@@ -8,7 +8,7 @@
  */
 
 import { ByteWriter } from "@quorate/bytes";
-import { ByteReader, FormatError } from "../format.ts";
+import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
 import { readText, writeShortAscii } from "./short-text.ts";
 
 /** Stored in logs and snapshots: never renumber. */

@@ -3,7 +3,7 @@
  * file imports almost nothing.
  */
 
-import { definiteError } from "../member-error.ts";
+import { definiteError } from "@quorate/foundation/member-error";
 
 /** What a command knows besides the state and its input. It is the same on every member. */
 export type CommandContext = {

@@ -13,7 +13,7 @@
  */
 
 import { ByteWriter, encodeText, startsWith } from "@quorate/bytes";
-import { ByteReader, FormatError } from "../format.ts";
+import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
 import { Decoder, Encoder, readValue, writeValue } from "./value-codec.ts";
 
 const format = 1;
