@@ -52,7 +52,7 @@ const libraries = {
   tracing: layer("bytes raft member server"),
   consul: layer("budget bytes member store registry store-member server", { testImports: ["rpc"] }),
   daemon: layer("budget bytes raft storage member store store-member archive rpc server tracing consul"),
-  client: layer("bytes etcd-api"),
+  client: layer("bytes etcd-api machine"),
   discovery: layer("etcd-api registry client", { testImports: ["rpc", "server"] }),
   adapters: layer("client", { testImports: ["daemon"] }),
   operations: layer("bytes storage registry store-member archive etcd-api server client doctor"),

@@ -33,6 +33,12 @@ export type ClientErrorCode =
   | "lost"
   /** Slots of a schedule did not run. */
   | "skipped"
+  /** A machine's command threw, and changed nothing. */
+  | "command-failed"
+  /** A running replica lacks the command or the version of a machine, or its migration fails. */
+  | "version-inactive"
+  /** This replica does not serve a machine, because its code or its state does not match the others'. */
+  | "machine-stopped"
   /** A coordination primitive cannot reach a majority of the cluster. */
   | "no-quorum"
   /** The caller is not the leader of the election. */

@@ -11,6 +11,7 @@ import {
   type WatchCreateRequest,
   type WatchResponse,
 } from "@quorate/etcd-api";
+import type { Machine } from "@quorate/machine/define";
 import { Auth } from "./administration/auth.ts";
 import { Cluster } from "./administration/cluster.ts";
 import { Maintenance } from "./administration/maintenance.ts";
@@ -21,6 +22,7 @@ import { type SessionListener, type SessionOptions, StreamSession } from "./call
 import { ClientError, closedError } from "./client-error.ts";
 import { Coordinator, type Observer } from "./coordination/coordinator.ts";
 import { Counter } from "./coordination/counter.ts";
+import { SharedMachine, type SharedMachineOptions } from "./coordination/machine/shared-machine.ts";
 import type { MultiPermit } from "./coordination/multi-permit.ts";
 import { Mutex, type MutexOptions } from "./coordination/mutex.ts";
 import { listOwners, type MutexOwner } from "./coordination/owned-locks.ts";
@@ -350,6 +352,19 @@ export class Client implements AsyncDisposable {
     options: SharedMapOptions<Value, Input> = {},
   ): Promise<SharedMap<Value, Input>> {
     return SharedMap.open(this.coordinator, name, options);
+  }
+
+  /**
+   * Loads a state machine from `defineMachine` that all replicas share, and applies their commands until you close it. The first call
+   * creates it with the initial state. Each call holds its own copy of the state in memory, so call it once for each name.
+   * @throws ClientError `invalid`, `no-quorum`, or `machine-stopped` if this code lacks the active version or a command in the log
+   */
+  machine<State, Commands>(
+    name: string,
+    definition: Machine<State, Commands>,
+    options: SharedMachineOptions = {},
+  ): Promise<SharedMachine<State, Commands>> {
+    return SharedMachine.open(this.coordinator, name, definition, options);
   }
 
   /** Returns an integer counter that all replicas share. A new counter is 0. Calls with the same name return the same object. */

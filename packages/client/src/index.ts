@@ -2,6 +2,7 @@
  * A client for Quorate and etcd v3.
  */
 
+export { type CommandContext, defineMachine, type Machine } from "@quorate/machine/define";
 export type { Auth } from "./administration/auth.ts";
 export type { Cluster } from "./administration/cluster.ts";
 export type { EndpointStatus, Maintenance } from "./administration/maintenance.ts";
@@ -28,6 +29,14 @@ export { connect, createClient } from "./connect.ts";
 export type { Counter, NextOptions } from "./coordination/counter.ts";
 export type { Hold } from "./coordination/hold.ts";
 export type { SemaphoreRequest } from "./coordination/key-layout.ts";
+export type {
+  MachineCallOptions,
+  MachineChange,
+  MachineProposeOptions,
+  MachineReadOptions,
+  SharedMachine,
+  SharedMachineOptions,
+} from "./coordination/machine/shared-machine.ts";
 export type { MultiPermit } from "./coordination/multi-permit.ts";
 export type {
   Mutex,

@@ -9,11 +9,16 @@ import { definiteError } from "@quorate/foundation/member-error";
 export type CommandContext = {
   /** The command's position in the log. It is unique and rises, so it can serve as an ID or a fencing token. */
   readonly index: number;
+  /**
+   * The proposer's time, in milliseconds since 1970, or that of an earlier command if it is later. It never goes back. A proposer whose
+   * clock is more than 30 s ahead of the other replicas' cannot propose.
+   */
+  readonly nowMs: number;
 };
 
 /**
- * Commands by name. A command changes the state in place and returns its result. It must be synchronous and deterministic: pass times
- * and random numbers in its input. If it throws, its changes are undone.
+ * Commands by name. A command changes the state in place and returns its result. It must be synchronous and deterministic: take the
+ * time from its context, and pass random numbers in its input. If it throws, its changes are undone.
  */
 export type MachineCommands<State> = {
   readonly [name: string]: (state: State, input: never, context: CommandContext) => unknown;
@@ -56,7 +61,7 @@ export type MachineVersion = {
     | { readonly previous: MachineVersion; readonly migrate: ((state: never) => unknown) | null };
 };
 
-/** A state machine and its earlier versions. Pass it to `startMember` as `machine`. It holds no state, so members can share it. */
+/** A state machine and its earlier versions. Pass it to `cluster.machine`, or to `startMember` as `machine`. It holds no state, so members can share it. */
 export type Machine<State, Commands> = MachineVersion & {
   readonly commands: Commands;
   /**

@@ -2,9 +2,25 @@
  * The public interface of `@quorate/machine`. See README.md. Definitions are in `@quorate/machine/define`, which loads none of this.
  */
 
-export { decodeEntry, encodeEntry } from "./machine-format.ts";
-export { createStateMachine, type MachineOutcome, MachineRunner, messageOf } from "./machine-runner.ts";
-export type { Migration } from "./migration.ts";
+export { type AppliedBatch, applyBatch, type Batch, decodeBatch, encodeBatch } from "./batch.ts";
+export {
+  CommandLedger,
+  clockSkewMsMax,
+  findIdProblem,
+  majorityTimeMs,
+  outcomeLifetimeMs,
+} from "./command-ledger.ts";
+export { decodeEntry, encodeCommand, encodeEntry } from "./machine-format.ts";
+export {
+  createStateMachine,
+  decodeOutcomes,
+  isInCommand,
+  type MachineOutcome,
+  MachineRunner,
+  messageOf,
+} from "./machine-runner.ts";
+export { Digest, type Migration } from "./migration.ts";
+export { MigrationQueue } from "./migration-queue.ts";
 export type {
   Command,
   DurableFlusher,
@@ -18,3 +34,4 @@ export type {
   StateMachine,
 } from "./state-machine.ts";
 export { runQuery } from "./transaction.ts";
+export { copyValue } from "./value-codec.ts";

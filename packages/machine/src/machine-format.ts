@@ -3,17 +3,21 @@
  *
  * ```
  *  entry     format, flag [, initial state as a block], kind, then for kind 0: name, input; for kind 1: version;
- *            for kind 2: version, change count
+ *            for kind 2: version, change count; for kind 3: time, command
+ *  command   ID or an empty text, then as a block: name, input
  *  state     version, value
- *  snapshot  "QMCH", format, change count, state
+ *  snapshot  "QMCH", format, change count, state; before it, if the machine has a clock: "QMCH", 2, the ledger's blocks, an empty block
  * ```
+ *
+ * Quorate 0.6.0 reads neither kind 3 nor a ledger, so they appear only after a command has used `nowMs` or an `id`.
  *
  * Entries carry their proposer's initial state until it has applied one. The first entry in the log thus decides the initial state, even
  * if the founders' definitions differ, as with `initial: { createdAt: new Date() }`.
  */
 
-import { ByteWriter, encodeText, startsWith } from "@quorate/bytes";
+import { ByteWriter, crc32c, encodeText, startsWith } from "@quorate/bytes";
 import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
+import { CommandLedger } from "./command-ledger.ts";
 import { Decoder, Encoder, readValue, writeValue } from "./value-codec.ts";
 
 const format = 1;
@@ -21,13 +25,25 @@ const magic = encodeText("QMCH");
 const commandKind = 0;
 const switchKind = 1;
 const conditionalSwitchKind = 2;
+const stampedCommandKind = 3;
+const ledgerMagic = Uint8Array.of(...magic, 2);
 
 /** A state, and the version of the code that it belongs to. */
 export type VersionedState = { readonly version: number; readonly value: object };
 
+/** A command as the log has it. */
+export type LoggedCommand = {
+  readonly name: string;
+  readonly input: unknown;
+  readonly id?: string | undefined;
+  /** With an ID: a checksum of the name and the input. */
+  readonly check?: number;
+};
+
 /** The request in a log entry. */
 export type MachineRequest =
-  | { readonly kind: "command"; readonly name: string; readonly input: unknown }
+  /** An ID needs `stampMs`, the proposer's time. */
+  | (LoggedCommand & { readonly kind: "command"; readonly stampMs?: number | undefined })
   /** With `changeCount`, it takes effect only if exactly that many commands and switches were applied before it. */
   | { readonly kind: "switch"; readonly version: number; readonly changeCount?: number };
 
@@ -35,6 +51,8 @@ export type MachineRequest =
 export function encodeEntry(request: MachineRequest, initial: Uint8Array | null = null): Uint8Array {
   const writer = new ByteWriter().varint(format).flag(initial !== null);
   if (initial !== null) writer.block(initial);
+  if (request.kind === "command" && request.stampMs !== undefined)
+    return writer.varint(stampedCommandKind).varint(request.stampMs).raw(encodeCommand(request)).copy();
   if (request.kind === "command")
     return writeValue(writer.varint(commandKind).text(request.name), "the input", request.input).copy();
   if (request.changeCount === undefined) return writer.varint(switchKind).varint(request.version).copy();
@@ -59,6 +77,8 @@ function readRequest(reader: ByteReader): MachineRequest {
   switch (kind) {
     case commandKind:
       return { kind: "command", name: reader.exactText(), input: readValue(reader) };
+    case stampedCommandKind:
+      return { kind: "command", stampMs: reader.varint(), ...readCommand(reader) };
     case switchKind:
       return { kind: "switch", version: reader.varint() };
     case conditionalSwitchKind:
@@ -66,6 +86,28 @@ function readRequest(reader: ByteReader): MachineRequest {
     default:
       throw new FormatError(`the entry has the unknown kind ${kind}`);
   }
+}
+
+/** @throws UnsupportedValueError */
+export function encodeCommand({ name, input, id = "" }: LoggedCommand): Uint8Array {
+  const call = writeValue(new ByteWriter().text(name), "the input", input);
+  return new ByteWriter().text(id).block(call.bytes, 0, call.length).copy();
+}
+
+/** @throws FormatError */
+export function readCommand(reader: ByteReader): LoggedCommand {
+  const [id, bytes] = [reader.exactText(), reader.block()];
+  const call = new ByteReader(bytes);
+  const [name, input] = [call.exactText(), readValue(call)];
+  call.finish();
+  return { name, input, id: id === "" ? undefined : id, check: id === "" ? 0 : crc32c(bytes) };
+}
+
+/** The chunks that precede the state in a snapshot. */
+export function* frameLedger(blocks: Iterable<Uint8Array>): Generator<Uint8Array, void, undefined> {
+  yield ledgerMagic;
+  for (const block of blocks) yield new ByteWriter().block(block).detach();
+  yield Uint8Array.of(0);
 }
 
 /** @throws UnsupportedValueError */
@@ -114,7 +156,11 @@ export class StateEncoder {
   }
 }
 
-type DecodedState = { readonly state: VersionedState; readonly changeCount: number };
+type DecodedState = {
+  readonly state: VersionedState;
+  readonly changeCount: number;
+  readonly ledger: CommandLedger;
+};
 
 /** Decodes a state or a snapshot as its chunks arrive. They may be split anywhere. */
 export class StateDecoder {
@@ -161,8 +207,12 @@ export class StateDecoder {
   private readRoot(): DecodedState {
     const { reader } = this;
     let changeCount = 0;
+    const blocks: Uint8Array[] = [];
     if (this.kind === "snapshot") {
-      if (!startsWith(this.pending.view(), magic))
+      if (startsWith(this.pending.view(), ledgerMagic)) {
+        reader.view(ledgerMagic.length);
+        for (let block = reader.block(); block.length > 0; block = reader.block()) blocks.push(block);
+      } else if (!startsWith(this.pending.view(), magic))
         throw new FormatError(
           "the data were not written by a machine from defineMachine; use another data directory",
         );
@@ -174,11 +224,12 @@ export class StateDecoder {
     const value = this.decoder.read();
     if (typeof value !== "object" || value === null)
       throw new FormatError("a machine's state is not an object");
-    return { state: { version, value }, changeCount };
+    return { state: { version, value }, changeCount, ledger: CommandLedger.decode(blocks) };
   }
 }
 
-function checkFormat(reader: ByteReader, what: string): void {
+/** @throws FormatError */
+export function checkFormat(reader: ByteReader, what: string): void {
   const found = reader.varint();
   if (found !== format)
     throw new FormatError(

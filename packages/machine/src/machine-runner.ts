@@ -8,11 +8,21 @@
 import { ByteWriter } from "@quorate/bytes";
 import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
 import { definiteError } from "@quorate/foundation/member-error";
-import { isMachine, type MachineCommands, type MachineVersion, versionsOf } from "./define-machine.ts";
+import { CommandLedger } from "./command-ledger.ts";
+import {
+  type CommandContext,
+  isMachine,
+  type MachineCommands,
+  type MachineVersion,
+  versionsOf,
+} from "./define-machine.ts";
+import type { Changes } from "./growth.ts";
 import {
   decodeEntry,
   encodeEntry,
   encodeState,
+  frameLedger,
+  type LoggedCommand,
   type MachineRequest,
   StateDecoder,
   StateEncoder,
@@ -25,7 +35,10 @@ import { copyValue, readValue, UnsupportedValueError, writeValue } from "./value
 
 /** The result of an entry. It must not depend on versions that are not active, which only some members have. */
 export type MachineOutcome =
-  | { readonly kind: "returned"; readonly value: unknown }
+  /** `isRepeat`: an earlier command with the same ID has returned it. */
+  | { readonly kind: "returned"; readonly value: unknown; readonly isRepeat?: true }
+  /** Nothing has changed: the ID belongs to another command, the state is full, or the command has read a time that its entry lacks. */
+  | { readonly kind: "rejected"; readonly reason: "id-reused" | "full" | "needs-time" }
   /** `cause` is what was thrown. Sessions do not store it. */
   | { readonly kind: "threw"; readonly message: string; readonly cause?: unknown }
   /** The active version has no such command. */
@@ -43,12 +56,61 @@ class MachineVersionError extends Error {
 }
 
 const outcomeCodec: ResultCodec<MachineOutcome> = {
-  encode(outcome) {
-    const stored = outcome.kind === "threw" ? { kind: outcome.kind, message: outcome.message } : outcome;
-    return writeValue(new ByteWriter(), "the result", stored).copy();
-  },
+  encode: (outcome) => writeValue(new ByteWriter(), "the result", withoutCause(outcome)).copy(),
   decode: (bytes) => readValue(new ByteReader(bytes)) as MachineOutcome,
 };
+
+function withoutCause(outcome: MachineOutcome): MachineOutcome {
+  return outcome.kind === "threw" ? { kind: outcome.kind, message: outcome.message } : outcome;
+}
+
+/** The ledger's form of outcomes: for each, whether it was returned, and then the value or the whole outcome. */
+export function encodeOutcomes(outcomes: readonly MachineOutcome[]): Uint8Array {
+  const writer = new ByteWriter();
+  for (const outcome of outcomes) {
+    const isReturned = outcome.kind === "returned";
+    writeValue(writer.flag(isReturned), "the result", isReturned ? outcome.value : withoutCause(outcome));
+  }
+  return writer.copy();
+}
+
+/** Reverses {@link encodeOutcomes}. */
+export function decodeOutcomes(bytes: Uint8Array): MachineOutcome[] {
+  const outcomes: MachineOutcome[] = [];
+  for (const reader = new ByteReader(bytes); reader.remaining > 0; )
+    outcomes.push(
+      reader.flag()
+        ? { kind: "returned", value: readValue(reader), isRepeat: true }
+        : (readValue(reader) as MachineOutcome),
+    );
+  return outcomes;
+}
+
+/** The context of a command in an entry without a time. It notes whether the command needs one. */
+class UnstampedContext implements CommandContext {
+  readonly index: number;
+  #needsTime = false;
+
+  constructor(index: number) {
+    this.index = index;
+  }
+
+  static needsTime(context: CommandContext): boolean {
+    return #needsTime in context && context.#needsTime;
+  }
+
+  get nowMs(): number {
+    this.#needsTime = true;
+    throw new Error("the entry has no time");
+  }
+}
+
+let runningCommands = 0;
+
+/** Whether the caller runs inside a command, of any machine. What it proposes, every replica and every replay would propose again. */
+export function isInCommand(): boolean {
+  return runningCommands > 0;
+}
 
 /**
  * Returns a new `StateMachine` for a machine from `defineMachine`, as `rescueMember` needs it.
@@ -65,6 +127,8 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
   readonly machine: MachineVersion;
   /** How many switches this instance has applied. */
   switchCount = 0;
+  /** A restore replaces it. */
+  ledger = new CommandLedger();
   private readonly versions: ReturnType<typeof versionsOf>;
   private readonly initial: Uint8Array;
   private state: VersionedState;
@@ -148,8 +212,8 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
       const first = this.changeCount === 0 ? initial : null;
       if (request.kind === "command") {
         if (first !== null) this.adopt(first);
-        this.noteChange();
-        outcomes.push(this.run(request.name, request.input, index));
+        this.ledger.advance(request.stampMs ?? 0);
+        outcomes.push(this.execute(request, index, undefined, request.stampMs !== undefined));
         continue;
       }
       // The log alone decides this, so members without the version skip the entry too, and so does a replay with other code.
@@ -160,15 +224,57 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     return outcomes;
   }
 
+  /**
+   * Runs a command at the ledger's time, unless its ID has an outcome. If `accepts` returns false, the command is undone and rejected as
+   * `full`.
+   */
+  execute(
+    command: LoggedCommand,
+    index: number,
+    accepts?: (changes: Changes) => boolean,
+    hasTime = true,
+  ): MachineOutcome {
+    const { id, check = 0 } = command;
+    this.noteChange();
+    const first = id === undefined ? undefined : this.ledger.find(id);
+    if (first !== undefined)
+      return first.check === check
+        ? (decodeOutcomes(first.outcome)[0] as MachineOutcome)
+        : { kind: "rejected", reason: "id-reused" };
+    const context = hasTime ? { index, nowMs: this.ledger.nowMs } : new UnstampedContext(index);
+    const outcome = this.run(command, context, accepts);
+    if (id !== undefined && (outcome.kind === "returned" || outcome.kind === "threw"))
+      this.ledger.record(id, check, encodeOutcomes([outcome]));
+    return outcome;
+  }
+
   checkCommand(command: Uint8Array): void {
     decodeEntry(command);
   }
 
   snapshot(): SnapshotReader {
+    const { ledger, state } = this.snapshotParts();
+    return { next: () => ledger.next().value ?? state.next(), close: () => state.close() };
+  }
+
+  /** The two parts of a snapshot. Only the state is the same on all engines, because the ledger has the texts of errors. */
+  snapshotParts(): { readonly ledger: Iterator<Uint8Array, void>; readonly state: SnapshotReader } {
     const encoder = new StateEncoder(this.state, "the state", this.changeCount);
     const nextSize = stepSizes(this.firstStepSize);
     this.track(encoder);
-    return { next: () => encoder.next(nextSize()), close: () => encoder.close() };
+    return {
+      ledger: this.ledger.nowMs === 0 ? [].values() : frameLedger(this.ledger.encode()),
+      state: { next: () => encoder.next(nextSize()), close: () => encoder.close() },
+    };
+  }
+
+  /** Returns a runner that has the result of a completed migration. It shares memory with this one, and is only for a snapshot. */
+  withMigrated(migration: Migration): MachineRunner {
+    const runner = new MachineRunner(this.machine, this.firstStepSize);
+    runner.adopt(migration.finish().state);
+    runner.changeCount = this.changeCount + 1;
+    runner.ledger = this.ledger;
+    return runner;
   }
 
   restore(): SnapshotWriter {
@@ -176,8 +282,9 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     return {
       write: (chunk) => decoder.write(chunk),
       finish: () => {
-        const { state, changeCount } = decoder.finish();
+        const { state, changeCount, ledger } = decoder.finish();
         this.adopt(state);
+        this.ledger = ledger;
         this.changeCount = changeCount;
       },
       abort: () => undefined,
@@ -189,18 +296,33 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     return new Digest().add(encoder.next(Number.POSITIVE_INFINITY) as Uint8Array).text;
   }
 
-  private run(name: string, input: unknown, index: number): MachineOutcome {
+  private run(
+    { name, input }: LoggedCommand,
+    context: CommandContext,
+    accepts: ((changes: Changes) => boolean) | undefined,
+  ): MachineOutcome {
     const { commands, version } = this.activeCode();
     if (!Object.hasOwn(commands, name)) return { kind: "unknown", version };
+    let isFull = false;
+    runningCommands++;
     try {
       const value = runCommand(
         this.state.value,
-        (state) => (commands as MachineCommands<never>)[name]?.(state, input as never, { index }),
+        (state) => (commands as MachineCommands<never>)[name]?.(state, input as never, context),
         this.beforeChange,
+        (changes) => {
+          isFull = accepts?.(changes) === false;
+          if (isFull || UnstampedContext.needsTime(context)) throw new Error("the command is undone");
+        },
       );
       return { kind: "returned", value };
     } catch (cause) {
-      return { kind: "threw", message: messageOf(cause), cause };
+      if (UnstampedContext.needsTime(context)) return { kind: "rejected", reason: "needs-time" };
+      return isFull
+        ? { kind: "rejected", reason: "full" }
+        : { kind: "threw", message: messageOf(cause), cause };
+    } finally {
+      runningCommands--;
     }
   }
 

@@ -6,6 +6,7 @@
  * state to anything outside it.
  */
 
+import type { Changes } from "./growth.ts";
 import { type BeforeChange, getEntry, keysOf, setEntry, UndoLog } from "./undo-log.ts";
 import {
   copyValue,
@@ -18,16 +19,18 @@ import {
   UnsupportedValueError,
 } from "./value-codec.ts";
 
-/** Returns a copy of the result of `command`. If it throws or leaves an unsupported value, the state is unchanged. */
+/** Returns a copy of the result of `command`. If it throws or leaves an unsupported value, or if `check` throws, the state is unchanged. */
 export function runCommand<Result>(
   state: object,
   command: (state: never) => Result,
   beforeChange: BeforeChange,
+  check?: (changes: Changes) => void,
 ): Result {
   const transaction = new Transaction(beforeChange);
   try {
     const result = transaction.run(state, command);
     transaction.commit();
+    check?.(transaction.changes());
     return result;
   } catch (error) {
     transaction.undo();
@@ -97,6 +100,11 @@ class Transaction implements ProxyHandler<object> {
     );
     const copies = copyValues(values, { unwrap: this.unwrap, keeps: (value) => this.views.has(value) });
     for (const [at, [container, key]] of places.entries()) setEntry(container, key, copies[at]);
+  }
+
+  changes(): Changes {
+    const { inserted, removed } = this.log;
+    return { inserted, removed, unwrap: this.unwrap, isOld: (value) => this.views.has(value) };
   }
 
   undo(): void {

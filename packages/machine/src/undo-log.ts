@@ -14,6 +14,9 @@ export type BeforeChange = (value: object) => void;
 
 /** The changes of one command to arrays, plain objects, maps and sets. */
 export class UndoLog {
+  /** The keys and values that have entered and left the state. */
+  readonly inserted: unknown[] = [];
+  readonly removed: unknown[] = [];
   private readonly steps: (() => void)[] = [];
   private readonly reordered: object[] = [];
   private readonly beforeChange: BeforeChange;
@@ -27,12 +30,15 @@ export class UndoLog {
     if (hasEntry(container, key)) {
       const before = getEntry(container, key);
       this.steps.push(() => setEntry(container, key, before));
+      this.removed.push(before);
     } else {
+      if (!Array.isArray(container)) this.inserted.push(key);
       const order = keyOrders.get(container);
       order?.ranks.set(key, order.next++);
       if (Array.isArray(container)) this.keepLength(container);
       this.steps.push(() => deleteEntry(container, key));
     }
+    this.inserted.push(value);
     setEntry(container, key, value);
   }
 
@@ -43,6 +49,8 @@ export class UndoLog {
     const before = getEntry(container, key);
     const ranks = Array.isArray(container) ? null : keyOrderOf(container).ranks;
     const rank = ranks?.get(key) ?? 0;
+    this.removed.push(before);
+    if (ranks !== null) this.removed.push(key);
     deleteEntry(container, key);
     this.steps.push(() => {
       setEntry(container, key, before);
@@ -59,6 +67,7 @@ export class UndoLog {
     const removed = Object.entries(array.slice(length));
     this.keepLength(array);
     array.length = length;
+    for (const [, value] of removed) this.removed.push(value);
     this.steps.push(() => {
       for (const [offset, value] of removed) array[length + Number(offset)] = value;
     });
@@ -69,6 +78,8 @@ export class UndoLog {
     this.beforeChange(array);
     const removed = array.splice(start, count, ...Array.from({ length: room }));
     this.steps.push(() => array.splice(start, room, ...removed));
+    this.removed.push(...removed);
+    this.inserted.push(...array.slice(start, start + room));
     return removed;
   }
 

@@ -102,6 +102,7 @@ export async function startMember(
     await startStateMachine(host, { ...rest, stateMachine: runner }),
     runner,
     host.clock,
+    host.wallNow,
   );
 }
 

@@ -26,6 +26,7 @@ export type {
   Schedule,
   ScheduleInfo,
   Semaphore,
+  SharedMachine,
   SharedMap,
   Singleton,
   StoredJobContext,

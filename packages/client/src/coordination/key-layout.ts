@@ -1,6 +1,6 @@
 /**
- * How the keys of the primitives are named and read; a schedule's are in `schedule/schedule-state.ts`. The dashboard's page
- * runs this file too, so it imports nothing.
+ * How the keys of the primitives are named and read; a schedule's are in `schedule/schedule-state.ts`, and a machine's in
+ * `machine/machine-layout.ts`. The dashboard's page runs this file too, so it imports nothing.
  */
 
 /** The first part of a primitive's keys, after the client's prefix. */
@@ -10,6 +10,7 @@ export type Kind =
   | "stored-schedule"
   | "semaphore"
   | "map"
+  | "machine"
   | "counter"
   | "rate-limit";
 

@@ -10,7 +10,7 @@
  * | `singletons` | singletons | at once |
  * | `permits` | permits, locks with work, and requests for them | at once |
  * | `work` | those that were requested while a scheduled job ran, and the callbacks under all of them | after `jobs` |
- * | `rest` | counters and rate limits, which all work may use | last |
+ * | `rest` | counters, rate limits and machines, which all work may use | last |
  */
 
 import { aborted, pause } from "@quorate/foundation";

@@ -4,15 +4,31 @@
 
 import { pause } from "@quorate/foundation";
 import { definiteError, MemberError } from "@quorate/foundation/member-error";
-import { type MachineOutcome, type MachineRunner, runQuery } from "@quorate/machine";
+import {
+  decodeEntry,
+  findIdProblem,
+  type MachineOutcome,
+  type MachineRunner,
+  runQuery,
+} from "@quorate/machine";
 import type { CommandInput, CommandResult } from "@quorate/machine/define";
 import type { MemberClock } from "../clock.ts";
 import { type CallOptions, type Member, type ReadOptions, untilAborted } from "../member.ts";
+import { CommandClock } from "./command-clock.ts";
 import { CommandGate } from "./command-gate.ts";
 import { VersionSwitch } from "./version-switch.ts";
 
+/** Options of a typed machine's `propose`. */
+export type ProposeOptions = CallOptions & {
+  /**
+   * Identifies the command, in up to 200 characters. For ten minutes, a repeat at any member returns the first outcome and changes
+   * nothing. A repeat with another command or input is rejected. Default: each call is a new command.
+   */
+  readonly id?: string | undefined;
+};
+
 /** A command's input, which may be omitted if it takes none, and the options of the call. */
-export type ProposeArguments<Command, Options = CallOptions> =
+export type ProposeArguments<Command, Options = ProposeOptions> =
   undefined extends CommandInput<Command>
     ? [input?: CommandInput<Command>, options?: Options]
     : [input: CommandInput<Command>, options?: Options];
@@ -32,6 +48,8 @@ export type MachineSession<Commands> = AsyncDisposable & {
 };
 
 const waitPollMs = 100;
+/** The first peer protocol whose members read entries with a time. */
+const stampProtocol = 7;
 
 /** A running member of a machine from `defineMachine`, created by `startMember({ machine })`. */
 export class MachineMember<State, Commands> {
@@ -42,10 +60,17 @@ export class MachineMember<State, Commands> {
   private readonly clock: MemberClock;
   private readonly gate: CommandGate;
   private readonly versionSwitch: VersionSwitch;
+  private readonly commandClock: CommandClock;
   private waitingReads = 0;
 
   /** Use `startMember`. @internal */
-  constructor(member: Member<MachineOutcome>, runner: MachineRunner, clock: MemberClock) {
+  constructor(
+    member: Member<MachineOutcome>,
+    runner: MachineRunner,
+    clock: MemberClock,
+    wallNow: () => number,
+  ) {
+    this.commandClock = new CommandClock(member, wallNow);
     this.member = member;
     this.typed = member;
     this.runner = runner;
@@ -160,8 +185,9 @@ export class MachineMember<State, Commands> {
   private async send<Result>(
     name: string,
     input: unknown,
-    options: CallOptions,
+    { id, ...options }: ProposeOptions,
     propose: (entry: Uint8Array, options: CallOptions) => Promise<MachineOutcome>,
+    needsTime = false,
   ): Promise<Result> {
     const { runner } = this;
     const { commands, version } = runner.machine;
@@ -170,7 +196,12 @@ export class MachineMember<State, Commands> {
         "invalid",
         `the machine has no command ${name}; it has ${Object.keys(commands).join(", ")}`,
       );
-    const entry = runner.encode({ kind: "command", name, input });
+    if (id !== undefined) this.checkId(id);
+    // Quorate 0.6.0 cannot read a time, so a machine gets one only after a command has needed it.
+    const hasClock = runner.ledger.nowMs > 0;
+    const stampMs = hasClock || needsTime || id !== undefined ? this.commandClock.stampMs() : undefined;
+    const entry = runner.encode({ kind: "command", name, input, id, stampMs });
+    if (stampMs !== undefined && !hasClock) await this.requireStampProtocol(id !== undefined, options);
     const inactive = `the command ${name} needs version ${version} of the machine, which is not active`;
     if (!runner.has(name)) {
       await this.requireSwitch(inactive, options.signal).catch((error: unknown) => {
@@ -185,9 +216,50 @@ export class MachineMember<State, Commands> {
     const outcome = await this.gate.pass(options, (left) => propose(entry, left));
     if (outcome.kind === "returned") return outcome.value as Result;
     if (outcome.kind === "unknown") throw definiteError("version-inactive", inactive);
+    if (outcome.kind === "rejected") {
+      if (outcome.reason !== "needs-time")
+        throw definiteError(
+          "invalid",
+          `the id "${id}" was used for another command or input; give each command its own id`,
+        );
+      const { request } = decodeEntry(entry);
+      return this.send(name, "input" in request ? request.input : undefined, options, propose, true);
+    }
     throw definiteError("command-failed", `the command ${name} failed: ${outcome.message}`, {
       cause: outcome.cause,
     });
+  }
+
+  private checkId(id: string): void {
+    const problem = findIdProblem(id);
+    if (problem !== null) throw definiteError("invalid", problem);
+    if (!this.runner.ledger.hasRoom(id, this.commandClock.stampMs()))
+      throw definiteError(
+        "too-many-requests",
+        "the machine has no room for more IDs until earlier ones expire",
+      );
+  }
+
+  /** Code that reads `nowMs` cannot run on 0.6.0, so only an ID waits for the members whose release is unknown. */
+  private async requireStampProtocol(
+    waitsForAll: boolean,
+    { timeoutMs, signal }: CallOptions,
+  ): Promise<void> {
+    const { member, clock, runner } = this;
+    const deadlineMs = clock.now() + (timeoutMs ?? member.limits.requestTimeoutMs);
+    while (runner.ledger.nowMs === 0 && member.isRunning && !signal?.aborted) {
+      const peers = member.status().peers.filter(({ id }) => id !== member.id);
+      const old = peers.find(({ protocolVersion }) => (protocolVersion ?? stampProtocol) < stampProtocol);
+      const blocking =
+        old ?? (waitsForAll ? peers.find(({ protocolVersion }) => protocolVersion === null) : undefined);
+      if (blocking === undefined) return;
+      if (old !== undefined || clock.now() >= deadlineMs)
+        throw definiteError(
+          "version-inactive",
+          `the first command with nowMs or an id needs a release after 0.6.0 on all members; upgrade, start or remove member ${blocking.name || blocking.id}`,
+        );
+      await pause(clock, waitPollMs);
+    }
   }
 
   private async requireSwitch(problem: string, signal: AbortSignal | undefined): Promise<void> {

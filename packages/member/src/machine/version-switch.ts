@@ -13,12 +13,11 @@ import { ByteWriter } from "@quorate/bytes";
 import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
 import type { CancelTimer } from "@quorate/foundation";
 import { definiteError, MemberError } from "@quorate/foundation/member-error";
-import { type MachineOutcome, type MachineRunner, messageOf } from "@quorate/machine";
-import type { MemberClock } from "../clock.ts";
+import { type MachineOutcome, type MachineRunner, MigrationQueue, messageOf } from "@quorate/machine";
+import { type MemberClock, nextIteration } from "../clock.ts";
 import type { Member } from "../member.ts";
 import { describeMember, type MemberInfo } from "../replica/roster.ts";
 import type { CommandGate } from "./command-gate.ts";
-import { MigrationQueue } from "./migration-queue.ts";
 
 const pollEveryMs = 250;
 const responseTimeoutMs = 1000;
@@ -69,7 +68,11 @@ export class VersionSwitch {
     this.member = member;
     this.runner = runner;
     this.clock = clock;
-    this.migrations = new MigrationQueue(member, runner, clock);
+    this.migrations = new MigrationQueue(
+      { isRunning: () => member.isRunning, nextIteration: () => nextIteration(clock) },
+      runner,
+      clock,
+    );
   }
 
   /** Takes the member's handler for application requests, and polls until the member stops or nothing is left to do. */

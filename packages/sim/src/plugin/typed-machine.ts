@@ -26,6 +26,9 @@ export type MachineCall<State, Commands> =
     }[keyof Commands & string]
   | { readonly read: (state: State) => unknown };
 
+/** A client's clock advances by a second with each call. The clients' clocks thus differ, as those of proposers do. */
+const firstStampMs = Date.UTC(2030, 0, 1);
+
 /**
  * Returns the workload of a machine from `defineMachine`: `export const workload = defineMachineWorkload(machine, next)`. `next` chooses
  * a client's next call, and takes random numbers only from its argument.
@@ -44,7 +47,8 @@ export function defineMachineWorkload<State, Commands>(
         throw new TypeError(
           `the workload must return { read: query } or { propose: name, input }, with one of ${Object.keys(machine.commands).join(", ")}`,
         );
-      return { input: call, command: encodeEntry({ kind: "command", name, input }) };
+      const stampMs = firstStampMs + context.turn * 1000;
+      return { input: call, command: encodeEntry({ kind: "command", name, input, stampMs }) };
     },
   };
 }

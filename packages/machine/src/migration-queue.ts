@@ -2,25 +2,28 @@
  * Runs the migrations that reads and trials need before a switch, a few milliseconds per event-loop iteration.
  */
 
+import type { Clock } from "@quorate/foundation";
 import { definiteError } from "@quorate/foundation/member-error";
-import { type MachineRunner, type Migration } from "@quorate/machine";
-import type { MachineVersion } from "@quorate/machine/define";
-import { type MemberClock, nextIteration } from "../clock.ts";
-import type { Member } from "../member.ts";
+import type { MachineVersion } from "./define-machine.ts";
+import type { MachineRunner } from "./machine-runner.ts";
+import type { Migration } from "./migration.ts";
 
 const iterationMs = 5;
 
+/** The member or replica that needs the migrations. */
+type MigrationOwner = { readonly isRunning: () => boolean; readonly nextIteration: () => Promise<void> };
+
 /** Runs one migration at a time, because each holds copies of the state. All callers that wait for the next one share it. */
 export class MigrationQueue {
-  private readonly member: Pick<Member<unknown>, "isRunning">;
+  private readonly owner: MigrationOwner;
   private readonly runner: MachineRunner;
-  private readonly clock: MemberClock;
+  private readonly clock: Clock;
   /** By version. */
   private readonly waiting = new Map<number, Promise<Migration>>();
   private last: Promise<unknown> = Promise.resolve();
 
-  constructor(member: Pick<Member<unknown>, "isRunning">, runner: MachineRunner, clock: MemberClock) {
-    this.member = member;
+  constructor(owner: MigrationOwner, runner: MachineRunner, clock: Clock) {
+    this.owner = owner;
     this.runner = runner;
     this.clock = clock;
   }
@@ -44,8 +47,8 @@ export class MigrationQueue {
     this.waiting.delete(machine.version);
     const migration = this.runner.migrationTo(machine);
     while (!migration.isDone) {
-      await nextIteration(clock);
-      if (!this.member.isRunning) throw definiteError("stopped", "this member stopped during a migration");
+      await this.owner.nextIteration();
+      if (!this.owner.isRunning()) throw definiteError("stopped", "this member stopped during a migration");
       const startMs = clock.now();
       while (migration.step() === null) {
         const elapsedMs = clock.now() - startMs;
