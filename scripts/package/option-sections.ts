@@ -134,6 +134,17 @@ export const sections: readonly Section[] = [
     ],
   },
   {
+    heading: "machine",
+    calls: ["Client.machine"],
+    guide: "embedding.md",
+    tables: [
+      options("SharedMachineOptions", "machine"),
+      result("SharedMachine"),
+      options("MachineProposeOptions", "propose"),
+      options("MachineReadOptions", "read"),
+    ],
+  },
+  {
     heading: "counter",
     calls: ["Client.counter"],
     guide: "guide-rate-limit.md",

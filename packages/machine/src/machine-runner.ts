@@ -86,24 +86,16 @@ export function decodeOutcomes(bytes: Uint8Array): MachineOutcome[] {
   return outcomes;
 }
 
-/** The context of a command in an entry without a time. It notes whether the command needs one. */
-class UnstampedContext implements CommandContext {
-  readonly index: number;
-  #needsTime = false;
+/** The contexts without a time whose `nowMs` a command has read. */
+const needingTime = new WeakSet<object>();
 
-  constructor(index: number) {
-    this.index = index;
-  }
-
-  static needsTime(context: CommandContext): boolean {
-    return #needsTime in context && context.#needsTime;
-  }
-
-  get nowMs(): number {
-    this.#needsTime = true;
+/** `nowMs` in an entry without a time. It is not enumerable, so only a command that needs it reads it. */
+const missingTime: PropertyDescriptor = {
+  get(this: object): never {
+    needingTime.add(this);
     throw new Error("the entry has no time");
-  }
-}
+  },
+};
 
 let runningCommands = 0;
 
@@ -241,7 +233,9 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
       return first.check === check
         ? (decodeOutcomes(first.outcome)[0] as MachineOutcome)
         : { kind: "rejected", reason: "id-reused" };
-    const context = hasTime ? { index, nowMs: this.ledger.nowMs } : new UnstampedContext(index);
+    const context = hasTime
+      ? { index, nowMs: this.ledger.nowMs }
+      : (Object.defineProperty({ index }, "nowMs", missingTime) as CommandContext);
     const outcome = this.run(command, context, accepts);
     if (id !== undefined && (outcome.kind === "returned" || outcome.kind === "threw"))
       this.ledger.record(id, check, encodeOutcomes([outcome]));
@@ -312,12 +306,12 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
         this.beforeChange,
         (changes) => {
           isFull = accepts?.(changes) === false;
-          if (isFull || UnstampedContext.needsTime(context)) throw new Error("the command is undone");
+          if (isFull || needingTime.has(context)) throw new Error("the command is undone");
         },
       );
       return { kind: "returned", value };
     } catch (cause) {
-      if (UnstampedContext.needsTime(context)) return { kind: "rejected", reason: "needs-time" };
+      if (needingTime.has(context)) return { kind: "rejected", reason: "needs-time" };
       return isFull
         ? { kind: "rejected", reason: "full" }
         : { kind: "threw", message: messageOf(cause), cause };

@@ -88,7 +88,12 @@ export type { PeerHealth } from "./loop/failure-detector.ts";
 export type { WriteReport } from "./loop/log-writer.ts";
 export type { PendingRead, Proposed, Waiter } from "./loop/waiters.ts";
 export type { WriteTimesReport } from "./loop/write-times.ts";
-export { MachineMember, type MachineSession, type ProposeArguments } from "./machine/machine-member.ts";
+export {
+  MachineMember,
+  type MachineSession,
+  type ProposeArguments,
+  type ProposeOptions,
+} from "./machine/machine-member.ts";
 export { VersionSwitch } from "./machine/version-switch.ts";
 export {
   type AddOptions,

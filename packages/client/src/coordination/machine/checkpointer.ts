@@ -9,11 +9,17 @@ import type { Compare } from "@quorate/etcd-api";
 import { pause } from "@quorate/foundation";
 import { messageOf } from "@quorate/machine";
 import { backOffMs } from "../../backoff.ts";
-import { isUnreachable, toClientError } from "../../client-error.ts";
+import { type ClientError, isUnreachable, toClientError } from "../../client-error.ts";
 import { type Operation, op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
 import type { Lease } from "../../leases/lease.ts";
-import { type EncodedState, encodeState, type LocalState, type Seal } from "./local-state.ts";
+import {
+  divergenceRemedy,
+  type EncodedState,
+  encodeState,
+  type LocalState,
+  type Seal,
+} from "./local-state.ts";
 import type { LogFollower } from "./log-follower.ts";
 import type { MachineContext } from "./machine-context.ts";
 import {
@@ -41,19 +47,34 @@ export class Checkpointer {
   private readonly follower: LogFollower;
   private readonly replicas: RunningReplicas;
   private mayTrySwitch = true;
+  /** The version whose latest migration has succeeded. */
+  private triedVersion = 0;
 
   constructor(context: MachineContext, follower: LogFollower, replicas: RunningReplicas) {
     this.context = context;
     this.follower = follower;
     this.replicas = replicas;
     void this.voteAtSeals();
+    void this.reportDisputes();
     void this.work();
   }
 
-  /** Whether all replicas have reported their digests for the next checkpoint, and none has a majority. */
-  get isDisputed(): boolean {
+  /** The error for a replica's calls while all have reported their digests, and none has a majority; otherwise null. */
+  get dispute(): ClientError | null {
     const seal = this.follower.state?.seal ?? null;
-    return seal !== null && this.agreementOn(seal).kind === "disputed";
+    if (seal === null || this.agreementOn(seal).kind !== "disputed") return null;
+    return this.context.stoppedError(
+      "the replicas' states differ at a checkpoint, and none has a majority",
+      divergenceRemedy,
+    );
+  }
+
+  private async reportDisputes(): Promise<void> {
+    while (await this.context.until(() => this.dispute !== null)) {
+      const { dispute } = this;
+      if (dispute !== null) this.context.report(dispute);
+      await this.context.until(() => this.dispute === null);
+    }
   }
 
   private agreementOn({ epoch }: Seal): Agreement {
@@ -176,7 +197,7 @@ export class Checkpointer {
       .lessThan(replicas.mirror.revision + 1);
     const startMs = coordinator.clock.now();
     // Most faulty migrations fail here, before any command waits.
-    if ((await this.migrate(state, version)) === null) return true;
+    if (this.triedVersion !== version && (await this.migrate(state, version)) === null) return true;
     if (state.seal !== null || state !== follower.state || replicas.isPaused) return false;
     const waitMs = coordinator.caller.settings.requestTimeoutMs + coordinator.clock.now() - startMs;
     const key = prefix + machineKeys.pause;
@@ -188,7 +209,7 @@ export class Checkpointer {
         return false;
       // A replica that has diverged must not pass its state on.
       const isReady = (): boolean => state.seal?.epoch === epoch && this.isAgreed(state.seal);
-      await context.until(() => isReady() || this.isDisputed || state !== follower.state, waitMs);
+      await context.until(() => isReady() || this.dispute !== null || state !== follower.state, waitMs);
       const seal = state.seal as Seal | null;
       if (seal === null || !isReady() || state.batches !== seal.batches) return false;
       const migrated = await this.migrate(state, version);
@@ -206,13 +227,15 @@ export class Checkpointer {
     const { context } = this;
     try {
       const migration = await state.migrations.migrate(state.runner.codeOf(version));
-      this.migrationFailure = null;
+      if (this.migrationFailure !== null) this.replicas.publish();
+      [this.migrationFailure, this.triedVersion] = [null, version];
       return () => encodeState(context, state.runner.withMigrated(migration));
     } catch (cause) {
       context.serving.throwIfAborted();
       const failure = `the migration to version ${version} fails: ${messageOf(cause)}`;
       if (failure !== this.migrationFailure) context.report(new Error(failure, { cause }));
-      this.migrationFailure = failure;
+      [this.migrationFailure, this.triedVersion] = [failure, 0];
+      this.replicas.publish();
       this.mayTrySwitch = false;
       void pause(context.coordinator.clock, retrySwitchMs, context.serving).then(() => {
         this.mayTrySwitch = true;

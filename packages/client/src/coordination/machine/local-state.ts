@@ -104,6 +104,7 @@ export class LocalState {
       throw context.stoppedError(
         `another replica has run the command ${lacking.name}, which version ${runner.activeVersion} of this code lacks`,
         "deploy the code that has it",
+        "missing-command",
       );
     const applied = applyBatch(runner, batch, stored.modRevision);
     const grownBytes = applied?.grownBytes ?? 0;
@@ -127,7 +128,7 @@ export class LocalState {
     };
     done.then(finish, (cause: unknown) =>
       this.context.stop(
-        this.context.stoppedError(`its state cannot be encoded: ${String(cause)}`, "restart it", cause),
+        this.context.stoppedError(`its state cannot be encoded: ${String(cause)}`, "restart it"),
       ),
     );
   }
@@ -147,6 +148,7 @@ export class LocalState {
             context.stoppedError(
               "its state differs from that of the majority at a checkpoint",
               divergenceRemedy,
+              "diverged",
             ),
           );
       };
@@ -198,7 +200,7 @@ export function decodeStored<Value>(context: MachineContext, what: string, decod
   } catch (cause) {
     const remedy =
       "upgrade Quorate on this replica; if another program has changed the key, restore a backup";
-    throw context.stoppedError(`${what} cannot be read: ${(cause as Error).message}`, remedy, cause);
+    throw context.stoppedError(`${what} cannot be read: ${(cause as Error).message}`, remedy);
   }
 }
 
@@ -214,11 +216,13 @@ function parseHead(context: MachineContext, stored: KeyValue): MachineHead {
     throw context.stoppedError(
       `version ${version} is active, but this code ends at version ${newest}`,
       "deploy the newer code, because a switch cannot be rolled back",
+      "wrong-version",
     );
   if (version < oldest)
     throw context.stoppedError(
       `version ${version} is active, but this code begins at version ${oldest}`,
       `deploy code that still has version ${version} and upgrades from it`,
+      "wrong-version",
     );
   return head;
 }

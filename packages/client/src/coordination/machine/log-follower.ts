@@ -14,11 +14,10 @@ import { KeyValue } from "../../keys/key-value.ts";
 import { rangeCall } from "../../keys/kv.ts";
 import { op, type RangeOptions, rangeRequest } from "../../keys/operation.ts";
 import { rangePages } from "../../keys/range-pages.ts";
-import { toBytes } from "../../keys/selection.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
 import { Watch } from "../../watches/watch.ts";
 import { decodeStored, encodeState, LocalState } from "./local-state.ts";
-import { type MachineContext, probeEveryMs } from "./machine-context.ts";
+import { type MachineContext, mayPass, probeEveryMs } from "./machine-context.ts";
 import {
   checkpointId,
   chunkKey,
@@ -74,11 +73,12 @@ export class LogFollower {
     void this.probeRegularly();
   }
 
-  /** Resolves when the state has every batch that was written before the call. Concurrent calls share a read. Throws ClientError. */
+  /** Resolves when the state has every batch that was written before the call. Concurrent calls share a read. Waits out an outage.
+   * Throws ClientError. */
   sync(): Promise<void> {
     this.nextSync ??= this.lastSync.then(() => {
       this.nextSync = null;
-      return this.syncOnce();
+      return this.syncRepeatedly();
     });
     this.lastSync = this.nextSync.catch(() => undefined);
     return this.nextSync;
@@ -97,23 +97,35 @@ export class LogFollower {
     }
   }
 
-  private async syncOnce(): Promise<void> {
-    const { context } = this;
-    const { prefix, serving, coordinator } = context;
-    for (;;) {
-      await context.until(() => this.isFollowing || this.error?.isTransient === false);
-      serving.throwIfAborted();
-      if (!this.isFollowing && this.error !== null) throw this.error;
-      const { loads, revision, changedRevision } = this;
-      const { results } = await beginTxn(coordinator.caller)
-        .do(op.get(prefix + machineKeys.head), op.get(prefix + machineKeys.tip))
-        .commit({ signal: serving });
-      if (this.loads !== loads) continue;
-      const latest = Math.max(results[0]?.modRevision ?? 0, results[1]?.modRevision ?? 0);
-      const isReplaced = results[0] === null || (latest <= revision && latest !== changedRevision);
-      if (isReplaced || this.watch?.session !== this.session) this.restart();
-      else if (await this.reach(latest)) return;
+  private async syncRepeatedly(): Promise<void> {
+    const { serving, coordinator } = this.context;
+    for (let failures = 1; ; failures++) {
+      try {
+        if (await this.syncOnce()) return;
+      } catch (error) {
+        serving.throwIfAborted();
+        if (!mayPass(toClientError(error))) throw error;
+        await pause(coordinator.clock, backOffMs(failures, coordinator.random), serving);
+      }
     }
+  }
+
+  /** Resolves to false if the replica has begun to load. */
+  private async syncOnce(): Promise<boolean> {
+    const { prefix, serving, coordinator } = this.context;
+    await this.context.until(() => this.isFollowing || this.error !== null);
+    serving.throwIfAborted();
+    if (this.error !== null) throw this.error;
+    const { loads, revision, changedRevision } = this;
+    const { results } = await beginTxn(coordinator.caller)
+      .do(op.get(prefix + machineKeys.head), op.get(prefix + machineKeys.tip))
+      .commit({ signal: serving });
+    if (this.loads !== loads || !this.isFollowing) return false;
+    const latest = Math.max(results[0]?.modRevision ?? 0, results[1]?.modRevision ?? 0);
+    const isReplaced = results[0] === null || (latest <= revision && latest !== changedRevision);
+    if (!isReplaced && this.watch?.session === this.session) return this.reach(latest);
+    this.restart();
+    return false;
   }
 
   private restart(): void {
@@ -283,7 +295,7 @@ export class LogFollower {
     const { succeeded, results } = await beginTxn(coordinator.caller)
       .if(compare.missing(prefix + machineKeys.head), compare.missing(prefix + machineKeys.tip))
       .do(
-        op.put(prefix + machineKeys.head, toBytes(JSON.stringify(head))),
+        op.put(prefix + machineKeys.head, JSON.stringify(head)),
         ...chunks.map((chunk, number) => op.put(prefix + chunkKey(checkpoint.id, number), chunk)),
       )
       .else(op.get(prefix + machineKeys.head))

@@ -5,11 +5,19 @@
 import { setDeadline } from "@quorate/foundation";
 import type { MachineVersion } from "@quorate/machine/define";
 import { onAbort } from "../../abort.ts";
-import { ClientError, closedError } from "../../client-error.ts";
+import { ClientError, closedError, isUnreachable } from "../../client-error.ts";
 import type { Coordinator, ErrorListener } from "../coordinator.ts";
+import type { StopCause } from "./machine-layout.ts";
 
 /** How often a replica checks that its watches work, and reports its progress. */
 export const probeEveryMs = 5_000;
+
+const stopCauses = new WeakMap<object, StopCause>();
+
+/** Whether a request that has failed so is worth repeating. */
+export function mayPass(error: ClientError): boolean {
+  return error.isTransient || isUnreachable(error);
+}
 
 /** See the top of this file. */
 export class MachineContext {
@@ -78,11 +86,19 @@ export class MachineContext {
   }
 
   /** The error with which this replica stops serving the machine. */
-  stoppedError(problem: string, remedy: string, cause?: unknown): ClientError {
-    return new ClientError("machine-stopped", `${this.subject} has stopped on this replica: ${problem}`, {
-      remedy,
-      cause,
-    });
+  stoppedError(problem: string, remedy: string, stopCause: StopCause = "other"): ClientError {
+    const error = new ClientError(
+      "machine-stopped",
+      `${this.subject} has stopped on this replica: ${problem}`,
+      { remedy },
+    );
+    stopCauses.set(error, stopCause);
+    return error;
+  }
+
+  /** Null while this replica serves the machine. */
+  get stopCause(): StopCause | null {
+    return this.serving.aborted ? (stopCauses.get(this.serving.reason as object) ?? "other") : null;
   }
 
   stop(reason: ClientError): void {

@@ -57,6 +57,9 @@ export type MachineHead = {
   readonly checkpoint: Checkpoint;
 };
 
+/** Why a replica has stopped serving a machine. */
+export type StopCause = "diverged" | "missing-command" | "wrong-version" | "other";
+
 /** What a running replica reports: at once after an important change, and otherwise every few seconds while commands arrive. */
 export type ReplicaRecord = {
   /** The `coordination.replica` of its client. */
@@ -71,6 +74,9 @@ export type ReplicaRecord = {
   readonly vote: { readonly epoch: number; readonly digest: string } | null;
   /** Why it no longer serves the machine; null while it does. */
   readonly stopped: string | null;
+  readonly stopCause: StopCause | null;
+  /** Why its latest migration has failed; null if it has not. */
+  readonly migrationFailure: string | null;
   /** Its clock when it wrote this, in milliseconds since 1970. */
   readonly wallMs: number;
 };
@@ -115,7 +121,9 @@ export function readReplicaRecord(text: string): ReplicaRecord | null {
     typeof record?.replica === "string" &&
     [record.version, record.batches, record.wallMs].every(Number.isInteger) &&
     Object.values(record.commands ?? [null]).every(Array.isArray);
-  return isValid ? ({ vote: null, stopped: null, ...record } as ReplicaRecord) : null;
+  return isValid
+    ? ({ vote: null, stopped: null, stopCause: null, migrationFailure: null, ...record } as ReplicaRecord)
+    : null;
 }
 
 /** Counts the digests of the replicas that have not stopped. */

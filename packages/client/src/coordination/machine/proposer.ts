@@ -25,7 +25,7 @@ import { op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
 import type { LocalState } from "./local-state.ts";
 import type { LogFollower } from "./log-follower.ts";
-import type { MachineContext } from "./machine-context.ts";
+import { type MachineContext, mayPass } from "./machine-context.ts";
 import { epochPrefix, machineKeys } from "./machine-layout.ts";
 import type { RunningReplicas } from "./running-replicas.ts";
 
@@ -44,6 +44,8 @@ export type Admission = (proposal: Proposal, state: LocalState) => ClientError |
 type Call = Proposal & {
   /** Whether it is in a batch that may be in the log. */
   isSent: boolean;
+  /** Whether the list of replicas was confirmed after the call. */
+  knowsReplicas: boolean;
   readonly settle: (result: MachineOutcome | ClientError) => void;
 };
 
@@ -51,7 +53,7 @@ type Call = Proposal & {
 type SentBatch = {
   readonly serial: number;
   readonly calls: readonly Call[];
-  /** The head's ID and epoch. */
+  /** The head's ID, epoch and version. */
   readonly era: string;
   /** The earliest time that it has carried. */
   stampMs: number;
@@ -112,7 +114,7 @@ export class Proposer {
         else resolve(result);
         if (this.isIdle) this.context.notify();
       };
-      const call: Call = { ...proposal, isSent: false, settle };
+      const call: Call = { ...proposal, isSent: false, knowsReplicas: false, settle };
       const expire = (): void =>
         settle(
           this.obstacle ??
@@ -168,10 +170,10 @@ export class Proposer {
         failures = 0;
       } catch (cause) {
         const error = toClientError(cause);
-        const mayPass = error.isTransient || error.code === "timeout" || error.code === "unavailable";
-        if (mayPass) await pause(clock, backOffMs(++failures, random), context.serving);
-        else this.fail(this.sent?.calls ?? this.calls, error);
+        const affected = this.sent?.calls ?? this.calls;
         this.withdrawUnwritten();
+        if (mayPass(error)) await pause(clock, backOffMs(++failures, random), context.serving);
+        else this.fail(affected, error);
       }
     }
     this.isWorking = false;
@@ -183,7 +185,7 @@ export class Proposer {
     const { context, follower } = this;
     const { state } = follower;
     if (state === null || !follower.isFollowing) return follower.sync();
-    const era = `${state.head.id} ${state.head.epoch}`;
+    const era = `${state.head.id} ${state.head.epoch} ${state.head.version}`;
     if (
       this.sent !== null &&
       (this.sent.era !== era || !this.sent.calls.some((call) => this.calls.has(call)))
@@ -194,15 +196,19 @@ export class Proposer {
     if (stampMs === null || this.obstacle !== null) return this.awaitNews();
     this.sent ??= this.collect(state, era, stampMs);
     const { sent } = this;
-    if (sent === null) return this.awaitNews();
+    if (sent === null) return this.obstacle === null ? this.confirmReplicas() : this.awaitNews();
     const revision = await this.write(state, sent, stampMs);
     if (revision !== null) await follower.reach(revision);
     if (this.sent !== sent) return;
     this.withdrawUnwritten();
-    await Promise.all([
-      follower.sync(),
-      this.replicas.mirror.sync(context.coordinator.caller.settings.requestTimeoutMs),
-    ]);
+    await Promise.all([follower.sync(), this.confirmReplicas()]);
+  }
+
+  private async confirmReplicas(): Promise<void> {
+    if (this.isIdle) return;
+    const calls = [...this.calls];
+    await this.replicas.mirror.sync(this.context.coordinator.caller.settings.requestTimeoutMs);
+    for (const call of calls) call.knowsReplicas = true;
   }
 
   /** Waits for the next change of the state or the replicas. A clock changes without notice. */
@@ -245,6 +251,8 @@ export class Proposer {
         break;
       }
       if (verdict === null) calls.push(call);
+      // The replica that lacks the command may just have left.
+      else if (verdict.code === "version-inactive" && !call.knowsReplicas) break;
       else call.settle(verdict);
     }
     for (const call of calls) call.isSent = true;

@@ -22,7 +22,7 @@ export type RunningReplica = ReplicaRecord & {
   readonly seenMs: number;
 };
 
-type Progress = Pick<ReplicaRecord, "batches" | "vote">;
+type Progress = Pick<ReplicaRecord, "batches" | "vote" | "migrationFailure">;
 
 const decoder = new TextDecoder();
 
@@ -184,6 +184,7 @@ export class RunningReplicas {
       commands: Object.fromEntries(names),
       ...this.progress(),
       stopped: serving.aborted ? toClientError(serving.reason).message : null,
+      stopCause: this.context.stopCause,
       wallMs: coordinator.wallMs(),
     };
   }

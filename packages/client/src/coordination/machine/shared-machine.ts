@@ -25,7 +25,7 @@ import type { KeyValue } from "../../keys/key-value.ts";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "../coordinator.ts";
 import { explain } from "../errors.ts";
 import { Checkpointer } from "./checkpointer.ts";
-import { divergenceRemedy, type LocalState } from "./local-state.ts";
+import type { LocalState } from "./local-state.ts";
 import { LogFollower } from "./log-follower.ts";
 import { MachineContext } from "./machine-context.ts";
 import { stateBytesMax } from "./machine-layout.ts";
@@ -148,6 +148,7 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
     this.replicas = new RunningReplicas(context, () => ({
       batches: this.follower.state?.batches ?? 0,
       vote: this.checkpointer.vote,
+      migrationFailure: this.checkpointer.migrationFailure,
     }));
     this.checkpointer = new Checkpointer(context, this.follower, this.replicas);
     this.proposer = new Proposer(context, this.follower, this.replicas, (proposal, state) =>
@@ -338,7 +339,8 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
   /** A command is written only if no running replica would have to stop at it. */
   private admit({ name, id }: Proposal, { runner, head }: LocalState): ClientError | string | null {
     const { subject, definition, coordinator } = this.context;
-    if (this.checkpointer.isDisputed) return this.disputeError();
+    const { dispute } = this.checkpointer;
+    if (dispute !== null) return dispute;
     if (!runner.has(name)) {
       const problem = `the command ${name} needs version ${definition.version} of ${subject}, which is not active`;
       const reason = this.findSwitchObstacle(head.version + 1);
@@ -412,18 +414,12 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
   private checkServing(): void {
     this.context.serving.throwIfAborted();
     if (this.closed !== null) throw this.closedError();
-    if (this.checkpointer.isDisputed) throw this.disputeError();
+    const { dispute } = this.checkpointer;
+    if (dispute !== null) throw dispute;
   }
 
   private closedError(): ClientError {
     return new ClientError("closed", `${this.context.subject} is closed`);
-  }
-
-  private disputeError(): ClientError {
-    return this.context.stoppedError(
-      "the replicas' states differ at a checkpoint, and none has a majority",
-      divergenceRemedy,
-    );
   }
 }
 
