@@ -182,7 +182,7 @@ export class Proposer {
   }
 
   private async step(): Promise<void> {
-    const { context, follower } = this;
+    const { follower } = this;
     const { state } = follower;
     if (state === null || !follower.isFollowing) return follower.sync();
     const era = `${state.head.id} ${state.head.epoch} ${state.head.version}`;
