@@ -115,6 +115,42 @@ test(
 );
 
 test(
+  "a machine gets a clock only when a command needs it, and an id takes effect once",
+  options,
+  async (context) => {
+    const timed = defineMachine({
+      initial: { total: 0 },
+      commands: {
+        add: (state, amount: number) => (state.total += amount),
+        context: (_, __: undefined, all) => ({ ...all }),
+        time(state, amount: number, { nowMs }) {
+          state.total += amount;
+          return nowMs;
+        },
+      },
+    });
+    const deploy = await makeCluster(context, ["a", "b"]);
+    let [a, b] = await Promise.all([deploy("a", timed), deploy("b", timed)]);
+    // Only such entries and snapshots are readable by 0.6.0.
+    assert.deepEqual(Object.keys(await a.propose("context")), ["index"]);
+    const startMs = Date.now();
+    const nowMs = await a.propose("time", 1);
+    assert.ok(nowMs >= startMs && nowMs <= Date.now());
+    assert.ok((await a.propose("context")).nowMs >= nowMs);
+    assert.equal(await a.propose("add", 2, { id: "order" }), 3);
+    await b.read(() => undefined);
+    await b.member.snapshot();
+    b = await deploy("b", timed);
+    assert.equal(await b.propose("add", 2, { id: "order" }), 3);
+    await assert.rejects(b.propose("add", 5, { id: "order" }), {
+      code: "invalid",
+      message: /another command or input/,
+    });
+    assert.equal(await b.read(({ total }) => total), 3);
+  },
+);
+
+test(
   "a rolling deploy switches once every member runs the new version, and not before",
   options,
   async (context) => {

@@ -1,6 +1,5 @@
 /** One server in virtual time, and clients whose calls a test can delay, repeat or fail one by one. */
 
-import assert from "node:assert/strict";
 import {
   type Client,
   type ClientError,
@@ -41,26 +40,33 @@ export async function withBothClients(script: (scene: Scene) => Promise<void>): 
 }
 
 /** Runs a script once the server is up. `SEED=N` changes the seed. */
-export function withClients(script: (scene: Scene) => Promise<void>, isEmbedded = false): Promise<void> {
+export function withClients(
+  script: (scene: Scene) => Promise<void>,
+  isEmbedded = false,
+  members = 1,
+): Promise<void> {
   // Leases expire as with `join()`.
   const plan = () => ({ settings: { "prompt-lease-expiry": true } });
-  const virtual = new VirtualScenario(Number(process.env["SEED"] ?? 1), { plan });
+  const virtual = new VirtualScenario(Number(process.env["SEED"] ?? 1), { plan, members });
   const { testbed, sleep, until } = virtual;
   const now = (): number => testbed.clock.now();
   const sleepUntil = (atMs: number): Promise<void> => sleep(atMs - now());
   let tags = 0;
   const start = (name: string): ScriptedClient =>
-    new ScriptedClient(virtual, name, isEmbedded ? new ProcessLeases(++tags) : null);
-  const [server = assert.fail()] = testbed.machines;
-  // As in production, a watch that catches up gets many revisions in one response.
-  Object.assign(server.thresholds.member, { watchLimits: {} });
-  server.start();
-  const done = sleepUntil(3000).then(() => script({ now, sleep, sleepUntil, until, start }));
+    new ScriptedClient(virtual, name, isEmbedded ? new ProcessLeases(++tags) : null, members);
+  const servers = testbed.machines.slice(0, members);
+  for (const server of servers) {
+    // As in production, a watch that catches up gets many revisions in one response.
+    Object.assign(server.thresholds.member, { watchLimits: {} });
+    server.start();
+  }
+  const done = sleepUntil(3000).then(() => script({ now, sleep, sleepUntil, until, start, servers }));
   return virtual.run(done, 3_600_000);
 }
 
 /** What a script gets. Its times are true ones, in milliseconds. */
 export type Scene = Pick<VirtualScenario, "sleep" | "until"> & {
+  readonly servers: VirtualScenario["testbed"]["machines"];
   readonly now: () => number;
   readonly sleepUntil: (atMs: number) => Promise<void>;
   /** Starts a process with a client. */
@@ -88,13 +94,13 @@ export class ScriptedClient {
   private held: (() => void)[] | null = null;
   private isRefused = false;
 
-  constructor(virtual: VirtualScenario, name: string, leases: ProcessLeases | null) {
+  constructor(virtual: VirtualScenario, name: string, leases: ProcessLeases | null, members = 1) {
     this.virtual = virtual;
     this.process = virtual.testbed.startApplication(name);
     const seams = this.process.clientSeams({});
     const options: ClientOptions = {
       ...seams,
-      endpoints: virtual.testbed.machines.slice(0, 1).map(({ clientUrl }) => clientUrl),
+      endpoints: virtual.testbed.machines.slice(0, members).map(({ clientUrl }) => clientUrl),
       clock: { ...this.process.clock, wallNow: () => originMs + virtual.testbed.clock.now() + this.skewMs },
       dial: wrapDial(seams.dial, (connection) => this.wrap(connection)),
       coordination: { replica: name },

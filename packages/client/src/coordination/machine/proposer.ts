@@ -136,7 +136,7 @@ export class Proposer {
     outcomes: readonly MachineOutcome[],
   ): void {
     const { sent } = this;
-    if (proposer !== this.context.id || serial !== sent?.serial) return;
+    if (proposer !== this.replicas.proposer || serial !== sent?.serial) return;
     this.sent = null;
     for (const [at, outcome] of outcomes.entries()) sent.calls[at]?.settle(outcome);
   }
@@ -145,7 +145,7 @@ export class Proposer {
   noteLoad({ runner: { ledger } }: LocalState): void {
     const { sent } = this;
     if (sent === null) return;
-    const row = ledger.lastBatchOf(this.context.id);
+    const row = ledger.lastBatchOf(this.replicas.proposer);
     if (row?.check === sent.serial)
       this.noteBatch({ proposer: row.key, serial: row.check }, decodeOutcomes(row.outcome));
     else if (ledger.nowMs - sent.stampMs > outcomeLifetimeMs) {
@@ -261,7 +261,8 @@ export class Proposer {
 
   /** Resolves to the revision of the batch, or to null if this attempt has not written it. */
   private async write(state: LocalState, sent: SentBatch, stampMs: number): Promise<number | null> {
-    const { prefix, id: proposer, coordinator, serving } = this.context;
+    const { prefix, coordinator, serving } = this.context;
+    const { proposer } = this.replicas;
     const { storedHead, head, isFull } = state;
     const name = `${proposer}-${sent.serial}`;
     const key = prefix + epochPrefix(head.epoch) + name;

@@ -31,6 +31,8 @@ export class RunningReplicas {
   readonly mirror: Mirror;
   /** All that have a record, also those that have stopped, oldest first. */
   all: readonly RunningReplica[] = [];
+  /** Names this replica in the log. It has the revision of its first record, because processes can draw the same random numbers. */
+  proposer = "";
   /** Whether a replica is migrating the state. */
   isPaused = false;
   /** The lease of this replica's record; null while it has none. */
@@ -147,11 +149,12 @@ export class RunningReplicas {
         this.outdated = new AbortController();
         const record = this.record();
         this.writtenWallMs = record.wallMs;
-        await put(coordinator.caller, this.key, JSON.stringify(record), {
+        const { revision } = await put(coordinator.caller, this.key, JSON.stringify(record), {
           lease,
           repeatable: true,
           signal: lifetime,
         });
+        this.proposer ||= `${this.context.id}.${revision.toString(36)}`;
         [this.lease, this.error] = [lease, null];
         onWritten();
         this.context.notify();

@@ -20,7 +20,7 @@ import { onAbort } from "../../abort.ts";
 import { checkFunction, checkOptions, type Rules, rule } from "../../arguments.ts";
 import { withinText } from "../../calls/call-failure.ts";
 import { within } from "../../calls/within.ts";
-import { ClientError, toClientError } from "../../client-error.ts";
+import { ClientError, problemOf, toClientError } from "../../client-error.ts";
 import type { KeyValue } from "../../keys/key-value.ts";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "../coordinator.ts";
 import { explain } from "../errors.ts";
@@ -316,7 +316,18 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
     try {
       outcome = await this.proposer.propose({ name, id, bytes, timeoutMs, signal });
     } catch (cause) {
-      throw explain(cause, subject, { isWrite: true });
+      const error = explain(cause, subject);
+      if (error.outcome === "refused") throw error;
+      const remedy =
+        id === undefined
+          ? "it may have taken effect; to repeat a command safely, give it an id"
+          : "it may have taken effect; repeat it with the same id";
+      throw new ClientError(error.code, problemOf(error), {
+        outcome: "unknown",
+        isTransient: error.isTransient,
+        remedy,
+        cause,
+      });
     }
     if (outcome.kind === "returned") return outcome.value;
     if (outcome.kind === "threw")

@@ -14,7 +14,7 @@ import { batchesIn } from "./log-batches.ts";
 /** The files of some folders of a data directory. */
 type Copy = ReadonlyMap<string, ReadonlyMap<string, Uint8Array>>;
 
-const allFolders = ["log", "state", "registry"];
+export const allFolders = ["log", "state", "registry"];
 
 /** Rolls back a part or all of a member's data, once the others have its entries. No other fault can then excuse a loss. */
 export async function rollBack(session: OperatorSession, victim: ServerMachine): Promise<void> {
