@@ -6,7 +6,7 @@
  * | `checkpoint/ID/N` | a chunk of the state at the start of an epoch |
  * | `head` | a {@link MachineHead} as JSON |
  * | `log/EPOCH/PROPOSER-SERIAL` | a batch of commands. The order of the batches is that of their revisions |
- * | `running/pause` | leased: the name of the replica that is migrating the state. No batch is written while it exists |
+ * | `running/pause` | leased: the name of the replica that is migrating the state. Batches wait for its checkpoint or its end |
  * | `running/replica/ID` | leased: a {@link ReplicaRecord} as JSON |
  * | `tip` | `PROPOSER-SERIAL` of the latest batch. The key's `version` counts the batches |
  *

@@ -267,13 +267,12 @@ export class Proposer {
     const name = `${proposer}-${sent.serial}`;
     const key = prefix + epochPrefix(head.epoch) + name;
     const commands = sent.calls.map(({ bytes }) => bytes);
+    // A pause begins with an epoch, and no longer matters once that has a checkpoint.
+    const isNotPaused =
+      head.epoch > head.checkpoint.epoch ? [compare.missing(prefix + machineKeys.pause)] : [];
     sent.stampMs = Math.min(sent.stampMs, stampMs);
     const { succeeded, revision } = await beginTxn(coordinator.caller)
-      .if(
-        compare.value(storedHead.key).equals(storedHead.value),
-        compare.missing(key),
-        compare.missing(prefix + machineKeys.pause),
-      )
+      .if(compare.value(storedHead.key).equals(storedHead.value), compare.missing(key), ...isNotPaused)
       .do(
         op.put(key, encodeBatch({ proposer, serial: sent.serial, stampMs, isFull }, commands)),
         op.put(prefix + machineKeys.tip, name),
