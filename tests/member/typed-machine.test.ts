@@ -130,7 +130,7 @@ test(
       },
     });
     const deploy = await makeCluster(context, ["a", "b"]);
-    let [a, b] = await Promise.all([deploy("a", timed), deploy("b", timed)]);
+    const [a, firstB] = await Promise.all([deploy("a", timed), deploy("b", timed)]);
     // Only such entries and snapshots are readable by 0.6.0.
     assert.deepEqual(Object.keys(await a.propose("context")), ["index"]);
     const startMs = Date.now();
@@ -138,9 +138,9 @@ test(
     assert.ok(nowMs >= startMs && nowMs <= Date.now());
     assert.ok((await a.propose("context")).nowMs >= nowMs);
     assert.equal(await a.propose("add", 2, { id: "order" }), 3);
-    await b.read(() => undefined);
-    await b.member.snapshot();
-    b = await deploy("b", timed);
+    await firstB.read(() => undefined);
+    await firstB.member.snapshot();
+    const b = await deploy("b", timed);
     assert.equal(await b.propose("add", 2, { id: "order" }), 3);
     await assert.rejects(b.propose("add", 5, { id: "order" }), {
       code: "invalid",

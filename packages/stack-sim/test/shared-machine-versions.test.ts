@@ -10,7 +10,7 @@ const commands = {
   add: (state: { total: number }, amount: number) => (state.total += amount),
   negate: (state: { total: number }) => (state.total = -state.total),
 };
-const second = tally.upgrade({ migrate: ({ count }) => ({ total: count }), commands });
+const second = tally.upgrade({ migrate: ({ count }: { count: number }) => ({ total: count }), commands });
 
 test("shared machine: a version activates when the last old replica has left, and keeps state and IDs", () =>
   withClients(async ({ start, sleep }) => {
@@ -54,7 +54,8 @@ test("shared machine: a failed migration leaves the old version active, and is t
   withClients(async ({ start }) => {
     const errors: Error[] = [];
     const picky = tally.upgrade({
-      migrate: ({ count }) => (count === 0 ? assert.fail("nothing counted") : { total: count }),
+      migrate: ({ count }: { count: number }) =>
+        count === 0 ? assert.fail("nothing counted") : { total: count },
       commands,
     });
     const a = await start("a").client.machine("tally", picky, { onError: (error) => errors.push(error) });
