@@ -101,6 +101,14 @@ export function namesOfLog(names: readonly string[]): readonly string[] {
   );
 }
 
+/** Whether a member gives this name to a file beside its log. The directory may hold an application's files too. */
+export function isOwnName(name: string): boolean {
+  return (
+    /^(?:identity|state-[ab]|log-spare|joining|isolated|repairs|waits)(?:-draft)?$/.test(name) ||
+    /^(?:(?:log|snapshot|draft|incoming)-\d|(?:removed|outdated|copy|replaced|survivor)$)/.test(name)
+  );
+}
+
 const digits = 16;
 
 /** Name of a segment. */

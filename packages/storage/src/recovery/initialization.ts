@@ -16,7 +16,7 @@ import {
   type IdentityFile,
   logSeedOf,
 } from "../identity.ts";
-import { identityDraftName, identityName, namesOfLog } from "../layout.ts";
+import { identityDraftName, identityName, isOwnName, namesOfLog } from "../layout.ts";
 import { createFirstSegment, type SegmentSetOptions } from "../log/segment-set.ts";
 import { readSmallFile, StateFiles } from "../log/state-files.ts";
 import { removeIfThere } from "../snapshots/snapshot-file.ts";
@@ -57,7 +57,8 @@ export async function initializeDirectory(
       remedy: "Open the directory if it belongs to this member; otherwise choose an empty directory",
     });
   }
-  for (const name of names) if (name !== identityDraftName) await disk.remove(joinPath(directory, name));
+  for (const name of names.filter(isOwnName))
+    if (name !== identityDraftName) await disk.remove(joinPath(directory, name));
   // The draft marks the other files as unowned, so it stays until their removal is durable.
   if (isRest) await disk.syncDirectory(directory);
   const draftPath = joinPath(directory, identityDraftName);
@@ -111,7 +112,15 @@ export async function readIdentity(
 ): Promise<IdentityFile> {
   const path = joinPath(directory, identityName);
   if (!names.includes(identityName)) {
-    if (namesOfLog(names).length === 0 || names.includes(identityDraftName)) throw wiped(directory);
+    const others = namesOfLog(names);
+    if (others.length === 0 || names.includes(identityDraftName)) throw wiped(directory);
+    if (!others.some(isOwnName))
+      throw new StorageError("exists", {
+        file: directory,
+        what: `the directory has no log, but contains ${others.slice(0, 5).join(", ")}`,
+        remedy:
+          "Give a new member a directory of its own, and keep other files outside it. If this member ran before, check the path and its volume",
+      });
     throw corrupt(path, null, "the identity is missing, although there is other data");
   }
   return decodeIdentity(path, await readSmallFile(disk, path, identityBytesMax));
