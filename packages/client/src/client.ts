@@ -48,7 +48,7 @@ import type {
   RangeResult,
   ReadOptions,
 } from "./keys/operation.ts";
-import type { Bytes, Selection } from "./keys/selection.ts";
+import { type Bytes, type Selection, withOwnBytes } from "./keys/selection.ts";
 import { beginTxn, type Txn } from "./keys/txn.ts";
 import { type Lease, LeaseHub, type LeaseOptions, revokeLease } from "./leases/lease.ts";
 import {
@@ -188,7 +188,7 @@ export class Client implements AsyncDisposable {
 
   /** Yields keys one by one, fetched in pages at a single revision. Only one page is held in memory. */
   iterate(selection: Selection, options: IterateOptions = {}): AsyncGenerator<KeyValue, void, undefined> {
-    return iterate(this.caller, selection, options);
+    return iterate(this.caller, withOwnBytes(selection), options);
   }
 
   /** Writes a key. */
@@ -217,7 +217,7 @@ export class Client implements AsyncDisposable {
    */
   watch(options: WatchOptions): Watch {
     checkWatchOptions(options);
-    return new Watch(this.watches, options);
+    return new Watch(this.watches, withOwnBytes(options));
   }
 
   /**
@@ -230,7 +230,7 @@ export class Client implements AsyncDisposable {
     options: WatchResponsesOptions = {},
   ): AsyncGenerator<WatchResponse, void, undefined> {
     checkOptions("watchResponses", options, { signal: rule.signal, onInterrupted: rule.function });
-    return watchResponses(this.caller, this.watches, request, options);
+    return watchResponses(this.caller, this.watches, withOwnBytes(request), options);
   }
 
   /**
@@ -291,7 +291,7 @@ export class Client implements AsyncDisposable {
 
   /** Joins a leader election and resolves when elected. Observers see `value` as the leader's value. */
   campaign(name: Bytes, value: Bytes, options: CampaignOptions = {}): Promise<Leadership> {
-    return campaign(this.deps, name, value, options);
+    return campaign(this.deps, withOwnBytes(name), withOwnBytes(value), options);
   }
 
   /** Reads the leader's key and value. Resolves to null if there is no leader. */
@@ -301,7 +301,7 @@ export class Client implements AsyncDisposable {
 
   /** Yields the current leader, and then each change of the leader. The value is null while there is no leader. */
   observe(name: Bytes, options: ObserveOptions = {}): AsyncGenerator<KeyValue | null, void, undefined> {
-    return observe(this.deps, name, options);
+    return observe(this.deps, withOwnBytes(name), options);
   }
 
   /**

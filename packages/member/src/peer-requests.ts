@@ -128,7 +128,7 @@ function decodeError(reader: ByteReader): MemberError {
 
 /** Encodes the response to an application request, or its error. */
 export function encodeReply(answer: Uint8Array | MemberError): Uint8Array {
-  if (answer instanceof Uint8Array)
+  if (ArrayBuffer.isView(answer))
     return new ByteWriter({ capacityBytes: answer.length + 1 }).varint(0).raw(answer).copy();
   return encodeError(answer);
 }

@@ -2,6 +2,7 @@
  * Key selections, in the caller's form and in the wire format.
  */
 
+import { isUint8Array } from "node:util/types";
 import { encodeText, prefixEnd as endOfPrefix, noBytes } from "@quorate/bytes";
 import { checkBytes, checkOptions } from "../arguments.ts";
 import { ClientError } from "../client-error.ts";
@@ -29,11 +30,21 @@ export type WireRange = { readonly key: Uint8Array; readonly rangeEnd: Uint8Arra
 /** The smallest key. As a range end it means no upper bound. */
 export const zeroByte: Uint8Array = new Uint8Array(1);
 
-/** Text as UTF-8; bytes as they are. Throws ClientError `invalid` for anything else, with `name` in its message. */
+/** Text as UTF-8; bytes as a copy, so that the caller may reuse them. Throws ClientError `invalid` for anything else, with `name` in its message. */
 export function toBytes(bytes: Bytes, name = "a key or value"): Uint8Array {
   if (typeof bytes === "string") return encodeText(bytes);
   checkBytes(name, bytes);
-  return bytes instanceof Uint8Array ? bytes : new Uint8Array(bytes);
+  return new Uint8Array(bytes);
+}
+
+/** For a call that reads its arguments later: the same selection or options, with copies of their bytes. */
+export function withOwnBytes<Given>(given: Given): Given {
+  if (isUint8Array(given)) return new Uint8Array(given) as Given;
+  if (typeof given !== "object" || given === null) return given;
+  const copies = Object.entries(given).flatMap(([name, value]) =>
+    isUint8Array(value) ? [[name, new Uint8Array(value)] as const] : [],
+  );
+  return copies.length === 0 || Array.isArray(given) ? given : { ...given, ...Object.fromEntries(copies) };
 }
 
 /** Converts a selection to the wire format. A bare key selects that key. */

@@ -22,7 +22,7 @@ import {
 } from "../calls/caller.ts";
 import { ClientError } from "../client-error.ts";
 import { expect, type Operation, op, type Results, revisionOf } from "./operation.ts";
-import { type Bytes, keyId, type Selection, toBytes, toWireRange } from "./selection.ts";
+import { type Bytes, keyId, type Selection, toBytes, toWireRange, withOwnBytes } from "./selection.ts";
 
 type Operations = readonly Operation<unknown>[];
 
@@ -159,10 +159,11 @@ export type Comparison<Operand> = {
 type Union<Operand> = (operand: Operand) => NonNullable<Compare["targetUnion"]>;
 
 function comparison<Operand>(
-  selection: Bytes | Selection,
+  given: Bytes | Selection,
   target: CompareTarget,
   union: Union<Operand>,
 ): Comparison<Operand> {
+  const selection = withOwnBytes(given);
   const make =
     (result: CompareResult) =>
     (operand: Operand): Compare =>

@@ -7,6 +7,7 @@ import { FormatError } from "@quorate/bytes/record-reader";
 import { definiteError, indeterminateError, MemberError } from "@quorate/foundation/member-error";
 import type { NodeId } from "@quorate/raft";
 import { TransportError } from "@quorate/transport";
+import { copyBytes, isBytes } from "../given-bytes.ts";
 import type { Engine } from "../loop/engine.ts";
 import { decodeReply, encodeReply, requestKind } from "../peer-requests.ts";
 
@@ -44,20 +45,22 @@ export class ApplicationRequests {
     if (this.handler === null) {
       throw definiteError("refused", `member ${this.engine.id} has no handler for application requests yet`);
     }
-    return this.handler(peer, bytes);
+    const response = await this.handler(peer, bytes);
+    if (isBytes(response)) return response;
+    throw indeterminateError("failed", "the response of the handler in onRequest must be a Uint8Array");
   }
 
   /** Sends a request to a peer, or to this member's own handler. @throws MemberError */
   async ask(peer: NodeId, bytes: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     this.engine.checkRunning();
     const { id, transport, replica, node, rest } = this.engine;
-    if (peer === id) return this.inTime(this.handle(peer, bytes), timeoutMs);
+    // The caller may reuse its buffer immediately, but the links or the handler read it later.
+    const own = copyBytes("the request", bytes);
+    if (peer === id) return new Uint8Array(await this.inTime(this.handle(peer, own), timeoutMs));
     if (replica.roster.get(peer) === undefined)
       throw definiteError("member-not-found", `there is no member ${peer}`);
     let answer: Uint8Array | MemberError;
     try {
-      // The caller may reuse its buffer immediately, but the links read it until it is sent.
-      const own = bytes.slice();
       const response = transport.request(peer, requestKind.application, own, { timeoutMs });
       answer = decodeReply(await (peer === node.lead ? rest.follow(response) : response));
     } catch (error) {

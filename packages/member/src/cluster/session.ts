@@ -4,6 +4,7 @@
 
 import { pause } from "@quorate/foundation";
 import { indeterminateError, MemberError } from "@quorate/foundation/member-error";
+import { copyBytes } from "../given-bytes.ts";
 import type { Engine } from "../loop/engine.ts";
 
 const retryable: ReadonlySet<string> = new Set([
@@ -36,7 +37,8 @@ export class Session<Result> {
    * command returns the result of its first execution.
    * @throws MemberError `timeout` (indeterminate), `session-expired`, …
    */
-  propose(payload: Uint8Array, options: { readonly timeoutMs?: number } = {}): Promise<Result> {
+  async propose(command: Uint8Array, options: { readonly timeoutMs?: number } = {}): Promise<Result> {
+    const payload = copyBytes("the command", command);
     const run = this.tail.then(() => this.insist(payload, options.timeoutMs ?? this.timeoutMs));
     this.tail = run.catch(() => undefined);
     return run;

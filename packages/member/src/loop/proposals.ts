@@ -13,6 +13,7 @@ import { errorMessage, RisingMap } from "@quorate/foundation";
 import { definiteError, indeterminateError, MemberError } from "@quorate/foundation/member-error";
 import { type ConfChangeV2, type NodeId, none, Role } from "@quorate/raft";
 import { TransportError } from "@quorate/transport";
+import { checkBytes } from "../given-bytes.ts";
 import { decodePlacement, encodeProposals, type Placement, requestKind } from "../peer-requests.ts";
 import { type EnvelopeBody, encodeEnvelope, type Origin } from "../replica/envelope.ts";
 import type { Applied } from "../replica/replica.ts";
@@ -89,7 +90,7 @@ export class Proposals {
     const serial = this.nextSerial++;
     // One promise for each proposal: an exception in here rejects it.
     return new Promise((resolve, reject) => {
-      const data = encodeEnvelope(this.origin(serial), body);
+      const data = this.encode(serial, body);
       this.admit(body, data.length);
       this.wait(
         serial,
@@ -110,7 +111,7 @@ export class Proposals {
   submitInTerm(body: EnvelopeBody, term: number, timeoutMs?: number): Promise<Proposed> {
     const serial = this.nextSerial++;
     return new Promise((resolve, reject) => {
-      const data = encodeEnvelope(this.origin(serial), body);
+      const data = this.encode(serial, body);
       this.admit(body, data.length, decisionsMax);
       const { node } = this.loop;
       if (node.role !== Role.leader || node.term !== term) {
@@ -146,6 +147,11 @@ export class Proposals {
   takeRemote(batch: RemoteBatch): void {
     this.remote.push(batch);
     this.loop.wake();
+  }
+
+  private encode(serial: number, body: EnvelopeBody): Uint8Array {
+    if (body.kind === "command") checkBytes("the command", body.payload);
+    return encodeEnvelope(this.origin(serial), body);
   }
 
   private origin(serial: number): Origin {
