@@ -5,10 +5,10 @@
  * same entries give the same replica on every member.
  */
 
-import { ByteWriter, encodeText } from "@quorate/bytes";
+import { ByteWriter, encodeText, equalBytes } from "@quorate/bytes";
 import { ByteReader, decodeText } from "@quorate/bytes/record-reader";
 import { errorMessage } from "@quorate/foundation";
-import { definiteError, type MemberError } from "@quorate/foundation/member-error";
+import { definiteError, indeterminateError, type MemberError } from "@quorate/foundation/member-error";
 import type {
   Command,
   DurableState,
@@ -20,6 +20,7 @@ import type {
   StateMachine,
 } from "@quorate/machine";
 import { type ConfState, type Entry, EntryType, emptyConfState, type NodeId } from "@quorate/raft";
+import { copyBytes } from "../given-bytes.ts";
 import { decodeEnvelope, type Envelope, type Origin } from "./envelope.ts";
 import { concatenate, encodeHead, type Head, ReplicaWriter, readerOf, sidecarNames } from "./replica-head.ts";
 import { Roster } from "./roster.ts";
@@ -58,6 +59,9 @@ type SessionCommandEnvelope = Extract<Envelope, { kind: "session-command" }>;
 
 /** A line of the results while its command waits for the machine. */
 type Line = Applied & { result: unknown };
+
+/** What a session stores in place of a result that its codec rejects. */
+const unstoredResult = encodeText("\0quorate: no result");
 
 /** The replicated state of one member: the machine, the sessions and the roster. */
 export class Replica<Result> {
@@ -288,10 +292,9 @@ export class Replica<Result> {
     if (verdict.kind === "execute") {
       this.takeCommand(entry, envelope, results);
       if (!this.flush(results)) return false;
-      const { result } = results[results.length - 1] as Line;
-      this.sessions.record(session, number, this.codec.encode(result as Result));
+      this.sessions.record(session, number, this.encodeResult(results[results.length - 1] as Line));
     } else if (verdict.kind === "repeat") {
-      results.push(lineOf(entry, origin, this.codec.decode(verdict.result), null));
+      results.push(this.repeatResult(entry, origin, verdict.result));
     } else if (verdict.kind === "old") {
       const text = `command ${number} of session ${session} was executed before a later one; its result is not kept any more`;
       results.push(lineOf(entry, origin, undefined, definiteError("session-order", text)));
@@ -300,6 +303,26 @@ export class Replica<Result> {
     }
     this.sessions.use(session);
     return true;
+  }
+
+  /** The command has taken effect, so a failure here must not stop the member, which would fail again in every replay. */
+  private encodeResult({ result, error }: Line): Uint8Array {
+    try {
+      return error === null ? copyBytes("a result", this.codec.encode(result as Result)) : unstoredResult;
+    } catch {
+      return unstoredResult;
+    }
+  }
+
+  private repeatResult(entry: Entry, origin: Origin, stored: Uint8Array): Line {
+    let cause: unknown;
+    try {
+      if (!equalBytes(stored, unstoredResult)) return lineOf(entry, origin, this.codec.decode(stored), null);
+    } catch (error) {
+      cause = error;
+    }
+    const text = `the command has taken effect, but its session could not store the result for a retry; return bytes or JSON data, or give the state machine a codec as results`;
+    return lineOf(entry, origin, undefined, indeterminateError("invalid", text, { cause }));
   }
 
   /**
