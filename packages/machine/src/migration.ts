@@ -6,6 +6,7 @@
  */
 
 import { crc32, crc32c } from "@quorate/bytes";
+import { insideCommand } from "./command-scope.ts";
 import { classOf, type MachineVersion, versionsOf } from "./define-machine.ts";
 import { StateDecoder, StateEncoder, type VersionedState } from "./machine-format.ts";
 
@@ -69,7 +70,7 @@ export class Migration {
   step(): Migrated | null {
     if (this.failure !== null) throw this.failure.error;
     try {
-      this.migrated ??= this.steps.next().value ?? null;
+      this.migrated ??= insideCommand(() => this.steps.next()).value ?? null;
     } catch (error) {
       this.failure = { error };
       this.source.close();
@@ -98,6 +99,8 @@ export class Migration {
 
   private *call(migrate: Migrate, value: object): Steps<object> {
     let result = migrate(value as never);
+    // The copy rejects a promise. Its own failure must not end the process.
+    if (result instanceof Promise) result.catch(() => undefined);
     if (classOf(result) === "Generator") result = yield* this.resume(result as Generator);
     if (typeof result !== "object" || result === null)
       throw new TypeError(`migrate must return the new state as an object, not ${String(result)}`);

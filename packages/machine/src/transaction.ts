@@ -7,6 +7,7 @@
  */
 
 import type { Changes } from "./growth.ts";
+import { insideCommand } from "./command-scope.ts";
 import { type BeforeChange, getEntry, keysOf, setEntry, UndoLog } from "./undo-log.ts";
 import {
   copyValue,
@@ -28,7 +29,7 @@ export function runCommand<Result>(
 ): Result {
   const transaction = new Transaction(beforeChange);
   try {
-    const result = transaction.run(state, command);
+    const result = insideCommand(() => transaction.run(state, command));
     transaction.commit();
     check?.(transaction.changes());
     return result;

@@ -7,6 +7,7 @@ import { definiteError, indeterminateError } from "@quorate/foundation/member-er
 import { type ConfState, type CoreView, EntryType, type NodeId, none, Role, roleName } from "@quorate/raft";
 import type { Handover } from "./autopilot/handover.ts";
 import type { ApplicationHandler } from "./cluster/application-requests.ts";
+import { CommandCalls } from "./cluster/command-calls.ts";
 import { type Leadership, runWhileLeader } from "./cluster/leadership.ts";
 import {
   awaitsFormerVote,
@@ -114,6 +115,10 @@ export class Member<Result> {
   /** What {@link ready} waits for, which the owner may extend. Throws MemberError if it takes longer than the timeout. @internal */
   confirmReady = (timeoutMs: number): Promise<unknown> =>
     this.engine.read(() => undefined, "linearizable", timeoutMs);
+  /** @internal */
+  readonly calls = new CommandCalls();
+  /** Whether {@link stop} waits for commands in flight. A server drains its clients itself. @internal */
+  finishesCommands = false;
   private readonly deps: MemberDeps;
   private readonly engine: Engine;
   private stopping: Promise<void> | null = null;
@@ -146,7 +151,7 @@ export class Member<Result> {
    * @throws MemberError, whose `definite` field shows whether the command is safe to retry.
    */
   propose(command: Uint8Array, options: CallOptions = {}): Promise<Result> {
-    return this.proposeFor(undefined, command, options);
+    return this.calls.run(() => this.proposeFor(undefined, command, options));
   }
 
   /** Like {@link propose}. This member's state machine gets `recipient` with the command. @internal */
@@ -172,11 +177,12 @@ export class Member<Result> {
    * Proposes a command that only the leader of `term` may propose. Fails with a definite error if this member is not
    * that leader; the command is never forwarded.
    */
-  async proposeInTerm(command: Uint8Array, term: number, options: CallOptions = {}): Promise<Result> {
+  proposeInTerm(command: Uint8Array, term: number, options: CallOptions = {}): Promise<Result> {
     const call = (): Promise<{ result: unknown }> =>
       this.engine.proposals.submitInTerm({ kind: "command", payload: command }, term, options.timeoutMs);
-    const { result } = await untilAborted(this.fenced(call), options.signal);
-    return result as Result;
+    return this.calls.run(
+      async () => (await untilAborted(this.fenced(call), options.signal)).result as Result,
+    );
   }
 
   /** Proposes a command that readiness depends on, and which so cannot wait for the fence. With a term, as {@link proposeInTerm}. @internal */
@@ -264,7 +270,7 @@ export class Member<Result> {
       () => this.engine.proposals.submit({ kind: "open-session" }, timeoutMs),
       options.signal,
     );
-    return new Session(this.engine, result as number, timeoutMs);
+    return new Session(this.engine, this.calls, result as number, timeoutMs);
   }
 
   // --- views
@@ -603,8 +609,9 @@ export class Member<Result> {
   }
 
   /**
-   * Stops the member. A leader first transfers leadership if it can do so immediately, and a voter gives its vote to a standby. Safe
-   * to call twice. If the state machine has a disk of its own, close that disk afterwards.
+   * Stops the member. It rejects new commands, and waits up to `requestTimeoutMs` for those in flight. Then a leader transfers leadership
+   * if it can do so immediately, and a voter gives its vote to a standby. Safe to call twice. If the state machine has a disk of its
+   * own, close that disk afterwards.
    */
   stop(): Promise<void> {
     this.stopping ??= this.stopOnce();
@@ -656,7 +663,13 @@ export class Member<Result> {
     return this.deps.server.management.describeOutage();
   }
 
+  /** The first step of {@link stop}. @internal */
+  finishCommands(): Promise<void> {
+    return this.calls.finish(this.engine.clock, this.limits.requestTimeoutMs);
+  }
+
   private async stopOnce(): Promise<void> {
+    if (this.finishesCommands) await this.finishCommands();
     const { handover } = this.deps.server.management;
     await handover?.complete();
     const hasLeft = (await handover?.leave()) === true;

@@ -124,6 +124,7 @@ async function startStateMachine<Result>(
     state,
     open: assembleMember<Result>,
   });
+  member.finishesCommands = true;
   if (settings.exitOnFailure ?? true) exitWith(member);
   await recordChosenPort(member);
   return member;

@@ -6,6 +6,7 @@ import { pause } from "@quorate/foundation";
 import { indeterminateError, MemberError } from "@quorate/foundation/member-error";
 import { copyBytes } from "../given-bytes.ts";
 import type { Engine } from "../loop/engine.ts";
+import type { CommandCalls } from "./command-calls.ts";
 
 const retryable: ReadonlySet<string> = new Set([
   "no-leader",
@@ -22,11 +23,14 @@ export class Session<Result> {
   /** The session's id: the log index at which it was opened. */
   readonly id: number;
   private readonly engine: Engine;
+  private readonly calls: CommandCalls;
   private readonly timeoutMs: number;
   private number = 0;
   private tail: Promise<unknown> = Promise.resolve();
 
-  constructor(engine: Engine, id: number, timeoutMs: number) {
+  /** Use `Member.openSession`. @internal */
+  constructor(engine: Engine, calls: CommandCalls, id: number, timeoutMs: number) {
+    this.calls = calls;
     this.engine = engine;
     this.id = id;
     this.timeoutMs = timeoutMs;
@@ -37,8 +41,12 @@ export class Session<Result> {
    * command returns the result of its first execution.
    * @throws MemberError `timeout` (indeterminate), `session-expired`, …
    */
-  async propose(command: Uint8Array, options: { readonly timeoutMs?: number } = {}): Promise<Result> {
-    const payload = copyBytes("the command", command);
+  propose(command: Uint8Array, options: { readonly timeoutMs?: number } = {}): Promise<Result> {
+    return this.calls.run(async () => this.enqueue(copyBytes("the command", command), options));
+  }
+
+  /** Like {@link propose}, for a call that is admitted already, and bytes that do not change. @internal */
+  enqueue(payload: Uint8Array, options: { readonly timeoutMs?: number }): Promise<Result> {
     const run = this.tail.then(() => this.insist(payload, options.timeoutMs ?? this.timeoutMs));
     this.tail = run.catch(() => undefined);
     return run;

@@ -94,7 +94,9 @@ export class MachineMember<State, Commands> {
     name: Name,
     ...[input, options = {}]: ProposeArguments<Commands[Name]>
   ): Promise<CommandResult<Commands[Name]>> {
-    return this.send(name, input, options, (entry, left) => this.typed.propose(entry, left));
+    return this.typed.calls.run(() =>
+      this.send(name, input, options, (entry, left) => this.typed.proposeFor(undefined, entry, left)),
+    );
   }
 
   /**
@@ -116,7 +118,9 @@ export class MachineMember<State, Commands> {
     const session = await this.typed.openSession(options);
     return {
       propose: (name, ...[input, callOptions = {}]) =>
-        this.send(name, input, callOptions, (entry, left) => session.propose(entry, left)),
+        this.typed.calls.run(() =>
+          this.send(name, input, callOptions, (entry, left) => session.enqueue(entry, left)),
+        ),
       close: () => session.close(),
       // A session that cannot be closed is evicted later.
       [Symbol.asyncDispose]: () => session.close().catch(() => undefined),
@@ -148,6 +152,7 @@ export class MachineMember<State, Commands> {
 
   /** Stops the member; see `Member.stop`. Safe to call twice. */
   async stop(): Promise<void> {
+    await this.member.finishCommands();
     // Without the snapshot, the next start replays the switch.
     if (this.member.isRunning) await this.versionSwitch.saveSwitch().catch(() => undefined);
     const stopped = this.member.stop();

@@ -1,0 +1,37 @@
+/**
+ * Knows whether a machine's code is running. Every member runs that code, and again in each replay, so a proposal from it would
+ * take effect many times.
+ */
+
+import { definiteError } from "@quorate/foundation/member-error";
+
+let depth = 0;
+let hasWarned = false;
+
+/** Runs the synchronous code of a command or a migration. */
+export function insideCommand<Result>(work: () => Result): Result {
+  depth++;
+  try {
+    return work();
+  } finally {
+    depth--;
+  }
+}
+
+/**
+ * What `propose` must return if a command has called it; otherwise null. Return it as it is, and not from an async function: a command
+ * cannot await it, and an unhandled rejection would end the process at every replay. Throwing would make the command's outcome depend on
+ * whether this process could make the call at all.
+ */
+export function rejectionInsideCommand(): Promise<never> | null {
+  if (depth === 0) return null;
+  const error = definiteError(
+    "invalid",
+    "propose was called inside a command, where every member and every replay would repeat it; change the state in the same command, or propose after it has resolved",
+  );
+  if (!hasWarned) globalThis.process?.emitWarning(error.message, { code: "QUORATE_PROPOSE_IN_COMMAND" });
+  hasWarned = true;
+  const rejection = Promise.reject(error);
+  rejection.catch(() => undefined);
+  return rejection;
+}
