@@ -81,7 +81,8 @@ export type PacedWriter = SnapshotWriter & {
  * An in-memory machine is empty when the member starts, and is rebuilt from the latest snapshot and the commands after
  * it. Query it through `member.read`, which waits until it is current.
  *
- * All methods are synchronous and must be fast, because they run inside the member's loop.
+ * All methods are synchronous and must be fast, because they run inside the member's loop. A method that returns a promise counts as
+ * one that throws.
  */
 export type StateMachine<Result = unknown> = {
   /** Applies commands in order; returns one result for each. */

@@ -37,6 +37,7 @@ import { type NodeSettings, nodeSettingNames, type StartSettings, type TlsFiles 
 import { memberLimitsDefault } from "./options.ts";
 import { checkPeerCredentials, linkSecurityOf } from "./peer-credentials.ts";
 import { placeOfState } from "./repair/repairable-state.ts";
+import { checkedMachine } from "./replica/checked-machine.ts";
 import { makeLifeCycle, Start, type StartPlan } from "./start.ts";
 import { withStartSignal } from "./start-signal.ts";
 import { ownId, readIntactIdentity, readMemberIdentity, readMemberIdentityOn } from "./stored-identity.ts";
@@ -92,7 +93,11 @@ export async function startMember(
   const host = makeNodeHost();
   if ("machine" in settings === "stateMachine" in settings)
     throw definiteError("invalid", "give either machine, from defineMachine(), or stateMachine");
-  if ("stateMachine" in settings) return startStateMachine(host, settings);
+  if ("stateMachine" in settings) {
+    if (isMachine(settings.stateMachine))
+      throw definiteError("invalid", "pass the result of defineMachine() as machine, not as stateMachine");
+    return startStateMachine(host, { ...settings, stateMachine: checkedMachine(settings.stateMachine) });
+  }
   const { machine, ...rest } = settings;
   // Servers load this file too, and have no use for typed machines.
   const { MachineRunner } = await import("@quorate/machine");
@@ -110,8 +115,6 @@ async function startStateMachine<Result>(
   host: Host,
   settings: StartSettings<Result>,
 ): Promise<Member<Result>> {
-  if (isMachine(settings.stateMachine))
-    throw definiteError("invalid", "pass the result of defineMachine() as machine, not as stateMachine");
   warnOfUnknownOptions<StartSettings<Result>>("startMember", settings, {
     ...nodeSettingNames,
     stateMachine: true,

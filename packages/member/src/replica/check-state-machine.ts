@@ -3,6 +3,7 @@
  */
 
 import type { Command, SnapshotReader, StateMachine } from "@quorate/machine";
+import { checkedMachine } from "./checked-machine.ts";
 
 /** The result of `checkStateMachine`. */
 export type StateMachineReport = { readonly ok: boolean; readonly problems: readonly string[] };
@@ -10,15 +11,16 @@ export type StateMachineReport = { readonly ok: boolean; readonly problems: read
 /**
  * Runs a sample of commands through several copies of a machine, and compares digests and results: one command at a
  * time, all at once, and with a snapshot and restore in the middle. Finds reading of clocks and random numbers,
- * dependence on how commands are grouped, and state that a snapshot forgets. `makeMachine` must return a fresh machine
+ * dependence on how commands are grouped, and state that a snapshot forgets. `create` must return a fresh machine
  * with `digest`.
  *
  * It cannot prove determinism: a difference that shows only on another machine or another day is not found.
  */
 export function checkStateMachine(
-  makeMachine: () => StateMachine,
+  create: () => StateMachine,
   sample: readonly Uint8Array[],
 ): StateMachineReport {
+  const makeMachine = (): StateMachine => checkedMachine(create());
   const problems: string[] = [];
   const commands = sample.map((data, position): Command => ({ index: position + 1, term: 1, data }));
   const reference = runOneByOne(makeMachine(), commands, problems);

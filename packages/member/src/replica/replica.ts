@@ -21,6 +21,7 @@ import type {
 } from "@quorate/machine";
 import { type ConfState, type Entry, EntryType, emptyConfState, type NodeId } from "@quorate/raft";
 import { copyBytes } from "../given-bytes.ts";
+import { errorOfResult } from "./checked-machine.ts";
 import { decodeEnvelope, type Envelope, type Origin } from "./envelope.ts";
 import { concatenate, encodeHead, type Head, ReplicaWriter, readerOf, sidecarNames } from "./replica-head.ts";
 import { Roster } from "./roster.ts";
@@ -58,7 +59,7 @@ type CommandEnvelope = Extract<Envelope, { kind: "command" | "session-command" }
 type SessionCommandEnvelope = Extract<Envelope, { kind: "session-command" }>;
 
 /** A line of the results while its command waits for the machine. */
-type Line = Applied & { result: unknown };
+type Line = Applied & { result: unknown; error: MemberError | null };
 
 /** What a session stores in place of a result that its codec rejects. */
 const unstoredResult = encodeText("\0quorate: no result");
@@ -351,8 +352,11 @@ export class Replica<Result> {
       );
     }
     const first = results.length - commands.length;
-    for (let position = 0; position < answers.length; position++)
-      (results[first + position] as Line).result = answers[position];
+    for (let position = 0; position < answers.length; position++) {
+      const line = results[first + position] as Line;
+      line.result = answers[position];
+      line.error = errorOfResult(line.result);
+    }
     results.length = first + answers.length;
     return answers.length === commands.length;
   }
