@@ -2,6 +2,7 @@
  * The entry point `@quorate/member/node`: members on Node, with real disks, sockets and time.
  */
 
+import { isCausedBy } from "@quorate/foundation";
 import { definiteError } from "@quorate/foundation/member-error";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import type { StateMachine } from "@quorate/machine";
@@ -38,6 +39,7 @@ import { memberLimitsDefault } from "./options.ts";
 import { checkPeerCredentials, linkSecurityOf } from "./peer-credentials.ts";
 import { placeOfState } from "./repair/repairable-state.ts";
 import { checkedMachine } from "./replica/checked-machine.ts";
+import { withRescueLogs } from "./rescue-logs.ts";
 import { makeLifeCycle, Start, type StartPlan } from "./start.ts";
 import { withStartSignal } from "./start-signal.ts";
 import { ownId, readIntactIdentity, readMemberIdentity, readMemberIdentityOn } from "./stored-identity.ts";
@@ -403,12 +405,14 @@ export type RescueSettings<Result> = {
   readonly newToken: string;
   /** The survivor's data directory, which is not modified. */
   readonly dataDir: string;
-  /** The new member's data directory; must not exist. */
+  /** The new member's data directory; must not exist, or be empty. A rescue that fails leaves it empty. */
   readonly newDataDir: string;
   /** The new member's peer address. */
   readonly address: string;
-  /** A fresh state machine of the kind that the cluster runs. */
+  /** A fresh state machine of the kind that the cluster runs. A durable one is opened on a copy of the survivor's state. */
   readonly stateMachine: StateMachine<Result>;
+  /** Confirms that a durable machine's files are a copy, which the rescue changes and the new member then uses. Default false. */
+  readonly isStateCopy?: boolean;
   readonly sessionsMax?: number;
 };
 
@@ -426,32 +430,24 @@ export async function rescueMember<Result>(settings: RescueSettings<Result>): Pr
       "the new cluster needs another token: with the old one, former members could reconnect with conflicting data",
     );
   }
+  if ((stateMachine.durable?.appliedIndex ?? 0) > 0 && settings.isStateCopy !== true)
+    throw definiteError("refused", `a rescue would change this state machine's files; ${copyRemedy}`);
   const disk = new NodeDisk();
   const former = clusterIdOf(token);
-  const source = await LogStore.open(disk, dataDir, {
-    identity: {
-      clusterId: former,
-      memberId: (await readMemberIdentity(dataDir))?.memberId ?? memberIdOf(token, name),
-    },
+  const memberId = (await readMemberIdentity(dataDir))?.memberId ?? memberIdOf(token, name);
+  const identity = { clusterId: clusterIdOf(newToken), memberId: memberIdOf(newToken, name) };
+  const self = { id: identity.memberId, name, addresses: [address] };
+  const { sessionsMax = memberLimitsDefault.sessionsMax } = settings;
+  const beginning = { birth: randomIncarnation(nodeRandom), former };
+  return withRescueLogs(disk, settings, { clusterId: former, memberId }, identity, (source, target) =>
+    rescue(source, target, checkedMachine(stateMachine), self, sessionsMax, beginning),
+  ).catch((error: unknown) => {
+    // The remedy for a member that starts would discard what may be the last copy.
+    if (!isCausedBy(error, "state-lost")) throw error;
+    const problem = "the log does not have all of the state, and the state machine does not have the rest";
+    throw definiteError("refused", `${problem}; ${copyRemedy}`);
   });
-  try {
-    const identity = { clusterId: clusterIdOf(newToken), memberId: memberIdOf(newToken, name) };
-    await LogStore.initialize(disk, newDataDir, { identity });
-    const target = await LogStore.open(disk, newDataDir, { identity });
-    try {
-      const self = { id: identity.memberId, name, addresses: [address] };
-      return await rescue(
-        source,
-        target,
-        stateMachine,
-        self,
-        settings.sessionsMax ?? memberLimitsDefault.sessionsMax,
-        { birth: randomIncarnation(nodeRandom), former },
-      );
-    } finally {
-      await target.close();
-    }
-  } finally {
-    await source.close();
-  }
 }
+
+const copyRemedy =
+  "copy the stopped survivor's state, open the state machine on that copy, and set isStateCopy: true";

@@ -37,6 +37,7 @@ export { openScratchFile } from "./disk/scratch-file.ts";
 export { shortenFile } from "./disk/shorten-file.ts";
 export type { RecoveryWarning, StorageEvent } from "./event.ts";
 export type { Identity } from "./identity.ts";
+export { isOwnName } from "./layout.ts";
 export type { LogStart } from "./log/batch-format.ts";
 export { LogStore, type LogStoreOptions } from "./log-store.ts";
 export { readIdentity } from "./recovery/initialization.ts";
