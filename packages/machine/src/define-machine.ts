@@ -53,6 +53,7 @@ type SameSignatures<Before, After> = [ChangedSignatures<Before, After>] extends 
 
 /** One version of a machine's code, without its types. */
 export type MachineVersion = {
+  readonly name?: string | undefined;
   readonly version: number;
   readonly commands: object;
   /** Where this version's state comes from: the initial state, or the previous version and the migration from it. */
@@ -87,6 +88,11 @@ export type Machine<State, Commands> = MachineVersion & {
 
 /** The argument of {@link defineMachine}. */
 export type MachineSpec<State, Commands> = {
+  /**
+   * Up to 50 letters, digits, dots, hyphens and underscores. Members of `startMember` reject peers and data of another name. A rolling
+   * deploy can add or remove a name, but not change it. Without one, they reject only a machine whose `initial` shares no property.
+   */
+  readonly name?: string;
   /** The state of a new cluster, at most 64 KiB when encoded. It is copied, and ignored once the cluster has applied a command. */
   readonly initial: State;
   readonly commands: Commands;
@@ -115,25 +121,30 @@ const versionMax = 1_000_000;
 export function defineMachine<State extends object, Commands extends MachineCommands<State>>(
   spec: MachineSpec<State, Commands>,
 ): Machine<State, Commands> {
-  checkNames("defineMachine", spec, ["initial", "commands", "version"]);
-  const { initial, commands, version = 1 } = spec;
+  checkNames("defineMachine", spec, ["name", "initial", "commands", "version"]);
+  const { name, initial, commands, version = 1 } = spec;
+  require(name === undefined ||
+    (typeof name === "string" &&
+      /^[\w.-]{1,50}$/.test(name)), "name must have 1 to 50 letters, digits, dots, hyphens or underscores");
   require(typeof initial === "object" &&
     initial !== null, "initial must be an object that commands can change, such as { count: 0 }");
   require(Number.isInteger(version) &&
     version >= 1 &&
     version <= versionMax, `version must be a whole number from 1 to ${versionMax}, not ${String(version)}`);
-  return makeMachine(version, commands, { initial });
+  return makeMachine(version, commands, { initial }, name);
 }
 
 function makeMachine<State, Commands extends MachineCommands<never>>(
   version: number,
   commands: Commands,
   origin: MachineVersion["origin"],
+  machineName: string | undefined,
 ): Machine<State, Commands> {
   require(typeof commands === "object" &&
     commands !== null, "commands must be an object of functions, such as { add(state, amount) { … } }");
   for (const [name, command] of Object.entries(commands)) checkFunction(`the command ${name}`, command);
   const machine: Machine<State, Commands> = {
+    name: machineName,
     version,
     commands: Object.freeze({ ...commands }),
     origin,
@@ -141,7 +152,7 @@ function makeMachine<State, Commands extends MachineCommands<never>>(
       checkNames("upgrade", next, ["migrate", "commands"]);
       const { migrate = null } = next;
       if (migrate !== null && classOf(migrate) !== "GeneratorFunction") checkFunction("migrate", migrate);
-      return makeMachine(version + 1, next.commands, { previous: machine, migrate }) as never;
+      return makeMachine(version + 1, next.commands, { previous: machine, migrate }, machineName) as never;
     },
   };
   return Object.freeze(machine);

@@ -28,6 +28,7 @@ import {
   StateEncoder,
   type VersionedState,
 } from "./machine-format.ts";
+import { identityOf } from "./machine-identity.ts";
 import { Digest, Migration, migrationsOf, stepSizeMax, stepSizes } from "./migration.ts";
 import type { Command, ResultCodec, SnapshotReader, SnapshotWriter, StateMachine } from "./state-machine.ts";
 import { runCommand, runQuery } from "./transaction.ts";
@@ -149,6 +150,10 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
         `initial has ${this.initial.length} bytes, more than ${initialBytesMax}; load larger data with commands`,
       );
     this.state = { version, value: copyValue("initial", value) };
+  }
+
+  get machineIdentity(): string {
+    return identityOf(this.machine);
   }
 
   /** The version under which the next command runs. */

@@ -113,6 +113,8 @@ export type StateMachine<Result = unknown> = {
   readonly results?: ResultCodec<Result>;
   /** Set by a machine that persists its own state. If null or omitted, the member persists the state in snapshots. */
   readonly durable?: DurableState | null;
+  /** See `machine-identity.ts`. @internal */
+  readonly machineIdentity?: string;
 };
 
 /** Named byte strings that the member stores with the machine's state. */

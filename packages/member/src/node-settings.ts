@@ -54,6 +54,8 @@ export type StartSettings<Result> = MemberSettings<Result> & {
    * it runs for as long as it does not need the damaged data, and then has to be replaced.
    */
   readonly autoRepair?: boolean;
+  /** Taken from the state machine. @internal */
+  readonly machineIdentity?: string | undefined;
 };
 
 /** The settings of `openNodeSeams`: everything but the state machine. */
@@ -116,4 +118,5 @@ export const nodeSettingNames = {
   segmentBytes: true,
   exitOnFailure: true,
   autoRepair: true,
+  machineIdentity: true,
 } as const;

@@ -7,6 +7,7 @@ import { definiteError } from "@quorate/foundation/member-error";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import type { StateMachine } from "@quorate/machine";
 import { isMachine, type Machine } from "@quorate/machine/define";
+import { conflictOf } from "@quorate/machine/identity";
 import type { NodeId } from "@quorate/raft";
 import { DataDirectory, LogStore, NodeDisk, Volume } from "@quorate/storage";
 import {
@@ -122,17 +123,37 @@ async function startStateMachine<Result>(
     stateMachine: true,
   });
   checkPeerCredentials(settings);
-  const { durable = null } = settings.stateMachine;
+  const { durable = null, machineIdentity } = settings.stateMachine;
+  const directory = logOnly(host, settings);
+  await checkMachineOf(directory, machineIdentity);
   const state = durable && { isDamage: () => false, place: async () => placeOfState(durable) };
-  const member = await startFromDirectory(host, settings, {
-    directory: logOnly(host, settings),
-    state,
-    open: assembleMember<Result>,
-  });
+  const member = await startFromDirectory(
+    host,
+    { ...settings, machineIdentity },
+    {
+      directory,
+      state,
+      open: assembleMember<Result>,
+    },
+  );
+  if (machineIdentity !== undefined)
+    await directory.writeMachine(machineIdentity).catch(async (error: unknown) => {
+      await member.stop();
+      throw error;
+    });
   member.finishesCommands = true;
   if (settings.exitOnFailure ?? true) exitWith(member);
   await recordChosenPort(member);
   return member;
+}
+
+async function checkMachineOf(directory: DataDirectory, identity: string | undefined): Promise<void> {
+  const conflict = identity && conflictOf(identity, (await directory.readMachine()) ?? "");
+  if (conflict)
+    throw definiteError(
+      "wrong-cluster",
+      `${directory.paths.dataDir} holds the data of ${conflict}; give each machine its own dataDir, or change a machine with upgrade()`,
+    );
 }
 
 /**
@@ -157,7 +178,7 @@ export function startFromDirectory<Settings extends NodeSettings, Started>(
   });
 }
 
-function logOnly({ disk }: Host, { dataDir }: NodeSettings): DataDirectory {
+function logOnly({ disk }: Pick<Host, "disk">, { dataDir }: Pick<NodeSettings, "dataDir">): DataDirectory {
   return new DataDirectory(disk, { dataDir, walDir: dataDir });
 }
 
@@ -209,8 +230,10 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
     settings.tracer?.note({ source: "transport", event });
   };
   let guard: IdentityGuard | null = null;
+  const { machineIdentity: identity } = settings;
   const transport = await TcpTransport.listen({
     clusterId,
+    ...(identity && { machine: { identity, conflictWith: (other: string) => conflictOf(identity, other) } }),
     self: memberId,
     incarnation: random.below(Number.MAX_SAFE_INTEGER),
     listen: parseListenAddress(wanted.listen),
@@ -433,6 +456,7 @@ export async function rescueMember<Result>(settings: RescueSettings<Result>): Pr
   if ((stateMachine.durable?.appliedIndex ?? 0) > 0 && settings.isStateCopy !== true)
     throw definiteError("refused", `a rescue would change this state machine's files; ${copyRemedy}`);
   const disk = new NodeDisk();
+  await checkMachineOf(logOnly({ disk }, settings), stateMachine.machineIdentity);
   const former = clusterIdOf(token);
   const memberId = (await readMemberIdentity(dataDir))?.memberId ?? memberIdOf(token, name);
   const identity = { clusterId: clusterIdOf(newToken), memberId: memberIdOf(newToken, name) };

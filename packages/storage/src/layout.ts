@@ -83,6 +83,7 @@ export const spareName = "log-spare";
 export const isolatedName = "isolated";
 export const joinRecordName = "joining";
 export const repairRecordName = "repairs";
+export const machineName = "machine-identity";
 
 /** What the names of a removed member's files begin with. */
 export function setAsidePrefix(id: number): string {
@@ -97,7 +98,10 @@ export function damagedPrefix(number: number): string {
 /** The names that belong to a log. A directory that has only others is empty. */
 export function namesOfLog(names: readonly string[]): readonly string[] {
   return names.filter(
-    (name) => !name.startsWith(joinRecordName) && !/^(?:removed|damaged)-[0-9a-f]+\./.test(name),
+    (name) =>
+      !name.startsWith(joinRecordName) &&
+      !name.startsWith(machineName) &&
+      !/^(?:removed|damaged)-[0-9a-f]+\./.test(name),
   );
 }
 

@@ -28,6 +28,7 @@ import { advertisedMax, type Forming } from "./settings.ts";
 export type PeerAccess = PeerCredentials & {
   readonly listen?: string;
   readonly advertise?: readonly string[];
+  readonly machineIdentity?: string | undefined;
 };
 
 const portDefault = 2380;
@@ -78,7 +79,7 @@ export async function ownAddresses(
 /** The caller closes the result. Credentials are read at its first request. @internal */
 export function openDiscovery(
   host: Host,
-  { listen = listenDefault, advertise = [], ...credentials }: PeerAccess,
+  { listen = listenDefault, advertise = [], machineIdentity: machine, ...credentials }: PeerAccess,
   names: readonly string[],
   { clusterId, memberId }: Identity,
 ): Discovery {
@@ -88,7 +89,7 @@ export function openDiscovery(
   let opening: Promise<Inquirer> | null = null;
   let isClosed = false;
   const open = (): Promise<Inquirer> => {
-    opening ??= Inquirer.open({ clusterId, sockets, clock, wallNow, ...security });
+    opening ??= Inquirer.open({ clusterId, machine, sockets, clock, wallNow, ...security });
     return opening;
   };
   const isSecured = security.tls !== null || security.secret !== null;

@@ -4,7 +4,14 @@
 
 import type { NodeId } from "@quorate/raft";
 import { DiskError, type HostDisk, joinPath } from "../disk/disk.ts";
-import { identityDraftName, identityName, isolatedName, namesOfLog, setAsidePrefix } from "../layout.ts";
+import {
+  identityDraftName,
+  identityName,
+  isolatedName,
+  machineName,
+  namesOfLog,
+  setAsidePrefix,
+} from "../layout.ts";
 import { readSmallFile } from "../log/state-files.ts";
 import { StorageError } from "../storage-error.ts";
 import { type IsolationMark, mark, unless } from "./mark.ts";
@@ -180,6 +187,22 @@ export class DataDirectory {
         throw error;
       await unless("not-found", disk.remove(joinPath(logDir, names.waits)));
     }
+  }
+
+  /** The identity of the application's state machine whose log this is; null if there is no log, or that was not recorded. */
+  async readMachine(): Promise<string | null> {
+    const { logDir } = this.paths;
+    const present = await this.list(logDir);
+    if (!present.includes(identityName) || !present.includes(machineName)) return null;
+    const bytes = await readSmallFile(this.disk, joinPath(logDir, machineName), noteBytesMax);
+    return new TextDecoder().decode(bytes).trim();
+  }
+
+  /** Does nothing on a full disk, on which a member must be able to start. */
+  async writeMachine(identity: string): Promise<void> {
+    if ((await this.readMachine()) === identity.trim()) return;
+    const bytes = new TextEncoder().encode(`${identity}\n`);
+    await unless("full", replaceSmallFile(this.disk, this.paths.logDir, machineName, bytes));
   }
 
   /** The member whose database this is, if that was recorded. */

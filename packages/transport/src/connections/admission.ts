@@ -82,9 +82,18 @@ export function withUpgradePath(cause: RefusalCauseName | null, detail: string):
   return cause === "noCommonVersion" && !detail.includes(remedy) ? `${detail}. ${remedy}` : detail;
 }
 
+/** The state machine that a member replicates. */
+export type MachineCheck = {
+  /** At most 80 bytes, which are sent in the handshake. */
+  readonly identity: string;
+  /** Why a peer with that identity does not belong to this cluster; null if it may. */
+  conflictWith(other: string): string | null;
+};
+
 /** What the decision depends on. */
 export type AdmissionPolicy = {
   readonly clusterId: bigint;
+  readonly machine?: MachineCheck | undefined;
   readonly self: NodeId;
   readonly versions: VersionRange;
   readonly isolated: boolean;
@@ -109,7 +118,7 @@ export type Objection = Pick<Refused, "detail" | "code"> & { readonly cause: Ref
 /** Decides about a hello. */
 export function admit(hello: Hello, policy: AdmissionPolicy): Admission {
   const { self } = policy;
-  const stranger = refusePending(hello.clusterId, policy);
+  const stranger = refusePending(hello, policy);
   if (stranger !== null) return stranger;
   if (hello.from === self || hello.from === 0)
     return refuse("ownId", `the dialer claims to be member ${hello.from}; this is member ${self}`);
@@ -126,13 +135,16 @@ export function admit(hello: Hello, policy: AdmissionPolicy): Admission {
 export type InquiryPolicy = Omit<AdmissionPolicy, "isRemoved" | "hasRoomFor" | "objectionTo">;
 
 /** Decides about an inquiry. */
-export function admitInquiry({ clusterId, versions }: Inquiry, policy: InquiryPolicy): Admission {
-  return refusePending(clusterId, policy) ?? agree(versions, policy);
+export function admitInquiry(inquiry: Inquiry, policy: InquiryPolicy): Admission {
+  return refusePending(inquiry, policy) ?? agree(inquiry.versions, policy);
 }
 
-function refusePending(clusterId: bigint, policy: InquiryPolicy): Admission | null {
+function refusePending({ clusterId, machine }: Hello | Inquiry, policy: InquiryPolicy): Admission | null {
   if (!policy.isNameAllowed()) return refuse("certificateName", "the certificate's name is not allowed");
-  if (clusterId === policy.clusterId) return null;
+  if (clusterId === policy.clusterId) {
+    const conflict = machine && policy.machine?.conflictWith(machine);
+    return conflict ? refuse("wrongCluster", `the peer replicates ${conflict}`) : null;
+  }
   if (policy.isFormer(clusterId)) {
     const detail = `cluster ${hex(clusterId)} lost its majority, and continues as cluster ${hex(policy.clusterId)} without its other members`;
     return refuse("removed", detail);

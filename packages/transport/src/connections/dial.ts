@@ -158,10 +158,10 @@ class Dial {
 
   private sayHello(socket: Socket): void {
     if (this.settled) return;
-    const { clusterId, self, versions, incarnation, advertised } = this.environment;
+    const { clusterId, self, versions, incarnation, advertised, machine } = this.environment;
     const { peer, lane } = this.target;
     const hello = { clusterId, from: self, to: peer, versions, lane, incarnation, addresses: advertised };
-    socket.write(encodeHandshake({ kind: "hello", ...hello }));
+    socket.write(encodeHandshake({ kind: "hello", ...hello, machine: machine?.identity }));
   }
 
   private onData(bytes: Uint8Array): void {

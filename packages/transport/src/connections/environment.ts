@@ -9,11 +9,13 @@ import type { TransportEventSink } from "../event.ts";
 import type { TcpLimits } from "../limits.ts";
 import type { Sockets } from "../sockets.ts";
 import type { VersionRange } from "../wire/handshake.ts";
+import type { MachineCheck } from "./admission.ts";
 
 /** Identity, seams and limits of a member. */
 export type Environment = {
   readonly self: NodeId;
   readonly clusterId: bigint;
+  readonly machine?: MachineCheck | undefined;
   readonly incarnation: number;
   readonly versions: VersionRange;
   readonly limits: TcpLimits;

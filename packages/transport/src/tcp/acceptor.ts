@@ -332,9 +332,10 @@ class PendingConnection {
 
   /** The admission rules that apply to members and inquirers alike. */
   private policy(socket: Socket): InquiryPolicy {
-    const { clusterId, self, versions, tls, formerClusters } = this.environment;
+    const { clusterId, self, versions, tls, formerClusters, machine } = this.environment;
     return {
       clusterId,
+      machine,
       isFormer: (id) => formerClusters.has(id),
       self,
       versions,

@@ -39,6 +39,8 @@ export type Tunnel = Socket;
 export type InquirerOptions = {
   /** The ID of the target cluster. Members of other clusters refuse the connection. */
   readonly clusterId: bigint;
+  /** The identity of the inquirer's state machine. Members of another machine refuse the connection. @internal */
+  readonly machine?: string | undefined;
   /** Null for plain TCP. Members that use TLS require the same kind of certificate as from another member. */
   readonly tls: TlsOptions | null;
   /** The members' shared secret, if they use one. */
@@ -128,8 +130,8 @@ export class Inquirer {
     tls = this.tls,
     attemptsLeft = tls?.credentialCount ?? 1,
   ): Promise<InquiryResponse> {
-    const { clusterId, clock, sockets = nodeSockets, anyHost = false } = this.options;
-    const question = encodeHandshake({ kind, clusterId, versions: protocolVersions, bytes });
+    const { clusterId, machine, clock, sockets = nodeSockets, anyHost = false } = this.options;
+    const question = encodeHandshake({ kind, clusterId, versions: protocolVersions, bytes, machine });
     const to = await lookUpHost(sockets, clock, parseAddress(address));
     const { promise, resolve } = Promise.withResolvers<InquiryResponse>();
     const socket = openSocket(sockets, to, tls, () => socket.write(question), anyHost ? null : to.host);

@@ -36,6 +36,8 @@ import { isHeartbeat, Peer, type PeerOwner } from "./peer.ts";
 export type TcpTransportOptions = {
   /** 64 bits, the same for all members. Connections from other clusters are refused. */
   readonly clusterId: bigint;
+  /** Refuses peers that replicate another state machine. @internal */
+  readonly machine?: Environment["machine"];
   readonly self: NodeId;
   /**
    * A non-negative safe integer that differs from every earlier incarnation of this member: a counter on disk, or
@@ -145,7 +147,7 @@ export class TcpTransport implements Transport {
     const limits = completeLimits(options.limits ?? {});
     const tls = await loadSecurity(options, { clock, wallNow, emit });
     const versions = options.versions ?? protocolVersions;
-    const identity = { self, clusterId, incarnation, versions };
+    const identity = { self, clusterId, incarnation, versions, machine: options.machine };
     const environment: Environment = {
       ...identity,
       limits,

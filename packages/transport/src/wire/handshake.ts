@@ -41,6 +41,8 @@ export type Hello = {
   readonly incarnation: number;
   /** Where the dialer can be reached, `host:port`. */
   readonly addresses: readonly string[];
+  /** Identifies the state machine that the dialer replicates. Release 0.6.0 skips it. */
+  readonly machine?: string | undefined;
 };
 
 /** The acceptor agrees. */
@@ -68,6 +70,8 @@ export type Inquiry = {
   readonly clusterId: bigint;
   readonly versions: VersionRange;
   readonly bytes: Uint8Array;
+  /** As in a hello. */
+  readonly machine?: string | undefined;
 };
 
 /** The response to an inquiry. */
@@ -90,6 +94,7 @@ export const inquiryBytesMax = 900;
 export const replyBytesMax = 65_000;
 export const addressesMax = 8;
 export const addressBytesMax = 100;
+const machineBytesMax = 80;
 const detailBytesMax = 250;
 export const codeBytesMax = 32;
 
@@ -126,6 +131,7 @@ export function encodeHandshake(handshake: Handshake): Uint8Array<ArrayBuffer> {
     writer.u16(handshake.bytes.length);
     writer.raw(handshake.bytes);
   }
+  if ("machine" in handshake && handshake.machine !== undefined) writer.text(handshake.machine);
   const bodyBytes = writer.length - headBytes;
   if (bodyBytes > longestBody(handshake.kind))
     throw new RangeError(`a handshake of ${bodyBytes} bytes is too long`);
@@ -196,7 +202,11 @@ function parseBody(kind: Handshake["kind"], reader: ByteReader): Handshake {
   if (kind === "reply") return { kind, bytes: readBytes(reader, replyBytesMax) };
   const clusterId = reader.u64();
   const versions = { min: reader.u16(), max: reader.u16() };
-  return { kind, clusterId, versions, bytes: readBytes(reader, inquiryBytesMax) };
+  return { kind, clusterId, versions, bytes: readBytes(reader, inquiryBytesMax), ...readMachine(reader) };
+}
+
+function readMachine(reader: ByteReader): Pick<Hello, "machine"> {
+  return reader.remaining === 0 ? {} : { machine: reader.text(machineBytesMax) };
 }
 
 function readBytes(reader: ByteReader, bytesMax: number): Uint8Array {
@@ -217,7 +227,17 @@ function parseHello(reader: ByteReader): Hello {
   if (count > addressesMax) throw new WireError("oversized", `${count} addresses in a handshake`);
   const addresses: string[] = [];
   for (let position = 0; position < count; position++) addresses.push(reader.text(addressBytesMax));
-  return { kind: "hello", clusterId, from, to, versions, lane, incarnation, addresses };
+  return {
+    kind: "hello",
+    clusterId,
+    from,
+    to,
+    versions,
+    lane,
+    incarnation,
+    addresses,
+    ...readMachine(reader),
+  };
 }
 
 /** The highest version that both sides support; null if there is none. */
