@@ -2,7 +2,8 @@
  * Switches a cluster to the newest version of a typed machine that all its members have.
  *
  * The members are polled, learners included, and every one must respond: a record of what a member once had would be wrong after a rollback.
- * The poll only protects availability. A member that gets older code after it has responded stops at the switch entry.
+ * The poll only protects availability. A member that gets older code after it has responded stops at the switch entry. So does a standby
+ * that has stopped in order and returns with older code: no quorum needs it, so it is not polled.
  *
  * A migration that throws in the log must stop its member: if the entry were skipped, a replay with a fixed migration would switch where the
  * others have not. So it is kept out of the log. The members pause their commands, each tries its own code on its own state, and the entry
@@ -125,7 +126,7 @@ export class VersionSwitch {
 
   private async switchOnce(): Promise<readonly string[]> {
     const { member, runner, clock } = this;
-    const members = await member.read(() => member.members());
+    const members = await member.read(() => member.members().filter(({ id }) => !member.hasDeparted(id)));
     if (!this.isBehind) return [];
     const responses = await Promise.all(members.map((one) => this.askVersion(one)));
     const version = Math.min(runner.machine.version, ...responses.map((response) => response.version));
