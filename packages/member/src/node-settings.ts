@@ -54,12 +54,26 @@ export type StartSettings<Result> = MemberSettings<Result> & {
    * it runs for as long as it does not need the damaged data, and then has to be replaced.
    */
   readonly autoRepair?: boolean;
+  /**
+   * Receives the member's log lines from the level `info` upwards. Pass `console`, a pino logger, or an object with `write(level,
+   * message, fields)`. Default: warnings, errors and what a start waits for go to standard error.
+   */
+  readonly log?:
+    | {
+        write(
+          level: "debug" | "info" | "warn" | "error",
+          message: string,
+          fields?: Readonly<Record<string, unknown>>,
+        ): void;
+      }
+    | Readonly<Record<"info" | "warn" | "error", (...parts: never[]) => unknown>>
+    | undefined;
   /** Taken from the state machine. @internal */
   readonly machineIdentity?: string | undefined;
 };
 
-/** The settings of `openNodeSeams`: everything but the state machine. */
-export type NodeSettings = Omit<StartSettings<unknown>, "stateMachine">;
+/** The settings of `openNodeSeams`: everything but the state machine and the log. */
+export type NodeSettings = Omit<StartSettings<unknown>, "stateMachine" | "log">;
 
 /** Checked against `NodeSettings` where it is used. Unknown `limits` are an error of their own. */
 export const nodeSettingNames = {

@@ -67,6 +67,7 @@ export {
   type Host,
   makeNodeHost,
   nodeSettingNames,
+  peerSpecs,
   readIntactIdentity,
   readMemberIdentity,
   readMemberIdentityOn,
@@ -74,7 +75,7 @@ export {
 };
 
 /** Settings of {@link startMember} for a machine from `defineMachine`. */
-export type StartMachineSettings<State, Commands> = NodeSettings & {
+export type StartMachineSettings<State, Commands> = Omit<StartSettings<unknown>, "stateMachine"> & {
   readonly machine: Machine<State, Commands>;
 };
 
@@ -121,6 +122,7 @@ async function startStateMachine<Result>(
   warnOfUnknownOptions<StartSettings<Result>>("startMember", settings, {
     ...nodeSettingNames,
     stateMachine: true,
+    log: true,
   });
   checkPeerCredentials(settings);
   const { durable = null, machineIdentity } = settings.stateMachine;
@@ -446,7 +448,7 @@ export type RescueSettings<Result> = {
  * @throws MemberError `refused`, `invalid`; StorageError
  */
 export async function rescueMember<Result>(settings: RescueSettings<Result>): Promise<RescueReport> {
-  const { name, token = "quorate", newToken, dataDir, newDataDir, address, stateMachine } = settings;
+  const { name, token = "quorate", newToken, dataDir, address, stateMachine } = settings;
   if (newToken === token) {
     throw definiteError(
       "refused",

@@ -76,7 +76,7 @@ export function startMember<Result>(settings: StartSettings<Result>): Promise<Me
 export async function startMember(
   settings: StartSettings<unknown> | StartMachineSettings<unknown, unknown>,
 ): Promise<unknown> {
-  const member = await import("@quorate/member/node");
+  const member = await import("./start-member.ts");
   return member.startMember(settings as StartSettings<unknown>);
 }
 

@@ -12,6 +12,8 @@ import { eventLine, type LoggedEvent } from "./event-lines.ts";
 import type { Log, LogFields, LogPosition } from "./log.ts";
 import { OngoingProblems } from "./ongoing-problems.ts";
 
+type LineWriter = Pick<Log, "isEnabled" | "write" | "lineCount">;
+
 type Named = Pick<MemberInfo, "id" | "name" | "placement">;
 
 /** Links to removed members last only for a moment. */
@@ -42,7 +44,7 @@ export class EventLog {
   onStatus: (text: string) => void = () => undefined;
   /** The error that stopped the member, if one did. */
   failureCause: unknown;
-  private log: Log | null = null;
+  private log: LineWriter | null = null;
   private hasLeader = false;
   private readonly ongoing: OngoingProblems;
   private alarms: (() => readonly Alarm[]) | null = null;
@@ -86,7 +88,7 @@ export class EventLog {
     this.ongoing.clear();
   }
 
-  open(log: Log): void {
+  open(log: LineWriter): void {
     this.log = log;
   }
 
@@ -185,7 +187,7 @@ export class EventLog {
     }
   }
 
-  private logChanges(log: Log): void {
+  private logChanges(log: LineWriter): void {
     for (const { id, formerName } of this.changes.splice(0)) {
       const fields = { peer: formerName ?? this.nameOf(id), peerId: id.toString(16) };
       if (formerName === null) log.write("member-added", `added member ${fields.peer}`, fields);

@@ -1,11 +1,14 @@
 /**
- * The loggers that an application can give to `join`.
+ * The loggers that an application can give to `join` and `startMember`.
  */
 
 import type { ServerLog } from "@quorate/server";
 
 /** A logger with a method for each level, such as `console`, pino's or winston's. */
 export type LevelLog = Readonly<Record<"info" | "warn" | "error", (...parts: never[]) => unknown>>;
+
+export const logRule =
+  "log must be console, a pino logger, or an object with a method write(level, message, fields)";
 
 /** Returns null if the value is no logger. */
 export function toServerLog(log: ServerLog | LevelLog): ServerLog | null {

@@ -7,7 +7,7 @@ import type { StartServerSettings } from "@quorate/daemon/embedded";
 import { describeUnknownOptions, describeUnsetOption, type OptionNames } from "@quorate/foundation/options";
 import type { ServerLog } from "@quorate/server";
 import { secretLengthMin } from "@quorate/transport/secrets";
-import { type LevelLog, toServerLog } from "./application-log.ts";
+import { type LevelLog, logRule, toServerLog } from "./application-log.ts";
 import type { ClusterStatus } from "./protocol/cluster-status.ts";
 import { JoinError } from "./protocol/join-error.ts";
 
@@ -221,8 +221,7 @@ function checkTypes(options: JoinOptions): void {
 
 function checkObjects(options: JoinOptions): void {
   const { log, signal, server } = options;
-  if (log !== undefined && toServerLog(log) === null)
-    reject("log must be console, a pino logger, or an object with a method write(level, message, fields)");
+  if (log !== undefined && toServerLog(log) === null) reject(logRule);
   if (signal !== undefined && typeof signal?.addEventListener !== "function")
     reject("signal must be an AbortSignal, such as controller.signal");
   for (const name of ["onError", "onEvent", "onStatus"] as const)

@@ -12,7 +12,7 @@ const ignore = (): void => undefined;
 
 /** Such a line has the level `info`, but without it a start that cannot finish would hang in silence. */
 export function isWaiting(fields: LogFields): boolean {
-  return fields["event"] === "join-waiting";
+  return fields["event"] === "join-waiting" || fields["event"] === "bootstrap-waiting";
 }
 
 /** Writes warnings, errors and what a start waits for to standard error, each message at most once a minute. */
