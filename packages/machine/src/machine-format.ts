@@ -12,7 +12,7 @@
  * Quorate 0.6.0 reads neither kind 3 nor a ledger, so they appear only after a command has used `nowMs` or an `id`.
  *
  * Entries carry their proposer's initial state until it has applied one. The first entry in the log thus decides the initial state, even
- * if the founders' definitions differ, as with `initial: { createdAt: new Date() }`.
+ * if the founders' definitions differ, as with `initial: { createdAt: new Date() }`. Later commands have a claim there; see `command-claim.ts`.
  */
 
 import { ByteWriter, crc32c, encodeText, startsWith } from "@quorate/bytes";
@@ -116,9 +116,12 @@ export function encodeState(state: VersionedState, name: string): Uint8Array {
 }
 
 function decodeState(bytes: Uint8Array): VersionedState {
-  const decoder = new StateDecoder("state");
-  decoder.write(bytes);
-  return decoder.finish().state;
+  const reader = new ByteReader(bytes);
+  const [version, value] = [reader.varint(), readValue(reader)];
+  reader.finish();
+  if (typeof value !== "object" || value === null)
+    throw new FormatError("a machine's state is not an object");
+  return { version, value };
 }
 
 /** Encodes a state or a snapshot in chunks, as it was when the encoder was created. */

@@ -17,6 +17,7 @@ import {
   versionsOf,
 } from "./define-machine.ts";
 import type { Changes } from "./growth.ts";
+import { claimOf, encodeClaim } from "./command-claim.ts";
 import {
   decodeEntry,
   encodeEntry,
@@ -166,9 +167,15 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     return Object.hasOwn(this.activeCode().commands, name);
   }
 
-  /** Encodes an entry. @throws MemberError `invalid` */
-  encode(request: MachineRequest): Uint8Array {
-    return asInvalid(() => encodeEntry(request, this.changeCount > 0 ? null : this.initial));
+  /** Whether an entry has decided the initial state. */
+  get hasBegun(): boolean {
+    return this.changeCount > 0;
+  }
+
+  /** Encodes an entry. With `hasBegun`, it must not be proposed until that is true. @throws MemberError `invalid` */
+  encode(request: MachineRequest, hasBegun = this.hasBegun): Uint8Array {
+    const claim = request.kind === "command" ? encodeClaim(this.machine, request.name) : null;
+    return asInvalid(() => encodeEntry(request, hasBegun ? claim : this.initial));
   }
 
   /** Whether the state must be migrated before `machine` can read it. */
@@ -206,8 +213,13 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     for (const { data, index } of commands) {
       // checkCommand has accepted these bytes, so only a later release of Quorate can have written what fails here.
       const { request, initial } = asOwnTrouble(() => decodeEntry(data));
-      const first = this.changeCount === 0 ? initial : null;
+      const claim = claimOf(initial);
+      const first = this.changeCount === 0 && claim === null ? initial : null;
       if (request.kind === "command") {
+        if (claim?.includes(this.activeVersion) === true && !this.has(request.name))
+          throw new MachineVersionError(
+            `this member's code lacks the command ${request.name} in version ${this.activeVersion} of the machine, which other members have run at entry ${index}; deploy their code, and add commands with upgrade() in future`,
+          );
         if (first !== null) this.adopt(first);
         this.ledger.advance(request.stampMs ?? 0);
         outcomes.push(this.execute(request, index, undefined, request.stampMs !== undefined));

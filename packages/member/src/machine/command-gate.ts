@@ -7,19 +7,23 @@ import { definiteError, type MemberError } from "@quorate/foundation/member-erro
 import type { MemberClock } from "../clock.ts";
 import type { CallOptions } from "../member.ts";
 
-const whileHeld = "while the cluster switches the machine's version";
-
 /** Passes commands on in the order of their calls. Safety never depends on it: a command that slips through cancels the switch. */
 export class CommandGate {
   private readonly clock: MemberClock;
   private readonly heldMax: number;
+  private readonly whileHeld: string;
   private readonly held = new Set<() => void>();
   private runningCount = 0;
   private drained: PromiseWithResolvers<void> | null = null;
   /** Null unless paused. */
   private cancelExpiry: CancelTimer | null = null;
 
-  constructor(clock: MemberClock, heldMax: number) {
+  constructor(
+    clock: MemberClock,
+    heldMax: number,
+    whileHeld = "while the cluster switches the machine's version",
+  ) {
+    this.whileHeld = whileHeld;
     this.heldMax = heldMax;
     this.clock = clock;
   }
@@ -30,6 +34,7 @@ export class CommandGate {
    */
   pass<Result>(options: CallOptions, propose: (options: CallOptions) => Promise<Result>): Promise<Result> {
     const { signal, timeoutMs } = options;
+    const { whileHeld } = this;
     if (this.cancelExpiry === null || signal?.aborted) return this.run(options, propose);
     if (this.held.size >= this.heldMax)
       return Promise.reject(
@@ -63,10 +68,11 @@ export class CommandGate {
     });
   }
 
-  /** Holds back new commands until {@link resume}, at most for `durationMs` from now. */
-  pause(durationMs: number): void {
+  /** Holds back new commands until {@link resume}, at most for `durationMs` from now unless that is null. */
+  pause(durationMs: number | null): void {
     this.cancelExpiry?.();
-    this.cancelExpiry = this.clock.setTimer(() => this.resume(), durationMs);
+    this.cancelExpiry =
+      durationMs === null ? () => undefined : this.clock.setTimer(() => this.resume(), durationMs);
   }
 
   /** Like {@link pause}, but only during one. */

@@ -15,6 +15,7 @@ import type { CommandInput, CommandResult } from "@quorate/machine/define";
 import type { MemberClock } from "../clock.ts";
 import { type CallOptions, type Member, type ReadOptions, untilAborted } from "../member.ts";
 import { CommandClock } from "./command-clock.ts";
+import { CommandCheck } from "./command-check.ts";
 import { CommandGate } from "./command-gate.ts";
 import { VersionSwitch } from "./version-switch.ts";
 
@@ -61,6 +62,7 @@ export class MachineMember<State, Commands> {
   private readonly gate: CommandGate;
   private readonly versionSwitch: VersionSwitch;
   private readonly commandClock: CommandClock;
+  private readonly check: CommandCheck;
   private waitingReads = 0;
 
   /** Use `startMember`. @internal */
@@ -77,6 +79,7 @@ export class MachineMember<State, Commands> {
     this.clock = clock;
     this.gate = new CommandGate(clock, member.limits.proposalsMax);
     this.versionSwitch = new VersionSwitch(member, runner, clock, this.gate);
+    this.check = new CommandCheck(member, runner, clock, this.versionSwitch);
     this.versionSwitch.start();
   }
 
@@ -88,7 +91,7 @@ export class MachineMember<State, Commands> {
   /**
    * Runs a command on every member, under the active version, and resolves with a copy of its result.
    * @throws MemberError `command-failed` if the command threw, with that error as `cause`; `version-inactive` if only a version that is
-   * not active yet has it; `invalid`; and the errors of `Member.propose`, whose `definite` shows whether a retry is safe
+   * not active yet has it, or a running member lacks it; `invalid`; and the errors of `Member.propose`, whose `definite` shows whether a retry is safe
    */
   propose<Name extends keyof Commands & string>(
     name: Name,
@@ -205,7 +208,7 @@ export class MachineMember<State, Commands> {
     // Quorate 0.6.0 cannot read a time, so a machine gets one only after a command has needed it.
     const hasClock = runner.ledger.nowMs > 0;
     const stampMs = hasClock || needsTime || id !== undefined ? this.commandClock.stampMs() : undefined;
-    const entry = runner.encode({ kind: "command", name, input, id, stampMs });
+    const entry = runner.encode({ kind: "command", name, input, id, stampMs }, true);
     if (stampMs !== undefined && !hasClock) await this.requireStampProtocol(id !== undefined, options);
     const inactive = `the command ${name} needs version ${version} of the machine, which is not active`;
     if (!runner.has(name)) {
@@ -218,7 +221,9 @@ export class MachineMember<State, Commands> {
           : error;
       });
     }
-    const outcome = await this.gate.pass(options, (left) => propose(entry, left));
+    const outcome = await this.check.pass(name, options, (checked) =>
+      this.gate.pass(checked, (left) => propose(entry, left)),
+    );
     if (outcome.kind === "returned") return outcome.value as Result;
     if (outcome.kind === "unknown") throw definiteError("version-inactive", inactive);
     if (outcome.kind === "rejected") {

@@ -16,6 +16,7 @@ import type { CancelTimer } from "@quorate/foundation";
 import { definiteError, MemberError } from "@quorate/foundation/member-error";
 import { type MachineOutcome, type MachineRunner, MigrationQueue, messageOf } from "@quorate/machine";
 import { type MemberClock, nextIteration } from "../clock.ts";
+import { versionsOf } from "@quorate/machine/define";
 import type { Member } from "../member.ts";
 import { describeMember, type MemberInfo } from "../replica/roster.ts";
 import type { CommandGate } from "./command-gate.ts";
@@ -32,8 +33,8 @@ const trialTimeoutMs = 20_000;
 /** A trial may also take this many times as long as the requesting member's own migration. */
 const trialSlowness = 5;
 
-/** A request is one of these numbers and a version. */
-const requestKind = { version: 0, pause: 1, trial: 2, resume: 3 } as const;
+/** A request is one of these numbers and a version. Release 0.6.0 takes `commands` for `version`. */
+const requestKind = { version: 0, pause: 1, trial: 2, resume: 3, commands: 4 } as const;
 
 /** The state on which a migration was tried, and a digest of its result. It is the same on all members that may switch. */
 type MigrationTrial = { readonly changeCount: number; readonly digest: string };
@@ -101,6 +102,31 @@ export class VersionSwitch {
     await this.member.snapshot();
     await this.member.snapshot();
     this.snapshotSwitchCount = switchCount;
+  }
+
+  /** The commands of a version that a responding member lacks, each with the text of an error. */
+  async findLacking(version: number): Promise<ReadonlyMap<string, string>> {
+    const { member } = this;
+    const lacking = new Map<string, string>();
+    const compare = async (peer: MemberInfo): Promise<void> => {
+      const response = await this.request(peer, requestKind.commands, version, responseTimeoutMs);
+      response.varint();
+      if (response.remaining === 0) return;
+      const names = JSON.parse(response.exactText()) as readonly string[];
+      for (const name of Object.keys(this.runner.codeOf(version).commands))
+        if (!names.includes(name))
+          lacking.set(
+            name,
+            `member ${describeMember(peer)} lacks the command ${name} in version ${version} of the machine; finish the deploy, and add commands with upgrade() in future`,
+          );
+    };
+    await Promise.allSettled(
+      member
+        .members()
+        .filter(({ id }) => id !== member.id && !member.hasDeparted(id))
+        .map(compare),
+    );
+    return lacking;
   }
 
   private get isBehind(): boolean {
@@ -225,7 +251,11 @@ export class VersionSwitch {
       this.gate?.pause(pauseMs);
       await this.gate?.drain();
     } else if (kind === requestKind.resume) this.gate?.resume();
-    return new ByteWriter().varint(this.runner.machine.version).copy();
+    const response = new ByteWriter().varint(this.runner.machine.version);
+    const code = versionsOf(this.runner.machine).find((one) => one.version === version);
+    if (kind === requestKind.commands && code !== undefined)
+      response.text(JSON.stringify(Object.keys(code.commands)));
+    return response.copy();
   }
 
   /** @throws MemberError `version-inactive`, and the errors of a read */
