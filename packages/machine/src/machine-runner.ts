@@ -32,7 +32,7 @@ import {
 import { identityOf } from "./machine-identity.ts";
 import { Digest, Migration, migrationsOf, stepSizeMax, stepSizes } from "./migration.ts";
 import type { Command, ResultCodec, SnapshotReader, SnapshotWriter, StateMachine } from "./state-machine.ts";
-import { runCommand, runQuery } from "./transaction.ts";
+import { runCommand, runQuery, withFormerComparison } from "./transaction.ts";
 import { copyValue, readValue, UnsupportedValueError, writeValue } from "./value-codec.ts";
 
 /** The result of an entry. It must not depend on versions that are not active, which only some members have. */
@@ -222,7 +222,8 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
           );
         if (first !== null) this.adopt(first);
         this.ledger.advance(request.stampMs ?? 0);
-        outcomes.push(this.execute(request, index, undefined, request.stampMs !== undefined));
+        const run = (): MachineOutcome => this.execute(request, index, undefined, request.stampMs !== undefined);
+        outcomes.push(claim === null ? withFormerComparison(run) : run());
         continue;
       }
       // The log alone decides this, so members without the version skip the entry too, and so does a replay with other code.

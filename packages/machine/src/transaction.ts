@@ -116,6 +116,8 @@ class Transaction implements ProxyHandler<object> {
 
   get(target: object, key: string | symbol, proxy: object): unknown {
     this.checkOpen();
+    if (key === Symbol.toStringTag && (target instanceof Map || target instanceof Set))
+      rejectDeepComparison();
     if (target instanceof Map) return this.memberOfMap(target, key, proxy);
     if (target instanceof Set) return this.memberOfSet(target, key, proxy);
     if (Object.hasOwn(target, key)) return this.wrap(Reflect.get(target, key));
@@ -317,6 +319,34 @@ class Transaction implements ProxyHandler<object> {
         "the state was used after its command or query had returned; return the values that you need",
       );
   }
+}
+
+let allowsDeepComparison = false;
+
+/** Runs a command that was proposed by release 0.6.0, whose outcome must not change in a replay. */
+export function withFormerComparison<Result>(work: () => Result): Result {
+  allowsDeepComparison = true;
+  try {
+    return work();
+  } finally {
+    allowsDeepComparison = false;
+  }
+}
+
+/**
+ * Node's deep comparisons do not see the entries behind a proxy, and no trap can show them. They read the tag first. So do libraries that
+ * work, such as lodash, which only the stack tells apart.
+ */
+function rejectDeepComparison(): void {
+  if (allowsDeepComparison) return;
+  const limit: unknown = Reflect.get(Error, "stackTraceLimit");
+  Reflect.set(Error, "stackTraceLimit", 5);
+  const { stack } = new Error("");
+  Reflect.set(Error, "stackTraceLimit", limit);
+  if (String(stack).includes("node:internal/util/comparisons"))
+    throw new TypeError(
+      "isDeepStrictEqual and assert cannot see the entries of a Map or Set in the state; compare copies, such as new Map(state.prices)",
+    );
 }
 
 function isIndex(key: string): boolean {
