@@ -18,13 +18,18 @@ export function insideCommand<Result>(work: () => Result): Result {
   }
 }
 
+/** Whether the caller runs inside a command, of any machine. */
+export function isInCommand(): boolean {
+  return depth > 0;
+}
+
 /**
  * What `propose` must return if a command has called it; otherwise null. Return it as it is, and not from an async function: a command
  * cannot await it, and an unhandled rejection would end the process at every replay. Throwing would make the command's outcome depend on
  * whether this process could make the call at all.
  */
 export function rejectionInsideCommand(): Promise<never> | null {
-  if (depth === 0) return null;
+  if (!isInCommand()) return null;
   const error = definiteError(
     "invalid",
     "propose was called inside a command, where every member and every replay would repeat it; change the state in the same command, or propose after it has resolved",

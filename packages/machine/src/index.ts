@@ -10,11 +10,11 @@ export {
   majorityTimeMs,
   outcomeLifetimeMs,
 } from "./command-ledger.ts";
+export { isInCommand } from "./command-scope.ts";
 export { decodeEntry, encodeCommand, encodeEntry } from "./machine-format.ts";
 export {
   createStateMachine,
   decodeOutcomes,
-  isInCommand,
   type MachineOutcome,
   MachineRunner,
   messageOf,

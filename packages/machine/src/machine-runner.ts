@@ -8,6 +8,7 @@
 import { ByteWriter } from "@quorate/bytes";
 import { ByteReader, FormatError } from "@quorate/bytes/record-reader";
 import { definiteError } from "@quorate/foundation/member-error";
+import { claimOf, encodeClaim } from "./command-claim.ts";
 import { CommandLedger } from "./command-ledger.ts";
 import {
   type CommandContext,
@@ -17,7 +18,6 @@ import {
   versionsOf,
 } from "./define-machine.ts";
 import type { Changes } from "./growth.ts";
-import { claimOf, encodeClaim } from "./command-claim.ts";
 import {
   decodeEntry,
   encodeEntry,
@@ -98,13 +98,6 @@ const missingTime: PropertyDescriptor = {
     throw new Error("the entry has no time");
   },
 };
-
-let runningCommands = 0;
-
-/** Whether the caller runs inside a command, of any machine. What it proposes, every replica and every replay would propose again. */
-export function isInCommand(): boolean {
-  return runningCommands > 0;
-}
 
 /**
  * Returns a new `StateMachine` for a machine from `defineMachine`, as `rescueMember` needs it.
@@ -222,7 +215,8 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
           );
         if (first !== null) this.adopt(first);
         this.ledger.advance(request.stampMs ?? 0);
-        const run = (): MachineOutcome => this.execute(request, index, undefined, request.stampMs !== undefined);
+        const run = (): MachineOutcome =>
+          this.execute(request, index, undefined, request.stampMs !== undefined);
         outcomes.push(claim === null ? withFormerComparison(run) : run());
         continue;
       }
@@ -316,7 +310,6 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     const { commands, version } = this.activeCode();
     if (!Object.hasOwn(commands, name)) return { kind: "unknown", version };
     let isFull = false;
-    runningCommands++;
     try {
       const value = runCommand(
         this.state.value,
@@ -333,8 +326,6 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
       return isFull
         ? { kind: "rejected", reason: "full" }
         : { kind: "threw", message: messageOf(cause), cause };
-    } finally {
-      runningCommands--;
     }
   }
 

@@ -6,8 +6,8 @@
  * state to anything outside it.
  */
 
-import type { Changes } from "./growth.ts";
 import { insideCommand } from "./command-scope.ts";
+import type { Changes } from "./growth.ts";
 import { type BeforeChange, getEntry, keysOf, setEntry, UndoLog } from "./undo-log.ts";
 import {
   copyValue,
@@ -116,7 +116,10 @@ class Transaction implements ProxyHandler<object> {
 
   get(target: object, key: string | symbol, proxy: object): unknown {
     this.checkOpen();
-    if (key === Symbol.toStringTag && (target instanceof Map || target instanceof Set))
+    if (
+      (key === Symbol.toStringTag || key === "constructor") &&
+      (target instanceof Map || target instanceof Set)
+    )
       rejectDeepComparison();
     if (target instanceof Map) return this.memberOfMap(target, key, proxy);
     if (target instanceof Set) return this.memberOfSet(target, key, proxy);
@@ -334,7 +337,7 @@ export function withFormerComparison<Result>(work: () => Result): Result {
 }
 
 /**
- * Node's deep comparisons do not see the entries behind a proxy, and no trap can show them. They read the tag first. So do libraries that
+ * Node's deep comparisons do not see the entries behind a proxy, and no trap can show them. They read the tag or the constructor first. So do libraries that
  * work, such as lodash, which only the stack tells apart.
  */
 function rejectDeepComparison(): void {

@@ -79,6 +79,23 @@ test("entries and snapshots of format 1 are written and read byte for byte", () 
   assert.equal(state.value.map.get("z"), state.value.map.get(1));
 });
 
+test("a claim stops a member that lacks the command only in a version that it names", () => {
+  const next = holder.upgrade({ commands: { clear: (state) => void (state.value = null) } });
+  const data = new MachineRunner(next).encode({ kind: "command", name: "clear", input: undefined }, true);
+  // Later releases must read these bytes.
+  assert.equal(Buffer.from(data).toString("hex"), "010105000d0104020005636c65617200");
+  const entry = [{ index: 1, term: 1, data }];
+  assert.deepEqual(new MachineRunner(holder).apply(entry), [{ kind: "unknown", version: 1 }]);
+  const lacking = new MachineRunner(holder.upgrade({ commands: {} }));
+  lacking.apply([{ index: 1, term: 1, data: encodeEntry({ kind: "switch", version: 2 }) }]);
+  assert.throws(() => lacking.apply(entry), /lacks the command clear in version 2/);
+});
+
+test("the identity of a machine keeps its format, also in later versions", () => {
+  const named = defineMachine({ name: "shop", initial: { total: 0, items: [] }, commands: {} });
+  assert.equal(new MachineRunner(named.upgrade({ commands: {} })).machineIdentity, "1 1073750016 shop");
+});
+
 test("damaged entries are rejected before the log, and later formats stop the member", () => {
   const runner = new MachineRunner(holder);
   const random = randomStream(1, "damage");

@@ -3,7 +3,7 @@
  */
 
 import { EventLog } from "@quorate/daemon/event-log";
-import { levelOfCode } from "@quorate/foundation/log-events";
+import { type CodedLine, levelOfCode } from "@quorate/foundation/log-events";
 import { definiteError } from "@quorate/foundation/member-error";
 import { type MachineMember, type Member, memberIdOf, type SourcedEvent } from "@quorate/member";
 import {
@@ -48,7 +48,7 @@ export async function startMember(
     }
   };
   events.open({
-    write(event, message, fields) {
+    write(...[event, message, fields]: CodedLine) {
       const level = levelOfCode(event);
       write(level === "fatal" ? "error" : level, message, { event, ...fields });
     },

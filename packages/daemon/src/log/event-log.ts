@@ -12,7 +12,7 @@ import { eventLine, type LoggedEvent } from "./event-lines.ts";
 import type { Log, LogFields, LogPosition } from "./log.ts";
 import { OngoingProblems } from "./ongoing-problems.ts";
 
-type LineWriter = Pick<Log, "isEnabled" | "write" | "lineCount">;
+type LineWriter = Pick<Log, "isEnabled" | "write" | "lineCount"> & Partial<Log>;
 
 type Named = Pick<MemberInfo, "id" | "name" | "placement">;
 

@@ -4,7 +4,6 @@
 
 import {
   type CommandInput,
-  encodeEntry,
   type Machine,
   MachineRunner,
   type MachineVersion,
@@ -37,6 +36,7 @@ export function defineMachineWorkload<State, Commands>(
   machine: Machine<State, Commands>,
   next: (context: ClientContext) => NoInfer<MachineCall<State, Commands>>,
 ): SimulatedWorkload {
+  let encoder: MachineRunner | undefined;
   return {
     next(context) {
       const call = next(context) as { propose?: string; input?: unknown; read?: (state: never) => unknown };
@@ -48,7 +48,8 @@ export function defineMachineWorkload<State, Commands>(
           `the workload must return { read: query } or { propose: name, input }, with one of ${Object.keys(machine.commands).join(", ")}`,
         );
       const stampMs = firstStampMs + context.turn * 1000;
-      return { input: call, command: encodeEntry({ kind: "command", name, input, stampMs }) };
+      encoder ??= createRunner(machine);
+      return { input: call, command: encoder.encode({ kind: "command", name, input, stampMs }, true) };
     },
   };
 }
