@@ -6,6 +6,8 @@ import type { RpcEvent, RpcEventSink } from "@quorate/rpc";
 import { codeName, hostOf, type Now, type Rate, RateLimit } from "@quorate/rpc";
 import { loggerFor, type ServerLine, type ServerLog, withFields } from "./server-log.ts";
 
+export { hostOf, withFields };
+
 /** Creates an event sink that writes to `target`. Lines that clients can trigger are rate-limited. */
 export function logRpcEvents(target: ServerLog, now?: Now): RpcEventSink {
   const log = loggerFor(target);

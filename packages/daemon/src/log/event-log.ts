@@ -6,7 +6,7 @@ import { connectionErrorOf } from "@quorate/foundation";
 import type { CodedLine } from "@quorate/foundation/log-events";
 import { LeaderLoss, type LostLeader, type MemberInfo, type SourcedEvent } from "@quorate/member";
 import { type ConfState, MessageType, Role } from "@quorate/raft";
-import { hostOf, LineLimit, withFields } from "@quorate/server";
+import { hostOf, LineLimit, withFields } from "@quorate/server/log-limits";
 import type { Alarm } from "@quorate/store";
 import { eventLine, type LoggedEvent } from "./event-lines.ts";
 import type { Log, LogFields, LogPosition } from "./log.ts";
