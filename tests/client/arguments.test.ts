@@ -140,3 +140,28 @@ test("lock works as an array's callback, with waitMs: false, and with any TTL be
   const { key } = await client.lock("c", wrong({ lease, ttlSeconds: "30" }));
   assert.equal((await client.get(key))?.lease, lease.id);
 });
+
+test("bytes are copied at the call, also where they are sent later", async () => {
+  const cluster = await startCluster(["a"]);
+  await using client = await connect({ endpoints: cluster.members[0].server.urls });
+  const buffer = Buffer.alloc(1);
+  const of = (text: string): Buffer => buffer.fill(text);
+  const watch = client.watch({ key: of("a"), startRevision: 1 });
+  const keys = client.iterate({ prefix: of("b") });
+  const isMissing = compare.createRevision(of("a"));
+  const txn = client.txn().do(op.put(of("a"), buffer), op.put(of("b"), buffer));
+  const expiring = client.put(of("c"), buffer, { ttlSeconds: 60 });
+  const leadership = client.campaign(of("d"), buffer);
+  const leaders = client.observe(buffer);
+  of("z");
+  await Promise.all([txn.commit(), expiring, leadership]);
+  for (const key of "abc") assert.equal((await client.get(key))?.text, key);
+  assert.equal((await client.txn().if(isMissing.equals(0)).commit()).succeeded, false);
+  assert.equal((await keys.next()).value?.text, "b");
+  assert.equal((await leaders.next()).value?.text, "d");
+  await client.put("z", "z");
+  for await (const { keyValue } of watch) {
+    assert.equal(keyValue.text, "a");
+    break;
+  }
+});

@@ -283,7 +283,7 @@ test(
     const added = new Promise((resolve) => {
       onTrial = () => {
         onTrial = () => undefined;
-        resolve(a.propose("add", 1));
+        queueMicrotask(() => resolve(a.propose("add", 1)));
       };
     });
     await untilObstacle(a, /fails: an unforeseen state/);

@@ -202,3 +202,17 @@ describe("admission", () => {
     );
   });
 });
+
+it("a machine's identity follows the fields that release 0.6.0 reads, and fits beside the longest inquiry", () => {
+  const inquiry = {
+    kind: "inquiry",
+    clusterId: 1n,
+    versions: { min: 6, max: 7 },
+    bytes: Uint8Array.of(9),
+  } as const;
+  const body = (handshake: Handshake): string =>
+    Buffer.from(encodeHandshake(handshake).subarray(8, -4)).toString("hex");
+  assert.equal(body({ ...inquiry, machine: "1 4 a" }), `${body(inquiry)}053120342061`);
+  const longest = { ...inquiry, bytes: new Uint8Array(inquiryBytesMax), machine: "x".repeat(80) };
+  assert.deepEqual(parseHandshake(encodeHandshake(longest))?.handshake, longest);
+});
