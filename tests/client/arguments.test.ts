@@ -155,13 +155,13 @@ test("bytes are copied at the call, also where they are sent later", async () =>
   const leaders = client.observe(buffer);
   of("z");
   await Promise.all([txn.commit(), expiring, leadership]);
-  for (const key of "abc") assert.equal((await client.get(key))?.text, key);
+  for (const key of "abc") assert.equal((await client.get(key))?.text(), key);
   assert.equal((await client.txn().if(isMissing.equals(0)).commit()).succeeded, false);
-  assert.equal((await keys.next()).value?.text, "b");
-  assert.equal((await leaders.next()).value?.text, "d");
+  assert.equal((await keys.next()).value?.text(), "b");
+  assert.equal((await leaders.next()).value?.text(), "d");
   await client.put("z", "z");
   for await (const { keyValue } of watch) {
-    assert.equal(keyValue.text, "a");
+    assert.equal(keyValue.text(), "a");
     break;
   }
 });
