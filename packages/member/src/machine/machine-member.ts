@@ -14,8 +14,8 @@ import {
 import type { CommandInput, CommandResult } from "@quorate/machine/define";
 import type { MemberClock } from "../clock.ts";
 import { type CallOptions, type Member, type ReadOptions, untilAborted } from "../member.ts";
-import { CommandClock } from "./command-clock.ts";
 import { CommandCheck } from "./command-check.ts";
+import { CommandClock } from "./command-clock.ts";
 import { CommandGate } from "./command-gate.ts";
 import { VersionSwitch } from "./version-switch.ts";
 
