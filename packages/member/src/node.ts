@@ -59,6 +59,7 @@ export {
 } from "@quorate/transport";
 export { findRunningMember, openDiscovery } from "./discovery/node-discovery.ts";
 export { followOwnHost, waitForOwnHost } from "./discovery/own-host.ts";
+export { checkFree, makeDirectory, withNewLog } from "./new-directory.ts";
 export { storedRoster } from "./replica/stored-roster.ts";
 export type { StartHooks } from "./start.ts";
 export type { NodeSettings, StartSettings, TlsFiles };

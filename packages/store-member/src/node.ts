@@ -30,9 +30,9 @@ import { continueAsSurvivor } from "./rescue.ts";
 import { readRestoredOn } from "./snapshots/restored-member.ts";
 import type { StoreMember } from "./store-member.ts";
 
+export { makeDirectory, withNewLog } from "@quorate/member/node";
 export { beginCluster } from "./begin-cluster.ts";
 export { type BackendFile, makeNodeStoreHost, type OpenBackend, type StoreHost } from "./host.ts";
-export { makeDirectory, withNewLog } from "./new-directory.ts";
 export { writeRegistryBackup } from "./registry-backup.ts";
 export {
   allowNewCluster,

@@ -17,7 +17,13 @@ import {
   type Survey,
   survey,
 } from "@quorate/member";
-import { findRunningMember, type NodeSettings, readMemberIdentityOn } from "@quorate/member/node";
+import {
+  findRunningMember,
+  makeDirectory,
+  type NodeSettings,
+  readMemberIdentityOn,
+  withNewLog,
+} from "@quorate/member/node";
 import {
   DataDirectory,
   DataPaths,
@@ -31,7 +37,6 @@ import {
 import { Store, StoreMachine } from "@quorate/store";
 import { beginCluster, floorOf, type Loss, type TokenFloor } from "./begin-cluster.ts";
 import { makeNodeStoreHost, type StoreHost } from "./host.ts";
-import { makeDirectory, withNewLog } from "./new-directory.ts";
 import { registryBackupOf, writeRegistryBackup } from "./registry-backup.ts";
 
 /** The directories of a surviving member's data. */

@@ -7,9 +7,9 @@
  */
 
 import { clusterIdOf, definiteError, memberIdOf } from "@quorate/member";
+import { checkFree, makeDirectory } from "@quorate/member/node";
 import { DataPaths } from "@quorate/storage";
 import { makeNodeStoreHost, type StoreHost } from "../host.ts";
-import { checkFree, makeDirectory } from "../new-directory.ts";
 import { writeRegistryBackup } from "../registry-backup.ts";
 import { writeRestored } from "./restored-member.ts";
 import { SnapshotFile } from "./snapshot-file.ts";

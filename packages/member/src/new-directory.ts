@@ -6,16 +6,16 @@
  * attempts fails.
  */
 
-import { definiteError } from "@quorate/member";
+import { definiteError } from "@quorate/foundation/member-error";
 import { DataPaths, DiskError, type HostDisk, type Identity, joinPath, LogStore } from "@quorate/storage";
-import type { StoreHost } from "./host.ts";
+import type { Host } from "./host.ts";
 
 /** The parts of a data directory, in the order in which they are moved. */
 const parts = ["stateDir", "logDir"] as const;
 
 /** Creates the empty log of a new cluster's member, and opens it for as long as `fill` takes. @internal */
 export async function withNewLog<Value>(
-  { disk, logOptions }: StoreHost,
+  { disk, logOptions }: Host,
   logDir: string,
   identity: Identity,
   fill: (log: LogStore) => Promise<Value>,
