@@ -24,6 +24,8 @@ export type SnapshotReader = {
    * yields to the event loop. An error with the code `busy` fails only this snapshot; any other stops the member.
    */
   next(): Uint8Array | null;
+  /** Called after an empty chunk. Resolves when `next` has more, or throws; never rejects. @internal */
+  wait?(): Promise<void>;
   /** Called once, after the last chunk or when the rest is not needed. */
   close(): void;
   /**

@@ -25,6 +25,7 @@ import { rescueRequester } from "../migrations.ts";
 import { decodeEnvelope } from "../replica/envelope.ts";
 import { flushed } from "../replica/first-state.ts";
 import { Replica } from "../replica/replica.ts";
+import { copyChunks } from "../replica/replica-head.ts";
 import { contextOfChange, type MemberInfo, type NewMember } from "../replica/roster.ts";
 import { latestSnapshot, loadReplica, readHead } from "../replica/state-loading.ts";
 
@@ -138,9 +139,7 @@ export async function rescue<Result>(
       continued: { incarnation: beginning.birth, atMs: beginning.continuedAtMs },
     };
   const draft = await target.beginSnapshot({ index, term: newTerm, confState: config });
-  const reader = replica.snapshot();
-  for (let chunk = reader.next(); chunk !== null; chunk = reader.next()) await draft.write(chunk);
-  reader.close();
+  await copyChunks(replica.snapshot(), (chunk) => draft.write(chunk));
   await target.install(await draft.commit(), { term: newTerm, vote: 0, commit: index });
   if (replica.durable !== null) await flushed(replica, replica.durable);
   return { ...found, index, newTerm, digest: replica.digest() };

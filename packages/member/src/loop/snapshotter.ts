@@ -501,8 +501,11 @@ export class Snapshotter {
         // A durable machine does not need its full snapshot, so that leaves the reserve alone.
         if (this.hasOwnDisk && bytes > largeBytes)
           this.loop.log.volume?.claim("the rest of a snapshot", chunk.length).release();
-        await draft.write(chunk);
-        await rest(chunk.length);
+        if (chunk.length === 0 && reader.wait) await reader.wait();
+        else {
+          await draft.write(chunk);
+          await rest(chunk.length);
+        }
         if (this.hasOwnDisk && this.isStopping) throw new Abandoned("this member is stopping");
       }
     } catch (error) {

@@ -9,7 +9,7 @@ import type { DurableState } from "@quorate/machine";
 import { lockedOrigin } from "../ids.ts";
 import type { MemberLog } from "../member-log.ts";
 import type { Replica } from "./replica.ts";
-import { encodeHead } from "./replica-head.ts";
+import { copyChunks, encodeHead } from "./replica-head.ts";
 import type { MemberInfo, NewMember } from "./roster.ts";
 
 /** The initial state of a new cluster's state machines. */
@@ -56,9 +56,7 @@ export async function makeFirstState<Result>(
   );
   const draft = await log.beginSnapshot({ index, term, confState });
   if (origin === null || durable === null) {
-    const reader = replica.snapshot();
-    for (let chunk = reader.next(); chunk !== null; chunk = reader.next()) await draft.write(chunk);
-    reader.close();
+    await copyChunks(replica.snapshot(), (chunk) => draft.write(chunk));
   } else {
     // The log may refer to the state on the machine's disk only when that includes members and sessions.
     await flushed(replica, durable);

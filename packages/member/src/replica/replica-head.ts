@@ -136,7 +136,9 @@ export class ReplicaWriter implements PacedWriter {
 export function concatenate(head: Uint8Array, state: SnapshotReader): SnapshotReader {
   let isHeadOut = false;
   const reread = state.reread?.bind(state);
+  const wait = state.wait?.bind(state);
   return {
+    ...(wait && { wait }),
     ...(reread && { reread: () => concatenate(head, reread()) }),
     next() {
       if (isHeadOut) return state.next();
@@ -145,6 +147,19 @@ export function concatenate(head: Uint8Array, state: SnapshotReader): SnapshotRe
     },
     close: () => state.close(),
   };
+}
+
+/** Passes every chunk to `write`, and closes the reader. */
+export async function copyChunks(
+  reader: SnapshotReader,
+  write: (chunk: Uint8Array) => Promise<unknown>,
+): Promise<void> {
+  try {
+    for (let chunk = reader.next(); chunk !== null; chunk = reader.next())
+      await (chunk.length === 0 && reader.wait ? reader.wait() : write(chunk));
+  } finally {
+    reader.close();
+  }
 }
 
 /** Bytes as a stream of one chunk. */
