@@ -124,9 +124,7 @@ export function defineMachine<State extends object, Commands extends MachineComm
 ): Machine<State, Commands> {
   checkNames("defineMachine", spec, ["name", "initial", "commands", "version"]);
   const { name, initial, commands, version = 1 } = spec;
-  require(name === undefined ||
-    (typeof name === "string" &&
-      /^[\w.-]{1,50}$/.test(name)), "name must have 1 to 50 letters, digits, dots, hyphens or underscores");
+  checkMachineName(name);
   require(typeof initial === "object" &&
     initial !== null, "initial must be an object that commands can change, such as { count: 0 }");
   require(Number.isInteger(version) &&
@@ -167,6 +165,13 @@ export function isMachine(value: unknown): value is MachineVersion {
 /** The versions that a machine's code has, oldest first. */
 export function versionsOf(machine: MachineVersion): readonly [MachineVersion, ...MachineVersion[]] {
   return "previous" in machine.origin ? [...versionsOf(machine.origin.previous), machine] : [machine];
+}
+
+/** @throws MemberError `invalid` @internal */
+export function checkMachineName(name: unknown): void {
+  require(name === undefined ||
+    (typeof name === "string" &&
+      /^[\w.-]{1,50}$/.test(name)), "name must have 1 to 50 letters, digits, dots, hyphens or underscores");
 }
 
 function checkNames(caller: string, given: unknown, names: readonly string[]): void {

@@ -34,4 +34,4 @@ export type {
   StateMachine,
 } from "./state-machine.ts";
 export { runQuery } from "./transaction.ts";
-export { copyValue } from "./value-codec.ts";
+export { copyValue, readValue, writeValue } from "./value-codec.ts";

@@ -16,6 +16,11 @@ export function identityOf(machine: MachineVersion): string {
   return `${version} ${bits >>> 0} ${machine.name ?? ""}`;
 }
 
+/** A machine from `defineDiskMachine` has the version 0. */
+export function diskIdentityOf(name = ""): string {
+  return `0 0 ${name}`;
+}
+
 /**
  * Why `other` is certainly another machine; null if it may be the same. Names decide. Without them, two machines differ if their states
  * have no property in common at the same version.
@@ -23,6 +28,8 @@ export function identityOf(machine: MachineVersion): string {
 export function conflictOf(own: string, other: string): string | null {
   const [version, fields, name] = own.split(" ");
   const [otherVersion, otherFields, otherName] = other.split(" ");
+  if (otherVersion && (version === "0") !== (otherVersion === "0"))
+    return "another machine: only one is from defineDiskMachine";
   if (name && otherName)
     return name === otherName ? null : `another machine: one is named ${name}, and the other ${otherName}`;
   const [bits, otherBits] = [Number(fields), Number(otherFields)];

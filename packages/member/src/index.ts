@@ -76,6 +76,7 @@ export {
   namesToJoin,
   type ReplicaRole,
 } from "./discovery/settings.ts";
+export type { DiskMember } from "./disk/disk-member.ts";
 export type { EventSink, MemberEvent, SourcedEvent } from "./event.ts";
 export { clusterIdOf, memberIdOf, newMemberId } from "./ids.ts";
 export { LeaderLoss, type LeaderLossReason, type LostLeader } from "./leader-loss.ts";

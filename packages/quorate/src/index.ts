@@ -5,8 +5,8 @@
 
 import type { Client, ClientOptions } from "@quorate/client";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
-import type { MachineMember, Member } from "@quorate/member";
-import type { StartMachineSettings, StartSettings } from "@quorate/member/node";
+import type { DiskMember, MachineMember, Member } from "@quorate/member";
+import type { StartDiskSettings, StartMachineSettings, StartSettings } from "@quorate/member/node";
 import type { Server, ServerOptions } from "@quorate/server";
 import type { StoreMember } from "@quorate/store-member";
 import type { StartStoreSettings } from "@quorate/store-member/node";
@@ -34,9 +34,11 @@ export type {
 export { ClientError, type ClientErrorCode } from "@quorate/client/error";
 export { MemberError, type MemberErrorCode } from "@quorate/foundation/member-error";
 export { defineMachine } from "@quorate/machine/define";
+export { type DiskMachine, type DiskMachineSpec, defineDiskMachine } from "@quorate/machine/define-disk";
 export type {
   Command,
   CommandContext,
+  DiskMember,
   Machine,
   MachineMember,
   MachineSession,
@@ -45,7 +47,7 @@ export type {
   SnapshotWriter,
   StateMachine,
 } from "@quorate/member";
-export type { StartMachineSettings, StartSettings } from "@quorate/member/node";
+export type { StartDiskSettings, StartMachineSettings, StartSettings } from "@quorate/member/node";
 export type { Server, ServerOptions, ServerSettings } from "@quorate/server";
 export type { StoreMember } from "@quorate/store-member";
 export type { StartStoreSettings } from "@quorate/store-member/node";
@@ -72,9 +74,15 @@ export async function join(options: JoinOptions = {}): Promise<JoinedCluster> {
 export function startMember<State, Commands>(
   settings: StartMachineSettings<State, Commands>,
 ): Promise<MachineMember<State, Commands>>;
+export function startMember<State, Input, Result>(
+  settings: StartDiskSettings<State, Input, Result>,
+): Promise<DiskMember<State, Input, Result>>;
 export function startMember<Result>(settings: StartSettings<Result>): Promise<Member<Result>>;
 export async function startMember(
-  settings: StartSettings<unknown> | StartMachineSettings<unknown, unknown>,
+  settings:
+    | StartSettings<unknown>
+    | StartMachineSettings<unknown, unknown>
+    | StartDiskSettings<unknown, unknown, unknown>,
 ): Promise<unknown> {
   const member = await import("./start-member.ts");
   return member.startMember(settings as StartSettings<unknown>);

@@ -5,9 +5,16 @@
 import { EventLog } from "@quorate/daemon/event-log";
 import { type CodedLine, levelOfCode } from "@quorate/foundation/log-events";
 import { definiteError } from "@quorate/foundation/member-error";
-import { type MachineMember, type Member, memberIdOf, type SourcedEvent } from "@quorate/member";
+import {
+  type DiskMember,
+  type MachineMember,
+  type Member,
+  memberIdOf,
+  type SourcedEvent,
+} from "@quorate/member";
 import {
   peerSpecs,
+  type StartDiskSettings,
   type StartMachineSettings,
   type StartSettings,
   startMember as start,
@@ -20,16 +27,22 @@ import { standardErrorLog } from "./join/standard-error-log.ts";
  * Starts a member of a new or running cluster, or restarts one from its data. Resolves when the member participates;
  * the members of a new cluster wait for each other.
  *
- * It replicates either `machine`, from `defineMachine`, or a `stateMachine` that handles bytes and snapshots itself.
+ * It replicates either `machine`, from `defineMachine` or `defineDiskMachine`, or a `stateMachine` that handles bytes and snapshots itself.
  * The data directory records the member's ID, so `id` is needed only at the first start.
  * @throws MemberError, StorageError, TransportError; nothing is left running
  */
 export function startMember<State, Commands>(
   settings: StartMachineSettings<State, Commands>,
 ): Promise<MachineMember<State, Commands>>;
+export function startMember<State, Input, Result>(
+  settings: StartDiskSettings<State, Input, Result>,
+): Promise<DiskMember<State, Input, Result>>;
 export function startMember<Result>(settings: StartSettings<Result>): Promise<Member<Result>>;
 export async function startMember(
-  given: StartSettings<unknown> | StartMachineSettings<unknown, unknown>,
+  given:
+    | StartSettings<unknown>
+    | StartMachineSettings<unknown, unknown>
+    | StartDiskSettings<unknown, unknown, unknown>,
 ): Promise<unknown> {
   const { log, ...settings } = given;
   const destination = log === undefined ? standardErrorLog() : toServerLog(log);
@@ -65,9 +78,9 @@ export async function startMember(
     ...settings,
     onEvent: take,
   } as StartSettings<unknown>);
-  const { member } =
-    "member" in started ? (started as { readonly member: Member<unknown> }) : { member: started };
-  events.name(() => member.members());
+  // The member of a disk machine is replaced when it restarts.
+  const owner = "member" in started ? (started as { readonly member: Member<unknown> }) : { member: started };
+  events.name(() => owner.member.members());
   return started;
 }
 

@@ -1,0 +1,57 @@
+/**
+ * One member of the replicated SQLite database, with an HTTP interface. See README.md.
+ */
+
+import { readFileSync } from "node:fs";
+import { createServer, type IncomingMessage } from "node:http";
+import { json } from "node:stream/consumers";
+import { parseArgs } from "node:util";
+import { startMember } from "quorate";
+import { type Statement, sqlite } from "./sqlite.ts";
+
+const { values: flags } = parseArgs({
+  options: {
+    name: { type: "string", default: "a" },
+    listen: { type: "string", default: "127.0.0.1:7001" },
+    join: { type: "string", default: "127.0.0.1:7001" },
+    expect: { type: "string", default: "1" },
+    token: { type: "string", default: "sqlite" },
+    port: { type: "string", default: "8001" },
+    "data-dir": { type: "string", default: "quorate-data/sqlite" },
+    "secret-file": { type: "string" },
+  },
+});
+
+const dataDir = `${flags["data-dir"]}/${flags.name}`;
+const member = await startMember({
+  machine: sqlite,
+  name: flags.name,
+  listen: flags.listen,
+  join: flags.join,
+  bootstrapExpect: Number(flags.expect),
+  token: flags.token,
+  dataDir,
+  ...(flags["secret-file"] === undefined ? {} : { secret: readFileSync(flags["secret-file"], "utf8") }),
+});
+
+async function handle(request: IncomingMessage): Promise<unknown> {
+  if (request.url === "/status") return member.member.status();
+  if (request.url === "/backup") return member.backup(`${dataDir}.backup`).then(() => `${dataDir}.backup`);
+  const { id, sql, values = [] } = (await json(request)) as Statement & { id?: string };
+  if (request.url === "/execute") return member.propose({ sql, values }, id === undefined ? {} : { id });
+  // A query that wrote would change only this member.
+  if (!/^\s*select\b/i.test(sql)) throw new Error("a query begins with SELECT");
+  return member.read(({ db }) => db.prepare(sql).all(...values));
+}
+
+const server = createServer((request, response) => {
+  handle(request).then(
+    (result) =>
+      response.end(
+        `${JSON.stringify(result, (_, value: unknown) => (typeof value === "bigint" ? String(value) : value))}\n`,
+      ),
+    (error: unknown) => response.writeHead(503).end(`${String(error)}\n`),
+  );
+}).listen(Number(flags.port), "127.0.0.1");
+
+process.once("SIGTERM", () => void member.stop().then(() => server.close().closeAllConnections()));
