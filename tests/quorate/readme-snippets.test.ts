@@ -21,8 +21,10 @@ test("the examples of the README and the guides use no syntax that Node 22 lacks
   for (const page of pages) {
     const blocks = [...readFileSync(join(root, page), "utf8").matchAll(/^```[jt]s\n(.*?)\n```$/gms)];
     for (const [at, [, code = ""]] of blocks.entries()) {
-      // Readers paste these into `app.mjs`, where types are errors. `quorate sim` compiles the files of its guide.
-      const isPasted = page === "README.md" || (at === 0 && !page.includes("simulating"));
+      // Readers paste these into `app.mjs`, where types are errors. `quorate sim` compiles the files of its guide, and
+      // the pages introduce a machine, whose inputs need types, as TypeScript.
+      const isFirst = page === "README.md" || (at === 0 && !page.includes("simulating"));
+      const isPasted = isFirst && !code.includes("defineMachine(");
       const options = { loader: isPasted ? "js" : "ts", sourcefile: `${page}#${at + 1}` } as const;
       // esbuild rewrites only the syntax that its target lacks.
       const rewritten = await transform(code, { ...options, target: "node22.15" });
