@@ -136,7 +136,7 @@ export const sections: readonly Section[] = [
   {
     heading: "machine",
     calls: ["Client.machine"],
-    guide: "embedding.md",
+    guide: "guide-state-machine.md",
     tables: [
       options("SharedMachineOptions", "machine"),
       result("SharedMachine"),
