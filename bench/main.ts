@@ -23,6 +23,10 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
     etcd: ["Quorate beside etcd under the same loads", null],
     "etcd-api": ["the protobuf codecs beside protobufjs", ""],
     "event-loop": ["the longest event-loop iterations", "[--short] [--keys N] [--only LIST] [--profile DIR]"],
+    machine: [
+      "a command on cluster.machine, beside startMember and PySyncObj",
+      "[--python PATH] [--rounds N]",
+    ],
     member: ["proposals, reads and failover of three embedded members", null],
     million: ["memory and restart time with a million keys", "[--keys N]"],
     operations: [

@@ -12,8 +12,8 @@ export class RemoteProcess<Served extends Functions> {
   private readonly pending = new Map<number, PromiseWithResolvers<unknown>>();
   private nextId = 0;
 
-  constructor(module: URL) {
-    this.process = new Subprocess([process.execPath, fileURLToPath(module)], {
+  constructor(module: URL, interpreter = process.execPath) {
+    this.process = new Subprocess([interpreter, fileURLToPath(module)], {
       stdio: ["ignore", "pipe", "pipe", "ipc"],
     });
     this.process.child.on("message", ({ id, result, error }: Reply) => {
