@@ -92,7 +92,7 @@ export class LocalState {
   /** In proportion to the checkpoint, so that its cost per command is constant. Near the limit, the state is measured more often. */
   private get epochBytes(): number {
     const { bytes, stateBytes } = this.head.checkpoint;
-    return Math.max(epochBytesMin, bytes / 8, Math.min(bytes, stateBytesMax - stateBytes));
+    return Math.max(epochBytesMin, bytes / 8, Math.min(bytes, (stateBytesMax - stateBytes) / 2));
   }
 
   /** Applies the next batch. Throws ClientError `machine-stopped`, before any of its commands has run. */
