@@ -8,10 +8,10 @@ export type Sample = { readonly labels: Readonly<Record<string, string>>; readon
 /** Series by name. */
 export type Metrics = ReadonlyMap<string, readonly Sample[]>;
 
-const line = /^([a-zA-Z_:][\w:]*)(?:\{(.*)\})? (\S+)/;
+const line = /^([a-zA-Z_:][\w:]*)(?:\{(.*)\})? (\S+)/s;
 const label = /\b(\w+)="((?:[^"\\]|\\.)*)"/g;
 
-/** Parses the text format. Other lines are skipped. */
+/** Parses the text format. Other lines are skipped. A line break in a label stays escaped. */
 export function readMetrics(text: string): Metrics {
   const metrics = new Map<string, Sample[]>();
   for (const row of text.split("\n")) {
@@ -19,7 +19,10 @@ export function readMetrics(text: string): Metrics {
     if (name === undefined) continue;
     const sample = {
       labels: Object.fromEntries(
-        Array.from(labels.matchAll(label), ([, key = "", text = ""]) => [key, text]),
+        Array.from(labels.matchAll(label), ([, key = "", text = ""]) => [
+          key,
+          text.replaceAll(/\\(["\\])/g, "$1"),
+        ]),
       ),
       value: value === "+Inf" ? Number.POSITIVE_INFINITY : Number(value),
     };
