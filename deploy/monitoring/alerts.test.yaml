@@ -186,3 +186,21 @@ tests:
         eval_time: 5m
         exp_samples:
           - { labels: '{alertname="QuorateScheduleFails",schedule="invoices"}', value: 1 }
+
+  - name: machines with a stopped replica, a large state and two deploys, and a member with old data
+    interval: 1m
+    input_series:
+      - { series: 'etcd_server_has_leader{job="app",cluster="c",instance="a"}', values: "1x40" }
+      - { series: 'etcd_server_has_leader{job="app",cluster="c",instance="b"}', values: "0x40" }
+      - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="seats",problem="stopped-diverged",replica="x"}', values: "1x40" }
+      - { series: 'quorate_machine_problem{job="app",cluster="c",instance="b",machine="repaired",problem="stopped-other",replica="x"}', values: "1x40" }
+      - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="orders",problem="near-limit",replica=""}', values: "1x40" }
+      - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="stuck",problem="holds-version-back",replica="x"}', values: "1x40" }
+      - { series: 'quorate_machine_problem{job="app",cluster="c",instance="a",machine="rolling",problem="holds-version-back",replica="x"}', values: "_x30 1x10" }
+    promql_expr_test:
+      - expr: 'count by (alertname, machine) (ALERTS{alertstate="firing",alertname=~"QuorateMachine.*"})'
+        eval_time: 35m
+        exp_samples:
+          - { labels: '{alertname="QuorateMachineStopped",machine="seats"}', value: 1 }
+          - { labels: '{alertname="QuorateMachineLarge",machine="orders"}', value: 1 }
+          - { labels: '{alertname="QuorateMachineDeployStuck",machine="stuck"}', value: 1 }

@@ -245,6 +245,37 @@ groups:
           summary: "The schedule {{ $labels.schedule }} is failing: its latest run or half of its last ten did not succeed, a run is stuck, or no replica has the job."
           description: "Run `quorate schedule list` beside a replica for the runs and their errors."
 
+      - alert: QuorateMachineStopped
+        # A member without a leader may report a problem that is over.
+        expr: |
+          max by (job, cluster, machine, problem, replica) (quorate_machine_problem{problem=~"stopped-.*|disputed|unreadable"}
+            and on (job, instance) etcd_server_has_leader == 1)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Calls of the state machine {{ $labels.machine }} fail on one or more replicas: {{ $labels.problem }} {{ $labels.replica }}"
+          description: "Run `quorate machine list` beside a replica for the reason and the remedy."
+
+      - alert: QuorateMachineLarge
+        expr: |
+          max by (job, cluster, machine) (quorate_machine_problem{problem=~"near-limit|full"}
+            and on (job, instance) etcd_server_has_leader == 1)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The state of the machine {{ $labels.machine }} is near its limit, or beyond it."
+          description: "Beyond the limit, commands that grow the state are rejected. Propose commands that remove data. `quorate machine list` shows the size."
+
+      - alert: QuorateMachineDeployStuck
+        expr: |
+          max by (job, cluster, machine) (quorate_machine_problem{problem=~"holds-version-back|migration-fails|lacks-command"}
+            and on (job, instance) etcd_server_has_leader == 1)
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "A new version or command of the state machine {{ $labels.machine }} has been unusable for 30 minutes."
+          description: "A replica still runs old code, or the migration fails. `quorate machine list` names the replica and the error."
+
   - name: quorate-info
     rules:
       - alert: QuorateIsolated

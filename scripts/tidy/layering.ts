@@ -44,7 +44,7 @@ const libraries = {
   dashboard: layer("doctor client"),
   rpc: layer("budget bytes transport etcd-api"),
   server: layer(
-    "budget member store registry store-member registry-server archive etcd-api rpc doctor dashboard",
+    "budget member store registry store-member registry-server archive etcd-api rpc doctor dashboard client",
     {
       testImports: ["bytes", "storage", "transport"],
     },

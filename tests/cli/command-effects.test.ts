@@ -57,6 +57,7 @@ const testedElsewhere: Readonly<Record<string, readonly string[]>> = {
     "map delete",
     ...["list", "run", "pause", "resume", "cancel", "reschedule", "remove"].map((name) => `schedule ${name}`),
   ],
+  "../quorate/machine-status.test.ts": ["machine list"],
   "command-check.test.ts": ["check perf", "check datascale"],
   "command-registry.test.ts": [
     "register",

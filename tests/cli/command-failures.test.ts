@@ -56,6 +56,7 @@ const clusterCommands: Readonly<Record<string, ClusterCommand>> = {
   "schedule remove": { args: "report" },
   "schedule reschedule": { args: "report @daily" },
   holders: {},
+  "machine list": {},
   "map get": { args: "flags" },
   "map set": { args: "flags beta true" },
   "map delete": { args: "flags beta" },

@@ -21,6 +21,13 @@ const labelsOfLateSeries: Readonly<Record<string, string>> = {
   quorate_client_memory_bytes: "client",
   quorate_client_rejections_per_second: "client",
   quorate_client_work_per_second: "client",
+  quorate_machine_log_batches: "machine",
+  quorate_machine_problem: "machine,problem,replica",
+  quorate_machine_replicas: "machine",
+  quorate_machine_state_bytes: "machine",
+  quorate_machine_state_limit_bytes: "machine",
+  quorate_machine_stopped_replicas: "machine",
+  quorate_machine_version: "machine",
   quorate_peer_clock_offset_seconds: "To",
   quorate_peer_departed: "peer",
   quorate_peer_replication_lag_entries: "To",
@@ -34,6 +41,7 @@ const labelsOfLateSeries: Readonly<Record<string, string>> = {
 /** A metric stands under the first heading that matches its name. */
 const sections: readonly (readonly [heading: string, names: RegExp])[] = [
   ["Scheduled jobs", /^quorate_schedule_/],
+  ["State machines", /^quorate_machine_/],
   [
     "Leader and elections",
     /^raft_|leader|learner|election|vote|quorum|tolerance|isolated|identity|heartbeat_send/,

@@ -11,6 +11,7 @@ import { freePorts, scratch, until } from "@quorate/testkit";
 import { cheapPasswords } from "@quorate/testkit/fixtures/processes";
 import { Browser, noChromium } from "../support/browser.ts";
 import { serveHere } from "../support/serve-here.ts";
+import { troubledMachines } from "../support/troubled-machines.ts";
 
 /** Starts a cluster in this process, and returns its members and the client URL of the first. */
 async function serve(context: TestContext, count: number, flags: readonly string[] = []) {
@@ -80,6 +81,24 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     await typeNewKey("/shop/map/flags/beta", "on");
     await submit("Create");
     await browser.sees(/values must be JSON/, "dialog");
+  });
+
+  test("state machines have rows and findings, and their keys are no locks", async (context) => {
+    await startBrowser(context);
+    const { url } = await serve(context, 1);
+    const { finishDeploy } = await troubledMachines(context, url);
+    await browser.open(`${url}/dashboard#coordination`);
+    const text = await sees("Machines", /waiting/);
+    assert.match(text, /<b>a\/"1"<\/b>\S*\[31m\S+\s+1\s+\d+ B of 64 MB\s+3 batches since the checkpoint/);
+    assert.match(text, /web-3 version 1 stopped\s+✕ web-3: .* differs from that of the majority/);
+    assert.match(text, /web-2: has version 1, so version 2 cannot become active/);
+    assert.match(text, /later\s+none\s+✕ its key head is damaged/);
+    assert.equal(await browser.evaluate('document.querySelector("[data-kind=Machines] b")'), null);
+    await sees("Locks", /None found/);
+    await finishDeploy();
+    await sees("Machines", /waiting\s+2\s/);
+    await browser.open(`${url}/dashboard?#overview`);
+    await browser.sees(/the machine diverged has diverged on the replica web-3/);
   });
 
   test("the key editor", async (context) => {

@@ -247,6 +247,26 @@ export const ruleDescriptions: Readonly<
       "Recent runs of a schedule have failed or were missed, or no running replica has the job.",
       "Read the errors with `quorate schedule list NAME`. If the job was removed on purpose, run `quorate schedule remove NAME`.",
     ],
+    "diverged-machine": [
+      "The replicas of a state machine have computed different states from the same commands.",
+      "Make the commands deterministic and the same on all replicas. Then restart the replicas that the finding names.",
+    ],
+    "stopped-machine": [
+      "A replica has stopped serving a state machine, for example because its code lacks a command in the log.",
+      "Read the reason with `quorate machine list`, and deploy the code that the replica lacks.",
+    ],
+    "missing-machine-command": [
+      "A running replica lacks a command of a state machine, so no replica can propose it.",
+      "Finish the deploy, or stop the replicas that the finding names.",
+    ],
+    "inactive-machine-version": [
+      "A new version of a state machine is not active, because a running replica lacks it or its migration fails.",
+      "Finish the deploy, or correct the migration. `quorate machine list` shows its error.",
+    ],
+    "large-machine": [
+      "The state of a machine is near its size limit, or beyond it.",
+      "Propose commands that remove data, or split the machine.",
+    ],
     "slow-disk": [
       "A member's disk is slow to sync.",
       "Give the member a faster disk. If the member is the leader, transfer its leadership.",

@@ -5,6 +5,7 @@
 import type { Command } from "commander";
 import { addDashboardCommand } from "./application/dashboard-command.ts";
 import { addHoldersCommand } from "./application/holders-command.ts";
+import { addMachineCommands } from "./application/machine-commands.ts";
 import { addMapCommands } from "./application/map-commands.ts";
 import { addScheduleCommands } from "./application/schedule-commands.ts";
 import { addArchiveCommands } from "./archive/archive-commands.ts";
@@ -50,6 +51,7 @@ export function registerClientCommands(program: Command, streams: CommandIo = pr
   addScheduleCommands(program, io);
   addHoldersCommand(program, io);
   addMapCommands(program, io);
+  addMachineCommands(program, io);
   addDashboardCommand(program, io);
   program.commandsGroup("Keys, leases and locks:");
   addKvCommands(program, io);

@@ -277,6 +277,7 @@ async function assemble(
     core.login.prepare();
     const callers = new Callers(core, log);
     http.dashboard.attach(core, callers);
+    http.machines.store = storeMember.store;
     http.admitBy(
       callers,
       new OperatorService(

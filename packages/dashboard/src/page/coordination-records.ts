@@ -190,7 +190,7 @@ function valueText(key: KeyJson | null | undefined): string {
 }
 
 /** One line with invisible characters escaped. An object must never reach `h`, which would take it for an element. */
-function textOf(value: unknown): string {
+export function textOf(value: unknown): string {
   return typeof value === "string" ? keyText(bytesOf(value.slice(0, textLengthMax))) : "";
 }
 

@@ -1,9 +1,10 @@
 /**
- * The coordination section: who holds each singleton, lock and semaphore, the runs of each schedule, and a summary of maps, counters
- * and rate limits.
+ * The coordination section: who holds each singleton, lock and semaphore, the runs of each schedule, and a summary of state machines,
+ * maps, counters and rate limits.
  */
 
 import { defaultPrefix, escapeName } from "@quorate/client/key-layout";
+import type { Machines } from "@quorate/client/machine-status";
 import { scheduleKeys } from "@quorate/client/schedule-state";
 import { spanText } from "../assessment.ts";
 import { type Api, ApiError, readPrefix } from "./api.ts";
@@ -22,6 +23,7 @@ import { type Group, type Groups, readGroups } from "./key-groups.ts";
 import { leaseOf } from "./key-store.ts";
 import { LazyResult } from "./lazy-result.ts";
 import { type Lock, type Locks, readLocks } from "./locks.ts";
+import { fetchMachines, machineList } from "./machine-rows.ts";
 import { ScheduleDialog } from "./schedule-dialog.ts";
 import { scheduleCells, scheduleHead } from "./schedule-rows.ts";
 import { grid, section, table } from "./tables.ts";
@@ -42,7 +44,12 @@ type Activity = {
   readonly storedStart: string;
 };
 
-type Data = { readonly maps: Groups; readonly counters: Groups; readonly rateLimits: Groups };
+type Data = {
+  readonly machines: Machines;
+  readonly maps: Groups;
+  readonly counters: Groups;
+  readonly rateLimits: Groups;
+};
 
 /** What the section needs from the page. */
 export type CoordinationDeps = {
@@ -122,7 +129,8 @@ export class Coordination {
         "shared-data",
         "Shared data",
         () => this.open(),
-        this.data.view(({ maps, counters, rateLimits }) => [
+        this.data.view(({ machines, maps, counters, rateLimits }) => [
+          machineList(machines),
           list("Maps", maps, ["Entries"], ({ path, count }) => [
             h(
               "button",
@@ -202,7 +210,7 @@ async function readActivity(api: Api, prefix: string, storedStart: string): Prom
   const needs = scheduleKeys.state;
   const [singletons, locks, semaphores, schedules, stored] = await Promise.all([
     readGroups(api, `${prefix}singleton/`, "queue"),
-    readLocks(api, [`${prefix}singleton/`, `${prefix}semaphore/`]),
+    readLocks(api, [`${prefix}singleton/`, `${prefix}semaphore/`, `${prefix}machine/`]),
     readGroups(api, `${prefix}semaphore/`, "queue"),
     readGroups(api, `${prefix}schedule/`, "queue", { needs }),
     readGroups(api, `${prefix}stored-schedule/`, "queue", { needs, start: escapeName(storedStart) }),
@@ -299,10 +307,11 @@ function countText(count: number, one: string, many: string): string {
 }
 
 async function readData(api: Api, prefix: string): Promise<Data> {
-  const [maps, counters, rateLimits] = await Promise.all([
+  const [machines, maps, counters, rateLimits] = await Promise.all([
+    fetchMachines(api, prefix),
     readGroups(api, `${prefix}map/`, "count"),
     readGroups(api, `${prefix}counter/`, "values"),
     readGroups(api, `${prefix}rate-limit/`, "values"),
   ]);
-  return { maps, counters, rateLimits };
+  return { machines, maps, counters, rateLimits };
 }

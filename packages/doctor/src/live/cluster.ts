@@ -52,6 +52,8 @@ export type Cluster = {
 /** A finding as a rule writes it. Each piece of evidence is a member, what was requested, and the response. */
 export type Draft = Pick<Finding, "rule" | "severity" | "confidence" | "title" | "cause" | "remedy"> & {
   readonly members: readonly Member[];
+  /** Who is at fault, if the members only report the problem. */
+  readonly atFault?: readonly string[];
   readonly evidence: readonly (readonly [from: Member, request: string, text: string])[];
 };
 

@@ -18,6 +18,7 @@ import { wrongClocks } from "./clocks.ts";
 import { type Cluster, clusterOf, type Draft, type Rule } from "./cluster.ts";
 import { differentData, failedBackups, incomparableHashes, lowResources, noSpace } from "./data.ts";
 import { leaderlessMembers, oneWayLinks, partitions } from "./links.ts";
+import { machineProblems } from "./machines.ts";
 import { foreignMembers, removedMembers, twoLeaders, unstartedMembers } from "./membership.ts";
 import {
   laggingMembers,
@@ -61,6 +62,7 @@ const rules: readonly Rule[] = [
   stalledProcesses,
   lateArchive,
   failedBackups,
+  machineProblems,
   failingSchedules,
   splitVotes,
   incomparableHashes,
@@ -110,6 +112,7 @@ export const examinedMetrics: readonly string[] = [
   "quorate_event_loop_stall_seconds",
   "quorate_isolated",
   "quorate_leader_lost_total",
+  "quorate_machine_problem",
   "quorate_memory_budget_bytes",
   "quorate_memory_limit_bytes",
   "quorate_peer_clock_offset_seconds",
@@ -131,9 +134,9 @@ export function applyRules(cluster: Cluster): readonly Finding[] {
   return rules
     .flatMap((rule) => rule(cluster))
     .filter(({ members, evidence }) => members.length > 0 && evidence.length > 0)
-    .map((draft) => ({
+    .map(({ atFault, ...draft }) => ({
       ...draft,
-      members: draft.members.map(({ name }) => name),
+      members: atFault ?? draft.members.map(({ name }) => name),
       evidence: draft.evidence.map(responseEvidence),
       fromMs: cluster.nowMs,
       toMs: cluster.nowMs,

@@ -19,6 +19,7 @@ import { exportArchive } from "../metrics/archive-metrics.ts";
 import { exportBudget } from "../metrics/budget-metrics.ts";
 import { CallMetrics } from "../metrics/call-metrics.ts";
 import type { Instruments } from "../metrics/instruments.ts";
+import { MachineMetrics } from "../metrics/machine-metrics.ts";
 import { MemberMetrics } from "../metrics/member-metrics.ts";
 import { MetricSet } from "../metrics/metric-set.ts";
 import { ProcessMetrics } from "../metrics/process-metrics.ts";
@@ -43,6 +44,7 @@ export class ServerHttp {
   readonly dashboard: Dashboard;
   readonly backups: BackupMetrics;
   readonly schedules: ScheduleMetrics;
+  readonly machines: MachineMetrics;
   /** Set if the server has an archive. @internal */
   archive: Archiver | null = null;
   private readonly instruments: Instruments;
@@ -75,12 +77,9 @@ export class ServerHttp {
     this.health = health;
     this.member = new MemberMetrics(this.metricSet, instruments, () => this.rpc?.certificateEnds ?? []);
     this.registry = new RegistryMetrics(this.metricSet, instruments.clock);
-    this.dashboard = new Dashboard(
-      this.metricSet,
-      instruments,
-      credentialsOf,
-      () => [...this.schedules.prefixes][0],
-    );
+    const prefixOf = (): string | undefined => [...this.schedules.prefixes][0];
+    this.dashboard = new Dashboard(this.metricSet, instruments, credentialsOf, prefixOf);
+    this.machines = new MachineMetrics(this.metricSet, prefixOf);
     this.backups = new BackupMetrics(this.metricSet);
     exportArchive(this.metricSet, () => this.archive);
     this.schedules = new ScheduleMetrics(this.metricSet, () => instruments.clock.now());

@@ -104,7 +104,7 @@ export class OperationExecutor {
     const code = this.revisionRefusal(request.revision);
     if (code !== null) return refused(code);
     const at = this.readRevision(request.revision);
-    return done(this.answer(executeRange(this.keys.reader, request, at, this.open, options)));
+    return done(this.answer(executeRange(this.keys.reader, request, at, this.open, options), options));
   }
 
   /** Reads, in portions. */
@@ -260,8 +260,8 @@ export class OperationExecutor {
     return this.answer(yield* rangeInSteps(this.keys.reader, request, at, this.open, pace, options));
   }
 
-  private answer({ kvs, more, count }: RangeRows): RangeResponse {
-    this.counts.ranges++;
+  private answer({ kvs, more, count }: RangeRows, options?: RangeOptions): RangeResponse {
+    if (options?.isForMetrics !== true) this.counts.ranges++;
     return { kind: "range", revision: this.keys.visibleRevision, kvs, more, count };
   }
 

@@ -37,6 +37,8 @@ export type RangeOptions = {
   readonly bytesMax?: number;
   /** Reads even while the CORRUPT alarm is raised. Only for the server's own views of the store. Default false. */
   readonly ignoresAlarm?: boolean;
+  /** Leaves the read out of the store's statistics, so that a scrape does not change them. Default false. */
+  readonly isForMetrics?: boolean;
   /** Holds the values of rows that are read in key order. @internal */
   readonly memory?: ValueMemory | undefined;
 };

@@ -70,7 +70,15 @@ until its lease expires. A mutex is shown as a semaphore, with its owner as the 
             ...{ fencingToken, waiting: keys.length - held.length },
           });
       }
-      const kinds = ["singleton", "semaphore", "schedule", "stored-schedule", "map", "rate-limit"] as const;
+      const kinds = [
+        "singleton",
+        "semaphore",
+        "schedule",
+        "stored-schedule",
+        "map",
+        "machine",
+        "rate-limit",
+      ] as const;
       rows.push(
         ...(await readLocks(
           context,

@@ -1,0 +1,83 @@
+/**
+ * The state machines in the coordination section: their versions, sizes, replicas and problems.
+ */
+
+import { type MachineStatus, type Machines, readMachines } from "@quorate/client/machine-status";
+import { sizeText } from "../assessment.ts";
+import type { Api } from "./api.ts";
+import { bytesOf, fromBase64, toBase64 } from "./bytes.ts";
+import { textOf } from "./coordination-records.ts";
+import { type Child, h } from "./dom.ts";
+import { levelSign, quiet } from "./formatting.ts";
+import { readRange } from "./key-store.ts";
+import { table } from "./tables.ts";
+
+/** Each takes four requests. */
+const machinesMax = 50;
+const head = ["Name", "Active version", "State", "Replicas", "Problems"];
+
+/** Reads through the gateway. @throws ApiError */
+export function fetchMachines(api: Api, prefix: string): Promise<Machines> {
+  const decode = (base64 = ""): string => new TextDecoder().decode(fromBase64(base64));
+  return readMachines(prefix, machinesMax, async ({ from, to, limit, keysOnly }) => {
+    const range = { key: toBase64(bytesOf(from)), range_end: toBase64(bytesOf(to)) };
+    const { kvs = [] } = await readRange(api, { ...range, limit, keys_only: keysOnly });
+    return kvs.map(({ key, value, version }) => ({
+      key: decode(key),
+      value: decode(value),
+      version: Number(version),
+    }));
+  });
+}
+
+/** A heading and a table with one row for each machine. */
+export function machineList({ machines, hasMore }: Machines): Child {
+  const rows = machines.map((machine) => [machine.name, cellsOf(machine)] as const);
+  return h(
+    "div",
+    { key: "Machines", class: "primitives", "data-kind": "Machines" },
+    h("h3", {}, "State machines"),
+    rows.length === 0 ? quiet("None under this prefix.") : table(head, rows),
+    hasMore &&
+      quiet(`Only the first ${rows.length} are shown. The command quorate machine list has the rest.`),
+  );
+}
+
+function cellsOf(machine: MachineStatus): readonly Child[] {
+  const { name, version, stateBytes, stateBytesMax, logBatches, replicas, problems } = machine;
+  return [
+    textOf(name),
+    String(version ?? ""),
+    stateBytes !== null && [
+      h("p", {}, `${sizeText(stateBytes)} of ${sizeText(stateBytesMax)}`),
+      h(
+        "p",
+        { class: "quiet" },
+        `${logBatches} ${logBatches === 1 ? "batch" : "batches"} since the checkpoint`,
+      ),
+    ],
+    replicas.length === 0
+      ? quiet("none")
+      : replicas.map((one) =>
+          h(
+            "p",
+            {},
+            textOf(one.replica),
+            quiet(` version ${one.version} `),
+            one.stopped !== null && h("span", { class: "badge" }, "stopped"),
+          ),
+        ),
+    problems.length === 0
+      ? quiet("none")
+      : problems.map(({ replica, message, isCritical }) =>
+          h(
+            "p",
+            { class: "run" },
+            levelSign(isCritical ? "critical" : "warning"),
+            " ",
+            replica !== "" && h("strong", {}, `${textOf(replica)}: `),
+            textOf(message),
+          ),
+        ),
+  ];
+}

@@ -1,0 +1,183 @@
+/** What `machine list`, the metrics and the doctor report about real shared machines. */
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { connect, defineMachine } from "@quorate/client";
+import { readHead } from "@quorate/client/machine-layout";
+import type { MachineStatus } from "@quorate/client/machine-status";
+import { join } from "@quorate/quorate";
+import { freePorts, scratch, until } from "@quorate/testkit";
+import { runCommand } from "../support/run-client-command.ts";
+import { serveHere } from "../support/serve-here.ts";
+import { oddName, troubledMachines } from "../support/troubled-machines.ts";
+
+type Finding = { rule: string; severity: string; title: string; members: string[]; remedy: string[] };
+
+function observe(url: string, endpoint: string) {
+  const run = (...args: string[]) => runCommand([...args, `--endpoints=${endpoint}`]);
+  return {
+    run,
+    list: async () => JSON.parse((await run("machine", "list", "-w=json")).stdout) as MachineStatus[],
+    metrics: async (): Promise<readonly string[]> =>
+      (await (await fetch(`${url}/metrics`)).text()).match(/^quorate_machine_.*/gm) ?? [],
+    findings: async () =>
+      (JSON.parse((await run("doctor", "-w=json")).stdout) as { findings: Finding[] }).findings.filter(
+        ({ rule }) => rule.includes("machine"),
+      ),
+  };
+}
+
+async function replica(context: TestContext, prefix: string) {
+  const dataDir = scratch(context);
+  const cluster = await join({
+    dataDir,
+    name: "app",
+    clientPort: 0,
+    coordination: { prefix },
+    log: { write() {} },
+  });
+  context.after(() => cluster.destroy());
+  const url = cluster.urls[0] ?? "";
+  return { cluster, url, ...observe(url, `replica://${dataDir}`) };
+}
+
+test("machines of a join() application with its own prefix", { timeout: 120_000 }, async (context) => {
+  const { url, run, list, metrics, findings } = await replica(context, "/shop/");
+  assert.deepEqual(await run("machine", "list"), {
+    code: 0,
+    stdout: "",
+    stderr: "There are no machines under /shop/machine/\n",
+  });
+  const { finishDeploy, redeploy } = await troubledMachines(context, url, "/shop/");
+
+  await context.test("machine list -w json has each machine's numbers, replicas and problems", async () => {
+    const [healthy, ...others] = await list();
+    assert.ok(healthy?.stateBytes);
+    assert.deepEqual(healthy, {
+      ...{ name: oddName, version: 1, stateBytes: healthy.stateBytes, stateBytesMax: 64 * 2 ** 20 },
+      ...{ logBatches: 3, replicas: [{ replica: "web-1", version: 1, stopped: null }], problems: [] },
+    });
+    assert.deepEqual(
+      others.map(({ name, problems }) => [
+        name,
+        ...problems.map((one) => `${one.kind} ${one.replica}`.trim()),
+      ]),
+      [
+        ["disputed", "disputed"],
+        ["diverged", "stopped-diverged web-3"],
+        ["lacking", "lacks-command web-2"],
+        ["later", "unreadable"],
+        ["migrating", "migration-fails web-1"],
+        ["source"],
+        ["stopped", "stopped-missing-command web-3"],
+        ["waiting", "holds-version-back web-2"],
+      ],
+    );
+    assert.equal(others.find(({ name }) => name === "diverged")?.logBatches, 0);
+  });
+
+  await context.test(
+    "machine list prints each replica and why it has stopped, and escapes names",
+    async () => {
+      const { stdout } = await run("machine", "list");
+      assert.match(stdout, /^<b>a\/"1"<\/b>\\u001b\[31m\\\S+ +1 +\d+ B of 64\.0 MB +3 +1 +ok$/m);
+      assert.match(
+        stdout,
+        /^diverged .* 3 +critical\n(.*version 1\n){2} +replica web-3: version 1, stopped\n.*web-3: .*differs.*deterministic/m,
+      );
+      assert.match(
+        stdout,
+        /^waiting .* warning\n.*web-1: version 2.*\n.*\n.*web-2: has version 1, so version 2 cannot/m,
+      );
+      assert.match(stdout, /web-2: lacks reset/);
+      assert.match(stdout, /web-1: the migration to version 2 fails: no such seat/);
+    },
+  );
+
+  await context.test("holders shows no key of a machine", async () => {
+    assert.equal((await run("holders", "-w=json")).stdout, "[]\n");
+  });
+
+  await context.test("the metrics have the numbers and the problems, but no error's text", async () => {
+    const lines = await metrics();
+    for (const line of [
+      'log_batches{machine="<b>a/\\"1\\"</b>\u001b[31m\\n"} 3',
+      'version{machine="waiting"} 1',
+      'replicas{machine="diverged"} 3',
+      'stopped_replicas{machine="diverged"} 1',
+      'stopped_replicas{machine="waiting"} 0',
+      'problem{machine="diverged",problem="stopped-diverged",replica="web-3"} 1',
+      'problem{machine="disputed",problem="disputed",replica=""} 1',
+    ])
+      assert.ok(lines.includes(`quorate_machine_${line}`), `${line} in ${lines.join("\n")}`);
+    assert.doesNotMatch(lines.join(), /no such seat/);
+  });
+
+  await context.test(
+    "the doctor names the replica at fault, and its first step works as printed",
+    async () => {
+      const found = await findings();
+      assert.deepEqual(
+        found.map(
+          ({ severity, rule, members, title }) => `${severity} ${rule} (${members.join()}): ${title}`,
+        ),
+        [
+          "critical diverged-machine (the application): the replicas of the machine disputed have different states",
+          "critical diverged-machine (web-3): the machine diverged has diverged on the replica web-3",
+          "critical stopped-machine (web-3): the machine stopped has stopped on the replica web-3, for lack of a command",
+          "critical stopped-machine (the application): the keys of the machine later cannot be read",
+          "warning inactive-machine-version (web-1): the migration of the machine migrating fails on the replica web-1",
+          "warning inactive-machine-version (web-2): the new version of the machine waiting waits for the replica web-2",
+          "warning missing-machine-command (web-2): a command of the machine lacking is missing on the replica web-2",
+        ],
+      );
+      const [, command = ""] = /^quorate (.*?) {3}#/.exec(found[0]?.remedy[0] ?? "") ?? [];
+      assert.match((await runCommand(command.split(" "))).stdout, /^disputed .* critical$/m);
+    },
+  );
+
+  await context.test("a problem is no longer reported once its remedy is applied", async () => {
+    await finishDeploy();
+    await until(async () => (await metrics()).includes('quorate_machine_version{machine="waiting"} 2'));
+    assert.deepEqual(await redeploy(), [1, 1]);
+    await until(async () => !/machine (?:waiting|diverged|disputed)/.test(JSON.stringify(await findings())));
+  });
+});
+
+test("a server reports a growing state of a connect() client before it is full, and when it is", {
+  timeout: 180_000,
+}, async (context) => {
+  const [url = "", peerUrl = ""] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
+  await serveHere(context, [
+    ...["--name", "m", "--data-dir", scratch(context), "--initial-cluster", `m=${peerUrl}`],
+    ...["--listen-client-urls", url, "--advertise-client-urls", url],
+    ...["--listen-peer-urls", peerUrl, "--initial-advertise-peer-urls", peerUrl],
+  ]);
+  const { list, findings } = observe(url, url);
+  await using client = await connect({ endpoints: [url], requestTimeoutMs: 60_000 });
+  const definition = defineMachine({
+    initial: { parts: [] as Uint8Array[] },
+    commands: { grow: ({ parts }) => parts.push(new Uint8Array(2 ** 20)) },
+  });
+  const machine = await client.machine('the "files"', definition);
+  /** Commands that overtake a checkpoint would make the sizes depend on the host's speed. */
+  const isSettled = async (): Promise<boolean> => {
+    const head = readHead((await client.get('/quorate/machine/the "files"/head'))?.text() ?? "");
+    return head?.epoch === head?.checkpoint.epoch;
+  };
+  const growWhile = (kind: string | undefined) =>
+    until(async () => {
+      await until(isSettled);
+      if ((await list())[0]?.problems[0]?.kind !== kind) return true;
+      await machine.propose("grow").catch((error: { code: string }) => assert.equal(error.code, "too-large"));
+      return false;
+    });
+  const titles = async () => (await findings()).map(({ severity, title }) => `${severity}: ${title}`);
+  await growWhile(undefined);
+  const stateBytes = (await list())[0]?.stateBytes ?? Number.NaN;
+  assert.ok(stateBytes < 61 * 2 ** 20, `the warning comes only at ${stateBytes} bytes`);
+  assert.deepEqual(await titles(), ['warning: the state of the machine the "files" is near its limit']);
+  await growWhile("near-limit");
+  assert.deepEqual(await titles(), ['critical: the state of the machine the "files" exceeds its limit']);
+  await assert.rejects(machine.propose("grow"), { code: "too-large" });
+});
