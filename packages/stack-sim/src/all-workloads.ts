@@ -22,6 +22,7 @@ import type { Workload } from "./run/round.ts";
 import { consulCatalogWorkload } from "./workloads/consul/consul-catalog.ts";
 import { consulKvWorkload } from "./workloads/consul/consul-kv.ts";
 import { coordinationWorkload } from "./workloads/coordination/coordination.ts";
+import { machinesWorkload } from "./workloads/coordination/machines.ts";
 import { bulkKeysWorkload, keysWorkload } from "./workloads/keys/keys.ts";
 import { restartReadsWorkload } from "./workloads/keys/restart-reads.ts";
 import { expiryWorkload } from "./workloads/leases/expiry.ts";
@@ -48,6 +49,7 @@ export const allWorkloads: readonly Workload[] = [
   leasesWorkload,
   expiryWorkload,
   coordinationWorkload,
+  machinesWorkload,
   membershipOperator,
   maintenanceOperator,
   encryptionOperator,

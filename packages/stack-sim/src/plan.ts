@@ -21,6 +21,8 @@ import {
   combinedPercent,
   combinedRun,
   companions,
+  machinesPercent,
+  machinesRun,
   missingVolumesPercent,
   missingVolumesRun,
   mixedRun,
@@ -115,9 +117,10 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
     streams.stream(`draws ${name}`).chance(percent * 10_000);
   const pick = <Value>(name: string, values: readonly Value[]): Value =>
     streams.stream(`value ${name}`).pick(values);
-  const other = isDrawn("missing volumes", missingVolumesPercent)
-    ? missingVolumesRun
+  const rotated = isDrawn("shared machine", machinesPercent)
+    ? machinesRun
     : pickInRotation(seed, runKinds).choice;
+  const other = isDrawn("missing volumes", missingVolumesPercent) ? missingVolumesRun : rotated;
   const usual = isDrawn("volumes", volumesPercent) ? volumesRun : other;
   const turn = options.workloads === undefined ? usual : mixedRun;
   const hasOperator = turn.workloads?.some((name) => name in operatorPercents) === true;
@@ -134,7 +137,8 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
     drawn.push("self-forming");
   const companion = isDrawn("companion", 15) ? [pick("companion", companions)] : [];
   const archive = kind.hasOwnArchive !== true && isDrawn("archive", archivePercent) ? ["archive"] : [];
-  const others = kind === volumesRun ? [] : [...companion, ...(isCombined ? drawn : archive)];
+  const machines = isDrawn("with machines", kind.withMachinesPercent ?? 0) ? ["machines"] : [];
+  const others = kind === volumesRun ? [] : [...companion, ...machines, ...(isCombined ? drawn : archive)];
   const workloads = options.workloads ?? kind.workloads?.concat(others) ?? drawn;
   const faults = drawFaults(streams.stream("stack faults"), safetyMs);
   if (workloads.some((name) => name.startsWith("archive")))
@@ -177,7 +181,7 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
   };
 }
 
-/** The plan of a seed in the flavour `coordination`: a short run of only that workload, without authentication or encryption. */
+/** The plan of a seed in the flavour `coordination`: a short run of only that workload or `machines`, without authentication or encryption. */
 export function coordinationPlan(seed: number, options: Omit<StackPlanOptions, "workloads"> = {}): Plan {
   const random = new RandomStreams(seed).stream("coordination");
   const members = random.chance(40_000) ? 5 : random.pick([1, 3, 3, 3]);
@@ -188,7 +192,7 @@ export function coordinationPlan(seed: number, options: Omit<StackPlanOptions, "
     name: `seed ${seed}, coordination`,
     // As with `join()`, or as with a separate cluster.
     settings: { ...plan.settings, "prompt-lease-expiry": seed % 2 === 1 },
-    workload: { ...plan.workload, parameters: { coordination: true } },
+    workload: { ...plan.workload, parameters: seed % 3 === 0 ? { machines: true } : { coordination: true } },
     safetyMs,
     faults: options.hasFaults === false ? [] : drawFaults(random, safetyMs),
   };

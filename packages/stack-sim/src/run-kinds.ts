@@ -16,6 +16,8 @@ export type RunKind = {
   readonly authPercent?: number;
   /** Flags that matter to its workloads, and are drawn more often. */
   readonly flags?: readonly string[];
+  /** The share of its runs that the workload `machines` joins, so that its replicas outlive a cluster, in percent. */
+  readonly withMachinesPercent?: number;
   /** Whether its operator sets up an archive, so that the workload `archive` must not. */
   readonly hasOwnArchive?: boolean;
 };
@@ -81,6 +83,17 @@ export const missingVolumesRun: RunKind = {
   members: [3, 3, 5],
 };
 
+/** The share of the remaining seeds that run a shared machine instead, in percent. */
+export const machinesPercent = 8;
+
+export const machinesRun: RunKind = {
+  workloads: ["machines"],
+  flags: ["prompt-lease-expiry"],
+  weight: 0,
+  activeMs: 5000,
+  members: [1, 1, 1, 1, 3],
+};
+
 export const mixedRun: RunKind = { workloads: null, weight: 1, activeMs: 8000, members: mostlyThree };
 
 export const runKinds: readonly RunKind[] = [
@@ -119,7 +132,7 @@ export const runKinds: readonly RunKind[] = [
   { workloads: ["auth"], weight: 6, activeMs: 1000, members: mostlyOne },
   { workloads: ["encryption"], weight: 4, activeMs: 1000, members: [1, 3, 3, 3] },
   { workloads: ["backups"], weight: 5, activeMs: 2500, members: mostlyOne },
-  { workloads: ["disaster"], weight: 5, activeMs: 1200, members: mostlyThree },
+  { workloads: ["disaster"], withMachinesPercent: 50, weight: 5, activeMs: 1200, members: mostlyThree },
   { workloads: ["membership", "writes"], weight: 5, activeMs: 1500, members: mostlyThree },
   {
     workloads: ["maintenance", "writes"],
@@ -133,6 +146,20 @@ export const runKinds: readonly RunKind[] = [
   // A run of these kinds has one of many scenarios, so they need larger shares for each to occur.
   { workloads: ["self-forming", "neighbours"], weight: 6, activeMs: 300, members: three },
   { workloads: ["orchestrator"], hasOwnArchive: true, weight: 12, activeMs: 200, members: [1] },
-  { workloads: ["archive-restore"], hasOwnArchive: true, weight: 5, activeMs: 1500, members: oneOrThree },
-  { workloads: ["archive-recovery"], hasOwnArchive: true, weight: 10, activeMs: 4000, members: [1, 3, 3, 3] },
+  {
+    workloads: ["archive-restore"],
+    withMachinesPercent: 25,
+    hasOwnArchive: true,
+    weight: 5,
+    activeMs: 1500,
+    members: oneOrThree,
+  },
+  {
+    workloads: ["archive-recovery"],
+    withMachinesPercent: 10,
+    hasOwnArchive: true,
+    weight: 10,
+    activeMs: 4000,
+    members: [1, 3, 3, 3],
+  },
 ];

@@ -62,6 +62,10 @@ export class LeaseLog {
     return lease;
   }
 
+  get hasAnyLapsed(): boolean {
+    return [...this.trustedUntilMs.keys()].some((lease) => this.hasLapsed(lease));
+  }
+
   hasLapsed(lease: bigint): boolean {
     return this.nowMs > (this.trustedUntilMs.get(lease) ?? Number.POSITIVE_INFINITY);
   }

@@ -33,7 +33,7 @@ export async function runReplicas(
   const check = async (): Promise<void> => {
     await round.healed;
     // After a rollback, watches may wait for revisions that never come. The next round checks the new cluster.
-    if (!round.isRolledBack) {
+    if (!round.isRolledBack || primitives.every(({ survivesRollback }) => survivesRollback)) {
       while (live.size < replicas || ![...live].every(({ hasSurvived }) => hasSurvived))
         await round.sleep(100);
       await Promise.all(primitives.map((users) => users.checkHealed([...live])));

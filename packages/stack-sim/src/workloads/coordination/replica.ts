@@ -15,6 +15,8 @@ import { holdKinds, type Terms, Work } from "./work.ts";
 
 /** The users of one primitive on all replicas, with their invariants. */
 export type PrimitiveUsers = {
+  /** Whether its final checks also apply after a rescue or a restore. */
+  readonly survivesRollback?: boolean;
   /** Uses the primitive on a new replica. It must resolve once the replica has ended, and may do so earlier. */
   use(replica: Replica): Promise<void>;
   /** Checks the final state on a healed cluster, with the replicas that still run. */

@@ -1,0 +1,32 @@
+/**
+ * An application that runs a state machine of its own with `cluster.machine`.
+ */
+
+import type { Workload } from "../../run/round.ts";
+import { MachineUsers } from "./machine-users.ts";
+import type { WallTime } from "./replica.ts";
+import { runReplicas } from "./replica-set.ts";
+
+export const machinesWorkload: Workload = {
+  name: "machines",
+  percent: 25,
+  needsInfrastructure: true,
+  invariants: {
+    XP70: "an acknowledged command takes effect once, and a rejected one never",
+    XP71: "a repeated id returns the first outcome",
+    XP72: "a machine's reads and commands are linearizable",
+    XP73: "all replicas see a machine's commands in the same order",
+    XP74: "a command's nowMs and index never go back",
+    XP75: "checkpoints and trimming bound a machine's keys",
+    XP76: "all replicas serve the stored machine after the faults or a restore",
+    XP77: "a machine's version switches once, when the running replicas have it",
+    XP78: "a diverging replica stops, and no other does",
+  },
+  run(round) {
+    const wall: WallTime = {
+      originMs: Date.UTC(2030, 0, 1),
+      skewMsMax: round.random.pick([0, 100, 3000, 14_000]),
+    };
+    return runReplicas(round, wall, [new MachineUsers(round, wall)]);
+  },
+};
