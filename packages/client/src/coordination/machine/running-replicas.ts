@@ -130,7 +130,9 @@ export class RunningReplicas {
         if (lifetime.aborted)
           await remove(caller, this.key, { timeoutMs: releaseTimeoutMs, repeatable: true });
       } catch (cause) {
-        this.error = toClientError(cause);
+        const error = toClientError(cause);
+        // The next attempt takes another lease.
+        if (error.code !== "lease-not-found" && error.code !== "lease-lost") this.error = error;
         // A write may still arrive, so only the end of the lease surely deletes the record.
         use?.retire();
       }
