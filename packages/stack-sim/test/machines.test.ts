@@ -19,3 +19,24 @@ test("shared machine: opens although its lease expires before the first write of
     assert.equal(revoked, 1);
     assert.equal((await machine.propose("append", { token: "a", weightBytes: 0 })).position, 0);
   }));
+
+test("default campaigns run checkpoints, reloads, switches and restores of a machine", {
+  timeout: 180_000,
+}, async () => {
+  const missing = new Set([
+    "checkpoints and trims under faults",
+    "id repeated",
+    "reload",
+    "switch under faults",
+    "served after a restore",
+    "diverging replica stopped",
+  ]);
+  for (let seed = 2; seed <= 1000 && missing.size > 0; seed += 2) {
+    const plan = stackPlan(seed);
+    if (plan.workload.parameters["machines"] !== true) continue;
+    const { verdict, coverage } = await new StackSimulation(plan).run();
+    assert.deepEqual(verdict, { kind: "pass" }, `seed ${seed}`);
+    for (const mark of missing) if (coverage.has(`machines: ${mark}`)) missing.delete(mark);
+  }
+  assert.deepEqual([...missing], []);
+});
