@@ -7,6 +7,9 @@ import type { Finding } from "./finding.ts";
 import { layers, seamModules, seamUses } from "./layering.ts";
 import { placeOf, type Tree } from "./tree.ts";
 
+/** A disk machine's own code writes real files, so no simulated disk can stand in for its directory. Time and network stay seams. */
+const diskMachineFolder = "packages/member/src/disk/";
+
 /** Findings about names and modules that bypass a seam. */
 export function checkSeams(tree: Tree): Finding[] {
   const findings: Finding[] = [];
@@ -24,6 +27,7 @@ export function checkSeams(tree: Tree): Finding[] {
       });
     };
     for (const { specifier, line } of facts.imports) {
+      if (file.startsWith(diskMachineFolder) && specifier === "node:fs/promises") continue;
       const seam = seamModules.get(specifier.replace(/^node:/, ""));
       if (seam !== undefined) add(line, `import of "${specifier}"`, seam);
     }

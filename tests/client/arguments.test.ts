@@ -160,8 +160,8 @@ test("bytes are copied at the call, also where they are sent later", async () =>
   assert.equal((await keys.next()).value?.text(), "b");
   assert.equal((await leaders.next()).value?.text(), "d");
   await client.put("z", "z");
-  for await (const { keyValue } of watch) {
-    assert.equal(keyValue.text(), "a");
+  for await (const { events } of watch) {
+    assert.equal(events[0]?.keyValue.text(), "a");
     break;
   }
 });

@@ -282,8 +282,8 @@ test(
     const dataDir = join(folder, "m0");
     await assert.rejects(rescueMember({ ...founder, dataDir }), { code: "locked" });
     await Promise.all(old.map((one) => one.stop()));
-  await assert.rejects(rescueMember({ ...founder, dataDir, newDataDir: join(dataDir, "new") }), /outside/);
-  const before = filesIn(dataDir);
+    await assert.rejects(rescueMember({ ...founder, dataDir, newDataDir: join(dataDir, "new") }), /outside/);
+    const before = filesIn(dataDir);
     await rescueMember({ ...founder, dataDir });
     const rescued = await startNew();
     assert.equal(await rescued.propose("a", { id: "a" }), 1n);

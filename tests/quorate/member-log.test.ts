@@ -28,10 +28,7 @@ test("a start that waits says so on standard error, or in the given log", async 
   };
   const starts = Promise.allSettled([startMember(settingsOf("a")), startMember({ ...settingsOf("b"), log })]);
   try {
-    await until(
-      () => events.has("bootstrap-waiting") && printed().includes(`no response from ${peers.b}`),
-      20_000,
-    );
+    await until(() => events.has("bootstrap-waiting") && printed().includes(`no response from ${peers.b}`));
   } finally {
     stop.abort();
     await starts;

@@ -6,11 +6,10 @@
  * ```
  */
 
-import { createHash } from "node:crypto";
 import type { FileHandle } from "node:fs/promises";
 import { definiteError } from "@quorate/foundation/member-error";
 import type { SnapshotReader } from "@quorate/machine";
-import { replaceFile } from "@quorate/storage";
+import { nodeSha256, replaceFile } from "@quorate/storage";
 import { concatenate, copyChunks, encodeHead, sidecarNames } from "../replica/replica-head.ts";
 import type { DiskRunner } from "./disk-runner.ts";
 
@@ -20,7 +19,7 @@ const digestBytes = 32;
 
 export function writeBackup(path: string, runner: DiskRunner, clusterId: bigint): Promise<void> {
   return replaceFile(path, async (file) => {
-    const hash = createHash("sha256");
+    const hash = nodeSha256();
     const write = (bytes: Uint8Array): Promise<void> => {
       hash.update(bytes);
       return file.appendFile(bytes);
@@ -57,7 +56,7 @@ export async function readBackup(
     throw definiteError("invalid", `${path} is not a file from backup(), or is of a later release`);
   const from = (start: number): AsyncIterable<Uint8Array> =>
     file.createReadStream({ start, end: end - 1, autoClose: false, highWaterMark: 1024 * 1024 });
-  const hash = createHash("sha256");
+  const hash = nodeSha256();
   for await (const chunk of from(0)) hash.update(chunk);
   const { buffer: digest } = await file.read(Buffer.alloc(digestBytes), 0, digestBytes, end);
   if (!digest.equals(hash.digest()))
