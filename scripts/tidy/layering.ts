@@ -43,6 +43,7 @@ const libraries = {
   doctor: layer("", { isPure: true }),
   dashboard: layer("doctor client"),
   rpc: layer("budget bytes transport etcd-api"),
+  // Of the client, the server's metrics use only the layout of the keys and the reader of a machine's status.
   server: layer(
     "budget member store registry store-member registry-server archive etcd-api rpc doctor dashboard client",
     {

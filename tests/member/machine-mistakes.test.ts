@@ -198,7 +198,7 @@ test("a member of another machine is rejected by the cluster and by the data", o
   // A rolling deploy adds a name, and then a version with other fields.
   await typed("b", named("bank"));
   await typed("a", named("bank"));
-  await rejectsStranger(named("shop") as never);
+  await rejectsStranger(named("shop"));
   const next = named("bank").upgrade({ migrate: ({ balance }) => ({ cents: 100 * balance }), commands: {} });
   await typed("b", next);
   const upgraded = await typed("a", next);

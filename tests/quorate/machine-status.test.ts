@@ -169,7 +169,9 @@ test("a server reports a growing state of a connect() client before it is full, 
     until(async () => {
       await until(isSettled);
       if ((await list())[0]?.problems[0]?.kind !== kind) return true;
-      await machine.propose("grow").catch((error: { code: string }) => assert.equal(error.code, "too-large"));
+      await machine
+        .propose("grow")
+        .catch((error: unknown) => assert.equal((error as { code: string }).code, "too-large"));
       return false;
     });
   const titles = async () => (await findings()).map(({ severity, title }) => `${severity}: ${title}`);

@@ -171,7 +171,9 @@ describe("the holder of a role", { timeout: 60_000 }, () => {
       const registration = await registry.register({
         ...{ ...primary, ttlMs: 2000 },
         onRegistered: ({ signal }) => once(signal, "abort").then(() => void story.push("aborted")),
-        onLost: () => (story.push("onLost"), stopped.promise),
+        onLost: (): Promise<void> => (
+          story.push(registration.signal.aborted ? "onLost" : "too early"), stopped.promise
+        ),
       });
       const ended = call === "deregister" ? registration.deregister() : registry[call]();
       await outlastTtl(registration, 2000);

@@ -25,7 +25,11 @@ export async function withRescueLogs<Result>(
   const copyDir = joinPath(newDataDir, "survivor-copy");
   const withLog = async (directory: string, owner: Identity, use: (log: LogStore) => Promise<Result>) => {
     const log = await LogStore.open(disk, directory, { identity: owner });
-    return use(log).finally(() => log.close());
+    try {
+      return await use(log);
+    } finally {
+      await log.close();
+    }
   };
   try {
     await disk.createDirectory(copyDir);

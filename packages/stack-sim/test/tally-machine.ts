@@ -14,7 +14,7 @@ export const tally = defineMachine({
       return state.count;
     },
     context: (_, __: undefined, { index, nowMs }) => ({ index, nowMs }),
-    pad: (_, __: string) => undefined,
+    pad: (_state, _text: string) => undefined,
     store: ({ texts }, { key, length }: { key: string; length: number }) =>
       void texts.set(key, "x".repeat(length)),
     drop: ({ texts }, key: string) => texts.delete(key),
