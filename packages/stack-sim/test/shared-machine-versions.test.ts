@@ -121,3 +121,17 @@ test("shared machine: a command is rejected while a replica lacks it, and stops 
     await old.close();
     assert.equal(await a.propose("double"), 4);
   }));
+
+test("shared machine: a record that a late request restores after the close does not hold back a version", () =>
+  withClients(async ({ start }) => {
+    const one = start("a");
+    const old = await one.client.machine("tally", tally);
+    await old.propose("add", 5);
+    const next = await one.client.machine("other", tally);
+    const [record = assert.fail()] = await one.client.getAll(`${prefix}running/replica/`);
+    await old.close();
+    await one.client.put(record.key, record.value, { lease: record.lease });
+    const machine = await start("b").client.machine("tally", second);
+    await machine.waitForVersion({ timeoutMs: 30_000 });
+    assert.deepEqual([await machine.propose("negate"), await countOf(next)], [-5, 0]);
+  }));

@@ -1,9 +1,9 @@
 /**
- * One lease per TTL for all schedules of a client. No API returns it to the program.
+ * One lease per TTL for all schedules and machines of a client. No API returns it to the program.
  *
  * Such a lease may be renewed for ever, so it does not clean up after a single user. Three things do: a user repeats
  * its deletion until the outcome is known; a user that is in doubt retires the lease, which is then revoked after its
- * last use; and a regular audit deletes the schedules' keys that no user owns, as after a late request or a restore.
+ * last use; and a regular audit deletes their keys that no user owns, as after a late request or a restore.
  */
 
 import { LeaseTimeToLiveRequest, leaseService } from "@quorate/etcd-api";
@@ -213,7 +213,7 @@ class SharedLease {
   private async audit(): Promise<void> {
     const { caller, lease } = this;
     const request = LeaseTimeToLiveRequest.create({ id: lease.id, keys: true });
-    const prefixes = ["schedule/", "stored-schedule/"].map((kind) =>
+    const prefixes = ["schedule/", "stored-schedule/", "machine/"].map((kind) =>
       keyId(toBytes(caller.settings.coordination.prefix + kind)),
     );
     const { keys } = await caller.unary(leaseService.methods.leaseTimeToLive, request, { once: true });

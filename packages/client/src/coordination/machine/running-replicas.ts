@@ -126,6 +126,8 @@ export class RunningReplicas {
       try {
         use = await sharedLeases.use(coordinator.ttlSeconds(undefined), { signal: lifetime });
         use.own(this.key);
+        // The checkpointer puts this key with the same lease, and deletes it by itself.
+        use.own(this.context.prefix + machineKeys.pause);
         await this.writeWhileHeld(use.lease, () => void (failures = 0));
         if (lifetime.aborted)
           await remove(caller, this.key, { timeoutMs: releaseTimeoutMs, repeatable: true });
