@@ -6,6 +6,7 @@
 import { definiteError } from "@quorate/foundation/member-error";
 
 let depth = 0;
+let asyncScope: { run<Result>(store: true, work: () => Result): Result; getStore(): unknown } | undefined;
 let hasWarned = false;
 
 /** Runs the synchronous code of a command or a migration. */
@@ -18,9 +19,16 @@ export function insideCommand<Result>(work: () => Result): Result {
   }
 }
 
+/** Runs a command that may await. The scope includes all the work that it starts, such as timers, because every member starts that. */
+export function insideAsyncCommand<Result>(work: () => Result): Result {
+  // Not an import: only disk machines need it, and the others also run in a browser.
+  asyncScope ??= new (process.getBuiltinModule("node:async_hooks").AsyncLocalStorage)();
+  return asyncScope.run(true, work);
+}
+
 /** Whether the caller runs inside a command, of any machine. */
 export function isInCommand(): boolean {
-  return depth > 0;
+  return depth > 0 || asyncScope?.getStore() === true;
 }
 
 /**

@@ -15,7 +15,7 @@ import type {
   SnapshotReader,
   StateMachine,
 } from "@quorate/machine";
-import { insideCommand } from "@quorate/machine/command-scope";
+import { insideAsyncCommand } from "@quorate/machine/command-scope";
 import { type MemberClock, nextIteration } from "../clock.ts";
 import { DamageError } from "../damage.ts";
 import { type DiskOutcome, decodeProposal, IdTable, type Proposal } from "./id-table.ts";
@@ -167,7 +167,7 @@ export class DiskRunner implements StateMachine<Ticket>, DurableState {
     const { spec } = this.home;
     const context = { index, nowMs: this.ids.ledger.nowMs };
     const result = await callMachine(spec, `apply of entry ${index}`, () =>
-      insideCommand(() => spec.apply(state, proposal.command, context)),
+      insideAsyncCommand(() => spec.apply(state, proposal.command, context)),
     );
     return this.ids.record(proposal, result);
   }
