@@ -329,3 +329,78 @@ test("disk machine: the data of a machine with another name are rejected", optio
   await (await start(0, {}, { name: "orders" })).stop();
   await assert.rejects(start(0, {}, { name: "users" }), { code: "wrong-cluster" });
 });
+
+test("disk machine: a restore or a rescue rejects the data of another machine", options, async (context) => {
+  const { folder, start, founder } = await setUp(context);
+  const [backup, dataDir] = [join(folder, "backup"), join(folder, "m0")];
+  const one = await start(0, {}, { name: "orders" });
+  await one.propose("a");
+  await one.backup(backup);
+  await one.stop();
+  const rejection = { code: "wrong-cluster", message: /named users, and the other orders/ };
+  for (const [newDataDir, create] of [
+    [join(folder, "restored"), (settings: typeof founder) => restoreMember({ ...settings, backup })],
+    [join(folder, "rescued"), (settings: typeof founder) => rescueMember({ ...settings, dataDir })],
+  ] as const) {
+    const createAs = (name: string) =>
+      create({ ...founder, newDataDir, machine: defineDiskMachine({ ...spec, name }) });
+    const startAs = (name: string) => start(0, { token: "new", dataDir: newDataDir }, { name });
+    await assert.rejects(createAs("users"), rejection);
+    assert.equal(existsSync(newDataDir), false);
+    await createAs("orders");
+    await assert.rejects(startAs("users"), rejection);
+    const created = await startAs("orders");
+    assert.deepEqual(await itemsOf(created), ["a"]);
+    await created.stop();
+  }
+});
+
+test("disk machine: a proposal from apply is rejected, also after an await", options, async (context) => {
+  const { start } = await setUp(context);
+  const inner: Promise<unknown>[] = [];
+  const propose = () => void inner.push(one.propose("audit"));
+  const [entered, gate] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const one: Running = await start(
+    0,
+    {},
+    {
+      async apply({ items }, item) {
+        items.push(item);
+        if (item !== "first") return;
+        propose();
+        entered.resolve();
+        await gate.promise;
+        propose();
+        setTimeout(propose);
+      },
+    },
+  );
+  const first = one.propose("first");
+  await entered.promise;
+  const meanwhile = one.propose("meanwhile");
+  gate.resolve();
+  await Promise.all([first.then(() => one.propose("after")), meanwhile]);
+  await until(() => inner.length === 3);
+  for (const call of inner) await assert.rejects(call, { code: "invalid", message: /inside a command/ });
+  assert.deepEqual(await itemsOf(one), ["first", "meanwhile", "after"]);
+});
+
+test("disk machine: propose and read reject wrong options", options, async (context) => {
+  const one = await (await setUp(context)).start();
+  const rejection = { code: "invalid", definite: true };
+  const timeouts = ["5000", Number.NaN, -1].map((timeoutMs) => ({ timeoutMs }));
+  const { signal } = new AbortController();
+  for (const wrong of [{ ID: "x" }, "x", 7, null, signal, { signal: {} }, ...timeouts] as never[]) {
+    await assert.rejects(one.propose("a", wrong), rejection);
+    await assert.rejects(
+      one.read(() => 1, wrong),
+      rejection,
+    );
+  }
+  await assert.rejects(
+    one.read(() => 1, { consistency: "fresh" as never }),
+    rejection,
+  );
+  await one.propose("b", { id: "x", signal, timeoutMs: Number.POSITIVE_INFINITY });
+  assert.deepEqual(await itemsOf(one), ["b"]);
+});

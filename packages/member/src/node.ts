@@ -504,7 +504,8 @@ export type RestoreMemberSettings = Pick<
 /**
  * Creates a one-member cluster from the backup of a machine from `defineDiskMachine`. Then call `startMember` with the new token and
  * directory, and add the other members with empty directories. After an error, nothing is left in `newDataDir`.
- * @throws MemberError `invalid` for a damaged backup; `refused` for the backup's own token, or a directory in use; the machine's errors
+ * @throws MemberError `invalid` for a damaged backup; `wrong-cluster` for that of a machine with another name; `refused` for the backup's
+ * own token, or a directory in use; the machine's errors
  */
 export async function restoreMember(settings: RestoreMemberSettings): Promise<void> {
   if (!isDiskMachine(settings.machine))
@@ -517,7 +518,7 @@ export async function restoreMember(settings: RestoreMemberSettings): Promise<vo
  * Disaster recovery: creates a one-member cluster from a survivor of a cluster that has permanently lost its quorum;
  * see `rescue.ts` for the rules. Then call `startMember` with the new token and directory, and `addMember` for the
  * others, which start with the new token and empty directories.
- * @throws MemberError `refused`, `invalid`; StorageError
+ * @throws MemberError `refused`, `invalid`, `wrong-cluster`; StorageError
  */
 export async function rescueMember<Result>(
   settings: RescueSettings<Result> | RescueDiskSettings,

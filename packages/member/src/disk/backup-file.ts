@@ -2,7 +2,7 @@
  * The backup of a disk machine.
  *
  * ```
- * "quorate machine backup 1\n" · the cluster's ID (8 bytes) · the machine's snapshot · SHA-256 of all that
+ * "quorate machine backup 1\n" · the cluster's ID (8 bytes) · the machine's identity (70 bytes, padded with zeros) · its snapshot · SHA-256 of all that
  * ```
  */
 
@@ -14,10 +14,14 @@ import { concatenate, copyChunks, encodeHead, sidecarNames } from "../replica/re
 import type { DiskRunner } from "./disk-runner.ts";
 
 const magic = Buffer.from("quorate machine backup 1\n");
-const headerBytes = magic.length + 8;
+const identityAt = magic.length + 8;
+const headerBytes = identityAt + 70;
 const digestBytes = 32;
 
-export function writeBackup(path: string, runner: DiskRunner, clusterId: bigint): Promise<void> {
+/** The cluster and the machine that a backup is of. */
+export type BackupSource = { readonly clusterId: bigint; readonly machineIdentity: string };
+
+export function writeBackup(path: string, runner: DiskRunner, source: BackupSource): Promise<void> {
   return replaceFile(path, async (file) => {
     const hash = nodeSha256();
     const write = (bytes: Uint8Array): Promise<void> => {
@@ -25,7 +29,8 @@ export function writeBackup(path: string, runner: DiskRunner, clusterId: bigint)
       return file.appendFile(bytes);
     };
     const header = Buffer.concat([magic], headerBytes);
-    header.writeBigUInt64BE(clusterId, magic.length);
+    header.writeBigUInt64BE(source.clusterId, magic.length);
+    header.write(source.machineIdentity, identityAt);
     await write(header);
     const reader = await new Promise<SnapshotReader>((resolve) =>
       runner.whenFree(() => resolve(capture(runner))),
@@ -49,7 +54,7 @@ function capture(runner: DiskRunner): SnapshotReader {
 export async function readBackup(
   file: FileHandle,
   path: string,
-): Promise<{ readonly clusterId: bigint; readonly chunks: AsyncIterable<Uint8Array> }> {
+): Promise<BackupSource & { readonly chunks: AsyncIterable<Uint8Array> }> {
   const end = (await file.stat()).size - digestBytes;
   const { buffer: header } = await file.read(Buffer.alloc(headerBytes), 0, headerBytes, 0);
   if (end <= headerBytes || !header.subarray(0, magic.length).equals(magic))
@@ -61,5 +66,6 @@ export async function readBackup(
   const { buffer: digest } = await file.read(Buffer.alloc(digestBytes), 0, digestBytes, end);
   if (!digest.equals(hash.digest()))
     throw definiteError("invalid", `the backup ${path} is damaged or incomplete; use another`);
-  return { clusterId: header.readBigUInt64BE(magic.length), chunks: from(headerBytes) };
+  const machineIdentity = header.toString("utf8", identityAt).replaceAll("\0", "");
+  return { clusterId: header.readBigUInt64BE(magic.length), machineIdentity, chunks: from(headerBytes) };
 }

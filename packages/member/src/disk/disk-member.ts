@@ -4,11 +4,12 @@
 
 import { pause, toError } from "@quorate/foundation";
 import { definiteError, indeterminateError, MemberError } from "@quorate/foundation/member-error";
+import { describeUnknownOptions, type OptionNames } from "@quorate/foundation/options";
 import { outcomeLifetimeMs } from "@quorate/machine";
 import { rejectionInsideCommand } from "@quorate/machine/command-scope";
 import type { Host } from "../host.ts";
 import { type CallOptions, type Member, type ReadOptions, untilAborted } from "../member.ts";
-import { writeBackup } from "./backup-file.ts";
+import { type BackupSource, writeBackup } from "./backup-file.ts";
 import type { ClockCheck } from "./clock-check.ts";
 import type { DiskRunner, Ticket } from "./disk-runner.ts";
 import { type Call, encodeProposal, Proposer, resultOf } from "./id-table.ts";
@@ -21,9 +22,8 @@ export type DiskRun = {
 };
 
 /** @internal */
-export type DiskMemberDeps = {
+export type DiskMemberDeps = BackupSource & {
   readonly host: Host;
-  readonly clusterId: bigint;
   /** Whether a removed member can join again, with a new ID. */
   readonly rejoins: boolean;
   readonly start: (signal: AbortSignal) => Promise<DiskRun>;
@@ -81,6 +81,7 @@ export class DiskMember<State, Command, Result> {
   }
 
   private async send(command: Command, options: CallOptions & { readonly id?: string }): Promise<Result> {
+    checkOptions("propose", options, { id: true, timeoutMs: true, signal: true });
     const call = this.proposer.begin(command, options.id);
     const outcome = this.track(() => this.limited(options, false, (leftMs) => this.insist(call, leftMs)));
     return resultOf(await outcome.finally(() => this.proposer.end(call))) as Result;
@@ -93,6 +94,9 @@ export class DiskMember<State, Command, Result> {
    */
   async read<Value>(query: (state: State) => Value, options: ReadOptions = {}): Promise<Awaited<Value>> {
     if (typeof query !== "function") throw definiteError("invalid", "read takes a function of the state");
+    checkOptions("read", options, { consistency: true, timeoutMs: true, signal: true });
+    if (!["linearizable", "lease", "stale", undefined].includes(options.consistency))
+      throw definiteError("invalid", "read needs linearizable, lease or stale as consistency");
     const { member, runner } = this.run;
     return await this.track(() =>
       this.limited(options, true, async (leftMs) => {
@@ -113,7 +117,7 @@ export class DiskMember<State, Command, Result> {
     const { member, runner } = this.run;
     return this.track(async () => {
       await member.read(() => undefined);
-      await writeBackup(file, runner, this.deps.clusterId);
+      await writeBackup(file, runner, this.deps);
     });
   }
 
@@ -217,6 +221,24 @@ export class DiskMember<State, Command, Result> {
       }
     }
   }
+}
+
+/** An ignored option could be a misspelt `id`, and the command would then run twice. */
+function checkOptions<Options extends CallOptions>(
+  method: string,
+  options: Options,
+  names: OptionNames<Options>,
+): void {
+  const invalid = (problem: string) => definiteError("invalid", `${method} ${problem}`);
+  if (Object.prototype.toString.call(options) !== "[object Object]")
+    throw invalid(`takes its options as an object: { ${Object.keys(names).join(", ")} }`);
+  const [unknown] = describeUnknownOptions(options, names);
+  if (unknown !== undefined) throw invalid(`has no option ${unknown}`);
+  const { timeoutMs = 0, signal } = options;
+  if (typeof timeoutMs !== "number" || !(timeoutMs >= 0))
+    throw invalid("needs a timeoutMs of 0 or more milliseconds");
+  if (signal !== undefined && typeof signal?.addEventListener !== "function")
+    throw invalid("needs an AbortSignal as signal");
 }
 
 function timeout(isDefinite: boolean): MemberError {

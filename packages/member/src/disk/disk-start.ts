@@ -5,6 +5,7 @@
 
 import { stat } from "node:fs/promises";
 import { definiteError } from "@quorate/foundation/member-error";
+import { diskIdentityOf } from "@quorate/machine/identity";
 import { asStorageError, DataDirectory, DataPaths, DiskError } from "@quorate/storage";
 import { assembleMember, closeLinks } from "../assemble.ts";
 import { DamageError } from "../damage.ts";
@@ -65,6 +66,7 @@ export async function startDiskMember(
   return new DiskMember(await start(settings, plan), {
     host,
     clusterId: settings.clusterId ?? clusterIdOf(settings.token ?? "quorate"),
+    machineIdentity: diskIdentityOf(spec.name),
     rejoins: namesToJoin(settings.join) !== null,
     start: (signal) => start({ ...settings, signal, startTimeoutMs: undefined }, plan),
   });

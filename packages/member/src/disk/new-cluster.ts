@@ -5,7 +5,8 @@
 import { cp, open } from "node:fs/promises";
 import { join, resolve, sep } from "node:path";
 import { definiteError } from "@quorate/foundation/member-error";
-import { DataPaths, LogStore } from "@quorate/storage";
+import { conflictOf, diskIdentityOf } from "@quorate/machine/identity";
+import { DataDirectory, DataPaths, LogStore } from "@quorate/storage";
 import { randomIncarnation } from "../cluster/bootstrap.ts";
 import { type RescueReport, rescue } from "../cluster/rescue.ts";
 import type { Host } from "../host.ts";
@@ -44,6 +45,7 @@ export async function rescueDiskMember(
       "invalid",
       `${dataDir} has no data of a machine from defineDiskMachine; check dataDir`,
     );
+  checkMachine(spec, (await new DataDirectory(disk, { dataDir }).readMachine()) ?? "", dataDir);
   const former = clusterIdOf(token);
   return makeDirectory(disk, settings.newDataDir, async (draftDir) => {
     const draft = new DataPaths({ dataDir: draftDir });
@@ -82,7 +84,8 @@ export async function restoreDiskMember(
 ): Promise<void> {
   const file = await open(settings.backup);
   try {
-    const { clusterId, chunks } = await readBackup(file, settings.backup);
+    const { clusterId, machineIdentity, chunks } = await readBackup(file, settings.backup);
+    checkMachine(spec, machineIdentity, settings.backup);
     if (clusterId === clusterIdOf(settings.newToken))
       throw definiteError(
         "refused",
@@ -100,19 +103,27 @@ export async function restoreDiskMember(
   }
 }
 
+function checkMachine(spec: AnySpec, stored: string, path: string): void {
+  const conflict = conflictOf(diskIdentityOf(spec.name), stored);
+  if (conflict !== null)
+    throw definiteError("wrong-cluster", `${path} holds the data of ${conflict}; check the path and machine`);
+}
+
 /** Opens the machine and a new log in `draft`, for as long as `fill` takes. */
 async function found<Value>(
   host: Host,
   spec: AnySpec,
   { name, address, newToken }: Founder,
-  { stateDir, logDir }: DataPaths,
+  { dataDir, stateDir, logDir }: DataPaths,
   fill: (runner: DiskRunner, log: LogStore, self: NewMember & { readonly name: string }) => Promise<Value>,
 ): Promise<Value> {
   const identity = { clusterId: clusterIdOf(newToken), memberId: memberIdOf(newToken, name) };
   const runner = await DiskRunner.open({ disk: host.disk, stateDir, spec }, host.clock);
   const self = { id: identity.memberId, name, addresses: [address] };
   try {
-    return await withNewLog(host, logDir, identity, (log) => fill(runner, log, self));
+    const value = await withNewLog(host, logDir, identity, (log) => fill(runner, log, self));
+    await new DataDirectory(host.disk, { dataDir }).writeMachine(diskIdentityOf(spec.name));
+    return value;
   } finally {
     await runner.close();
   }
