@@ -39,9 +39,7 @@ async function handle(request: IncomingMessage): Promise<unknown> {
   if (request.url === "/backup") return member.backup(`${dataDir}.backup`).then(() => `${dataDir}.backup`);
   const { id, sql, values = [] } = (await json(request)) as Statement & { id?: string };
   if (request.url === "/execute") return member.propose({ sql, values }, id === undefined ? {} : { id });
-  // A query that wrote would change only this member.
-  if (!/^\s*select\b/i.test(sql)) throw new Error("a query begins with SELECT");
-  return member.read(({ db }) => db.prepare(sql).all(...values));
+  return member.read(({ query }) => query(sql, ...values));
 }
 
 const server = createServer((request, response) => {

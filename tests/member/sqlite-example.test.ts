@@ -19,10 +19,8 @@ const { megabytes, callers, writesPerStep } = isDrill
   : { megabytes: 4, callers: 8, writesPerStep: 100 };
 /** The next release of the application has one more SQL function. */
 const upgrade = `import { sqlite as old } from ${JSON.stringify(pathToFileURL(join(example, "sqlite.ts")))};
-export const sqlite = { disk: { ...old.disk, open(directory) {
-  const opened = old.disk.open(directory);
-  opened.state.db.function("app_release", () => 2);
-  return opened;
+export const sqlite = { disk: { ...old.disk, apply(state, { sql, values }, context) {
+  return old.disk.apply(state, { sql: sql.replace("app_release()", "2"), values }, context);
 } } };`;
 
 test("the SQLite example: has each acknowledged command once after kills, an upgrade, a replacement and a restore", {
