@@ -15,28 +15,29 @@ const rejections = new Set([1, 18, 19, 20, 23, 25]);
 const forbidden =
   /\b(?:rollback|deferred|position|random(?:blob)?|current_\w+|last_insert_rowid|(?:total_)?changes|dbstat|sqlite_(?:version|source_id|compileoption_\w+))\b/i;
 const { SQLITE_TRANSACTION, SQLITE_SAVEPOINT, SQLITE_PRAGMA, SQLITE_ATTACH, SQLITE_DENY } = constants;
-const denied = new Set([SQLITE_TRANSACTION, SQLITE_SAVEPOINT, SQLITE_PRAGMA, SQLITE_ATTACH]);
+const isDenied = (action: number, base: string | null) =>
+  base === "temp" || [SQLITE_TRANSACTION, SQLITE_SAVEPOINT, SQLITE_PRAGMA, SQLITE_ATTACH].includes(action);
 const scratch = new DatabaseSync(":memory:", { readBigInts: true });
 
-/** Calls a function in a generated column, where SQLite rejects any use of the clock or the time zone. */
-function callPure(name: string, values: SQLInputValue[]) {
-  const [table, columns] = [`${name}${values.length}`, values.map((_, at) => `c${at}`)];
-  const definitions = ["id UNIQUE", ...columns, `result AS (${name}(${columns.join()}))`];
+/** Calls the function `this` in a generated column, where SQLite rejects any use of the clock or the time zone. */
+function pure(this: string, ...values: SQLInputValue[]) {
+  const [table, columns] = [`${this}${values.length}`, values.map((_, at) => `c${at}`)];
+  const definitions = ["id UNIQUE", ...columns, `result AS (${this}(${columns.join()}))`];
   scratch.exec(`CREATE TABLE IF NOT EXISTS ${table} (${definitions.join()})`);
   const sql = `REPLACE INTO ${table} VALUES (1${", ?".repeat(values.length)}) RETURNING result`;
   return scratch.prepare(sql).get(...values)?.["result"] ?? null;
 }
 
+let isRestricted = false;
 function run(db: DatabaseSync, { sql, values = [] }: Statement, isQuery: boolean) {
-  db.exec(`PRAGMA query_only = ${isQuery}`);
-  db.setAuthorizer((action, _, __, base) => (denied.has(action) || base === "temp" ? SQLITE_DENY : 0));
+  if (isQuery) db.exec("PRAGMA query_only = ON");
+  isRestricted = true;
   try {
-    if (isQuery) return db.prepare(sql).all(...values);
-    db.prepare(sql).run(...values);
-    return [];
+    if (!isQuery) db.prepare(sql).run(...values);
+    return isQuery ? db.prepare(sql).all(...values) : [];
   } finally {
-    db.setAuthorizer(null);
-    db.exec("PRAGMA query_only = false");
+    isRestricted = false;
+    if (isQuery) db.exec("PRAGMA query_only = OFF");
   }
 }
 
@@ -44,10 +45,10 @@ export const sqlite = defineDiskMachine({
   name: "sqlite",
   open(directory) {
     const [db, clock] = [new DatabaseSync(`${directory}/app.db`), { nowMs: 0 }];
+    db.setAuthorizer((action, _, __, base) => (isRestricted && isDenied(action, base) ? SQLITE_DENY : 0));
     db.function("now_ms", () => clock.nowMs);
-    const flags = { varargs: true, deterministic: true, useBigIntArguments: true };
     for (const name of ["date", "time", "datetime", "julianday", "unixepoch", "strftime", "timediff"])
-      db.function(name, flags, (...values) => callPure(name, values));
+      db.function(name, { varargs: true, deterministic: true, useBigIntArguments: true }, pure.bind(name));
     db.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; BEGIN;
       CREATE TABLE IF NOT EXISTS position AS SELECT 0 AS value`);
     const query = (sql: string, ...values: SQLInputValue[]) => run(db, { sql, values }, true);
