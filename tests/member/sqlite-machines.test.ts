@@ -11,7 +11,7 @@ import { freePorts, scratch } from "@quorate/testkit";
 import { sqlite } from "../../examples/sqlite/sqlite.ts";
 import { snippetText } from "../packaging/snippets.ts";
 
-type Machine = DiskMachine<{ query(sql: string): object[] }, unknown, unknown>;
+type Machine = DiskMachine<{ query: (sql: string) => object[] }, unknown, unknown>;
 
 const options = { timeout: 120_000 };
 
