@@ -243,3 +243,37 @@ test("shared machine: without a quorum, it neither opens nor reads, and continue
     heal();
     assert.equal(await a.propose("add", 1, { timeoutMs: 60_000 }), 1);
   }));
+
+test("shared machine: rejects the code of another machine, at the open and at a later load", () =>
+  withClients(async (scene) => {
+    const { client } = scene.start("a");
+    const stock = defineMachine({
+      initial: { items: 0 },
+      commands: { add: (state, amount: number) => (state.items += amount) },
+    });
+    const named = (name: string) =>
+      defineMachine({ name, initial: { count: 0 }, commands: { pad: () => undefined } });
+    const a = await client.machine("tally", tally);
+    await a.propose("add", 500);
+    await assert.rejects(client.machine("tally", stock), {
+      code: "machine-stopped",
+      message: /another machine: their initial states/,
+    });
+    assert.equal(await a.propose("add", 1), 501);
+    await a.close();
+
+    // A name that a deploy adds is stored with the next checkpoint.
+    await client.delete({ prefix });
+    await (await client.machine("tally", named(undefined as never))).close();
+    const [till, other] = [
+      await client.machine("tally", named("till")),
+      await client.machine("tally", named("stock")),
+    ];
+    await makeCheckpoint(scene, client, till as never);
+    await assert.rejects(countOf(other), {
+      code: "machine-stopped",
+      message: /named stock, and the other till/,
+    });
+    await assert.rejects(client.machine("tally", named("stock")), { code: "machine-stopped" });
+    assert.equal(await countOf(till), 0);
+  }));

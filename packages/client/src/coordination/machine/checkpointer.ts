@@ -267,7 +267,8 @@ export class Checkpointer {
   }
 
   private putHead(head: MachineHead): Operation<unknown> {
-    return op.put(this.context.prefix + machineKeys.head, JSON.stringify(head));
+    const { prefix, identity } = this.context;
+    return op.put(prefix + machineKeys.head, JSON.stringify({ ...head, identity }));
   }
 
   private async write(guards: readonly Compare[], ...operations: Operation<unknown>[]): Promise<boolean> {

@@ -13,6 +13,7 @@ import {
   MigrationQueue,
 } from "@quorate/machine";
 import { versionsOf } from "@quorate/machine/define";
+import { conflictOf } from "@quorate/machine/identity";
 import type { KeyValue } from "../../keys/key-value.ts";
 import type { MachineContext } from "./machine-context.ts";
 import { type MachineHead, readHead, stateBytesMax } from "./machine-layout.ts";
@@ -210,6 +211,12 @@ function parseHead(context: MachineContext, stored: KeyValue): MachineHead {
     if (read === null) throw new Error("it has an unknown format");
     return read;
   });
+  const conflict = conflictOf(context.identity, head.identity);
+  if (conflict !== null)
+    throw context.stoppedError(
+      `the store has ${conflict}`,
+      "open each machine under its own name, or change a machine with upgrade()",
+    );
   const { version } = head;
   const [oldest, newest] = [versionsOf(context.definition)[0].version, context.definition.version];
   if (version > newest)

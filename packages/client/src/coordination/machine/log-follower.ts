@@ -288,6 +288,7 @@ export class LogFollower {
     const head: MachineHead = {
       format: machineFormat,
       id,
+      identity: this.context.identity,
       version: runner.activeVersion,
       epoch: 0,
       checkpoint,

@@ -4,6 +4,7 @@
 
 import { setDeadline } from "@quorate/foundation";
 import type { MachineVersion } from "@quorate/machine/define";
+import { identityOf } from "@quorate/machine/identity";
 import { onAbort } from "../../abort.ts";
 import { ClientError, closedError, isUnreachable } from "../../client-error.ts";
 import type { Coordinator, ErrorListener } from "../coordinator.ts";
@@ -23,6 +24,7 @@ export function mayPass(error: ClientError): boolean {
 export class MachineContext {
   readonly coordinator: Coordinator;
   readonly definition: MachineVersion;
+  readonly identity: string;
   readonly subject: string;
   /** Ends with a slash. */
   readonly prefix: string;
@@ -42,6 +44,7 @@ export class MachineContext {
     this.prefix = `${coordinator.keyOf("machine", name)}/`;
     this.coordinator = coordinator;
     this.definition = definition;
+    this.identity = identityOf(definition);
     this.subject = `machine "${name}"`;
     this.onError = onError;
     const draw = (): string => Math.floor(coordinator.random() * 2 ** 32).toString(36);

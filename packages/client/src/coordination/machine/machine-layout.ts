@@ -50,6 +50,8 @@ export type MachineHead = {
   readonly format: number;
   /** Differs if the machine is created again. */
   readonly id: string;
+  /** Tells the machine from others; see `machine-identity.ts`. It is that of the code that has written the head last. */
+  readonly identity: string;
   /** The active version of the definition. */
   readonly version: number;
   /** The epoch of new batches. While it is above the checkpoint's, the replicas are making the next checkpoint. */
@@ -110,7 +112,9 @@ export function readHead(text: string): MachineHead | null {
   const head = parse<MachineHead>(text);
   const { id, chunks, epoch } = head?.checkpoint ?? {};
   const isValid =
-    typeof id === "string" && [head?.version, head?.epoch, chunks, epoch].every(Number.isInteger);
+    typeof id === "string" &&
+    typeof head?.identity === "string" &&
+    [head?.version, head?.epoch, chunks, epoch].every(Number.isInteger);
   return isValid && head?.format === machineFormat ? (head as MachineHead) : null;
 }
 
