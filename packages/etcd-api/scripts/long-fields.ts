@@ -75,6 +75,7 @@ export const longFields: Readonly<Record<string, Readonly<Record<string, LongFor
     raftAppliedIndex: "exact",
     dbSizeInUse: "exact",
     dbSizeQuota: "exact",
+    clusterTimeMs: "exact",
   },
   "etcdserverpb.HashKVRequest": { revision: "clamped" },
   "etcdserverpb.HashKVResponse": { compact_revision: "exact", hash_revision: "exact" },

@@ -64,8 +64,8 @@ function factsOfDefinitions(): Facts {
     }
     for (const message of file.messages) {
       for (const field of isOwn(message.fullName) ? message.fields : []) {
-        // Quorate's one extension; see docs/compatibility.md.
-        if (field.name === "lost_until_ms") continue;
+        // Quorate's extensions.
+        if (field.name === "lost_until_ms" || field.name === "clusterTimeMs") continue;
         const { target } = field;
         const single = target === null ? field.kind : (enumNames.get(target.typeName) ?? target.typeName);
         const type = field.repeated ? `repeated ${single}` : single;

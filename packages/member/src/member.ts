@@ -283,6 +283,12 @@ export class Member<Result> {
     return describeStatus(this.engine, this.name);
   }
 
+  /** The wall clocks of the other voters, as the pings have measured them; null for one that has never responded. @internal */
+  voterClocksMs(): (number | null)[] {
+    const voters = this.history().at(-1)?.config.voters ?? [];
+    return voters.filter((id) => id !== this.id).map((id) => this.engine.transport.stats(id)?.wallMs ?? null);
+  }
+
   /** The summary that readiness checks and dashboards use. */
   health(): MemberHealth {
     return describeHealth(this.engine);

@@ -36,6 +36,19 @@ describe("status", () => {
     }
   });
 
+  it("reports the majority's time, also just after its own clock has jumped", async () => {
+    const kit = await ServerKit.started({ names: ["a", "b", "c"] });
+    await kit.time.advance(500);
+    const { clock } = kit.cluster.host(kit.leader.name);
+    const trueMs = clock.wallNowMs();
+    clock.wallOffsetMs += 3_600_000;
+    for (const waitMs of [0, 5000]) {
+      await kit.time.advance(waitMs);
+      const { clusterTimeMs } = await kit.leader.call(status, {});
+      assert.ok(Math.abs(clusterTimeMs - trueMs - waitMs) < 1000, `${clusterTimeMs - trueMs} ms`);
+    }
+  });
+
   it("reports a missing leader and alarms", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const { leader } = kit;

@@ -121,11 +121,13 @@ function errorOf(sample: Kept, nowMs: number): number {
 export class PeerMeasurement {
   private readonly roundTrip = new RoundTrip();
   private readonly clockOffset = new ClockOffset();
+  /** Our wall clock minus our monotonic one, at the latest sample of the offset. */
+  private wallBaseMs = 0;
 
   /** Records an echo with its arrival times on this member's clocks. */
   onPong(pong: Pong, echoedAtMs: number, echoedWallMs: number): void {
     this.roundTrip.sample(echoedAtMs - pong.sentAtMs);
-    this.clockOffset.sample({
+    const isKept = this.clockOffset.sample({
       sentAtMs: pong.sentAtMs,
       sentWallMs: pong.sentWallMs,
       echoedAtMs,
@@ -133,6 +135,7 @@ export class PeerMeasurement {
       peerReceivedWallMs: pong.receivedWallMs,
       peerSentWallMs: pong.answeredWallMs,
     });
+    if (isKept) this.wallBaseMs = echoedWallMs - echoedAtMs;
   }
 
   /** See {@link RoundTrip.timeoutMs}. */
@@ -143,7 +146,10 @@ export class PeerMeasurement {
   /** The estimate at a time of the monotonic clock. */
   at(
     nowMs: number,
-  ): Pick<PeerStats, "roundTripMs" | "srttMs" | "rttvarMs" | "clockOffsetMs" | "clockUncertaintyMs"> {
+  ): Pick<
+    PeerStats,
+    "roundTripMs" | "srttMs" | "rttvarMs" | "clockOffsetMs" | "clockUncertaintyMs" | "wallMs"
+  > {
     const offset = this.clockOffset.estimate(nowMs);
     return {
       roundTripMs: this.roundTrip.latestMs,
@@ -151,6 +157,7 @@ export class PeerMeasurement {
       rttvarMs: this.roundTrip.rttvarMs,
       clockOffsetMs: offset?.offsetMs ?? null,
       clockUncertaintyMs: offset?.uncertaintyMs ?? null,
+      wallMs: offset && nowMs + this.wallBaseMs + offset.offsetMs,
     };
   }
 }

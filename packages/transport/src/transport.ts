@@ -67,6 +67,8 @@ export type PeerStats = {
   /** How far its wall clock is ahead of ours, ± the uncertainty; null while unknown. */
   readonly clockOffsetMs: number | null;
   readonly clockUncertaintyMs: number | null;
+  /** Its wall clock now; null while unknown. Unlike the offset, this stays right when our own wall clock jumps. */
+  readonly wallMs: number | null;
   /** The monotonic time of the last input from the peer; null if there was none. */
   readonly lastHeardAtMs: number | null;
   /**

@@ -329,6 +329,8 @@ export type StatusResponse = {
   /** Bytes that the store may take. */
   readonly dbSizeQuota: number;
   readonly downgradeInfo: DowngradeInfo | null;
+  /** Quorate's extension, which JSON omits: the time that a majority of the voters' clocks have reached, in milliseconds since 1970. 1: not measured yet. 0: the server does not report it. */
+  readonly clusterTimeMs: number;
 };
 
 /** Codec of {@link StatusResponse}. */
@@ -372,6 +374,7 @@ export function createStatusResponse(init?: Partial<StatusResponse>): StatusResp
       storageVersion: "",
       dbSizeQuota: 0,
       downgradeInfo: null,
+      clusterTimeMs: 0,
     };
   }
   return {
@@ -388,6 +391,7 @@ export function createStatusResponse(init?: Partial<StatusResponse>): StatusResp
     storageVersion: init.storageVersion ?? "",
     dbSizeQuota: init.dbSizeQuota ?? 0,
     downgradeInfo: init.downgradeInfo ?? null,
+    clusterTimeMs: init.clusterTimeMs ?? 0,
   };
 }
 
@@ -406,11 +410,16 @@ export function sizeStatusResponse(message: StatusResponse): number {
   if (message.storageVersion !== "") size += 1 + stringSize(message.storageVersion);
   if (message.dbSizeQuota !== 0) size += 1 + int64NumberSize(message.dbSizeQuota);
   if (message.downgradeInfo !== null) size += 1 + delimitedSize(sizeDowngradeInfo(message.downgradeInfo));
+  if (message.clusterTimeMs !== 0) size += 2 + int64NumberSize(message.clusterTimeMs);
   return size;
 }
 
 export function writeStatusResponse(message: StatusResponse, target: Uint8Array, end: number): number {
   let at = end;
+  if (message.clusterTimeMs !== 0) {
+    at = writeNumber(target, at, message.clusterTimeMs);
+    at = writeVarint(target, at, 8000);
+  }
   if (message.downgradeInfo !== null) {
     const stop = at;
     at = writeDowngradeInfo(message.downgradeInfo, target, at);
@@ -530,6 +539,10 @@ export function readStatusResponse(reader: WireReader, message: StatusResponse):
         const outer = reader.enter();
         readDowngradeInfo(reader, (target.downgradeInfo ??= createDowngradeInfo()));
         reader.leave(outer);
+        break;
+      }
+      case 8000: {
+        target.clusterTimeMs = reader.int64Exact();
         break;
       }
       default:

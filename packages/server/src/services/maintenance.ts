@@ -44,6 +44,7 @@ export function registerMaintenance(router: Router, core: BaseCore, guard: Leade
       storageVersion,
       dbSizeQuota: Math.max(0, effectiveQuotaBytes(core.settings)),
       downgradeInfo: { enabled: false, targetVersion: "" },
+      clusterTimeMs: clusterTimeMsOf(core),
     };
   });
 
@@ -96,6 +97,14 @@ export function registerMaintenance(router: Router, core: BaseCore, guard: Leade
   router.serverStream(methods.snapshot, (_request, context, sink) =>
     guard.run(context, (guarded) => snapshot(core, guarded, sink)),
   );
+}
+
+/** The latest time that a majority of the known clocks have reached; 1 until another voter's clock is measured. */
+function clusterTimeMsOf(core: BaseCore): number {
+  const others = core.storeMember.member.voterClocksMs();
+  const clocksMs = [core.wallNow(), ...others.filter((clockMs) => clockMs !== null)];
+  if (others.length > 0 && clocksMs.length === 1) return 1;
+  return Math.max(1, Math.floor(clocksMs.sort((one, other) => other - one)[clocksMs.length >> 1] ?? 0));
 }
 
 /** Describes the problems that this member knows of. */

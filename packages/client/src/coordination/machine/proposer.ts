@@ -23,6 +23,7 @@ import { waitTimeout } from "../../calls/within.ts";
 import { asUnknown, ClientError, toClientError } from "../../client-error.ts";
 import { op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
+import { ClusterClock } from "./cluster-clock.ts";
 import type { LocalState } from "./local-state.ts";
 import type { LogFollower } from "./log-follower.ts";
 import { type MachineContext, mayPass } from "./machine-context.ts";
@@ -72,6 +73,7 @@ export class Proposer {
   private readonly follower: LogFollower;
   private readonly replicas: RunningReplicas;
   private readonly admit: Admission;
+  private readonly clusterClock: ClusterClock;
   /** The calls that have no result, oldest first. */
   private readonly calls = new Set<Call>();
   private pendingBytes = 0;
@@ -88,6 +90,7 @@ export class Proposer {
     this.follower = follower;
     this.replicas = replicas;
     this.admit = admit;
+    this.clusterClock = new ClusterClock(context);
     onAbort(context.serving, () => this.fail(this.calls, toClientError(context.serving.reason)));
   }
 
@@ -191,9 +194,11 @@ export class Proposer {
       (this.sent.era !== era || !this.sent.calls.some((call) => this.calls.has(call)))
     )
       this.withdraw(this.sent);
-    const stampMs = this.replicas.stampMs();
-    this.obstacle = this.findObstacle(state, stampMs);
-    if (stampMs === null || this.obstacle !== null) return this.awaitNews();
+    const agreedMs = this.replicas.stampMs();
+    this.obstacle = this.findObstacle(state, agreedMs);
+    if (agreedMs === null || this.obstacle !== null) return this.awaitNews();
+    const stampMs = this.clusterClock.limit(agreedMs);
+    if (stampMs === null) return this.clusterClock.check();
     this.sent ??= this.collect(state, era, stampMs);
     const { sent } = this;
     if (sent === null) return this.obstacle === null ? this.confirmReplicas() : this.awaitNews();
