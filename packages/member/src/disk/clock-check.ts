@@ -14,19 +14,38 @@ import type { Member } from "../member.ts";
 const jumpMsMax = 1000;
 const responseMs = 1000;
 
+/** Among a typed machine's requests, this kind is for the clock. */
+const clockRequestKind = 5;
+
 export class ClockCheck {
   private readonly member: Member<unknown>;
-  private readonly host: Host;
+  private readonly host: Pick<Host, "clock" | "wallNow">;
   /** The wall time minus the monotonic time, as confirmed. */
   private offsetMs = Number.NEGATIVE_INFINITY;
   /** Raises a slow clock to the majority's, or the IDs of its commands would expire early. */
   private correctionMs = 0;
   private checking: Promise<void> | null = null;
 
-  constructor(member: Member<unknown>, host: Host) {
+  /** Takes the member's handler for application requests, and passes those of another kind to `respond`. */
+  constructor(
+    member: Member<unknown>,
+    host: Pick<Host, "clock" | "wallNow">,
+    respond?: (request: Uint8Array) => Promise<Uint8Array>,
+  ) {
     this.member = member;
     this.host = host;
-    member.onRequest(async () => new ByteWriter().varint(Math.floor(host.wallNow())).copy());
+    // Release 0.6.0 responds with one number, which must not pass for a time.
+    member.onRequest(async (_, request) =>
+      respond === undefined || request[0] === clockRequestKind
+        ? new ByteWriter().varint(0).varint(Math.floor(host.wallNow())).copy()
+        : respond(request),
+    );
+  }
+
+  /** The time in milliseconds since 1970; null unless the clock is confirmed. */
+  confirmedMs(nowMs = this.host.wallNow()): number | null {
+    const hasJumped = Math.abs(nowMs - this.host.clock.now() - this.offsetMs) > jumpMsMax;
+    return hasJumped ? null : Math.max(1, Math.floor(nowMs + this.correctionMs));
   }
 
   /** The time in milliseconds since 1970. @throws MemberError `refused` if it is far ahead; `unreachable`; always definite */
@@ -34,7 +53,8 @@ export class ClockCheck {
     for (;;) {
       const nowMs = this.host.wallNow();
       const offsetMs = nowMs - this.host.clock.now();
-      if (Math.abs(offsetMs - this.offsetMs) <= jumpMsMax) return Math.floor(nowMs + this.correctionMs);
+      const stampMs = this.confirmedMs(nowMs);
+      if (stampMs !== null) return stampMs;
       await (this.checking ??= this.check(offsetMs).finally(() => (this.checking = null)));
     }
   }
@@ -49,8 +69,11 @@ export class ClockCheck {
       2 * leadsMs.filter(holds).length > voters.length;
     const { promise: agreed, resolve } = Promise.withResolvers<void>();
     const polls = voters.map(async (id) => {
-      const response = await member.request(id, new Uint8Array(0), responseMs);
-      leadsMs.push(new ByteReader(response).varint() - sentAtMs);
+      const response = new ByteReader(
+        await member.request(id, Uint8Array.of(clockRequestKind, 0), responseMs),
+      );
+      response.varint();
+      leadsMs.push(response.varint() - sentAtMs);
       if (isMajority((leadMs) => Math.abs(leadMs) <= clockSkewMsMax)) resolve();
     });
     await Promise.race([agreed, Promise.allSettled(polls)]);

@@ -1,46 +1,70 @@
 /**
- * The time that a member puts into its commands, checked against the clocks of the other members.
+ * Holds a member's commands back while the voters confirm its clock.
  */
 
-import { definiteError } from "@quorate/foundation/member-error";
-import { clockSkewMsMax, majorityTimeMs } from "@quorate/machine";
-import type { Member } from "../member.ts";
+import { pause } from "@quorate/foundation";
+import { definiteError, MemberError } from "@quorate/foundation/member-error";
+import type { MemberClock } from "../clock.ts";
+import type { ClockCheck } from "../disk/clock-check.ts";
+import type { CallOptions, Member } from "../member.ts";
+import { CommandGate } from "./command-gate.ts";
 
-/** The offsets are read again after this time, and when the wall clock has jumped by as much. */
-const checkEveryMs = 1000;
+const retryMs = 100;
 
-/** See the top of this file. */
+/** Passes commands on in the order of their calls. */
 export class CommandClock {
-  private readonly member: Pick<Member<unknown>, "id" | "status">;
-  private readonly wallNow: () => number;
-  private checkedWallMs = Number.NEGATIVE_INFINITY;
-  /** How far the majority's clocks are ahead of this member's. */
-  private offsetMs = 0;
+  private readonly member: Member<unknown>;
+  private readonly clock: MemberClock;
+  private readonly check: ClockCheck;
+  private readonly gate: CommandGate;
+  /** The outcome of the latest check; null during one. */
+  private found: number | MemberError | null = 0;
 
-  constructor(member: Pick<Member<unknown>, "id" | "status">, wallNow: () => number) {
+  constructor(member: Member<unknown>, clock: MemberClock, check: ClockCheck) {
     this.member = member;
-    this.wallNow = wallNow;
+    this.clock = clock;
+    this.check = check;
+    this.gate = new CommandGate(clock, member.limits.proposalsMax, "while the members compare their clocks");
+  }
+
+  /** The time for a command, in milliseconds since 1970, or undefined if it needs none. Null if the command must {@link wait}. */
+  stampMs(isNeeded: boolean): number | undefined | null {
+    if (this.found === null) return null;
+    return isNeeded ? this.check.confirmedMs() : undefined;
   }
 
   /**
-   * Milliseconds since 1970. A slow clock is raised to the majority's, or the IDs of its commands would expire early.
-   * @throws MemberError `refused` if this member's clock is far ahead
+   * Calls `propose` after a check, with the time or the definite error that it has led to.
+   * @throws MemberError `timeout`, `aborted` or `too-many-requests`, all definite; what `propose` throws
    */
-  stampMs(): number {
-    const wallMs = this.wallNow();
-    if (Math.abs(wallMs - this.checkedWallMs) >= checkEveryMs) {
-      const { id } = this.member;
-      const offsets = this.member
-        .status()
-        .peers.flatMap((peer) => (peer.id === id ? [] : (peer.clockOffsetMs ?? [])));
-      this.offsetMs = majorityTimeMs([0, ...offsets]);
-      this.checkedWallMs = wallMs;
+  wait<Result>(
+    options: CallOptions,
+    propose: (found: number | MemberError, options: CallOptions) => Promise<Result>,
+  ): Promise<Result> {
+    if (this.found !== null) void this.confirm(options.timeoutMs ?? 0);
+    return this.gate.pass(options, (left) =>
+      propose(this.found ?? definiteError("aborted", "the signal was aborted"), left),
+    );
+  }
+
+  private async confirm(timeoutMs: number): Promise<void> {
+    const { member, clock } = this;
+    const deadlineMs = clock.now() + Math.max(timeoutMs, member.limits.requestTimeoutMs);
+    this.found = null;
+    this.gate.pause(null);
+    for (;;) {
+      const found = await this.check.stamp().catch((error: unknown) => this.explain(error));
+      if (typeof found === "number" || found.code !== "no-quorum" || clock.now() >= deadlineMs) {
+        this.found = found;
+        return this.gate.resume();
+      }
+      await pause(clock, retryMs);
     }
-    if (this.offsetMs < -clockSkewMsMax)
-      throw definiteError(
-        "refused",
-        `this member's clock is ${Math.round(-this.offsetMs / 1000)} s ahead of the other members; synchronize the clocks`,
-      );
-    return Math.max(1, Math.floor(this.offsetMs > clockSkewMsMax ? wallMs + this.offsetMs : wallMs));
+  }
+
+  private explain(cause: unknown): MemberError {
+    if (!this.member.isRunning) return definiteError("stopped", "the member has stopped", { cause });
+    if (!(cause instanceof MemberError)) return definiteError("failed", String(cause), { cause });
+    return cause.code === "unreachable" ? definiteError("no-quorum", cause.message, { cause }) : cause;
   }
 }

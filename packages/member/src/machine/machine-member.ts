@@ -13,6 +13,8 @@ import {
 } from "@quorate/machine";
 import type { CommandInput, CommandResult } from "@quorate/machine/define";
 import type { MemberClock } from "../clock.ts";
+import type { PeerStatus } from "../cluster/member-status.ts";
+import { ClockCheck } from "../disk/clock-check.ts";
 import { type CallOptions, type Member, type ReadOptions, untilAborted } from "../member.ts";
 import { CommandCheck } from "./command-check.ts";
 import { CommandClock } from "./command-clock.ts";
@@ -72,7 +74,6 @@ export class MachineMember<State, Commands> {
     clock: MemberClock,
     wallNow: () => number,
   ) {
-    this.commandClock = new CommandClock(member, wallNow);
     this.member = member;
     this.typed = member;
     this.runner = runner;
@@ -80,7 +81,11 @@ export class MachineMember<State, Commands> {
     this.gate = new CommandGate(clock, member.limits.proposalsMax);
     this.versionSwitch = new VersionSwitch(member, runner, clock, this.gate);
     this.check = new CommandCheck(member, runner, clock, this.versionSwitch);
-    this.versionSwitch.start();
+    const clockCheck = new ClockCheck(member, { clock, wallNow }, (request) =>
+      this.versionSwitch.respond(request),
+    );
+    this.commandClock = new CommandClock(member, clock, clockCheck);
+    this.versionSwitch.schedule();
   }
 
   /** The active version of the machine, as far as this member has applied the log. */
@@ -196,6 +201,8 @@ export class MachineMember<State, Commands> {
     { id, ...options }: ProposeOptions,
     propose: (entry: Uint8Array, options: CallOptions) => Promise<MachineOutcome>,
     needsTime = false,
+    /** The time that the command has waited for. */
+    checkedMs?: number,
   ): Promise<Result> {
     const { runner } = this;
     const { commands, version } = runner.machine;
@@ -204,12 +211,29 @@ export class MachineMember<State, Commands> {
         "invalid",
         `the machine has no command ${name}; it has ${Object.keys(commands).join(", ")}`,
       );
-    if (id !== undefined) this.checkId(id);
+    const problem = id === undefined ? null : findIdProblem(id);
+    if (problem !== null) throw definiteError("invalid", problem);
     // Quorate 0.6.0 cannot read a time, so a machine gets one only after a command has needed it.
     const hasClock = runner.ledger.nowMs > 0;
-    const stampMs = hasClock || needsTime || id !== undefined ? this.commandClock.stampMs() : undefined;
-    const entry = runner.encode({ kind: "command", name, input, id, stampMs }, true);
-    if (stampMs !== undefined && !hasClock) await this.requireStampProtocol(id !== undefined, options);
+    const isStamped = hasClock || needsTime || id !== undefined;
+    const stampMs = (isStamped ? checkedMs : undefined) ?? this.commandClock.stampMs(isStamped);
+    const entry = runner.encode({ kind: "command", name, input, id, stampMs: stampMs ?? undefined }, true);
+    if (stampMs === null)
+      return this.commandClock.wait(options, async (found, left) => {
+        if (typeof found === "number")
+          return this.send(name, inputOf(entry), { ...left, id }, propose, needsTime, found);
+        if (!isStamped && !left.signal?.aborted) return this.send(name, inputOf(entry), left, propose);
+        await this.requireStampProtocol(false, left);
+        throw found;
+      });
+    if (id !== undefined && !runner.ledger.hasRoom(id, stampMs ?? 0))
+      throw definiteError(
+        "too-many-requests",
+        "the machine has no room for more IDs until earlier ones expire",
+      );
+    // A needless await would let later commands overtake this one.
+    if (isStamped && !hasClock && this.findBlockingPeer(id !== undefined) !== undefined)
+      await this.requireStampProtocol(id !== undefined, options);
     const inactive = `the command ${name} needs version ${version} of the machine, which is not active`;
     if (!runner.has(name)) {
       await this.requireSwitch(inactive, options.signal).catch((error: unknown) => {
@@ -232,25 +256,20 @@ export class MachineMember<State, Commands> {
           "invalid",
           `the id "${id}" was used for another command or input; give each command its own id`,
         );
-      const { request } = decodeEntry(entry);
-      return this.send(name, "input" in request ? request.input : undefined, options, propose, true);
+      return this.send(name, inputOf(entry), options, propose, true);
     }
     throw definiteError("command-failed", `the command ${name} failed: ${outcome.message}`, {
       cause: outcome.cause,
     });
   }
 
-  private checkId(id: string): void {
-    const problem = findIdProblem(id);
-    if (problem !== null) throw definiteError("invalid", problem);
-    if (!this.runner.ledger.hasRoom(id, this.commandClock.stampMs()))
-      throw definiteError(
-        "too-many-requests",
-        "the machine has no room for more IDs until earlier ones expire",
-      );
+  /** Code that reads `nowMs` cannot run on 0.6.0, so only an ID waits for the members whose release is unknown. */
+  private findBlockingPeer(waitsForAll: boolean): PeerStatus | undefined {
+    const peers = this.member.status().peers.filter(({ id }) => id !== this.member.id);
+    const old = peers.find(({ protocolVersion }) => (protocolVersion ?? stampProtocol) < stampProtocol);
+    return old ?? (waitsForAll ? peers.find(({ protocolVersion }) => protocolVersion === null) : undefined);
   }
 
-  /** Code that reads `nowMs` cannot run on 0.6.0, so only an ID waits for the members whose release is unknown. */
   private async requireStampProtocol(
     waitsForAll: boolean,
     { timeoutMs, signal }: CallOptions,
@@ -258,12 +277,9 @@ export class MachineMember<State, Commands> {
     const { member, clock, runner } = this;
     const deadlineMs = clock.now() + (timeoutMs ?? member.limits.requestTimeoutMs);
     while (runner.ledger.nowMs === 0 && member.isRunning && !signal?.aborted) {
-      const peers = member.status().peers.filter(({ id }) => id !== member.id);
-      const old = peers.find(({ protocolVersion }) => (protocolVersion ?? stampProtocol) < stampProtocol);
-      const blocking =
-        old ?? (waitsForAll ? peers.find(({ protocolVersion }) => protocolVersion === null) : undefined);
+      const blocking = this.findBlockingPeer(waitsForAll);
       if (blocking === undefined) return;
-      if (old !== undefined || clock.now() >= deadlineMs)
+      if (blocking.protocolVersion !== null || clock.now() >= deadlineMs)
         throw definiteError(
           "version-inactive",
           `the first command with nowMs or an id needs a release after 0.6.0 on all members; upgrade, start or remove member ${blocking.name || blocking.id}`,
@@ -277,4 +293,10 @@ export class MachineMember<State, Commands> {
     if (reasons.length > 0)
       throw definiteError("version-inactive", `${problem}: ${reasons.join("; ")}`, { reasons });
   }
+}
+
+/** A copy of the input as it was at the call. */
+function inputOf(entry: Uint8Array): unknown {
+  const { request } = decodeEntry(entry);
+  return "input" in request ? request.input : undefined;
 }

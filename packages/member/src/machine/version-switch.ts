@@ -33,7 +33,7 @@ const trialTimeoutMs = 20_000;
 /** A trial may also take this many times as long as the requesting member's own migration. */
 const trialSlowness = 5;
 
-/** A request is one of these numbers and a version. Release 0.6.0 takes `commands` for `version`. */
+/** A request is one of these numbers and a version. Release 0.6.0 takes `commands` for `version`. `ClockCheck` has the number 5. */
 const requestKind = { version: 0, pause: 1, trial: 2, resume: 3, commands: 4 } as const;
 
 /** The state on which a migration was tried, and a digest of its result. It is the same on all members that may switch. */
@@ -133,7 +133,8 @@ export class VersionSwitch {
     return this.runner.activeVersion < this.runner.machine.version;
   }
 
-  private schedule(): void {
+  /** Like {@link start}, for an owner that passes the requests to {@link respond}. */
+  schedule(): void {
     const { member, runner } = this;
     if (!member.isRunning || (!this.isBehind && runner.switchCount === this.snapshotSwitchCount)) return;
     this.clock.setTimer(() => void this.poll(), pollEveryMs);
@@ -240,7 +241,7 @@ export class VersionSwitch {
     return new ByteReader(await this.member.request(peer.id, request, timeoutMs));
   }
 
-  private async respond(request: Uint8Array): Promise<Uint8Array> {
+  async respond(request: Uint8Array): Promise<Uint8Array> {
     const reader = new ByteReader(request);
     const [kind, version] = [reader.varint(), reader.varint()];
     if (kind === requestKind.trial) {
