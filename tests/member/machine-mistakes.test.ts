@@ -5,10 +5,11 @@ import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, write
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { isDeepStrictEqual } from "node:util";
-import { encodeEntry } from "@quorate/machine";
+import { encodeEntry, MachineRunner } from "@quorate/machine";
 import { defineMachine, type Machine, type StateMachine } from "@quorate/member";
-import { type NodeSettings, rescueMember, startMember } from "@quorate/member/node";
+import { makeNodeHost, type NodeSettings, rescueMember, startMember } from "@quorate/member/node";
 import { freePorts, scratch, until } from "@quorate/testkit";
+import { MachineMember } from "../../packages/member/src/machine/machine-member.ts";
 
 const options = { timeout: 60_000 };
 
@@ -37,6 +38,7 @@ async function makeCluster(context: TestContext, names: readonly string[] = ["a"
     directory,
     peers,
     settingsOf,
+    restart,
     typed: <State, Commands>(
       name: string,
       machine: Machine<State, Commands>,
@@ -284,6 +286,69 @@ test("a proposal inside a command is rejected", options, async (context) => {
   for (const call of inner) await assert.rejects(call, { code: "invalid", message: /inside a command/ });
   assert.equal(await a.propose("pay"), 1);
 });
+
+test("a proposal inside a migration is rejected", options, async (context) => {
+  const inner: Promise<unknown>[] = [];
+  const cluster = await makeCluster(context);
+  const first = defineMachine({ initial: { bonuses: 0 }, commands: { pay: (state) => ++state.bonuses } });
+  const other = await (await makeCluster(context)).typed("a", first);
+  const second = first.upgrade({
+    migrate(state) {
+      inner.push(other.propose("pay"));
+      return state;
+    },
+    commands: first.commands,
+  });
+  await (await cluster.typed("a", first)).propose("pay");
+  await (await cluster.typed("a", second)).waitForVersion();
+  assert.ok(inner.length > 0);
+  for (const call of inner) await assert.rejects(call, { code: "invalid", message: /or a migration/ });
+  assert.equal(await other.propose("pay"), 1);
+});
+
+test(
+  "a member whose clock is far ahead cannot propose, at its start or just after a jump",
+  options,
+  async (context) => {
+    const cluster = await makeCluster(context, ["a", "b", "c"]);
+    const machine = defineMachine({
+      initial: { times: [] as number[] },
+      commands: {
+        note: ({ times }, _: undefined, { nowMs }) => times.push(nowMs),
+        plain: ({ times }) => times.push(0),
+      },
+    });
+    let aheadMs = 3_600_000;
+    // The members share this process, so only the stamps get the wrong time, as before a ping has shown it.
+    const runner = new MachineRunner(machine);
+    const startAhead = async () => {
+      const member = await startMember({ ...cluster.settingsOf("a"), stateMachine: runner });
+      const wallNow = () => Date.now() + aheadMs;
+      return new MachineMember<{ times: number[] }, typeof machine.commands>(
+        member,
+        runner,
+        makeNodeHost().clock,
+        wallNow,
+      );
+    };
+    const starting = cluster.restart("a", startAhead);
+    const [b] = await Promise.all([cluster.typed("b", machine), cluster.typed("c", machine)]);
+    const a = await starting;
+    const refusal = { code: "refused", definite: true, message: /ahead/ };
+    await assert.rejects(a.propose("note"), refusal);
+    aheadMs = 0;
+    const counts = await Promise.all([
+      a.propose("note", undefined, { id: "x" }),
+      a.propose("plain"),
+      a.propose("note", undefined, { id: "y" }),
+    ]);
+    assert.deepEqual(counts, [1, 2, 3]);
+    aheadMs = 3_600_000;
+    await assert.rejects(a.propose("note"), refusal);
+    assert.equal(await b.propose("note"), 4);
+    assert.ok(await b.read(({ times }) => Math.max(...times) <= Date.now()));
+  },
+);
 
 test("stop finishes the commands in flight, and rejects later ones", options, async (context) => {
   const a = await (await makeCluster(context)).typed("a", older);

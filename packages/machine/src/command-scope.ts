@@ -40,7 +40,7 @@ export function rejectionInsideCommand(): Promise<never> | null {
   if (!isInCommand()) return null;
   const error = definiteError(
     "invalid",
-    "propose was called inside a command, where every member and every replay would repeat it; change the state in the same command, or propose after it has resolved",
+    "propose was called inside a command or a migration, where every member and every replay would repeat it; change the state in the same command, or propose after it has resolved",
   );
   if (!hasWarned) globalThis.process?.emitWarning(error.message, { code: "QUORATE_PROPOSE_IN_COMMAND" });
   hasWarned = true;

@@ -50,6 +50,23 @@ test("shared machine: a new machine runs the commands of its newest version at o
     );
   }));
 
+test("shared machine: a migration cannot propose", () =>
+  withClients(async ({ start }) => {
+    const { client } = start("a");
+    const other = await client.machine("other", tally);
+    await (await client.machine("tally", tally)).close();
+    const proposing = tally.upgrade({
+      migrate(state) {
+        void other.propose("add", 1);
+        return state;
+      },
+      commands: tally.commands,
+    });
+    const a = await client.machine("tally", proposing);
+    await assert.rejects(a.waitForVersion(), { message: /or a migration must not propose/ });
+    assert.equal(await other.propose("add", 0), 0);
+  }));
+
 test("shared machine: a failed migration leaves the old version active, and is tried again", () =>
   withClients(async ({ start }) => {
     const errors: Error[] = [];

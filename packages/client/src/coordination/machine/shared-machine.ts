@@ -178,9 +178,13 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
   ): Promise<CommandResult<Commands[Name]>> {
     // Not a rejection, which the command would ignore.
     if (isInCommand())
-      throw new ClientError("invalid", "a command must not propose, because every replica would", {
-        remedy: "propose after the first command has returned",
-      });
+      throw new ClientError(
+        "invalid",
+        "a command or a migration must not propose, because every replica would",
+        {
+          remedy: "propose after it has returned",
+        },
+      );
     return this.send(name, input, options) as Promise<CommandResult<Commands[Name]>>;
   }
 
