@@ -218,6 +218,9 @@ export class MachineMember<State, Commands> {
     const isStamped = hasClock || needsTime || id !== undefined;
     const stampMs = (isStamped ? checkedMs : undefined) ?? this.commandClock.stampMs(isStamped);
     const entry = runner.encode({ kind: "command", name, input, id, stampMs: stampMs ?? undefined }, true);
+    // A member of 0.6.0 confirms no clock, and all commands would wait for that.
+    if (stampMs === null && isStamped && !hasClock && this.findBlockingPeer(false) !== undefined)
+      await this.requireStampProtocol(false, options);
     if (stampMs === null)
       return this.commandClock.wait(options, async (found, left) => {
         if (typeof found === "number")
