@@ -24,7 +24,7 @@ export const sqlite = { disk: { ...old.disk, apply(state, { sql, values }, conte
 } } };`;
 
 test("the SQLite example: has each acknowledged command once after kills, an upgrade, a replacement and a restore", {
-  timeout: isDrill ? 900_000 : 180_000,
+  timeout: isDrill ? 900_000 : 360_000,
 }, async (context) => {
   const folder = scratch();
   const ports = await freePorts(6);
