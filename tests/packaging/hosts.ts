@@ -128,7 +128,7 @@ export function describeHosts(context: PackageTestContext): void {
 
   // Installations mostly wait for downloads, so the projects run side by side.
   describe("host projects", { concurrency: true, timeout: 600_000 }, () => {
-    describe("a CommonJS project", { concurrency: 1 }, () => {
+    describe("a CommonJS project", { concurrency: 1, timeout: 600_000 }, () => {
       let cwd = "";
       before(async () => {
         const program = `require("./scenario.cjs")(require("quorate")).then(() => console.log("done"));`;
@@ -223,7 +223,11 @@ export function describeHosts(context: PackageTestContext): void {
       [29, { module: "commonjs" }],
       [30, { module: "nodenext", isolatedModules: true }],
     ] as const) {
-      describe(`Jest ${major}`, { concurrency: 1, skip: major === 30 && context.isShort }, () => {
+      describe(`Jest ${major}`, {
+        concurrency: 1,
+        timeout: 600_000,
+        skip: major === 30 && context.isShort,
+      }, () => {
         let cwd = "";
         before(async () => {
           const forTypeScript = [`@types/jest@${major}`, "ts-jest@29", ...typeScript, ...nest(11)];
@@ -265,7 +269,7 @@ export function describeHosts(context: PackageTestContext): void {
       });
     }
 
-    describe("a project of ES modules", { concurrency: 1 }, () => {
+    describe("a project of ES modules", { concurrency: 1, timeout: 600_000 }, () => {
       let cwd = "";
       before(async () => {
         cwd = await install("vitest", ["vitest@5", "sinon@21", ...typeScript, ...nest(12)], {
