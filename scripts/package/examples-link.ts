@@ -14,7 +14,13 @@ export function linkExamples(root: string): void {
   const exports: Record<string, string> = {};
   for (const { specifier, output, names } of readApiList(root)) {
     const modules = new Set(names.map(({ module }) => module));
-    const text = Array.from(modules, (module) => `export * from "${module}";\n`).join("");
+    // Two modules may export one name. The list says which of them is published, and a named export takes precedence.
+    const text = [
+      ...Array.from(modules, (module) => `export * from "${module}";\n`),
+      ...names.flatMap(({ name, module, kind }) =>
+        kind === "type" ? [] : `export { ${name} } from "${module}";\n`,
+      ),
+    ].join("");
     for (const ending of ["js", "d.ts"]) writeFileSync(join(folder, `${output}.${ending}`), text);
     exports[specifier.replace("quorate", ".")] = `./${output}.js`;
   }
