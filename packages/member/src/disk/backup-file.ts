@@ -2,7 +2,7 @@
  * The backup of a disk machine.
  *
  * ```
- * "quorate machine backup 1\n" · the cluster's ID (8 bytes) · the machine's identity (70 bytes, padded with zeros) · its snapshot · SHA-256 of all that
+ * "QUORATE MACHINE BACKUP 1\n" · the cluster's ID (8 bytes) · the machine's identity (70 bytes, padded with zeros) · its snapshot · SHA-256 of all that
  * ```
  */
 
@@ -13,7 +13,7 @@ import { nodeSha256, replaceFile } from "@quorate/storage";
 import { concatenate, copyChunks, encodeHead, sidecarNames } from "../replica/replica-head.ts";
 import type { DiskRunner } from "./disk-runner.ts";
 
-const magic = Buffer.from("quorate machine backup 1\n");
+const magic = Buffer.from("QUORATE MACHINE BACKUP 1\n");
 const identityAt = magic.length + 8;
 const headerBytes = identityAt + 70;
 const digestBytes = 32;
