@@ -22,10 +22,12 @@ function mountSmall(cluster: RealCluster, directory: string): boolean {
   return true;
 }
 
-/** Asserts exit code 70, after one line that names the member and the error. */
+/** Asserts exit code 70, after the log's report of the failure and one last line that names the member and the error. */
 async function assertEnded(member: RealMember, trouble: RegExp): Promise<void> {
   assert.deepEqual(await member.ended(), { code: 70, signal: null }, member.tail());
-  const said = member.lines.filter((line) => line.startsWith("quorate:"));
+  const lines = member.lines.filter((line) => line.startsWith("quorate:"));
+  assert.equal(lines.filter((line) => line.includes(" event=member-failing")).length, 1, member.tail());
+  const said = lines.filter((line) => !line.includes(" event="));
   assert.equal(said.length, 1, member.tail());
   assert.match(said[0] ?? "", new RegExp(`member ${member.name} failed`));
   assert.match(said[0] ?? "", trouble);
