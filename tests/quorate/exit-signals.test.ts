@@ -4,7 +4,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createClient } from "@quorate/client";
 import { join } from "@quorate/quorate";
 import { Subprocess, scratch } from "@quorate/testkit";
 
@@ -48,10 +47,15 @@ for (const how of ["join", "connect"])
       assert.equal((await app.ended).code, 1);
     });
 
-test("all clients share one exit listener, which goes with the last of them", async () => {
-  const before = process.listenerCount("exit");
-  const clients = Array.from({ length: 20 }, () => createClient({ endpoints: ["http://127.0.0.1:1"] }));
-  assert.equal(process.listenerCount("exit"), before + 1);
-  await Promise.all(clients.map((client) => client.close()));
-  assert.equal(process.listenerCount("exit"), before);
+test("all clients share one exit listener, which goes with the last of them", async (context) => {
+  // In a process of its own, because a client of another test file may still have the listener.
+  const program = `const { createClient } = await import(${JSON.stringify(import.meta.resolve("@quorate/client"))});
+    const before = process.listenerCount("exit");
+    const clients = Array.from({ length: 20 }, () => createClient({ endpoints: ["http://127.0.0.1:1"] }));
+    const added = process.listenerCount("exit") - before;
+    await Promise.all(clients.map((client) => client.close()));
+    console.log("added", added, "left", process.listenerCount("exit") - before);`;
+  const app = new Subprocess([process.execPath, "--input-type=module", "--eval", program], { test: context });
+  await app.ended;
+  assert.match(app.output, /^added 1 left 0$/m);
 });
