@@ -2,18 +2,23 @@
  * Tells machines apart, so that a member of one neither joins the cluster of another nor opens its data.
  *
  * An identity is the text `VERSION FIELDS NAME`, of at most 70 characters. Members exchange it and store it, so it must not change.
- * `VERSION` is the code's oldest version. `FIELDS` has one of 32 bits set for each property of that version's initial state.
+ * `VERSION` is the code's oldest version. `FIELDS` has a hash of three characters for each property of that version's initial
+ * state, or the lowest of them that fit.
  */
 
 import { crc32, encodeText } from "@quorate/bytes";
 import { classOf, type MachineVersion, versionsOf } from "./define-machine.ts";
 
+const lengthMax = 70;
+
 export function identityOf(machine: MachineVersion): string {
   const [{ version, origin }] = versionsOf(machine);
   const fields =
     "initial" in origin && classOf(origin.initial) === "Object" ? Object.keys(origin.initial) : [];
-  const bits = fields.reduce((all, field) => all | (1 << (crc32(encodeText(field)) % 32)), 0);
-  return `${version} ${bits >>> 0} ${machine.name ?? ""}`;
+  const hashes = fields.map((field) => crc32(encodeText(field)).toString(36).padStart(3, "0").slice(-3));
+  const name = machine.name ?? "";
+  const count = Math.floor((lengthMax - `${version}  ${name}`.length) / 3);
+  return `${version} ${hashes.sort().slice(0, count).join("")} ${name}`;
 }
 
 /** A machine from `defineDiskMachine` has the version 0. */
@@ -32,8 +37,8 @@ export function conflictOf(own: string, other: string): string | null {
     return "another machine: only one is from defineDiskMachine";
   if (name && otherName)
     return name === otherName ? null : `another machine: one is named ${name}, and the other ${otherName}`;
-  const [bits, otherBits] = [Number(fields), Number(otherFields)];
-  return version === otherVersion && bits > 0 && otherBits > 0 && (bits & otherBits) === 0
+  const [hashes, otherHashes] = [fields?.match(/.../g), otherFields?.match(/.../g)];
+  return version === otherVersion && hashes && otherHashes?.every((hash) => !hashes.includes(hash))
     ? "another machine: their initial states have no property in common"
     : null;
 }

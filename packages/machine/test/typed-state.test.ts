@@ -8,6 +8,7 @@ import { checkStateMachine } from "@quorate/member";
 import { randomStream } from "@quorate/testkit/random";
 import { defineMachine, type MachineVersion } from "../src/define-machine.ts";
 import { encodeEntry, type MachineOutcome, MachineRunner, type SnapshotReader } from "../src/index.ts";
+import { conflictOf, identityOf } from "../src/machine-identity.ts";
 import { runCommand } from "../src/transaction.ts";
 
 function run(runner: MachineRunner, name: string, input?: unknown): MachineOutcome {
@@ -93,7 +94,25 @@ test("a claim stops a member that lacks the command only in a version that it na
 
 test("the identity of a machine keeps its format, also in later versions", () => {
   const named = defineMachine({ name: "shop", initial: { total: 0, items: [] }, commands: {} });
-  assert.equal(new MachineRunner(named.upgrade({ commands: {} })).machineIdentity, "1 1073750016 shop");
+  assert.equal(new MachineRunner(named.upgrade({ commands: {} })).machineIdentity, "1 28dhge shop");
+});
+
+test("machines without a name differ unless they share a property", () => {
+  const identity = (fields: string[], name?: string) =>
+    identityOf(
+      defineMachine({
+        ...(name && { name }),
+        initial: Object.fromEntries(fields.map((key) => [key, 0])),
+        commands: {},
+      }),
+    );
+  const words = (count: number, stem: string) => Array.from({ length: count }, (_, at) => `${stem}${at}`);
+  assert.ok(conflictOf(identity(["holds", "seats", "waitlist"]), identity(["jobs", "workers", "done"])));
+  for (let size = 1; size <= 10; size++)
+    assert.ok(conflictOf(identity(words(size, "seats")), identity(words(size, "jobs"))), `${size}`);
+  const [large, named] = [identity(words(200, "field")), identity(words(190, "field"), "n".repeat(50))];
+  assert.equal(conflictOf(large, named), null);
+  assert.ok(Math.max(large.length, named.length) <= 70);
 });
 
 test("damaged entries are rejected before the log, and later formats stop the member", () => {
