@@ -14,9 +14,9 @@ const rejections = new Set([1, 18, 19, 20, 23, 25]);
 /** These would end the open transaction, or differ between members. `now_ms()` gives the time. */
 const forbidden =
   /\b(?:rollback|deferred|position|random(?:blob)?|current_\w+|last_insert_rowid|(?:total_)?changes|dbstat|sqlite_(?:version|source_id|compileoption_\w+))\b/i;
-const { SQLITE_TRANSACTION, SQLITE_SAVEPOINT, SQLITE_PRAGMA, SQLITE_ATTACH, SQLITE_DENY } = constants;
-const isDenied = (action: number, base: string | null) =>
-  base === "temp" || [SQLITE_TRANSACTION, SQLITE_SAVEPOINT, SQLITE_PRAGMA, SQLITE_ATTACH].includes(action);
+const actions = ["TRANSACTION", "SAVEPOINT", "PRAGMA", "ATTACH", "CREATE_VTABLE"] as const;
+const denied = actions.map((name) => constants[`SQLITE_${name}`]);
+const isDenied = (action: number, base: string | null) => base === "temp" || denied.includes(action);
 const scratch = new DatabaseSync(":memory:", { readBigInts: true });
 
 /** Calls the function `this` in a generated column, where SQLite rejects any use of the clock or the time zone. */
@@ -45,7 +45,7 @@ export const sqlite = defineDiskMachine({
   name: "sqlite",
   open(directory) {
     const [db, clock] = [new DatabaseSync(`${directory}/app.db`), { nowMs: 0 }];
-    db.setAuthorizer((action, _, __, base) => (isRestricted && isDenied(action, base) ? SQLITE_DENY : 0));
+    db.setAuthorizer((action, _, __, base) => Number(isRestricted && isDenied(action, base))); // 1 denies
     db.function("now_ms", () => clock.nowMs);
     for (const name of ["date", "time", "datetime", "julianday", "unixepoch", "strftime", "timediff"])
       db.function(name, { varargs: true, deterministic: true, useBigIntArguments: true }, pure.bind(name));

@@ -86,6 +86,9 @@ test("the SQLite example: rejects what would differ between members", options, a
   ])
     await assertRejected(execute(`INSERT INTO orders VALUES ('chair', 0), ('desk', ${value})`), value);
   await assertRejected(execute("INSERT INTO orders VALUES ('desk', date(?))", "now"));
+  // A virtual table runs statements of its own, depending on what its connection has cached.
+  for (const module of ["fts5(item)", "fts4(item)", "rtree(id, low, high)"])
+    await assertRejected(execute(`CREATE VIRTUAL TABLE found USING ${module}`), module);
   for (const command of [undefined, null, 1, {}, { sql: [] }, { sql: "SELECT ?", values: [{}, []] }])
     await assertRejected(member.propose(command));
 
