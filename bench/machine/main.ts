@@ -18,9 +18,14 @@ type Side = { readonly replicas: readonly RemoteProcess<Calls>[]; readonly slice
 type Result = { readonly cpuUs: number; readonly perSecond: number };
 
 const { values } = parseArgs({
-  options: { python: { type: "string", default: "python3" }, rounds: { type: "string", default: "5" } },
+  options: {
+    python: { type: "string", default: "python3" },
+    rounds: { type: "string", default: "5" },
+    "warm-up": { type: "string", default: "10000" },
+  },
 });
 const rounds = readNumber("--rounds", values.rounds, 1);
+const warmUpCommands = readNumber("--warm-up", values["warm-up"], 0);
 const folder = mkdtempSync(join(tmpdir(), "quorate-machine-"));
 const running: RemoteProcess<Calls>[] = [];
 
@@ -43,6 +48,13 @@ function leaderOf({ replicas }: Side): Promise<RemoteProcess<Calls>> {
 
 async function cpuUsOf({ replicas }: Side): Promise<number> {
   return (await Promise.all(replicas.map((one) => one.call("cpuUs")))).reduce((sum, us) => sum + us);
+}
+
+/** V8 optimizes code after a number of calls, so both sides get the same number, however long that takes. */
+async function warmUp(side: Side, records: number): Promise<void> {
+  const leader = await leaderOf(side);
+  await leader.call("load", records, 200, 1000);
+  for (let left = warmUpCommands; left > 0; ) left -= await leader.call("load", records, 1, 250);
 }
 
 /** The sides take turns. A side's CPU time includes the others' turns, in which it may finish a checkpoint. */
@@ -77,10 +89,9 @@ try {
     ...{ records: 7, callers: 7 },
     ...{ "cluster.machine": 22, startMember: 22, ratio: 5, PySyncObj: 22 },
   });
-  for (const [at, records] of [10_000, 100_000].entries()) {
+  for (const records of [10_000, 100_000]) {
     for (const side of [...ours, ...theirs]) await (await leaderOf(side)).call("fill", records);
-    // V8 optimizes the code first.
-    if (at === 0) for (const callers of [200, 1, 1, 1]) await measure(ours, records, callers, 1);
+    for (const side of ours) await warmUp(side, records);
     for (const callers of [1, 200]) {
       const [shared, member] = (await measure(ours, records, callers, rounds)) as [Result, Result];
       const [python] = await measure(theirs, records, callers, rounds);
