@@ -23,6 +23,12 @@ const pausesPerCollection = 20;
 const stalledHeapBytesMax = 40 * 1024 * 1024;
 /** The most fill that is taken for garbage while a collection runs. */
 const presumedGarbage = 0.15;
+/**
+ * V8's limit applies to the heap's pages, and only two strings of 90 kB fit into a page of 256 KiB. Pages therefore count too, except
+ * for the part that any heap leaves free. A heap with even more holes than such strings leave has room in them.
+ */
+const countedPageFraction = 0.9;
+const pageBytesPerUsedByteMax = 1.5;
 
 /**
  * Returns a function for `MemoryPool.measureFill`, for a process that may use `limitBytes`. Near the limit it collects garbage, and
@@ -66,22 +72,23 @@ export function memoryGauge(
       ? hasGrown || hasReleased || performance.now() > staleAtMs
       : hasGrown && now.bytes > collectedBytesMin;
     if (isDue && !isCollecting) collect();
-    if (!isHigh || !isCollecting) return fillOf(isHigh ? live : now, moreBytes);
+    if (!isHigh) return fillOf(now, moreBytes);
     const change = chargedBytes() - liveChargedBytes;
-    const expected = {
-      bytes: Math.min(now.bytes, live.bytes + change),
-      heapBytes: Math.min(now.heapBytes, live.heapBytes + change),
-    };
+    // The heap's limit is too close to wait for the next collection.
+    const grownHeapBytes = Math.min(now.heapBytes, live.heapBytes + change);
+    if (!isCollecting) return Math.max(fillOf(live, moreBytes), grownHeapBytes / heapBytesMax);
+    const expected = { bytes: Math.min(now.bytes, live.bytes + change), heapBytes: grownHeapBytes };
     return Math.max(fillOf(expected, moreBytes), fillOf(now, 0) - presumedGarbage);
   };
 }
 
-/** `bytes` includes the heap and buffers. */
+/** `bytes` includes the heap and buffers. `heapBytes` is what counts against the heap's limit. */
 type Usage = { readonly bytes: number; readonly heapBytes: number };
 
 function readUsage(): Usage {
-  const heap = getHeapStatistics();
-  return { bytes: heap.used_heap_size + heap.external_memory, heapBytes: heap.used_heap_size };
+  const { used_heap_size: used, total_heap_size: pages, external_memory: buffers } = getHeapStatistics();
+  const pageBytes = Math.min(pages, pageBytesPerUsedByteMax * used);
+  return { bytes: used + buffers, heapBytes: Math.max(used, countedPageFraction * pageBytes) };
 }
 
 let gc = globalThis.gc;
@@ -104,8 +111,9 @@ function collectGarbage(onCollected: () => void): void {
     collect?.({ type: "minor" });
     onCollected();
   };
-  if (readUsage().heapBytes > stalledHeapBytesMax) collect?.({ type: "minor" });
-  if (readUsage().heapBytes <= stalledHeapBytesMax) {
+  const isSmall = (): boolean => getHeapStatistics().used_heap_size <= stalledHeapBytesMax;
+  if (!isSmall()) collect?.({ type: "minor" });
+  if (isSmall()) {
     collect?.();
     finish();
     return;
