@@ -7,6 +7,8 @@ import type { MemoryShares } from "./memory-shares.ts";
 
 /** The memory of a lease, in the store and in the leader's timers. */
 const leaseBytes = 400;
+/** The leases that may be added to a full process, so that locks keep working. Their share may be larger than the whole heap. */
+const spareLeases = 16_384;
 /** What OpenSSL and Node hold for a connection outside of V8's statistics. */
 const nativeBytes = { socket: 4 * 1024, tls: 42 * 1024 };
 /** Small requests live on the JavaScript heap, which does not grow with the budget. */
@@ -42,6 +44,8 @@ export class MemoryPool {
   measureFill: (moreBytes: number) => number = () => 0;
   private fill = 0;
   private unmeasuredBytes = 0;
+  /** The number of leases when the process became full; null while it has room. */
+  private leasesWhenFull: number | null = null;
 
   constructor(shares: MemoryShares) {
     this.shares = shares;
@@ -102,8 +106,11 @@ export class MemoryPool {
 
   /** The number of leases that fit now. */
   get leasesMax(): number {
-    const bytes = this.affords("heavy") ? this.unreservedBytes + this.countLeases() * leaseBytes : 0;
-    return Math.floor(Math.max(this.shares.totalBytes / 8, bytes) / leaseBytes);
+    const count = this.countLeases();
+    const own = Math.floor(this.shares.totalBytes / 8 / leaseBytes);
+    this.leasesWhenFull = this.affords("heavy") ? null : (this.leasesWhenFull ?? count);
+    if (this.leasesWhenFull !== null) return Math.min(own, this.leasesWhenFull + spareLeases);
+    return Math.max(own, count + Math.floor(this.unreservedBytes / leaseBytes));
   }
 }
 
@@ -123,9 +130,13 @@ export class ResidentShare {
     return Math.max(this.ownBytes, this.usedBytes + this.pool.unreservedBytes);
   }
 
-  /** Whether a client may add this many bytes. It charges nothing. A change that adds none is always admitted. */
-  admits(bytes: number): boolean {
-    return bytes <= 0 || (this.usedBytes + bytes <= this.bytesMax && this.pool.affords("heavy", bytes));
+  /**
+   * Whether a client may add this many bytes. It charges nothing. A change that adds none is always admitted. Up to `bytesMin` in all,
+   * only the process's memory decides.
+   */
+  admits(bytes: number, bytesMin = 0): boolean {
+    const fits = this.usedBytes + bytes <= Math.max(this.bytesMax, bytesMin);
+    return bytes <= 0 || (fits && this.pool.affords("heavy", bytes));
   }
 
   /** Charges bytes, or releases them if negative. It never fails, because stored and replicated state must be loaded. */

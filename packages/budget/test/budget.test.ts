@@ -210,3 +210,15 @@ test("a nearly full process still opens a stream for lease renewals", () => {
     [false, true],
   );
 });
+
+test("a full process takes a bounded number of leases and no instances, however large the budget is", () => {
+  const { pool, registry } = testBudget({ totalBytes: 2 ** 34, poolBytes: 2 ** 33 }, new TestClock());
+  let [leases, fill] = [1_000_000, 0.95];
+  pool.countLeases = () => leases;
+  pool.measureFill = () => fill;
+  assert.equal(registry.admits(2 ** 20, 2 ** 40), false);
+  while (leases < pool.leasesMax && leases < 2_000_000) leases += 1024;
+  assert.equal(leases, 1_016_384);
+  fill = 0.5;
+  assert.ok(pool.leasesMax > 20_000_000);
+});

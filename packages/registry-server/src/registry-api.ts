@@ -167,7 +167,9 @@ export class RegistryApi {
     const complete = { ...registration, attributes };
     this.deps.memory?.admit(complete);
     if ((options.isUpdate === true ? this.modeOfInstance(namespace, id) : this.modeOf(namespace)) === "cp") {
-      const instance = await asRpc(() => this.deps.consistent.register(complete, options, caller.ask));
+      const written = asRpc(() => this.deps.consistent.register(complete, options, caller.ask));
+      this.deps.memory?.reserve(complete, written);
+      const instance = await written;
       await this.removeStray(namespace, id, { by: caller.address }, caller);
       return instance;
     }

@@ -128,7 +128,8 @@ export function assembleRegistry({
     { ...seams, prober, links, catchUp, offersFailing, periodicTimers },
     settings,
   );
-  const memory = budget && new RegistryMemory(node, budget.registry, bytesMin, onFull);
+  const { instancesMax } = { ...registryLimitsDefault, ...limits };
+  const memory = budget && new RegistryMemory(node, budget.registry, { instancesMax, bytesMin }, onFull);
   metrics?.attach(node);
   storeMember.serveNeighbours((peer, bytes) => node.answer(peer, bytes));
   const { clock, wallNow } = seams;

@@ -1,5 +1,5 @@
 /**
- * Charges the registry's instances to the member's memory budget, and rejects registrations that do not fit.
+ * Charges the registry's instances to the member's memory budget, and rejects registrations beyond that or the limit on instances.
  *
  * Only a client's registration can be rejected. What the journal, the store and peers supply was acknowledged, so it is always kept.
  */
@@ -16,50 +16,109 @@ const stringBytes = 32;
 const chargedFraction = 112 / 160;
 /** The part of the share by which known IDs may exceed it, so that a client that leaks IDs does not stop other services' restarts. */
 const overdraftFraction = 1 / 8;
+/** The overdraft of a process that is itself full. The share may be larger than the whole heap. */
+const fullOverdraftBytes = 4 * 1024 * 1024;
+
+/** The bounds of a registry. It may take `bytesMin` even if the budget has less room. */
+export type RegistryBounds = { readonly instancesMax: number; readonly bytesMin: number };
+
+/** What a registration adds. */
+type Growth = { readonly bytes: number; readonly instances: number };
 
 /** The memory of one member's registry. */
 export class RegistryMemory {
   private readonly node: RegistryNode;
   private readonly share: ResidentShare;
-  private readonly bytesMin: number;
+  private readonly bounds: RegistryBounds;
   private readonly onRejected: (reason: string) => void;
+  /** The registrations that are being written, by key. */
+  private readonly reserved = new Map<string, Growth>();
+  /** Those of all namespaces, and the reserved ones. */
+  private instances = 0;
   private overdraftBytes = 0;
 
   constructor(
     node: RegistryNode,
     share: ResidentShare,
-    bytesMin: number,
+    bounds: RegistryBounds,
     onRejected: (reason: string) => void,
   ) {
     this.onRejected = onRejected;
-    this.bytesMin = bytesMin;
+    this.bounds = bounds;
     this.node = node;
     this.share = share;
     const { directory } = node;
     for (const namespace of directory.namespaces())
       for (const service of directory.services(namespace))
-        for (const instance of directory.instances(namespace, service)) share.charge(bytesOf(instance));
+        for (const instance of directory.instances(namespace, service)) this.charge(growthOf(null, instance));
     directory.subscribe((former, present) => {
-      const growth = bytesOf(present) - bytesOf(former);
-      share.charge(growth);
-      if (growth < 0) this.overdraftBytes = Math.max(0, this.overdraftBytes + growth);
+      if (present !== null && this.reserved.size > 0) this.release(keyOf(present));
+      const growth = growthOf(former, present);
+      this.charge(growth);
+      if (growth.bytes < 0) this.overdraftBytes = Math.max(0, this.overdraftBytes + growth.bytes);
     });
   }
 
   /** @throws OverloadError if the registration does not fit */
   admit(registration: Registration): void {
     const { node, share } = this;
+    const { instancesMax, bytesMin } = this.bounds;
     const former = node.directory.instance(keyOf(registration));
-    const growth = bytesOf(registration) - bytesOf(former);
-    if (share.admits(growth) || share.usedBytes + growth <= this.bytesMin) return;
+    if (former === null && this.instances >= instancesMax)
+      this.reject(
+        `there are ${instancesMax} instances already, which is the limit; deregister unused instances`,
+      );
+    const growth = growthOf(former, registration).bytes;
+    if (share.admits(growth, bytesMin)) return;
     const isKnown = former !== null || node.record(registration.namespace, registration.id) !== null;
-    if (!isKnown || this.overdraftBytes + growth > share.bytesMax * overdraftFraction) {
-      const reason = `the registry's instances take ${bytesText(share.usedBytes)}, and --memory-budget leaves no room for this registration; deregister unused instances, or raise the budget`;
-      this.onRejected(reason);
-      throw new OverloadError("busy", reason);
-    }
-    this.overdraftBytes += growth;
+    const overdraftBytes = this.overdraftBytes + growth;
+    const mayOverdraw =
+      overdraftBytes <= share.bytesMax * overdraftFraction &&
+      (overdraftBytes <= fullOverdraftBytes || share.admits(growth, Number.POSITIVE_INFINITY));
+    if (!isKnown || !mayOverdraw)
+      this.reject(
+        `the registry's instances take ${bytesText(share.usedBytes)}, and --memory-budget leaves no room for this registration; deregister unused instances, or raise the budget and the heap's limit`,
+      );
+    this.overdraftBytes = overdraftBytes;
   }
+
+  /** Counts an admitted registration until it is in the directory, or until `written` has failed. */
+  reserve(registration: Registration, written: Promise<unknown>): void {
+    const key = keyOf(registration);
+    const growth = growthOf(this.node.directory.instance(key), registration);
+    if (growth.bytes <= 0) return;
+    this.release(key);
+    this.reserved.set(key, growth);
+    this.charge(growth);
+    const end = (): void => {
+      if (this.reserved.get(key) === growth) this.release(key);
+    };
+    written.then(end, end);
+  }
+
+  private release(key: string): void {
+    const growth = this.reserved.get(key);
+    if (growth === undefined) return;
+    this.reserved.delete(key);
+    this.charge({ bytes: -growth.bytes, instances: -growth.instances });
+  }
+
+  private charge({ bytes, instances }: Growth): void {
+    this.share.charge(bytes);
+    this.instances += instances;
+  }
+
+  private reject(reason: string): never {
+    this.onRejected(reason);
+    throw new OverloadError("busy", reason);
+  }
+}
+
+function growthOf(former: Registration | null, present: Registration | null): Growth {
+  return {
+    bytes: bytesOf(present) - bytesOf(former),
+    instances: Number(present !== null) - Number(former !== null),
+  };
 }
 
 /** The charge for an instance. It ignores what the registry adds, so a repeated registration does not grow. */

@@ -139,6 +139,8 @@ export class StoreMember {
   private readonly neighbours = new Map<Neighbour, ApplicationHandler>();
   /** The last write of each connection that waits for this member to catch up. Later ones keep their order behind it. */
   private readonly delayedWrites = new Map<ClientUsage, Promise<unknown>>();
+  /** Grants that were admitted, and have no outcome yet. */
+  private pendingGrants = 0;
   private isRaisingNoSpace = false;
   private hasFailed = false;
   private stopping: Promise<void> | null = null;
@@ -491,11 +493,16 @@ export class StoreMember {
     if (ttlSeconds > leaseTtlSecondsMax) return { ok: false, code: "lease-ttl-too-large" };
     if (options.account !== undefined) this.admitLease(options.account, ttlSeconds);
     const clamped = clampLeaseTtl(ttlSeconds, this.deps.electionMinMs);
-    for (let tries = 1; ; tries++) {
-      const chosen = id === 0n ? this.freeLeaseId() : id;
-      const outcome = await this.execute({ kind: "lease-grant", id: chosen, ttlSeconds: clamped }, options);
-      const isTaken = !outcome.ok && outcome.code === "lease-exists";
-      if (!isTaken || id !== 0n || tries === leaseIdTries) return outcome;
+    this.pendingGrants++;
+    try {
+      for (let tries = 1; ; tries++) {
+        const chosen = id === 0n ? this.freeLeaseId() : id;
+        const outcome = await this.execute({ kind: "lease-grant", id: chosen, ttlSeconds: clamped }, options);
+        const isTaken = !outcome.ok && outcome.code === "lease-exists";
+        if (!isTaken || id !== 0n || tries === leaseIdTries) return outcome;
+      }
+    } finally {
+      this.pendingGrants--;
     }
   }
 
@@ -505,8 +512,8 @@ export class StoreMember {
     const { size } = this.store.leases;
     // Short leases leave half of that eighth, so that one client cannot take all.
     const part = client.leaseGrants < fewLeases ? 1 : ttlSeconds <= shortLeaseSeconds ? 15 / 16 : 7 / 8;
-    if (size + client.openWrites >= account.leasesMax * part) {
-      const reason = `the cluster has ${size} leases, and --memory-budget leaves no more for this connection; revoke or share leases, or raise the budget`;
+    if (size + this.pendingGrants >= account.leasesMax * part) {
+      const reason = `the cluster has ${size} leases, and --memory-budget leaves no more for this connection; revoke or share leases, or raise the budget and the heap's limit`;
       throw account.reject(new OverloadError("busy", reason));
     }
     client.leaseGrants++;

@@ -51,7 +51,7 @@ const watchBytes = (keyBytes: number): number => 1200 + 2 * keyBytes;
 const noRangeEnd = new Uint8Array(0);
 const tooManyWatches = new OverloadError(
   "busy",
-  "too few of the watches that --memory-budget allows are left for this connection; cancel unused ones, watch a prefix instead of many keys, or raise the budget",
+  "too few of the watches that --memory-budget allows are left for this connection; cancel unused ones, watch a prefix instead of many keys, or raise the budget and the heap's limit",
 );
 
 /** The amount by which a message may exceed the request limit, as in etcd. */
