@@ -93,6 +93,27 @@ test("unfinished bodies that fill the budget leave room for the leader's address
   await until(isEmpty);
 });
 
+test("blocking queries that fail, time out or are cancelled return their bytes", async () => {
+  const { budget, url, isEmpty } = await start(4);
+  const first = await fetch(`${url}/v1/kv/doc?recurse`);
+  await first.text();
+  const query = `${url}/v1/kv/doc?recurse&index=${first.headers.get("x-consul-index")}`;
+  await until(isEmpty);
+  const controller = new AbortController();
+  const cancelled = fetch(query, { signal: controller.signal }).catch(({ name }: Error) => name);
+  await until(() => budget.statistics().responseBytes > 0);
+  controller.abort();
+  assert.equal(await cancelled, "AbortError");
+  for (const [wait, status] of [
+    ["10ms", 200],
+    ["never", 400],
+  ] as const) {
+    const response = await fetch(`${query}&wait=${wait}`);
+    assert.equal(response.status, status, await response.text());
+  }
+  await until(isEmpty);
+});
+
 /** Registers 60 instances of `web`, each with large tags and metadata, and a small one of `db`. */
 async function fillRegistry(url: string): Promise<void> {
   const register = async (service: object): Promise<void> => {
