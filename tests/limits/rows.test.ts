@@ -22,7 +22,10 @@ test("rows.tsv lists every row of the tables in docs/limits.md, and no other", (
   );
   const named = new Set(listed.map(([row]) => row));
   assert.deepEqual(
-    { untested: [...rows.difference(named)], unknown: [...named.difference(rows)] },
+    {
+      untested: [...rows].filter((row) => !named.has(row)),
+      unknown: [...named].filter((row) => !rows.has(row)),
+    },
     { untested: [], unknown: [] },
   );
 });

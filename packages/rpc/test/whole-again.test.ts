@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { kvService, RangeResponse } from "@quorate/etcd-api";
+import { kvService, type RangeRequest, RangeResponse } from "@quorate/etcd-api";
 import { until } from "@quorate/testkit";
 import { testBudget } from "@quorate/testkit/fixtures/budget";
 import { frameOf, TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
@@ -16,7 +16,8 @@ test("the streams, the receive window and the memory of a connection are whole a
   const budget = testBudget();
   const { client } = await serve(
     {
-      range: ({ limit }) => {
+      range: (request) => {
+        const { limit } = request as RangeRequest;
         if (limit === 1) throw new RpcError(RpcCode.notFound, "failed");
         return limit === 2 ? new Promise(() => undefined) : RangeResponse.create();
       },
