@@ -2,6 +2,7 @@
  * Classifies the error that stops a member, for the `reason` field of its last log line.
  */
 
+import { isNoSpace } from "@quorate/foundation";
 import type { FailureReason } from "@quorate/foundation/log-events";
 import { DaemonError } from "./daemon-error.ts";
 
@@ -14,8 +15,6 @@ const reasonsByCode = new Map<unknown, FailureReason>([
   ["EACCES", "permission-denied"],
   ["EPERM", "permission-denied"],
   ["EROFS", "read-only-disk"],
-  ["ENOSPC", "disk-full"],
-  ["EDQUOT", "disk-full"],
   ["EIO", "io-error"],
   ["EMFILE", "open-files"],
   ["ENFILE", "open-files"],
@@ -35,7 +34,6 @@ const reasonsByCode = new Map<unknown, FailureReason>([
   // LMDB reports numbers: the system's, and its own from MDB_PAGE_NOTFOUND on.
   [5, "io-error"],
   [13, "permission-denied"],
-  [28, "disk-full"],
   [-30797, "corrupt-state"],
   [-30796, "corrupt-state"],
   [-30793, "corrupt-state"],
@@ -48,7 +46,7 @@ const causesMax = 16;
 export function failureReasonOf(error: unknown): FailureReason {
   let at = error;
   for (let depth = 0; at instanceof Error && depth < causesMax; depth++) {
-    const reason = ownReason(at);
+    const reason = isNoSpace(at) ? "disk-full" : ownReason(at);
     if (reason !== null) return reason;
     at = at.cause;
   }

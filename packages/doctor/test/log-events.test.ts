@@ -75,6 +75,7 @@ const failures: readonly (readonly [text: string, reason: string, problem: strin
     "address-in-use",
   ],
   ["d/log/log-01: ENOSPC: no space left on device, write", "disk-full", "disk-full"],
+  ["d/log/log-01: Unknown system error -122: Unknown system error -122, write", "disk-full", "disk-full"],
   ["cannot open d/state/data.mdb: MDB_INVALID: File is not an LMDB file", "corrupt-state", "corrupt-state"],
   [
     "d/log/identity at byte 0: the identity is damaged. Do not start this member again with this data",

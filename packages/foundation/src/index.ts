@@ -10,6 +10,7 @@ export { formatDuration, parseDaysMs, parseDurationMs } from "./duration.ts";
 export { compareHashes, type HashComparison } from "./hash-comparison.ts";
 export { bytesText, median } from "./measurements.ts";
 export { nearest } from "./nearest.ts";
+export { isNoSpace, noSpaceText } from "./no-space.ts";
 export { nodeVersionProblem } from "./node-version.ts";
 export { OverloadError } from "./overload-error.ts";
 export { RisingMap } from "./rising-map.ts";

@@ -43,6 +43,8 @@ export class Volume {
   private pollers = 0;
   /** Whether the latest {@link retry} has found a write, which may be about to wait again. */
   private isRetrying = false;
+  /** Whether the writes that wait have found no room although the volume reported plenty. */
+  private waitsDespiteRoom = false;
   private waiting: ((mayRetry: boolean) => void)[] = [];
 
   private constructor(disk: Volume["disk"], path: string) {
@@ -127,12 +129,18 @@ export class Volume {
     return this.isRetrying || this.waiting.length > 0;
   }
 
+  /** Whether a write waits at a limit that the free space does not show, such as a disk quota. */
+  get isAtHiddenLimit(): boolean {
+    return this.isAwaited && this.waitsDespiteRoom;
+  }
+
   /**
    * For a write that cannot be refused, and has found no room. Resolves to true when it should be tried again, and to false if it
    * must fail: no member runs, or the volume reports no size.
    */
   untilRetry(): Promise<boolean> {
     if (this.pollers === 0 || this.measure().freeBytes === Infinity) return Promise.resolve(false);
+    if (!this.isAwaited) this.waitsDespiteRoom = this.measure().freeBytes > 2 * reserveBytesMax;
     return new Promise((resolve) => this.waiting.push(resolve));
   }
 

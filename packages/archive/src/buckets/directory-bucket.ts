@@ -4,7 +4,7 @@
 
 import { lchown, lstat, mkdir } from "node:fs/promises";
 import { dirname } from "node:path";
-import { type Clock, errorMessage, pause } from "@quorate/foundation";
+import { type Clock, errorMessage, isNoSpace, pause } from "@quorate/foundation";
 import type { Random } from "@quorate/raft";
 import { type Disk, DiskError, type DiskLock, joinPath, NodeDisk, nodeSha256 } from "@quorate/storage";
 import { ArchiveError } from "../archive-error.ts";
@@ -90,7 +90,7 @@ export class DirectoryBucket implements Bucket {
       if (path !== this.name) await disk.makePrivate(path);
     } catch (cause) {
       if ((cause as NodeJS.ErrnoException).code !== "EEXIST")
-        throw new DiskError("io", path, errorMessage(cause), cause);
+        throw new DiskError(isNoSpace(cause) ? "full" : "io", path, errorMessage(cause), cause);
     }
     await disk.syncDirectory(dirname(path));
   }
@@ -163,9 +163,13 @@ export class DirectoryBucket implements Bucket {
     const result = this.queue.then(work).catch((cause: unknown) => {
       if (!(cause instanceof DiskError)) throw cause;
       const message = errorMessage(cause);
+      const remedy =
+        cause.code === "full"
+          ? "free some space on the archive's volume, or raise its disk quota"
+          : "check the archive's volume";
       throw /\bE(?:ACCES|PERM|ROFS|NOTDIR|EXIST)\b/.test(message)
         ? new ArchiveError("denied", `${message}; choose a directory that this user can write`, { cause })
-        : new ArchiveError("unreachable", `${message}; check the archive's volume`, { cause });
+        : new ArchiveError("unreachable", `${message}; ${remedy}`, { cause });
     });
     this.queue = result.catch(() => undefined);
     return result;

@@ -4,6 +4,7 @@
 
 import { accessSync, constants, existsSync, mkdirSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import { isNoSpace } from "@quorate/foundation";
 import { DataPaths, syncDirectory } from "@quorate/storage";
 import type { FlagValues } from "../config/flag-values.ts";
 import { environmentError } from "../daemon-error.ts";
@@ -50,12 +51,13 @@ async function prepare(dir: string, flag: string): Promise<void> {
       await syncDirectory(dirname(made));
     accessSync(dir, constants.R_OK | constants.W_OK | constants.X_OK);
   } catch (error) {
-    const { code = "" } = error as NodeJS.ErrnoException;
-    throw environmentError(`${flag} ${dir} cannot be used: ${whatHappened(code)}`, { cause: error });
+    throw environmentError(`${flag} ${dir} cannot be used: ${whatHappened(error)}`, { cause: error });
   }
 }
 
-function whatHappened(code: string): string {
+function whatHappened(error: unknown): string {
+  if (isNoSpace(error)) return "the disk is full; make room";
+  const { code = "" } = error as NodeJS.ErrnoException;
   switch (code) {
     case "EACCES":
     case "EPERM":
@@ -65,8 +67,6 @@ function whatHappened(code: string): string {
     case "ENOTDIR":
     case "EEXIST":
       return "a file is in the way; choose another directory";
-    case "ENOSPC":
-      return "the disk is full; make room";
     default:
       return `system error ${code}`;
   }

@@ -2,6 +2,7 @@
  * Problems of the machine that a member runs on, as Go and Node report the operating system's errors.
  */
 
+import { noSpaceText } from "@quorate/foundation";
 import type { Problems, Situation } from "./problem.ts";
 import { clientOf } from "./remedies.ts";
 
@@ -18,7 +19,7 @@ export const machineProblems: Problems = {
   "disk-full": {
     rule: "disk-full",
     severity: "critical",
-    pattern: /[Nn]o space left on device|[Dd]isk quota exceeded|not enough space on the disk|ENOSPC|EDQUOT/,
+    pattern: noSpaceText,
     title: "cannot write because its disk is full",
     cause:
       "the file system of its data directory has no free blocks or inodes. This is not the database quota",

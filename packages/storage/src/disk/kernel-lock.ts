@@ -4,7 +4,7 @@
 
 import * as fs from "node:fs";
 import type { DatabaseSync, StatementSync } from "node:sqlite";
-import { errorMessage } from "@quorate/foundation";
+import { errorMessage, isNoSpace } from "@quorate/foundation";
 import { DiskError } from "./disk.ts";
 import type { KernelLock } from "./lock-holder.ts";
 
@@ -25,7 +25,7 @@ export async function lockFile(path: string): Promise<KernelLock> {
     database?.close();
     if (codeOf(error) === busyCode) throw new DiskError("locked", path, "in use by another process", error);
     const fail = (cause: unknown): never => {
-      throw new DiskError("io", path, errorMessage(cause), cause);
+      throw new DiskError(isNoSpace(cause) ? "full" : "io", path, errorMessage(cause), cause);
     };
     // SQLite does not say why it cannot open a file.
     await fs.promises

@@ -6,7 +6,7 @@ import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { callbackify, promisify } from "node:util";
-import { errorMessage, nodeVersionProblem } from "@quorate/foundation";
+import { errorMessage, isNoSpace, nodeVersionProblem } from "@quorate/foundation";
 import { addressSpaceFor } from "./address-space.ts";
 import {
   DiskError,
@@ -413,12 +413,11 @@ function withDiskError<Value>(path: string, operation: Promise<Value>): Promise<
 const faultOf: Readonly<Record<string, DiskFault>> = {
   ENOENT: "not-found",
   EEXIST: "exists",
-  ENOSPC: "full",
-  EDQUOT: "full",
 };
 
 function diskError(path: string, error: unknown): DiskError {
-  return new DiskError(faultOf[codeOf(error)] ?? "io", path, errorMessage(error), error);
+  const fault = isNoSpace(error) ? "full" : (faultOf[codeOf(error)] ?? "io");
+  return new DiskError(fault, path, errorMessage(error), error);
 }
 
 function codeOf(error: unknown): string {

@@ -213,7 +213,8 @@ export class SegmentSet {
     if (volume === undefined || volume.availableBytes() === Infinity) return;
     while (this.spareBytes < neededBytes) {
       const { spareBytes } = this;
-      const sizeBytes = Math.max(neededBytes, this.nextBytes());
+      const wantedBytes = volume.isAtHiddenLimit ? this.sizes.floorBytes : Infinity;
+      const sizeBytes = Math.max(neededBytes, Math.min(wantedBytes, this.nextBytes()));
       if (sizeBytes <= spareBytes + volume.availableBytes()) {
         this.spareBytes = 0;
         this.spare = this.makeSpare(sizeBytes, spareBytes > 0);

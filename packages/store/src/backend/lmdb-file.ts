@@ -3,7 +3,7 @@
  */
 
 import { readU32be } from "@quorate/bytes";
-import { errorMessage, toError } from "@quorate/foundation";
+import { errorMessage, isNoSpace, toError } from "@quorate/foundation";
 import { open, type RootDatabase } from "lmdb";
 import { StoreError } from "../store-error.ts";
 import {
@@ -234,12 +234,14 @@ export class LmdbFile {
 
   /** LMDB prints some of its failed writes, and fills the volume for a moment, so a commit that is bound to fail is not tried. */
   private prospect(changes: Changes, freeBytes: number): "fits" | "may-fit" | "full" {
-    if (freeBytes > ampleBytes) return "fits";
+    const { lackingBytes } = this;
+    // After a failure despite the room, a disk quota is likely.
+    const withRoom = lackingBytes !== null && lackingBytes > nothingFreeBytes ? "may-fit" : "fits";
+    if (freeBytes > ampleBytes) return withRoom;
     const { leastBytes, mostBytes } = this.estimate(changes);
-    if (freeBytes >= mostBytes + slackBytesMax) return "fits";
+    if (freeBytes >= mostBytes + slackBytesMax) return withRoom;
     const { totalBytes, inUseBytes } = this.sizes();
     if (freeBytes + totalBytes - inUseBytes < leastBytes + slackBytesMin) return "full";
-    const { lackingBytes } = this;
     return lackingBytes === null || freeBytes >= 1.25 * lackingBytes + slackBytesMin ? "may-fit" : "full";
   }
 
@@ -258,8 +260,8 @@ export class LmdbFile {
   private afterCommit(error: unknown, writtenBytes: number | undefined, freeBytes: number): unknown {
     this.measured = null;
     this.lackingBytes = null;
-    if (error === null || !isLackOfRoom(error, () => Math.min(freeBytes, this.volume.freeBytes())))
-      return error;
+    // The free space proves nothing about a short write: it does not show a disk quota.
+    if (error === null || !isLackOfRoom(error, () => 0)) return error;
     try {
       // LMDB reports a short write and a failed sync alike. It counts the pages between the last write and the sync.
       if (this.sizes().writtenBytes !== writtenBytes) return error;
@@ -413,7 +415,6 @@ function volumeFull(freeBytes: number, cause?: unknown): Error {
   return Object.assign(new Error("no space left", { cause }), { code: "full", freeBytes });
 }
 
-const noSpaceCodes: ReadonlySet<unknown> = new Set<unknown>(["full", "ENOSPC", 28, "EDQUOT", 122]);
 /** EIO: also what LMDB makes of a write that was cut short, which is how a disk that becomes full shows itself first. */
 const shortWriteCodes: ReadonlySet<unknown> = new Set<unknown>(["EIO", 5]);
 /** Less room than this after a short write: that was the reason. The log may have given up a segment meanwhile. */
@@ -446,7 +447,12 @@ function isLackOfRoom(error: unknown, freeBytes: FailedFile["freeBytes"]): boole
   const text = errorMessage(error);
   // LMDB adds these words if the system call itself has failed.
   const mayBeShort = shortWriteCodes.has(code) && !text.includes("Attempting to write page");
-  return noSpaceCodes.has(code) || text.startsWith("No space left") || (mayBeShort && hasNoRoom(freeBytes));
+  return (
+    code === "full" ||
+    isNoSpace(error) ||
+    text.startsWith("No space left") ||
+    (mayBeShort && hasNoRoom(freeBytes))
+  );
 }
 
 function hasNoRoom(freeBytes: FailedFile["freeBytes"]): boolean {

@@ -7,7 +7,7 @@ import { randomBytes } from "node:crypto";
 import { mkdtempSync, renameSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { errorMessage } from "@quorate/foundation";
+import { errorMessage, isNoSpace } from "@quorate/foundation";
 import { JoinError, type JoinErrorCode } from "../protocol/join-error.ts";
 import { randomPrefix } from "./replica-directories.ts";
 
@@ -21,8 +21,6 @@ const codes: Readonly<Record<string, JoinErrorCode>> = {
   EROFS: "read-only-disk",
   EACCES: "permission-denied",
   EPERM: "permission-denied",
-  ENOSPC: "disk-full",
-  EDQUOT: "disk-full",
 };
 
 /** @throws JoinError */
@@ -36,7 +34,9 @@ export function makeRandomDirectory(): string {
 
 export function unusableFolder(folder: string, cause: unknown): JoinError {
   return new JoinError(
-    codes[(cause as NodeJS.ErrnoException).code ?? ""] ?? "bad-configuration",
+    isNoSpace(cause)
+      ? "disk-full"
+      : (codes[(cause as NodeJS.ErrnoException).code ?? ""] ?? "bad-configuration"),
     `a replica without dataDir needs a directory in ${folder} (${errorMessage(cause)}). Mount a writable volume there, such as an emptyDir, or set TMPDIR or dataDir`,
     { cause },
   );
