@@ -307,7 +307,9 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
   });
   forming?.replica?.onListening?.();
   const logPlace = LogStore.place(disk, settings.dataDir, {
-    ...(forming?.placement.isTemporary === true && { segmentBytes: temporarySegmentBytes }),
+    ...((settings.replica !== undefined || forming?.placement.isTemporary === true) && {
+      segmentBytes: replicaSegmentBytes,
+    }),
     ...host.logOptions,
     identity: { clusterId, memberId },
     volume: Volume.of(disk, settings.dataDir),
@@ -364,8 +366,8 @@ async function openSeams(host: Host, settings: NodeSettings, life: LifeCycle): P
   return { ...seams, forming: { ...forming, discovery, self, record: directory.joinRecord } };
 }
 
-/** Segments are allocated ahead, and a temporary directory is often in memory. */
-const temporarySegmentBytes = 8 * 1024 * 1024;
+/** Segments are allocated ahead, and a replica's directory is often small, or in memory. */
+const replicaSegmentBytes = 8 * 1024 * 1024;
 
 /** A replica connects while its application starts, and takes most of the CPU time. */
 const temporaryHandshakeMs = 2000;

@@ -36,6 +36,8 @@ export type MemberLimits = {
   readonly catchUpEntries: number;
   /** For a durable state machine: bytes of log kept behind a light snapshot for slightly lagging followers; 64 MiB. */
   readonly catchUpBytes: number;
+  /** While all members are up, caps what the two limits above keep; no cap. @internal */
+  readonly unneededLogBytesMax?: number;
   /**
    * Bytes of log kept for a follower that is known to need them or is receiving a snapshot. If more is written during the
    * transfer, the follower needs another snapshot; 1 GiB.
@@ -83,6 +85,7 @@ export const memberLimitsDefault: MemberLimits = Object.freeze({
   snapshotAgeMs: 30 * 60 * 1000,
   catchUpEntries: 5_000,
   catchUpBytes: 64 * 1024 * 1024,
+  unneededLogBytesMax: Number.MAX_SAFE_INTEGER,
   laggardBytesMax: 1024 * 1024 * 1024,
   flushEntries: 10_000,
   flushBytes: 16 * 1024 * 1024,

@@ -32,6 +32,11 @@ export type AutoCompaction = (
    * as in etcd.
    */
   readonly onQuota?: boolean;
+  /**
+   * Whatever the mode, keeps the history of only the latest 32 MiB of writes, or of a quarter of the store's size if that is more.
+   * The default of `join()`. @internal
+   */
+  readonly followsData?: boolean;
 };
 
 const hourMs = 60 * 60 * 1000;
@@ -50,6 +55,14 @@ const historyBytesMin = 8 * 1024 * 1024;
 /** A volume counts as nearly full below so many times that much room, which leaves time for a compaction to take effect. */
 const roomPerHistoryByte = 24;
 
+/** With `followsData`: a watch may lag by so many bytes of writes, or by this share of the store. */
+const followedBytesMin = 32 * 1024 * 1024;
+const followedShare = 1 / 4;
+/** The history is compacted in steps of a quarter of what is kept. */
+const marksPerHistory = 4;
+
+/** A revision, and the bytes that were written up to it. */
+type Mark = { readonly revision: number; readonly bytes: number };
 type Sample = { readonly atMs: number; readonly revision: number };
 
 /** Proposes the compactions of one member. */
@@ -62,7 +75,9 @@ export class AutoCompactor {
   private lastRevision = 0;
   private lastAtMs: number;
   /** The revision that is compacted next by bytes, and the bytes written up to it; null without `onQuota`. */
-  private mark: { readonly revision: number; readonly bytes: number } | null = null;
+  private mark: Mark | null = null;
+  /** The marks within the kept history, oldest first; null without `followsData`. */
+  private readonly recent: Mark[] | null;
   private readonly hasRetention: boolean;
   /** Since when this revision has lacked room under an alarm. */
   private stuck: Sample = { revision: 0, atMs: 0 };
@@ -81,6 +96,7 @@ export class AutoCompactor {
     this.clock = clock;
     this.propose = propose;
     this.hasRetention = setting.mode !== "off";
+    this.recent = setting.followsData === true ? [] : null;
     this.lastAtMs = clock.now();
     if (setting.mode === "periodic") {
       const roundMs = Math.min(setting.retentionMs, hourMs);
@@ -96,6 +112,7 @@ export class AutoCompactor {
   /** Called inside the store. Commits are frequent enough: the less room is left, the smaller they are. */
   note({ kind }: StoreEvent): void {
     if (kind === "flushed" && this.mark !== null) this.clock.defer(() => this.checkBytes());
+    if (kind === "flushed" && this.recent !== null) this.clock.defer(() => this.followData());
   }
 
   stop(): void {
@@ -134,6 +151,18 @@ export class AutoCompactor {
     this.mark = { revision: store.revision, bytes: writtenBytes };
     if (isVolumeFull || !this.hasRetention || store.roomBytes < store.usedBytes() / 3)
       this.compact(mark.revision);
+  }
+
+  private followData(): void {
+    const { recent, store, writtenBytes } = this;
+    if (this.isStopped || recent === null) return;
+    const keptBytes = Math.max(followedBytesMin, followedShare * store.usedBytes());
+    if (writtenBytes - (recent.at(-1)?.bytes ?? -Infinity) >= keptBytes / marksPerHistory)
+      recent.push({ revision: store.revision, bytes: writtenBytes });
+    const old = recent
+      .splice(0, recent.findLastIndex(({ bytes }) => writtenBytes - bytes >= keptBytes) + 1)
+      .at(-1);
+    if (old !== undefined) this.compactTo(old.revision);
   }
 
   private outgrowsVolume(newBytes: number): boolean {

@@ -49,7 +49,7 @@ export class LogRetention {
     const least = this.leastIndex(spaceBytes);
     const catchUp = Math.min(durable - limits.catchUpEntries, this.indexWithin(limits.catchUpBytes));
     const wanted = Math.min(
-      this.areAllUp ? Math.max(catchUp, this.indexWithin(catchUpShare * spaceBytes)) : catchUp,
+      this.areAllUp ? Math.max(catchUp, this.indexWithin(this.unneededBytesMax(spaceBytes))) : catchUp,
       keptFrom ?? Number.POSITIVE_INFINITY,
       this.loop.keptAfterIndex,
     );
@@ -65,8 +65,13 @@ export class LogRetention {
 
   /** Whether the log takes more than its share of the volume, and a compaction would remove a file. */
   isUrgent(): boolean {
-    if (this.logBytes <= catchUpShare * this.spaceBytes()) return false;
+    if (this.logBytes <= this.unneededBytesMax(this.spaceBytes())) return false;
     return (this.loop.log.removableBytes?.(this.cutIndex(null)) ?? 0) > 0;
+  }
+
+  /** The most that is kept in case somebody needs it. */
+  private unneededBytesMax(spaceBytes: number): number {
+    return Math.min(catchUpShare * spaceBytes, this.loop.limits.unneededLogBytesMax ?? Infinity);
   }
 
   /** The index up to which the log is compacted, whoever needs it. */

@@ -168,7 +168,7 @@ function serverSettingsOf(options: JoinOptions): JoinPlan["server"] {
     listenPeerUrls: peerUrls,
     advertisePeerUrls: peerUrls,
     listenClientUrls: clientUrls,
-    autoCompaction: { mode: "revision", retention: keptRevisions, onQuota: true },
+    autoCompaction: { mode: "revision", retention: keptRevisions, onQuota: true, followsData: true },
     promptLeaseExpiry: true,
     ...server,
     ...(insecure && { insecure }),
