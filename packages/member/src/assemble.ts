@@ -5,7 +5,7 @@
 import { definiteError } from "@quorate/foundation/member-error";
 import type { StateMachine } from "@quorate/machine";
 import type { NodeId, Random } from "@quorate/raft";
-import type { IsolationMark, RecordFile } from "@quorate/storage";
+import type { IsolationMark, RecordFile, Volume } from "@quorate/storage";
 import { type Transport, TransportError, type TransportHandlers } from "@quorate/transport";
 import { type SelfForming, SelfManagement } from "./autopilot/self-management.ts";
 import { type Entrance, Newcomer } from "./bootstrap/newcomer.ts";
@@ -44,6 +44,7 @@ import { type ClusterOrigin, checkOrigin, type FirstMember, makeFirstState } fro
 import { Replica } from "./replica/replica.ts";
 import { describeMember } from "./replica/roster.ts";
 import { checkNewMember, latestSnapshot, loadReplica } from "./replica/state-loading.ts";
+import { waitingForRoom } from "./room-at-start.ts";
 import { type StartLimits, throwIfAborted, withStartSignal } from "./start-signal.ts";
 import { encodeTail, noTail } from "./tail-survey.ts";
 import { resolveTiming, restMs, type Timing, type TimingProfile, tickMs } from "./timing.ts";
@@ -152,6 +153,8 @@ export type MemberSeams = {
   readonly onFounding?: (foundedAtUs: number | null, isLocked: boolean) => void;
   /** Absent if lost members are never given up without an operator. @internal */
   readonly lostMajority?: LostMajorityPlugIn | undefined;
+  /** The account of the volume of a durable state. Default: that of the log. @internal */
+  readonly volume?: Volume;
   /** Absent if the member does not repair itself. @internal */
   readonly repairs?: RepairSeams | undefined;
 };
@@ -278,7 +281,23 @@ async function assemble<Result>(
     }
     const replica = new Replica<Result>(settings.stateMachine, limits.sessionsMax);
     const origin = opened.isNew ? (settings.origin ?? null) : null;
-    const isOld = origin === null && (await loadReplica(replica, log, () => nextIteration(seams.clock)));
+    const isOld =
+      origin === null &&
+      (await loadReplica(
+        replica,
+        log,
+        () => nextIteration(seams.clock),
+        (restore) =>
+          waitingForRoom(
+            seams.volume ?? opened.log.volume,
+            {
+              clock: seams.clock,
+              signal: settings.signal,
+              emit: (event) => emit({ source: "member", event }),
+            },
+            restore,
+          ),
+      ));
     if (!isOld && opened.founders !== null) {
       const incarnation = opened.incarnation ?? unnumbered;
       const foundedAtUs = foundingTimeOf(incarnation);

@@ -89,6 +89,8 @@ export type StoreMemberSeams = MemberSeams & {
 
 /** Pinned views may keep as much memory as the write buffer, and at least this. */
 const pinnedBytesMin = 4 * 1024 * 1024;
+/** A replica shares its application's disk, whose limit the free space may not show. */
+const replicaLimits = { unneededLogBytesMax: 32 * 1024 * 1024 };
 /** The most polls of the volume between two attempts at a commit. */
 const pollsMax = 32;
 
@@ -147,7 +149,11 @@ export async function assembleStoreMember(
       if (foundedAtUs !== null) beginCluster(store, { skip: foundedAtUs });
       else if (seams.isReplica === true) beginCluster(store, "clock");
     };
-    member = await assembleMember<Outcome>({ ...settings, stateMachine }, { ...seams, onFounding });
+    const limits = { ...(seams.isReplica === true && replicaLimits), ...settings.limits };
+    member = await assembleMember<Outcome>(
+      { ...settings, stateMachine, limits },
+      { ...seams, volume, onFounding },
+    );
     seams.onMember?.(member);
     const { electionTicks, electionSpreadTicks } = member.timing;
     storeMember = new StoreMember({

@@ -31,6 +31,7 @@ import {
 import { CheckpointSchedule, checkpointLeasesMax } from "./checkpoint-schedule.ts";
 import { DeadlineQueue } from "./deadline-queue.ts";
 import { confirmLeadership, leaderTerm, leadsIn } from "./leader-term.ts";
+import type { RoomGate } from "./room-gate.ts";
 
 const pollIntervalMs = 500;
 /** A periodic timer for a poll can fire this long after it was set. */
@@ -66,6 +67,8 @@ export type LessorDeps = {
   readonly isPrompt: boolean;
   /** How often the remaining times of renewed leases, too, are written into the log; 0: never. */
   readonly checkpointMs: number;
+  /** Rejects the end of a lease whose keys cannot be deleted for lack of room. It is then tried again. */
+  readonly gate: RoomGate;
   /** Encodes a command that the cluster itself issues. */
   readonly encode: (command: Command) => Uint8Array;
 };
@@ -320,7 +323,11 @@ export class Lessor {
   private async revoke(id: bigint, term: number): Promise<void> {
     if (this.revoking.has(id) || this.deadlines.get(id) === undefined) return;
     this.revoking.add(id);
-    const outcome = await this.proposeInTerm({ kind: "lease-revoke", id }, term);
+    const command: Command = { kind: "lease-revoke", id };
+    // While the gate reads the keys, somebody may revoke the lease and grant its ID again.
+    const outcome = await this.deps.gate.passDeletion(command, () =>
+      this.revoking.has(id) ? this.proposeInTerm(command, term) : Promise.resolve("unknown" as const),
+    );
     if (typeof outcome !== "string" && outcome.ok) this.expired++;
     // An entry with an unknown outcome may still commit, so the lease stays as it is for the rest of this term.
     if (outcome === "unknown" || this.term !== term) return;

@@ -47,7 +47,7 @@ import { AuthCalls, type StoreCallOptions } from "./auth-calls.ts";
 import { type AutoCompaction, AutoCompactor } from "./auto-compaction.ts";
 import { doInTurns } from "./call-deadline.ts";
 import { CorruptionCheck } from "./corruption-check.ts";
-import { deletionBytes, followFullDeletion } from "./deletion-size.ts";
+import { followFullDeletion } from "./deletion-size.ts";
 import { type EncryptionSettings, noKeys, ValueEncryption } from "./encryption/value-encryption.ts";
 import {
   type HeldKey,
@@ -168,7 +168,7 @@ export class StoreMember {
       member.limits.proposalBytesMax,
       (command, options, meter) => this.proposeNow(command, options, meter),
     );
-    this.gate = new RoomGate(member.room, clock);
+    this.gate = new RoomGate(member.room, store, clock);
     this.pump = new WatchPump(store, clock, this.longReads.pause);
     this.lessor = new Lessor({
       member,
@@ -177,6 +177,7 @@ export class StoreMember {
       electionTimeoutMs: deps.electionMaxMs,
       checkpointMs: deps.leaseCheckpointMs,
       isPrompt: deps.promptLeaseExpiry ?? false,
+      gate: this.gate,
       encode: (command) => this.auth.encode(command, systemPrincipal),
     });
     this.calls = new LeaseCalls({
@@ -299,18 +300,10 @@ export class StoreMember {
       );
     }
     if (this.store.quotaRefusal(command) === null)
-      return this.fitsVolume(command, options) ? null : "no-space";
+      return this.member.room.levelForWrites === "full" && commandCostBytes(command) > 0 ? "no-space" : null;
     // A caller without write permission must not be able to block those that have it.
     if (this.auth.view.authorize(options.principal ?? null, command) === null) this.raiseNoSpace();
     return "no-space";
-  }
-
-  private fitsVolume(command: Command, { principal = null }: StoreCallOptions): boolean {
-    const { room } = this.member;
-    if (room.levelForWrites === "full" && commandCostBytes(command) > 0) return false;
-    const bytes = room.isAmple ? 0 : deletionBytes(this.store, command);
-    // A caller without permission must not learn how many keys there are.
-    return bytes === 0 || room.fitsDeletion(bytes) || this.auth.view.authorize(principal, command) !== null;
   }
 
   private propose(command: Command, options: StoreCallOptions): Promise<Outcome> {
@@ -337,10 +330,15 @@ export class StoreMember {
 
   private proposeNow(command: Command, options: StoreCallOptions, meter?: ResponseMeter): Promise<Outcome> {
     const { gate } = this;
-    if (gate.isOpen || isEssentialCommand(command)) return this.encodeAndPropose(command, options, meter);
-    return gate.pass(commandCostBytes(command), options.timeoutMs ?? this.deps.requestTimeoutMs, () =>
-      this.encodeAndPropose(command, options, meter),
-    );
+    // A caller without permission must not learn how many keys there are.
+    const deletes =
+      gate.isLargeDeletion(command) && this.auth.view.authorize(options.principal ?? null, command) === null;
+    if (!deletes && (gate.isOpen || isEssentialCommand(command)))
+      return this.encodeAndPropose(command, options, meter);
+    const propose = (): Promise<Outcome> => this.encodeAndPropose(command, options, meter);
+    if (isEssentialCommand(command)) return gate.passDeletion(command, propose);
+    const timeoutMs = options.timeoutMs ?? this.deps.requestTimeoutMs;
+    return gate.pass(commandCostBytes(command), deletes ? command : null, timeoutMs, propose);
   }
 
   private encodeAndPropose(

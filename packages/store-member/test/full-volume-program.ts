@@ -10,7 +10,7 @@ import fs from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isCausedBy } from "@quorate/foundation";
 import { DataDirectory, trackSetAside, Volume } from "@quorate/storage";
-import { deleteRangeRequest, type Outcome, putRequest } from "@quorate/store";
+import { deleteRangeRequest, type Outcome, putRequest, Store } from "@quorate/store";
 import { freePort } from "@quorate/testkit";
 import { makeNodeStoreHost, type OpenBackend } from "../src/host.ts";
 import { startStoreMember } from "../src/node.ts";
@@ -51,6 +51,35 @@ function commit(
 
 const range = (lo: number, hi: number): number[] => Array.from({ length: hi - lo }, (_, at) => lo + at);
 
+const longKeyOf = (number: number): Uint8Array =>
+  Buffer.concat([
+    Buffer.from("long/"),
+    createHash("shake256", { outputLength: 1000 }).update(`${number}`).digest(),
+  ]);
+const longKeys = { key: Buffer.from("long/"), rangeEnd: Buffer.from("long0") };
+
+/** Starts a member, and fills its volume with long keys. */
+async function filledWithLongKeys(lease: bigint): Promise<StoreMember> {
+  const peers = { a: `127.0.0.1:${await freePort()}` };
+  const member = await startStoreMember({ name: "a", dataDir: `${folder}/a`, peers });
+  if (lease !== 0n) await member.execute({ kind: "lease-grant", id: lease, ttlSeconds: 3600 });
+  for (const number of range(0, 20)) await member.execute(putRequest({ key: keyOf(number), lease }));
+  const put = (number: number): Promise<Outcome> =>
+    member.execute(putRequest({ key: longKeyOf(number), lease }));
+  for (let lo = 0; (await Promise.all(range(lo, lo + 100).map(put))).every(({ ok }) => ok); ) lo += 100;
+  return member;
+}
+
+/** Deletes a part of the long keys, and compacts the history. There are 16 parts. */
+async function deletePart(member: StoreMember, part: number): Promise<void> {
+  const boundOf = (at: number): Uint8Array =>
+    at === 16 ? longKeys.rangeEnd : Buffer.concat([longKeys.key, Uint8Array.of(16 * at)]);
+  assert.ok(
+    (await member.execute(deleteRangeRequest({ key: boundOf(part), rangeEnd: boundOf(part + 1) }))).ok,
+  );
+  assert.ok((await member.compact(member.store.revision, true)).ok);
+}
+
 const cases: Record<string, () => Promise<void>> = {
   async repeat() {
     const backend = await host.openBackend({ path });
@@ -88,7 +117,7 @@ const cases: Record<string, () => Promise<void>> = {
     const put = (member: StoreMember, number: number): Promise<Outcome> =>
       member.execute(putRequest({ key: keyOf(number), value: Buffer.alloc(100_000) }));
     let member = await start();
-    // Before its first commit, a restart would have to unpack the first snapshot, which needs room.
+    // Before its first commit, a restart would wait for room to unpack the first snapshot.
     while (member.store.durableIndex() === 0) await sleep(20);
     for (let number = 0; number < 4; number++) assert.ok((await put(member, number)).ok);
     for (let round = 0; round < 2; round++) {
@@ -151,6 +180,82 @@ const cases: Record<string, () => Promise<void>> = {
       assert.ok((await member.compact(member.store.revision, true)).ok);
     }
     while (!(await put(0)).ok) await sleep(20);
+  },
+
+  async unpack() {
+    const settings = { name: "a", dataDir: `${folder}/a`, peers: { a: `127.0.0.1:${await freePort()}` } };
+    const first = await startStoreMember(settings);
+    assert.ok((await first.execute(putRequest({ key: keyOf(0) }))).ok);
+    await first.stop();
+    // A crash has left a snapshot, the log behind it, and an empty database.
+    const file = `${folder}/a/state/data.mdb`;
+    fs.rmSync(file);
+    const backend = await host.openBackend({ path: file });
+    assert.equal(new Store({ backend }).appliedIndex, 0);
+    await backend.close();
+    const start = (whenWaiting: () => void, signal = new AbortController().signal): Promise<StoreMember> => {
+      leaveFree(0);
+      return startStoreMember({
+        ...{ ...settings, signal },
+        onEvent: ({ event }) => void (event.kind === "room-exhausted" && whenWaiting()),
+      });
+    };
+    const stopping = new AbortController();
+    await assert.rejects(start(() => stopping.abort(), stopping.signal));
+    assert.ok(stopping.signal.aborted, "the start failed without waiting");
+    await using member = await start(() => fs.rmSync(ballast));
+    await member.confirm();
+    assert.equal(member.store.figures().keys, 1);
+  },
+
+  async lease() {
+    const id = 7n;
+    await using member = await filledWithLongKeys(id);
+    assert.deepEqual(await member.execute({ kind: "lease-revoke", id }), { ok: false, code: "no-space" });
+    await member.execute({ kind: "lease-checkpoint", checkpoints: [{ id, remainingTtlSeconds: 1 }] });
+    await member.stop();
+    const peers = { a: `127.0.0.1:${await freePort()}` };
+    const settings = { name: "a", dataDir: `${folder}/a`, peers, promptLeaseExpiry: true };
+    await using again = await startStoreMember(settings);
+    // A later deadline has passed too, so the lease was due.
+    while (!(await again.execute({ kind: "lease-grant", id: 8n, ttlSeconds: 2 })).ok)
+      await deletePart(again, 0);
+    while (again.store.leases.lease(8n) !== null) await sleep(20);
+    assert.notEqual(again.store.leases.lease(id), null);
+    for (let part = 0; part < 16 && again.store.leases.lease(id) !== null; part++)
+      await deletePart(again, part);
+    while (again.store.leases.lease(id) !== null) await sleep(20);
+    await again.compact(again.store.revision, true);
+    assert.equal(again.store.figures().keys, 0);
+  },
+
+  async shortFirstKeys() {
+    await using member = await filledWithLongKeys(0n);
+    const all = deleteRangeRequest({ key: keyOf(0), rangeEnd: longKeys.rangeEnd });
+    assert.deepEqual(await member.execute(all), { ok: false, code: "no-space" });
+    for (let part = 0; part < 16; part++) await deletePart(member, part);
+    assert.ok((await member.execute(all)).ok);
+    while (!(await member.execute(putRequest({ key: keyOf(0) }))).ok) await sleep(20);
+  },
+
+  /** Runs with a library that hides the volume's size, and reports EDQUOT. */
+  async quota() {
+    assert.ok(host.disk.freeBytes(folder) > 2 ** 30);
+    fs.writeFileSync(ballast, Buffer.alloc(12 * 1024 * 1024));
+    const peers = { a: `127.0.0.1:${await freePort()}` };
+    const settings = { name: "a", dataDir: `${folder}/a`, peers, segmentBytes: 1024 * 1024 };
+    await using member = await startStoreMember({ ...settings, limits: { flushBytes: 2 * 1024 * 1024 } });
+    const put = (number: number): Promise<Outcome | null> =>
+      member
+        .execute(putRequest({ key: keyOf(number), value: Buffer.alloc(100_000) }), { timeoutMs: 1000 })
+        .catch(() => null);
+    let acknowledged = 0;
+    for (let outcome = await put(0); outcome?.ok !== false; outcome = await put(acknowledged))
+      if (outcome !== null) acknowledged++;
+    assert.ok(acknowledged > 0);
+    fs.rmSync(ballast);
+    while ((await put(acknowledged))?.ok !== true) await sleep(20);
+    assert.equal(member.store.figures().keys, acknowledged + 1);
   },
 
   async setAside() {

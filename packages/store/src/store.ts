@@ -604,6 +604,17 @@ export class Store {
     return log.nextSequence - log.after(this.revision - 1);
   }
 
+  /** The mean length of the keys of `count` versions that are spread over all that are stored. @internal */
+  sampleKeyBytes(count: number): number {
+    this.assertUsable();
+    const { log } = this.state.keys.reader;
+    const first = log.seek(0)?.sequence ?? 0;
+    let bytes = 0;
+    for (let at = 0.5; at < count; at++)
+      bytes += log.seek(Math.floor(first + ((log.nextSequence - first) * at) / count))?.keyBytes ?? 0;
+    return bytes / count;
+  }
+
   /** The bytes that count against the quota: those in use in the backend, and those buffered for it. */
   usedBytes(): number {
     const { ownBytes, sweeper } = this.state;

@@ -86,6 +86,11 @@ export class Room {
     return this.measured.bytes > ampleBytes && this.reports.size === 0;
   }
 
+  /** As {@link isAmple}, for a command that writes up to `bytes`. */
+  isAmpleFor(bytes: number): boolean {
+    return this.isAmple && bytes < this.measured.bytes;
+  }
+
   /** The level that applies to this member's callers: its own, or that of the voters if no majority has more room. */
   get levelForWrites(): RoomLevel {
     if (this.level === "full" || this.reports.size === 0) return this.level;
@@ -134,12 +139,12 @@ export class Room {
 
   /**
    * Whether a deletion that writes this much leaves room for the compaction that frees it. Otherwise neither could ever be committed.
-   * If another program has taken the reserve, commits wait for that one anyway.
+   * If another program has taken the reserve, commits wait for that one anyway. `earlierBytes` are for deletions that are not applied yet.
    */
-  fitsDeletion(bytes: number): boolean {
+  fitsDeletion(bytes: number, earlierBytes = 0): boolean {
     const { state, reserveBytes } = this;
     if (state === null || bytes <= reserveBytes / 64) return true;
-    if (bytes + this.pendingBytes() <= this.leftForCommits() - reserveBytes / 8) return true;
+    if (bytes + earlierBytes + this.pendingBytes() <= this.leftForCommits() - reserveBytes / 8) return true;
     const { totalBytes, freeBytes } = state.volume.measure();
     const ownBytes = [...state.volume.usage().values()].reduce((sum, size) => sum + size, 0);
     return freeBytes < reserveBytes / 2 && totalBytes - freeBytes - ownBytes >= bytes;
@@ -169,7 +174,9 @@ export class Room {
   }
 
   /** Gives up what this member can, until `hasEnough`. Resolves to whether nothing more can be expected. Never rejects. */
-  shrink(hasEnough = (): boolean => this.measure() >= 0): Promise<boolean> {
+  shrink(
+    hasEnough = (): boolean => this.measure() >= 0 && !this.volumes.some((one) => one.isAtHiddenLimit),
+  ): Promise<boolean> {
     this.shrinking ??= this.shrinkOnce(hasEnough).finally(() => (this.shrinking = null));
     return this.shrinking;
   }

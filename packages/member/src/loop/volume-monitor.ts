@@ -51,7 +51,8 @@ export class VolumeMonitor {
   }
 }
 
-function reportOf(volume: Volume): VolumeReport {
+/** What takes the room on a volume. It costs a system call. @internal */
+export function reportOf(volume: Volume): VolumeReport {
   const { totalBytes, freeBytes } = volume.measure();
   const usage = volume.usage();
   let restBytes = totalBytes - freeBytes;

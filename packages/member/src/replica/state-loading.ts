@@ -16,13 +16,15 @@ const pieceBytes = 64 * 1024;
 
 /**
  * Loads the replica from the stored data. Returns false for a member that never had any. `pause` is awaited between the
- * pieces of a large in-memory state.
+ * pieces of a large in-memory state. `onDisk` runs the restore of a durable one.
  * @throws MemberError `refused` if log and state do not fit together, `failed`; StorageError, FormatError
  */
 export async function loadReplica(
   replica: Replica<unknown>,
   log: MemberLog,
   pause: () => Promise<void> = () => Promise.resolve(),
+  onDisk = (restore: (untilRetry?: StoredSnapshot["untilRetry"]) => Promise<number>): Promise<number> =>
+    restore(),
 ): Promise<boolean> {
   const latest = latestSnapshot(log);
   const { durable } = replica;
@@ -37,7 +39,7 @@ export async function loadReplica(
   if (isLight && durable.appliedIndex < latest.metadata.index) throw stateLost(durable, latest);
   if (durable.appliedIndex > 0 && isCovered(durable, log) && replica.resume()) return true;
   if (isLight || latest.metadata.index === 0) throw stateLost(durable, latest);
-  await restoreReplica(replica, log, latest);
+  await onDisk((untilRetry) => restoreReplica(replica, log, latest, undefined, untilRetry));
   return true;
 }
 

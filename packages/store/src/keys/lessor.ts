@@ -39,7 +39,10 @@ export type Lease = {
 };
 
 /** The lease state that the member reads to track expiry; deadlines are kept outside of apply. */
-export type LessorView = Pick<Lessor, "size" | "leases" | "idsIn" | "lease" | "leaseKeys" | "attachedKeys">;
+export type LessorView = Pick<
+  Lessor,
+  "size" | "leases" | "idsIn" | "lease" | "leaseKeys" | "someKeys" | "attachedKeys"
+>;
 
 /** TTL to propose for a requested one: not below the smallest that an election leaves room for (etcd: ceil(1.5 × election timeout)). */
 export function clampLeaseTtl(ttlSeconds: number, electionTimeoutMs: number): number {
