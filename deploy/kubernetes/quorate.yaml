@@ -138,7 +138,7 @@ spec:
                     while check; [ $? -eq 8 ] && [ "$(date +%s)" -lt "$end" ]; do sleep 2; done
                     sleep 5
           resources:
-            requests: { cpu: 250m, memory: 512Mi }
+            requests: { cpu: 250m, memory: 512Mi, ephemeral-storage: 128Mi }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

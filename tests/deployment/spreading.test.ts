@@ -38,6 +38,14 @@ for (const { file, text, manifests } of recipes)
       ]);
     });
 
+    test(`${file}: the ${kind} requests memory and storage, so that a node under pressure evicts it last`, () => {
+      const requests = template?.spec.containers[0]?.resources?.requests ?? {};
+      assert.match(requests["memory"] ?? "", /^\d+[MG]i$/);
+      if (template?.spec.volumes?.some(({ emptyDir }) => emptyDir !== undefined) === true)
+        assert.match(requests["ephemeral-storage"] ?? "", /^\d+[MG]i$/);
+      if (kind === "StatefulSet") assert.match(text, /requests: \{ storage: \d+Gi \}/);
+    });
+
     test(`${file}: the ${kind} passes its node's name as the zone`, () => {
       const [container] = template?.spec.containers ?? [];
       const variable = { name: "NODE_NAME", valueFrom: { fieldRef: { fieldPath: "spec.nodeName" } } };

@@ -17,7 +17,12 @@ type PodTemplate = {
   readonly metadata: { readonly labels: object };
   readonly spec: {
     readonly topologySpreadConstraints?: readonly object[];
-    readonly containers: readonly { readonly args?: readonly string[]; readonly env?: readonly object[] }[];
+    readonly containers: readonly {
+      readonly args?: readonly string[];
+      readonly env?: readonly object[];
+      readonly resources?: { readonly requests?: Readonly<Record<string, string>> };
+    }[];
+    readonly volumes?: readonly { readonly emptyDir?: object }[];
   };
 };
 
