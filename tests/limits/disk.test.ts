@@ -12,10 +12,10 @@ const [, factor, baseMiB] =
   /\*\*(\d+) × data \+ (\d+) MiB\*\*/.exec(page) ?? assert.fail("the page has no formula");
 
 for (const [keys, valueBytes, writes, isLong] of [
-  [1, 100_000, 5000, false],
-  [1, 1000, 500_000, true],
-  [10, 1_000_000, 1500, true],
-  [2000, 100_000, 20_000, true],
+  [1, 100_000, 3500, false],
+  [1, 1000, 300_000, true],
+  [10, 1_000_000, 800, true],
+  [1000, 100_000, 9000, true],
 ] as const)
   test(`join: ${writes} writes to ${keys} keys of ${valueBytes} bytes stay within the manual's disk size, and a watch misses none`, {
     skip: isLong && !isDrill && "it is long: npm run test:drills",

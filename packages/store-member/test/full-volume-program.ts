@@ -56,28 +56,17 @@ const longKeyOf = (number: number): Uint8Array =>
     Buffer.from("long/"),
     createHash("shake256", { outputLength: 1000 }).update(`${number}`).digest(),
   ]);
-const longKeys = { key: Buffer.from("long/"), rangeEnd: Buffer.from("long0") };
 
-/** Starts a member, and fills its volume with long keys. */
-async function filledWithLongKeys(lease: bigint): Promise<StoreMember> {
-  const peers = { a: `127.0.0.1:${await freePort()}` };
-  const member = await startStoreMember({ name: "a", dataDir: `${folder}/a`, peers });
-  if (lease !== 0n) await member.execute({ kind: "lease-grant", id: lease, ttlSeconds: 3600 });
+/** Writes a few short keys, and then long ones until the volume is full. */
+async function fillWithLongKeys(member: StoreMember, lease: bigint): Promise<void> {
   for (const number of range(0, 20)) await member.execute(putRequest({ key: keyOf(number), lease }));
   const put = (number: number): Promise<Outcome> =>
     member.execute(putRequest({ key: longKeyOf(number), lease }));
   for (let lo = 0; (await Promise.all(range(lo, lo + 100).map(put))).every(({ ok }) => ok); ) lo += 100;
-  return member;
 }
 
-/** Deletes a part of the long keys, and compacts the history. There are 16 parts. */
-async function deletePart(member: StoreMember, part: number): Promise<void> {
-  const boundOf = (at: number): Uint8Array =>
-    at === 16 ? longKeys.rangeEnd : Buffer.concat([longKeys.key, Uint8Array.of(16 * at)]);
-  assert.ok(
-    (await member.execute(deleteRangeRequest({ key: boundOf(part), rangeEnd: boundOf(part + 1) }))).ok,
-  );
-  assert.ok((await member.compact(member.store.revision, true)).ok);
+function enlargeVolume(): void {
+  execFileSync("mount", ["-o", "remount,size=256m", folder]);
 }
 
 const cases: Record<string, () => Promise<void>> = {
@@ -209,33 +198,40 @@ const cases: Record<string, () => Promise<void>> = {
   },
 
   async lease() {
-    const id = 7n;
-    await using member = await filledWithLongKeys(id);
-    assert.deepEqual(await member.execute({ kind: "lease-revoke", id }), { ok: false, code: "no-space" });
-    await member.execute({ kind: "lease-checkpoint", checkpoints: [{ id, remainingTtlSeconds: 1 }] });
-    await member.stop();
     const peers = { a: `127.0.0.1:${await freePort()}` };
-    const settings = { name: "a", dataDir: `${folder}/a`, peers, promptLeaseExpiry: true };
-    await using again = await startStoreMember(settings);
-    // A later deadline has passed too, so the lease was due.
-    while (!(await again.execute({ kind: "lease-grant", id: 8n, ttlSeconds: 2 })).ok)
-      await deletePart(again, 0);
-    while (again.store.leases.lease(8n) !== null) await sleep(20);
-    assert.notEqual(again.store.leases.lease(id), null);
-    for (let part = 0; part < 16 && again.store.leases.lease(id) !== null; part++)
-      await deletePart(again, part);
-    while (again.store.leases.lease(id) !== null) await sleep(20);
-    await again.compact(again.store.revision, true);
-    assert.equal(again.store.figures().keys, 0);
+    await using member = await startStoreMember({ name: "a", dataDir: `${folder}/a`, peers });
+    const [large, empty] = [7n, 8n];
+    const grant = (id: bigint, ttlSeconds: number): Promise<Outcome> =>
+      member.execute({ kind: "lease-grant", id, ttlSeconds });
+    await Promise.all([grant(large, 3), grant(empty, 4)]);
+    const renew = (): void =>
+      void Promise.all([large, empty].map((id) => member.keepAlive(id))).catch(() => undefined);
+    const renewing = setInterval(renew, 100);
+    await fillWithLongKeys(member, large);
+    clearInterval(renewing);
+    assert.deepEqual(await member.execute({ kind: "lease-revoke", id: large }), {
+      ok: false,
+      code: "no-space",
+    });
+    // The empty lease expires after the large one is due.
+    while (member.store.leases.lease(empty) !== null) await sleep(20);
+    assert.notEqual(member.store.leases.lease(large), null);
+    enlargeVolume();
+    while (member.store.leases.lease(large) !== null) await sleep(20);
+    assert.equal(member.store.figures().keys, 0);
   },
 
   async shortFirstKeys() {
-    await using member = await filledWithLongKeys(0n);
-    const all = deleteRangeRequest({ key: keyOf(0), rangeEnd: longKeys.rangeEnd });
+    const peers = { a: `127.0.0.1:${await freePort()}` };
+    await using member = await startStoreMember({ name: "a", dataDir: `${folder}/a`, peers });
+    await fillWithLongKeys(member, 0n);
+    const all = deleteRangeRequest({ key: keyOf(0), rangeEnd: Uint8Array.of(0) });
     assert.deepEqual(await member.execute(all), { ok: false, code: "no-space" });
-    for (let part = 0; part < 16; part++) await deletePart(member, part);
+    const part = deleteRangeRequest({ key: keyOf(0), rangeEnd: Buffer.from("long/\x10") });
+    assert.ok((await member.execute(part)).ok);
+    assert.ok((await member.compact(member.store.revision, true)).ok);
+    enlargeVolume();
     assert.ok((await member.execute(all)).ok);
-    while (!(await member.execute(putRequest({ key: keyOf(0) }))).ok) await sleep(20);
   },
 
   /** Runs with a library that hides the volume's size, and reports EDQUOT. */

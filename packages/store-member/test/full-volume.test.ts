@@ -18,7 +18,7 @@ const titles = {
   smallKeys: "many small keys can be deleted, in parts if all at once would not fit, and writes resume",
   unpack:
     "a start that must unpack a snapshot reports that it waits, can be aborted, and continues with room",
-  lease: "a lease whose keys cannot be deleted at once stays until enough of them are deleted in parts",
+  lease: "a lease whose keys cannot be deleted at once is neither revoked nor expired until there is room",
   shortFirstKeys: "a deletion that does not fit is rejected although its first keys are short",
   setAside: "the account counts set-aside data",
   mark: "a verdict is recorded without a free byte",
