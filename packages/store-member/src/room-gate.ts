@@ -54,7 +54,7 @@ export class RoomGate {
   /** Calls `propose` unless the command is a deletion without room, which could never be committed. It passes waiting writes. */
   passDeletion<Value>(command: Command, propose: () => Promise<Value>): Promise<Value | Outcome> {
     if (!this.isLargeDeletion(command)) return propose();
-    return this.measure(command).then((bytes): Promise<Value> | Outcome =>
+    return this.measure(command).then<Value | Outcome>((bytes) =>
       this.fitsDeletion(bytes) ? this.whileDeleting(bytes, propose) : noSpace,
     );
   }

@@ -205,7 +205,7 @@ const cases: Record<string, () => Promise<void>> = {
       member.execute({ kind: "lease-grant", id, ttlSeconds });
     await Promise.all([grant(large, 3), grant(empty, 4)]);
     const renew = (): void =>
-      void Promise.all([large, empty].map((id) => member.keepAlive(id))).catch(() => undefined);
+      void Promise.all([large, empty].map((id) => member.keepLeaseAlive(id))).catch(() => undefined);
     const renewing = setInterval(renew, 100);
     await fillWithLongKeys(member, large);
     clearInterval(renewing);
