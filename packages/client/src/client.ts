@@ -142,6 +142,11 @@ export class Client implements AsyncDisposable {
     client.coordinator.observer = observer;
   }
 
+  /** @internal */
+  static coordinatorOf(client: Client): Coordinator {
+    return client.coordinator;
+  }
+
   /** Ends all that a client holds, without waiting for the TTLs. @internal */
   static loseLeases(client: Client, why: string): void {
     client.leases.loseAll(why);

@@ -46,6 +46,11 @@ export function observe(client: Client, observer: Observer): void {
   Client.observe(client, observer);
 }
 
+/** Lowers the number of scheduled runs that start at once, for simulation. */
+export function limitRuns(client: Client, runsMax: number): void {
+  Client.coordinatorOf(client).runsMax = runsMax;
+}
+
 /** Whether a callback still runs under a hold, as after a `stopTimeoutMs`. */
 export function hasRunningWork(client: Client): boolean {
   return Client.hasRunningWork(client);

@@ -52,6 +52,8 @@ export class Coordinator {
   /** This process in the dashboard and in lists of holders and runs. */
   readonly replica: string;
   observer: Observer | null = null;
+  /** How many runs each handler may have at once, and the declared schedules together. */
+  runsMax = 1_000;
   /** When this client frees the brief locks that it has written for their owners, by lease; see `owned-locks.ts`. */
   readonly briefLocks = new Map<bigint, { readonly endMs: number; readonly cancel: () => void }>();
   private originAtMs: number | null = null;

@@ -13,6 +13,7 @@ import type { WorkOwner } from "../running-work.ts";
 import { FinishedNames, type NameHistory, pastDateError } from "./finished-names.ts";
 import { Listing } from "./listing.ts";
 import type { Job } from "./local-run.ts";
+import { RunQueue } from "./run-queue.ts";
 import { ScheduleHub } from "./schedule-hub.ts";
 import type { ScheduleSettings } from "./schedule-options.ts";
 import { isFailing, isHung, newState, type ScheduleRules } from "./schedule-rules.ts";
@@ -88,7 +89,8 @@ export class Declaration implements ScheduleSource {
     this.listing = listing;
     this.runner = new ScheduleRunner({
       ...{ coordinator, hub, source: this, listing, owner, name, subject, prefix, settings },
-      ...{ shift: 0, doneMs: 0, handler: undefined },
+      ...{ shift: 0, doneMs: 0, handler: undefined, turn: null, ownFailure: null },
+      queue: coordinator.share("declared runs", () => new RunQueue(coordinator)),
       job: (context) => job(context),
     });
     this.withdrawn = this.runner.stopped.then(() => listing.withdraw()).then(remove);
@@ -231,6 +233,10 @@ export class Declaration implements ScheduleSource {
       new ClientError("failed-precondition", text, { remedy });
     coordinator.report(subject, error, settings.onError);
     return true;
+  }
+
+  takeOver(): boolean {
+    return false;
   }
 
   /** Of several declarations with the same times, only the latest runs, as a module that is loaded again expects. */

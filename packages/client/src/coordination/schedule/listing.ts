@@ -13,7 +13,7 @@ import { beginTxn, compare } from "../../keys/txn.ts";
 import type { Lease } from "../../leases/lease.ts";
 import type { LeaseUse } from "../../leases/shared-leases.ts";
 import type { Coordinator } from "../coordinator.ts";
-import { readReplica } from "../key-layout.ts";
+import { fieldsOf, readReplica } from "../key-layout.ts";
 import type { ScheduleHub } from "./schedule-hub.ts";
 import type { Version } from "./schedule-rules.ts";
 import { candidateVersion, scheduleKeys, type Timing } from "./schedule-state.ts";
@@ -98,6 +98,8 @@ export class Candidate {
   /** The value of its key and of its claims. It is unique, because one client may run a schedule twice under one lease. */
   readonly value: string;
   readonly versions = new Versions();
+  /** The wall-clock time since which it has held its lease. */
+  readonly sinceMs: number;
   private readonly deps: ListingDeps;
   private readonly use: LeaseUse;
   private readonly key: string;
@@ -113,6 +115,7 @@ export class Candidate {
     const order = Math.floor(coordinator.random() * 0x10000).toString(16);
     const id = `${order.padStart(4, "0")}-${use.lease.id.toString(16)}-${coordinator.nextNumber()}`;
     this.lease = use.lease;
+    this.sinceMs = coordinator.wallMs();
     this.deps = deps;
     this.use = use;
     this.name = scheduleKeys.candidates + id;
@@ -161,6 +164,16 @@ export class Candidate {
   /** The replicas of the other candidates. */
   get rivals(): readonly string[] {
     return this.others.map(([, key]) => readReplica(key));
+  }
+
+  /** Whether another replica with the same times was listed before this one. */
+  get hasElder(): boolean {
+    const { declared, coordinator } = this.deps;
+    return this.others.some(([, key]) => {
+      const { cron, timezone, replica } = fieldsOf(key);
+      const isPeer = cron === declared?.cron && timezone === declared?.timezone && replica !== coordinator.replica;
+      return isPeer && (!this.isListed || key.createRevision < this.createRevision);
+    });
   }
 
   /** Puts or deletes the key. Throws ClientError. */

@@ -1,8 +1,8 @@
 /**
  * Runs the stored schedules of one handler on this replica.
  *
- * An idle schedule costs only an entry with the time at which it is due. From then until its run is recorded it has a runner, as a
- * declared schedule always has. All these runners share the handler's one candidate key.
+ * A schedule costs only an entry while it is idle, waits for its turn or a retry, or runs on another replica. From its turn until its run
+ * is recorded it has a runner, as a declared schedule always has. All these runners share the handler's one candidate key.
  */
 
 import { onAbort } from "../../abort.ts";
@@ -17,6 +17,7 @@ import { unescapeName } from "../key-layout.ts";
 import { FinishedNames, type NameHistory } from "./finished-names.ts";
 import { Listing } from "./listing.ts";
 import type { JobContext } from "./local-run.ts";
+import { RunQueue, type Turn } from "./run-queue.ts";
 import { ScheduleHub } from "./schedule-hub.ts";
 import {
   handlerOptionNames,
@@ -24,12 +25,11 @@ import {
   type ScheduleHandlerOptions,
   type ScheduleSettings,
 } from "./schedule-options.ts";
-import { doneUntil, type ScheduleRules } from "./schedule-rules.ts";
+import { claimableAt, doneUntil, type ScheduleRules } from "./schedule-rules.ts";
 import { ScheduleRunner, type ScheduleSource, sleepMsMax } from "./schedule-runner.ts";
 import {
   isSameTiming,
   mustRetire,
-  nextSlotOf,
   parseState,
   type ScheduleState,
   scheduleKeys,
@@ -50,7 +50,17 @@ export type StoredJobContext<Argument = unknown> = JobContext & {
 export type StoredJob<Argument = unknown> = (context: StoredJobContext<Argument>) => unknown;
 
 /** A stored schedule of this handler. One that is removed and stored again has another create revision. */
-type Entry = { readonly createRevision: number; readonly dueAtMs: number; readonly doneMs: number };
+type Entry = {
+  readonly createRevision: number;
+  /** When it next needs a runner. */
+  dueAtMs: number;
+  doneMs: number;
+  /** Its place in the queue, while it waits there. */
+  turn: Turn | null;
+  /** Since when its last runner had waited for a turn. */
+  waitingSinceMs: number | null;
+  ownFailure: string | null;
+};
 
 /** How long a finished single date can still be read. */
 const keptMs = 60_000;
@@ -68,11 +78,16 @@ export class ScheduleHandler implements AsyncDisposable {
   /** By the prefix of each schedule. */
   private readonly entries = new Map<string, Entry>();
   private readonly runners = new Map<string, ScheduleRunner>();
+  private readonly queue: RunQueue;
+  /** The entries that are due, and may have neither a runner nor a turn. */
+  private readonly due = new Set<string>();
+  /** The entries whose due slot is left to another replica, for as long as the candidates stay the same. */
+  private readonly left = new Set<string>();
   private readonly closing = new AbortController();
   private readonly wakeups: Wakeups;
   private readonly running: Promise<void>;
   private readonly finish: () => void;
-  /** No entry without a runner is due before this time. */
+  /** No further entry becomes due before this time. */
   private wakeAtMs = Number.POSITIVE_INFINITY;
   private stopping: Promise<void> | null = null;
   private hasWarned = false;
@@ -96,6 +111,7 @@ export class ScheduleHandler implements AsyncDisposable {
     this.hub = hub;
     this.subject = `the handler "${name}"`;
     this.job = job;
+    this.queue = new RunQueue(coordinator);
     this.wakeups = new Wakeups(coordinator.clock, signal);
     const wakeAll = (): void => {
       this.wakeups.wake();
@@ -111,6 +127,7 @@ export class ScheduleHandler implements AsyncDisposable {
     const remove = coordinator.shutdown.add("jobs", { subject: this.subject, stop: () => this.drain() });
     const unfollow = hub.follow(hub.root, (changed) => {
       if (changed !== hub.root) this.update(changed);
+      if (changed === prefix) for (const each of [...this.left]) this.update(each);
       if (changed === hub.root || changed === prefix) wakeAll();
     });
     const forget = onAbort(coordinator.caller.lifetime, () => {
@@ -119,6 +136,7 @@ export class ScheduleHandler implements AsyncDisposable {
     });
     onAbort(signal, () => {
       onStop();
+      for (const { turn } of this.entries.values()) this.queue.end(turn);
       this.wakeups.wake();
     });
     this.finish = () => {
@@ -175,7 +193,7 @@ export class ScheduleHandler implements AsyncDisposable {
     }
   }
 
-  /** Lists this replica, or else starts the runners that are due and waits for a change. */
+  /** Lists this replica, or else queues the entries that are due and waits for a change. */
   private async advance(): Promise<void> {
     const { coordinator, hub, listing, wakeups } = this;
     const hasNews = wakeups.since();
@@ -189,17 +207,26 @@ export class ScheduleHandler implements AsyncDisposable {
       return;
     }
     const nowMs = coordinator.wallMs();
-    if (this.wakeAtMs <= nowMs) this.startDue(nowMs);
+    this.queueDue(nowMs);
     await wakeups.until(hasNews, wallSleepMs(coordinator.clock, Math.min(sleepMsMax, this.wakeAtMs - nowMs)));
   }
 
-  private startDue(nowMs: number): void {
-    let wakeAtMs = Number.POSITIVE_INFINITY;
-    for (const [prefix, entry] of this.entries) {
-      if (entry.dueAtMs > nowMs) wakeAtMs = Math.min(wakeAtMs, entry.dueAtMs);
-      else if (!this.runners.has(prefix)) this.start(prefix, entry);
+  private queueDue(nowMs: number): void {
+    const { entries, due, queue } = this;
+    if (this.wakeAtMs <= nowMs) {
+      this.wakeAtMs = Number.POSITIVE_INFINITY;
+      for (const [prefix, { dueAtMs }] of entries)
+        if (dueAtMs > nowMs) this.wakeAtMs = Math.min(this.wakeAtMs, dueAtMs);
+        else due.add(prefix);
     }
-    this.wakeAtMs = wakeAtMs;
+    for (const prefix of due) {
+      const entry = entries.get(prefix);
+      if (entry === undefined || entry.turn !== null || this.runners.has(prefix)) continue;
+      entry.turn = queue.add(entry.dueAtMs, (turn) => this.start(prefix, entry, turn), entry.waitingSinceMs ?? nowMs);
+      entry.waitingSinceMs = null;
+    }
+    due.clear();
+    queue.grant();
   }
 
   /** Follows a change of a schedule's keys. A record that cannot be read belongs to no handler. */
@@ -207,18 +234,51 @@ export class ScheduleHandler implements AsyncDisposable {
     const { entries, coordinator } = this;
     const stored = this.storedOf(prefix);
     const state = stored === undefined ? null : parseState(stored.text());
-    if (stored === undefined || state?.handler !== this.name) return void entries.delete(prefix);
-    const { createRevision } = stored;
     const known = entries.get(prefix);
+    const isOwn = stored !== undefined && state?.handler === this.name;
+    this.left.delete(prefix);
+    if (!isOwn || known?.createRevision !== stored.createRevision) {
+      this.queue.end(known?.turn ?? null);
+      entries.delete(prefix);
+    }
+    if (!isOwn) return;
     if (known === undefined) this.checkTiming(prefix, state);
-    const doneMs = Math.max(
-      known?.createRevision === createRevision ? known.doneMs : 0,
-      doneUntil(state, this.settings),
-    );
-    const dueAtMs = dueAt(state, stored);
-    entries.set(prefix, { createRevision, dueAtMs, doneMs: Math.min(coordinator.wallMs(), doneMs) });
-    if (dueAtMs >= this.wakeAtMs || this.runners.has(prefix)) return;
-    this.wakeAtMs = dueAtMs;
+    const entry = entries.get(prefix) ?? {
+      createRevision: stored.createRevision,
+      dueAtMs: 0,
+      doneMs: 0,
+      turn: null,
+      waitingSinceMs: null,
+      ownFailure: null,
+    };
+    entries.set(prefix, entry);
+    entry.doneMs = Math.min(coordinator.wallMs(), Math.max(entry.doneMs, doneUntil(state, this.settings)));
+    const dueAtMs = this.dueAt(prefix, state, stored);
+    if (dueAtMs !== entry.dueAtMs) {
+      this.queue.end(entry.turn);
+      [entry.dueAtMs, entry.turn, entry.waitingSinceMs] = [dueAtMs, null, null];
+    }
+    this.wakeFor(prefix);
+  }
+
+  /** A run needs no runner here while another candidate has its claim. */
+  private dueAt(prefix: string, state: ScheduleState, stored: KeyValue): number {
+    const hasEnded = state.active.some((run) => {
+      const claim = this.hub.keysOf(prefix).get(scheduleKeys.claim(run));
+      return run.lease !== null && (claim === undefined || claim.text() === this.listing.candidate?.value);
+    });
+    if (hasEnded || mustRetire(state, stored.lease)) return 0;
+    return claimableAt(state, this.settings, this.coordinator.wallMs());
+  }
+
+  /** Has the loop queue an entry when it is due. */
+  private wakeFor(prefix: string): void {
+    const dueAtMs = this.entries.get(prefix)?.dueAtMs ?? Number.POSITIVE_INFINITY;
+    this.due.delete(prefix);
+    if (this.runners.has(prefix)) return;
+    if (dueAtMs <= this.coordinator.wallMs()) this.due.add(prefix);
+    else if (dueAtMs < this.wakeAtMs) this.wakeAtMs = dueAtMs;
+    else return;
     this.wakeups.wake();
   }
 
@@ -237,24 +297,28 @@ export class ScheduleHandler implements AsyncDisposable {
     return unescapeName(prefix.slice(this.hub.root.length, -1));
   }
 
-  private start(prefix: string, { createRevision, doneMs }: Entry): void {
-    const { coordinator, hub, listing, settings, runners } = this;
+  private start(prefix: string, entry: Entry, turn: Turn): void {
+    const { coordinator, hub, listing, settings, runners, queue } = this;
+    const { doneMs, ownFailure } = entry;
+    entry.turn = null;
     const name = this.nameOf(prefix);
     const runner = new ScheduleRunner({
       ...{ coordinator, hub, listing, settings, name, prefix, owner: this, subject: `schedule "${name}"` },
-      source: this.sourceOf(name, prefix, createRevision),
-      ...{ handler: this.name, shift: hashOf(name), doneMs },
+      source: this.sourceOf(name, prefix, entry),
+      ...{ handler: this.name, shift: hashOf(name), doneMs, ownFailure, queue, turn },
       job: (context, { argument = null }) =>
         this.job({ ...context, name, argument: structuredClone(argument) }),
     });
     runners.set(prefix, runner);
     onAbort(runner.closed, () => {
       runners.delete(prefix);
-      this.update(prefix);
+      entry.ownFailure = runner.ownFailure;
+      this.wakeFor(prefix);
     });
   }
 
-  private sourceOf(name: string, prefix: string, createRevision: number): ScheduleSource {
+  private sourceOf(name: string, prefix: string, entry: Entry): ScheduleSource {
+    const { createRevision } = entry;
     let rules: ScheduleRules | null = null;
     const state = parseState(this.storedOf(prefix)?.text() ?? "");
     const source = {
@@ -273,7 +337,15 @@ export class ScheduleHandler implements AsyncDisposable {
       },
       sinceMs: () => 0,
       keptMs: () => keptMs,
-      isOver: () => (this.entries.get(prefix)?.dueAtMs ?? 0) > this.coordinator.wallMs(),
+      isOver: () => entry.dueAtMs > this.coordinator.wallMs(),
+      takeOver: (wakeAtMs, turn) => {
+        if (turn !== null) entry.waitingSinceMs = turn.sinceMs;
+        else {
+          entry.dueAtMs = wakeAtMs ?? Number.POSITIVE_INFINITY;
+          this.left.add(prefix);
+        }
+        return true;
+      },
       mayClaim: () => true,
       updateListing: () => null,
     } satisfies ScheduleSource;
@@ -283,13 +355,6 @@ export class ScheduleHandler implements AsyncDisposable {
   private storedOf(prefix: string): KeyValue | undefined {
     return this.hub.keysOf(prefix).get(scheduleKeys.state);
   }
-}
-
-/** When a schedule next needs a runner. Every replica follows a run, because it may be lost. */
-function dueAt(state: ScheduleState, stored: KeyValue): number {
-  const { active, request, isPaused } = state;
-  if (active.length > 0 || request?.isClaimed === false || mustRetire(state, stored.lease)) return 0;
-  return isPaused === true ? Number.POSITIVE_INFINITY : (nextSlotOf(state) ?? Number.POSITIVE_INFINITY);
 }
 
 /** The same on all replicas, so that they agree on who tries first. */

@@ -41,7 +41,7 @@ export type ScheduleOptions = {
   readonly overlap?: "skip" | "wait" | "allow";
   /**
    * How late a slot may start with `missed: "skip"`, and how far in the past a single date may be when it is first declared.
-   * Default: 60,000.
+   * The time that a slot waits because the replica has too many runs does not count. Default: 60,000.
    */
   readonly graceMs?: number;
   /** How many attempts a slot gets with `at-least-once`. Default: 10. */
@@ -75,6 +75,8 @@ export type ScheduleSettings = {
   /** The rules for a timing. Throws ClientError `invalid`. */
   readonly rulesOf: (timing: Timing) => ScheduleRules;
   readonly delivery: ScheduleRules["delivery"];
+  /** That of a recurring schedule. */
+  readonly overlap: ScheduleRules["overlap"];
   readonly keepResult: boolean;
   readonly ttlSeconds: number;
   readonly timeoutMs: number | undefined;
@@ -134,6 +136,7 @@ export function readSettings(coordinator: Coordinator, options: ScheduleHandlerO
   return {
     rulesOf,
     delivery,
+    overlap: recurring.overlap,
     keepResult: Boolean(options.keepResult),
     ttlSeconds: coordinator.ttlSeconds(options.ttlSeconds),
     timeoutMs: options.timeoutMs === undefined ? undefined : checkInteger("timeoutMs", options.timeoutMs, 1),

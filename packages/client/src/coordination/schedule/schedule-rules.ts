@@ -59,6 +59,10 @@ export type ReplicaView = {
   /** Whether the record has had this replica's expression. Until then the replica writes it. */
   readonly isRegistered: boolean;
   readonly mayClaim: boolean;
+  /** How long the due run has waited for room on this replica. That time makes no slot late. */
+  readonly waitedMs?: number;
+  /** Whether a late slot is left to an older replica, on which it may be waiting for room. */
+  readonly leavesLate?: () => boolean;
   /** The lease for a claim. */
   readonly lease: string;
   readonly outcomeOf: (run: ActiveRun) => RunOutcome | null;
@@ -138,7 +142,7 @@ export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, vie
   let claimed: ActiveRun | null = null;
   if (view.mayClaim) ({ state, claimed } = claim(state, rules, view));
   if (known === stored && state === adopted && (isOwn || view.isRegistered))
-    return { state: stored, ended, claimed, wakeAtMs: view.mayClaim ? wakeTime(state, rules) : null };
+    return { state: stored, ended, claimed, wakeAtMs: view.mayClaim ? wakeTime(state, rules, view.nowMs) : null };
   // A slot that both timings name, and that this step has claimed or skipped, is done.
   const passedMs = state.cursor > before.cursor ? state.cursor - 1 : state.cursor;
   const replaced = isSameTiming(known, rules) ? { ...known, next: null } : known;
@@ -448,7 +452,7 @@ function claimSlot(
   start: Start,
 ): Pick<Step, "state" | "claimed"> {
   const { missed, graceMs, slots } = track.rules;
-  const { nowMs } = view;
+  const nowMs = view.nowMs - (view.waitedMs ?? 0);
   const untilMs = Math.min(nowMs, track.until);
   const first = slots.next(track.cursor) ?? untilMs;
   const slot = missed === "all" ? first : (slots.last(track.cursor, untilMs) ?? first);
@@ -460,11 +464,14 @@ function claimSlot(
   };
   // A pause only postpones a single date, because no later slot would make up for it.
   const isPostponed = missed === "all" || (track.backlog === null && dateOf(track.rules) !== null);
-  if ((slot <= resumedAt && !isPostponed) || (missed === "skip" && nowMs - slot > graceMs))
-    return { state: skipUntil(slot), claimed: null };
+  if (slot <= resumedAt && !isPostponed) return { state: skipUntil(slot), claimed: null };
+  const skipLate = (reason: string): Pick<Step, "state" | "claimed"> => ({
+    state: view.leavesLate?.() === true ? state : skipUntil(slot, reason),
+    claimed: null,
+  });
+  if (missed === "skip" && nowMs - slot > graceMs) return skipLate(missedReason);
   const isUnsure = view.hidesRestores === true && track.rules.needsRestoreRecord === true;
-  if (isUnsure && nowMs - readySince(state, track, slot) > graceMs)
-    return { state: skipUntil(slot, hiddenRestoreReason), claimed: null };
+  if (isUnsure && nowMs - readySince(state, track, slot) > graceMs) return skipLate(hiddenRestoreReason);
   const claimed = start(slot, 1, track.argument);
   const skipped = slot === first ? state : skipUntil(slot - 1);
   const [rest = track] = tracksOf(skipped, track.rules);
@@ -527,7 +534,7 @@ function withSkipped(
   return withPastRun(state, { slot: first, attempt: 0, replica, ...times, status: "skipped", detail });
 }
 
-function isBlocked({ active }: ScheduleState, { overlap }: ScheduleRules): boolean {
+function isBlocked({ active }: ScheduleState, { overlap }: Pick<ScheduleRules, "overlap">): boolean {
   return active.length >= (overlap === "allow" ? activeMax : 1);
 }
 
@@ -545,8 +552,22 @@ function retriesOf({ active, isPaused, request }: ScheduleState): readonly Activ
   return isPaused === true && request?.isClaimed !== false ? active.filter(isRequested) : active;
 }
 
-function wakeTime(state: ScheduleState, rules: ScheduleRules): number | null {
-  const times = [...retriesOf(state).map(({ retryAt }) => retryAt), firstSlot(state, rules)];
+/** Since or from when a record has a run to claim; infinite if a change must come first. It calculates no slot. */
+export function claimableAt(state: ScheduleState, rules: Pick<ScheduleRules, "overlap">, nowMs: number): number {
+  const { request, isPaused } = state;
+  const times = retriesOf(state).map(({ retryAt }) => retryAt);
+  if (!isBlocked(state, rules)) {
+    if (request?.isClaimed === false) times.push(Math.min(request.slot, nowMs));
+    if (isPaused !== true) times.push(nextSlotOf(state));
+  }
+  return Math.min(...times.filter((time) => time !== null));
+}
+
+function wakeTime(state: ScheduleState, rules: ScheduleRules, nowMs: number): number | null {
+  const first = firstSlot(state, rules);
+  // A slot that is due and was neither claimed nor skipped is left to another replica.
+  const slot = first !== null && first <= nowMs ? rules.slots.next(nowMs) : first;
+  const times = [...retriesOf(state).map(({ retryAt }) => retryAt), slot];
   const due = times.filter((time) => time !== null);
   return due.length === 0 ? null : Math.min(...due);
 }

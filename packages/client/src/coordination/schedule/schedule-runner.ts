@@ -23,9 +23,11 @@ import { Claims } from "./claims.ts";
 import { FinishedNames, type NameHistory } from "./finished-names.ts";
 import { type Candidate, type Listing, lastWriteMs } from "./listing.ts";
 import { type JobContext, LocalRun, type RunDeps } from "./local-run.ts";
+import type { RunQueue, Turn } from "./run-queue.ts";
 import type { ScheduleHub } from "./schedule-hub.ts";
 import type { ScheduleSettings } from "./schedule-options.ts";
 import {
+  claimableAt,
   doneUntil,
   failedReplicas,
   hasTimingOf,
@@ -33,6 +35,7 @@ import {
   mayHaveRun,
   nextStep,
   passedOver,
+  type ReplicaView,
   type ScheduleRules,
   type Step,
 } from "./schedule-rules.ts";
@@ -68,6 +71,11 @@ export type ScheduleSource = {
   keptMs(state: ScheduleState, rules: ScheduleRules): number;
   /** Whether a runner without a run can stop, because no step is due or will be. */
   isOver(state: ScheduleState | null, rules: ScheduleRules): boolean;
+  /**
+   * Called when a runner without a run has nothing to write before `wakeAtMs`, or before its waiting `turn` is granted. Returns whether it
+   * can stop, because the source waits in its place.
+   */
+  takeOver(wakeAtMs: number | null, turn: Turn | null): boolean;
   /** Whether this runner may start runs. */
   mayClaim(): boolean;
   /** Called between steps. Returns the change of the candidate key for which the runner waits, if any. Throws ClientError. */
@@ -81,6 +89,11 @@ export type RunnerDeps = {
   readonly source: ScheduleSource;
   /** The owner puts and withdraws the candidate key. */
   readonly listing: Listing;
+  readonly queue: RunQueue;
+  /** A granted turn, which the runner ends. */
+  readonly turn: Turn | null;
+  /** The first value of `ownFailure`. */
+  readonly ownFailure: string | null;
   /** Rotates the order of the candidates. */
   readonly shift: number;
   /** The first value of `doneUntilMs`. */
@@ -109,11 +122,15 @@ export class ScheduleRunner {
   readonly closed: AbortSignal;
   /** Resolves when the claims may be withdrawn. The runner also stops by itself, when its schedule is over. */
   readonly stopped: Promise<void>;
+  /** The ID of this replica's latest attempt, if that has failed. */
+  ownFailure: string | null;
   private readonly deps: RunnerDeps & RunDeps;
   private readonly hub: ScheduleHub;
   private readonly closing = new AbortController();
   /** Attempts on this replica by ID, until they have ended here and in the record. */
   private readonly runs = new Map<string, LocalRun>();
+  /** Their turns. */
+  private readonly turns = new Map<string, Turn | null>();
   private readonly running: Promise<void>;
   private readonly noteStopped: () => void;
   private readonly wakeups: Wakeups;
@@ -123,8 +140,8 @@ export class ScheduleRunner {
     readonly state: ScheduleState;
     readonly failed: readonly string[];
   } | null = null;
-  /** The ID of this runner's latest attempt, if that has failed. */
-  private ownFailure: string | null = null;
+  /** The turn for the next claim. */
+  private turn: Turn | null;
   /** The ID of the latest attempt that this runner has claimed, and then passed over. */
   private unstarted: string | null = null;
   /** The entries that this runner's last write adds to the history, until it is known to be applied. */
@@ -146,6 +163,8 @@ export class ScheduleRunner {
     this.deps = { ...deps, closed: this.closed, report };
     this.hub = deps.hub;
     this.doneMs = deps.doneMs;
+    this.turn = deps.turn;
+    this.ownFailure = deps.ownFailure;
     this.wakeups = new Wakeups(coordinator.clock, this.closed);
     ({ promise: this.stopped, resolve: this.noteStopped } = Promise.withResolvers<void>());
     const unfollow = this.hub.follow(prefix, () => this.wake());
@@ -153,6 +172,8 @@ export class ScheduleRunner {
     onAbort(this.closed, () => {
       forget();
       unfollow();
+      this.endTurn();
+      for (const turn of this.turns.values()) deps.queue.end(turn);
       this.wake();
     });
     this.running = this.run();
@@ -247,6 +268,8 @@ export class ScheduleRunner {
           !this.hub.isLoaded(this.deps.prefix)
         )
           this.reportOnce(error.code, error);
+        // A record that cannot be read must not hold up the others.
+        if (error.code === "invalid" && this.claims?.hasUnseen !== true) this.endTurn();
         if (this.isDrained) return;
         const { stopping } = this;
         await this.until(() => this.stopping !== stopping, backOffMs(++failures, coordinator.random));
@@ -307,6 +330,7 @@ export class ScheduleRunner {
     if (!this.isBusy && source.isOver(state, rules)) return this.end();
     const nowMs = coordinator.wallMs();
     const step = this.plan(state, rules, nowMs);
+    if (step.state === state && !this.isBusy && source.takeOver(step.wakeAtMs, this.turn)) return this.end();
     const waitMs = this.waitBefore(step, state, rules);
     // The record of a date expires, so a late write that creates it could run the date again. The candidate key guards it.
     const needsListing = step.claimed !== null || (state === null && dateOf(rules) !== null);
@@ -348,7 +372,7 @@ export class ScheduleRunner {
     const isFree = rules.overlap === "allow" || [...runs.values()].every(({ outcome }) => outcome !== null);
     // The write that records a failure leaves the next slot to the others.
     const yields = [...runs.values()].some(({ outcome }) => outcome?.status === "failed") && rivals > 0;
-    const step = nextStep(state, rules, {
+    const planned = this.planWithTurn(state, rules, {
       replica: this.deps.coordinator.replica,
       nowMs,
       sinceMs: source.sinceMs(rules, state === null),
@@ -359,6 +383,8 @@ export class ScheduleRunner {
       hidesRestores: this.deps.coordinator.hidesRestores,
       isRegistered: this.isRegistered,
       mayClaim: isFree && !yields && this.stopping === null && source.mayClaim(),
+      waitedMs: this.waitedMs(nowMs),
+      leavesLate: () => claims?.candidate.hasElder === true,
       lease: claims?.candidate.lease.id.toString(16) ?? "",
       outcomeOf: (run) =>
         this.localOf(run)?.outcome ?? (runId(run) === this.unstarted ? passedOver(nowMs) : null),
@@ -368,7 +394,38 @@ export class ScheduleRunner {
     // A cancellation can finish a single date, whose record then still needs its lease.
     const mustExpire =
       state !== null && mustRetire(state, this.stored?.lease ?? 0n) && hasTimingOf(state, rules);
-    return mustExpire && step.state === state ? { ...step, state: { ...state } } : step;
+    const step = mustExpire && planned.state === state ? { ...planned, state: { ...state } } : planned;
+    // A granted turn also covers the writes that claim nothing, which bounds the number of a handler's runners.
+    if (step.state === state && this.turn?.grantedMs !== null && claims?.hasUnseen !== true) this.endTurn();
+    return step;
+  }
+
+  /** The next step, which claims a run only if this runner's turn is granted. */
+  private planWithTurn(state: ScheduleState | null, rules: ScheduleRules, view: ReplicaView): Step {
+    const { queue } = this.deps;
+    const step = nextStep(state, rules, view);
+    if (step.claimed === null) {
+      if (this.turn?.grantedMs === null) this.endTurn();
+      return step;
+    }
+    const dueAtMs = Math.min(view.nowMs, state === null ? step.claimed.slot : claimableAt(state, rules, view.nowMs));
+    this.turn ??= queue.add(dueAtMs, () => this.wake(), view.nowMs);
+    // Nothing reports that the memory budget has room again.
+    if (this.turn.grantedMs === null) queue.grant();
+    return this.turn.grantedMs === null ? nextStep(state, rules, { ...view, mayClaim: false }) : step;
+  }
+
+  /** Only the time under the present lease counts. Before it, the store may have been restored without a record of that. */
+  private waitedMs(nowMs: number): number {
+    const { turn, claims } = this;
+    if (turn === null || claims === null) return 0;
+    return Math.max(0, (turn.grantedMs ?? nowMs) - Math.max(turn.sinceMs, claims.candidate.sinceMs));
+  }
+
+  private endTurn(): void {
+    const { turn } = this;
+    this.turn = null;
+    this.deps.queue.end(turn);
   }
 
   /** How long this replica leaves a step to the candidates before it; infinite if there is nothing to write. */
@@ -480,7 +537,10 @@ export class ScheduleRunner {
         local.abort(new ClientError("canceled", `a run of ${deps.subject} was canceled`));
       if (local.outcome === null && (!isActive || this.claimOf(local.run) === undefined))
         local.abort(lostError(`a run of ${deps.subject}`, new Error("its claim was removed")));
-      if (!isActive && local.outcome !== null) runs.delete(id);
+      if (isActive || local.outcome === null) continue;
+      runs.delete(id);
+      deps.queue.end(this.turns.get(id) ?? null);
+      this.turns.delete(id);
     }
     for (const run of claims?.takeGranted(active) ?? []) {
       if (runs.has(runId(run)) || run.isCanceled === true || claims === null || state === null) continue;
@@ -492,6 +552,8 @@ export class ScheduleRunner {
       const key = deps.prefix + scheduleKeys.claim(run);
       const fencingToken = this.claimOf(run)?.createRevision ?? 0;
       const startedAt = deps.coordinator.wallMs();
+      this.turns.set(runId(run), this.turn);
+      this.turn = null;
       const local = new LocalRun(deps, run, {
         key,
         fencingToken,

@@ -3,7 +3,7 @@
  */
 
 import { type Client, ClientError, type ClientErrorCode, type Hold, type MultiPermit } from "@quorate/client";
-import { observe } from "@quorate/client/embedded";
+import { limitRuns, observe } from "@quorate/client/embedded";
 import { type Clock, pause } from "@quorate/foundation";
 import { type Application, type Infrastructure, infrastructureOf } from "@quorate/testkit/testbed";
 import type { Outcome, Round } from "../../run/round.ts";
@@ -105,6 +105,8 @@ export class Replica {
       dial: this.connections.dial,
       coordination: { prefix: round.prefix, replica: name, ttlSeconds: this.ttlMs / 1000 },
     });
+    // A third of the replicas are full with one run.
+    if (this.ttlMs === 3000) limitRuns(this.client, 1);
     const ignore = (): void => undefined;
     observe(this.client, {
       onUnhandled: ignore,
