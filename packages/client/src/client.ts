@@ -322,6 +322,7 @@ export class Client implements AsyncDisposable {
    * Runs a job on one replica at each slot. The slots come from a cron expression, an interval such as `{ everyMs: 90_000 }`, or a
    * single `Date`; `"@manual"` has none. The job is a function that receives a `JobContext`. The call returns at once, and the replica
    * keeps trying while there is no quorum. To steer a schedule without running it, or to create one at run time, use {@link schedules}.
+   * @throws {ClientError} `busy` if the client's memory budget is full, or `invalid` or `closed`.
    */
   schedule(name: string, when: ScheduleTime, job: Job, options: ScheduleOptions = {}): Schedule {
     return new Schedule(this.coordinator, name, when, job, options);

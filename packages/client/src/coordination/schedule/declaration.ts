@@ -42,6 +42,9 @@ export type DeclarationDeps = {
   readonly owner: WorkOwner;
 };
 
+/** The heap that a declaration takes with its runner and its candidate. The hub charges its keys. */
+const declarationBytes = 14_000;
+
 /** See the top of this file. */
 export class Declaration implements ScheduleSource {
   readonly runner: ScheduleRunner;
@@ -86,6 +89,12 @@ export class Declaration implements ScheduleSource {
       onLost: () => this.runner.wake(),
     });
     const remove = coordinator.shutdown.add("jobs", { subject, stop: () => this.stop() });
+    try {
+      coordinator.budget.take(declarationBytes, subject);
+    } catch (error) {
+      remove();
+      throw error;
+    }
     this.listing = listing;
     this.runner = new ScheduleRunner({
       ...{ coordinator, hub, source: this, listing, owner, name, subject, prefix, settings },
@@ -105,6 +114,7 @@ export class Declaration implements ScheduleSource {
       const others = declarations.get(name)?.filter((other) => other !== this) ?? [];
       if (others.length > 0) declarations.set(name, others);
       else declarations.delete(name);
+      coordinator.budget.add(-declarationBytes);
       this.noteHealth(false);
     });
   }

@@ -14,6 +14,8 @@ const probeEveryMs = 5_000;
 const stepsPerSlice = 32;
 /** This many other steps are taken even if urgent ones fill the slice, which may go on for ever. */
 const waitingStepsMin = 4;
+/** The heap that a loaded key takes besides its text: here, in the mirror, and as a handler's entry. */
+const keyBytes = 1_200;
 const noKeys: ReadonlyMap<string, KeyValue> = new Map();
 const decoder = new TextDecoder();
 
@@ -106,12 +108,12 @@ export class ScheduleHub {
       this.listeners.delete(prefix);
       if (this.isRootDenied) {
         this.close(prefix);
-        this.keys.delete(prefix);
+        this.unload(prefix);
       }
       if (this.listeners.size > 0) return;
       this.cancelDateWatch();
       this.close(this.root);
-      this.keys.clear();
+      for (const each of this.keys.keys()) this.unload(each);
     };
   }
 
@@ -183,13 +185,21 @@ export class ScheduleHub {
       const text = decoder.decode(key);
       const prefix = text.slice(0, text.indexOf("/", this.root.length) + 1);
       const keys = this.keys.get(prefix) ?? new Map<string, KeyValue>();
-      if (keyValue === null) keys.delete(text.slice(prefix.length));
-      else keys.set(text.slice(prefix.length), keyValue);
+      const name = text.slice(prefix.length);
+      // What the store has cannot be rejected. It leaves less room for new schedules and for runs.
+      this.coordinator.budget.add(bytesOf(keyValue) - bytesOf(keys.get(name)));
+      if (keyValue === null) keys.delete(name);
+      else keys.set(name, keyValue);
       if (keys.size === 0) this.keys.delete(prefix);
       else this.keys.set(prefix, keys);
       this.notify(prefix);
       for (const listener of this.listeners.get(this.root) ?? []) listener(prefix);
     }
+  }
+
+  private unload(prefix: string): void {
+    for (const keyValue of this.keysOf(prefix).values()) this.coordinator.budget.add(-bytesOf(keyValue));
+    this.keys.delete(prefix);
   }
 
   private notifyAll(): void {
@@ -199,4 +209,8 @@ export class ScheduleHub {
   private notify(prefix: string): void {
     for (const listener of this.listeners.get(prefix) ?? []) listener(prefix);
   }
+}
+
+function bytesOf(keyValue: KeyValue | null | undefined): number {
+  return keyValue ? keyBytes + 3 * keyValue.key.length + keyValue.value.length : 0;
 }

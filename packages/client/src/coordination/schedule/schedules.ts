@@ -22,7 +22,7 @@ import { readTiming, type ScheduleHandlerOptions, slotsOf } from "./schedule-opt
 import { putOf } from "./schedule-record.ts";
 import { dateOf, type ScheduleState, scheduleKeys } from "./schedule-state.ts";
 import { candidatesOf, infoOf, readRecord, type ScheduleInfo } from "./schedule-status.ts";
-import { StoredLimit } from "./stored-limit.ts";
+import { type Admission, StoredLimit } from "./stored-limit.ts";
 import { hasStart, type ScheduleTime } from "./timing.ts";
 
 /** Options of `schedules.set`. */
@@ -35,6 +35,8 @@ export type StoredScheduleOptions = {
   readonly timezone?: string;
 };
 
+/** The heap that a call of `set` takes until it ends, which is more than its schedule takes afterwards. */
+const setBytes = 20_000;
 const decoder = new TextDecoder();
 
 /**
@@ -89,10 +91,20 @@ export class Schedules {
    * Stores a schedule that a handler runs until it is removed, or changes the times and the argument of the one with this name. It
    * needs no declaration after a restart. A new schedule whose date is past runs at once. Setting a date that has run does
    * nothing, even after its removal. A cluster can have 20,000 stored schedules.
-   * @throws {ClientError} `busy` at the limit; `already-exists` if the name is declared or has another handler; `too-large`, `invalid`,
+   * @throws {ClientError} `busy` at the limit, or if the client's memory budget is full; `already-exists` if the name is declared or has another handler; `too-large`, `invalid`,
    * `no-quorum` or `closed`; `failed-precondition` for a change to a past date, or a date that may have run under this name.
    */
   async set(name: string, when: ScheduleTime, options: StoredScheduleOptions): Promise<void> {
+    const { budget } = this.coordinator;
+    budget.take(setBytes, "a stored schedule");
+    try {
+      await this.store(name, when, options);
+    } finally {
+      budget.add(-setBytes);
+    }
+  }
+
+  private async store(name: string, when: ScheduleTime, options: StoredScheduleOptions): Promise<void> {
     const { coordinator } = this;
     const prefix = `${coordinator.keyOf("stored-schedule", checkText("the name of a schedule", name, 200))}/`;
     const handler = checkText("the option handler of schedules.set", options?.handler, 200);
@@ -137,8 +149,9 @@ export class Schedules {
         argument,
       };
       const own = { ...found, prefix, keys: new Map() };
-      const conditions = [compare.missing(found.prefix + scheduleKeys.state)];
-      const create = () => record.swap(own, [putOf(own, state)], { conditions });
+      const isUndeclared = compare.missing(found.prefix + scheduleKeys.state);
+      const create = ({ hasRoom, count }: Admission) =>
+        record.swap(own, [putOf(own, state), count], { conditions: [isUndeclared, hasRoom] });
       return (await this.limit.admit(subject, found.revision, create)) === null ? null : { result: null };
     });
   }

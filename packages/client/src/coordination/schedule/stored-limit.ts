@@ -2,15 +2,25 @@
  * The limit on the number of stored schedules, each of which every replica with a handler keeps in memory.
  *
  * A count scans all their keys, so it is not made for each new schedule. Every new schedule takes a revision, so the last count plus
- * the revisions since then is an upper bound. Writes that other clients have in flight can exceed the limit.
+ * the revisions since then is an upper bound.
+ *
+ * That leaves out the writes that other clients have in flight. So each new schedule also writes one empty key, whose version thus counts
+ * them, and the store compares that version with the room that was left at the count. Release 0.6.0 neither writes nor reads the key.
  */
 
+import type { Compare } from "@quorate/etcd-api";
 import type { Caller } from "../../calls/caller.ts";
 import { ClientError } from "../../client-error.ts";
 import { range } from "../../keys/kv.ts";
+import { type Operation, op } from "../../keys/operation.ts";
+import { compare } from "../../keys/txn.ts";
 import { explain } from "../errors.ts";
-import { scheduleKeys } from "./schedule-state.ts";
+import { finishedFolder, scheduleKeys } from "./schedule-state.ts";
 
+/** What the write of a new schedule must include. */
+export type Admission = { readonly hasRoom: Compare; readonly count: Operation<unknown> };
+
+const uncounted = { count: Number.POSITIVE_INFINITY, revision: 0, version: 0 };
 const storedMax = 20_000;
 const decoder = new TextDecoder();
 
@@ -18,13 +28,18 @@ const decoder = new TextDecoder();
 export class StoredLimit {
   private readonly caller: Caller;
   private readonly writes = new Set<Promise<unknown>>();
-  private counted = { count: storedMax, revision: 0 };
+  private readonly prefix: string;
+  /** No escaped name has a slash. The replicas do not mirror this folder, and users of `set` have access to it. */
+  private readonly key: string;
+  private counted = uncounted;
   /** The highest revision that this client has seen since the count. */
   private revision = 0;
   private counting: Promise<number> | null = null;
 
   constructor(caller: Caller) {
     this.caller = caller;
+    this.prefix = `${caller.settings.coordination.prefix}stored-schedule/`;
+    this.key = `${caller.settings.coordination.prefix}${finishedFolder}/created`;
   }
 
   /**
@@ -34,7 +49,7 @@ export class StoredLimit {
   async admit(
     subject: string,
     revision: number,
-    create: () => Promise<number | null>,
+    create: (admission: Admission) => Promise<number | null>,
   ): Promise<number | null> {
     this.revision = Math.max(this.revision, revision);
     while (this.counting !== null || this.bound >= storedMax) {
@@ -48,7 +63,10 @@ export class StoredLimit {
           },
         );
     }
-    const write = create().then((written) => {
+    const { key, counted } = this;
+    const hasRoom = compare.version(key).lessThan(counted.version + storedMax - counted.count);
+    const write = create({ hasRoom, count: op.put(key, "") }).then((written) => {
+      if (written === null) this.counted = uncounted;
       this.revision = Math.max(this.revision, written ?? 0);
       return written;
     });
@@ -62,9 +80,10 @@ export class StoredLimit {
 
   private async count(): Promise<number> {
     await Promise.allSettled(this.writes);
-    const { caller } = this;
-    const prefix = `${caller.settings.coordination.prefix}stored-schedule/`;
+    const { caller, prefix, key } = this;
     try {
+      // Before the count, so that a schedule that is created in between counts twice rather than not at all.
+      const version = (await range(caller, { key }, {})).keyValues[0]?.version ?? 0;
       let { count, revision } = await range(caller, { prefix }, { countOnly: true });
       // Claims and candidates have keys too.
       if (count >= storedMax) {
@@ -74,7 +93,7 @@ export class StoredLimit {
         ).length;
         revision = all.revision;
       }
-      this.counted = { count, revision };
+      this.counted = { count, revision, version };
       this.revision = revision;
       return count;
     } catch (error) {
