@@ -79,14 +79,12 @@ function nextOf({ everyMs, startMs }: Interval, afterMs: number): number {
 function prepareCron(text: string, zone: string, nowMs: number): () => Calculation {
   const remedy =
     'write minute, hour, day, month and weekday, as in "0 2 * * *", with optional seconds in front';
-  let parts: readonly (CronPart & { readonly local: Cron })[];
+  let parts: readonly CronPart[];
   try {
     // The library would take a text with a colon for a date.
     if (text.includes(":")) throw new Error("it has a colon; for a single run, pass a Date");
-    parts = translateCron(text).map((part) => ({
-      ...part,
-      local: new Cron(part.expression, { utcOffset: 0, ...syntax }),
-    }));
+    parts = translateCron(text);
+    for (const { expression } of parts) cronOf(expression, "UTC");
   } catch (cause) {
     throw new ClientError("invalid", `"${text}" is not a cron expression: ${(cause as Error).message}`, {
       remedy,
@@ -95,12 +93,11 @@ function prepareCron(text: string, zone: string, nowMs: number): () => Calculati
   }
   const inZone = (timezone: string): Calculation => {
     const calculations = parts.map((part) => {
-      const { expression, local } = part;
-      const cron = timezone === "UTC" ? local : new Cron(expression, { timezone, ...syntax });
+      const { expression } = part;
       const canBeSkipped = timezone !== "UTC" && new CronPattern(expression, undefined, syntax).isFixedTime;
-      const skipped = canBeSkipped ? new SkippedTimes(local, timezone) : null;
+      const skipped = canBeSkipped ? new SkippedTimes(expression, timezone) : null;
       const calculate: Calculation = (afterMs) =>
-        skipped?.next(afterMs) ?? cron.nextRun(new Date(afterMs))?.getTime() ?? null;
+        skipped?.next(afterMs) ?? cronOf(expression, timezone).nextRun(new Date(afterMs))?.getTime() ?? null;
       return part.daysBeforeLast === undefined
         ? calculate
         : onDaysBeforeLast(calculate, part.daysBeforeLast, timezone);
@@ -115,6 +112,19 @@ function prepareCron(text: string, zone: string, nowMs: number): () => Calculati
   if (inUtc(nowMs) === null && inUtc(0) === null)
     throw new ClientError("invalid", `the cron expression "${text}" matches no date`, { remedy });
   return () => inZone(zone);
+}
+
+const crons = new Map<string, Cron>();
+const cronsMax = 32;
+
+/** The library's object takes 80 kB, for a table of 10,000 years, so only the latest ones are kept. Throws if the expression is invalid. */
+function cronOf(expression: string, timezone: string): Cron {
+  const id = `${timezone} ${expression}`;
+  const zone = timezone === "UTC" ? { utcOffset: 0 } : { timezone };
+  const cron = crons.get(id) ?? new Cron(expression, { ...zone, ...syntax });
+  crons.set(id, cron);
+  if (crons.size > cronsMax) crons.delete(crons.keys().next().value ?? "");
+  return cron;
 }
 
 /** Keeps the slots on the days that are one of `counts` days before the last of their month. */
@@ -148,18 +158,19 @@ function offsetFormat(timeZone: string): Intl.DateTimeFormat {
 
 /** Finds slots that a change to daylight saving time skips. The library loses those in the last hour of a day. */
 class SkippedTimes {
-  /** Counts in local time as if it were UTC. */
-  private readonly local: Cron;
+  private readonly expression: string;
   private readonly format: Intl.DateTimeFormat;
 
-  constructor(local: Cron, timeZone: string) {
-    this.local = local;
+  constructor(expression: string, timeZone: string) {
+    this.expression = expression;
     this.format = offsetFormat(timeZone);
   }
 
   /** The moment of the change if it skips the first slot after `afterMs`; otherwise null. */
   next(afterMs: number): number | null {
-    const localMs = this.local.nextRun(new Date(afterMs + this.offsetMs(afterMs)))?.getTime();
+    // It counts in local time as if it were UTC.
+    const local = cronOf(this.expression, "UTC");
+    const localMs = local.nextRun(new Date(afterMs + this.offsetMs(afterMs)))?.getTime();
     if (localMs === undefined) return null;
     const [before, after] = [this.offsetMs(localMs - dayMs), this.offsetMs(localMs + dayMs)];
     let [low, high] = [localMs - after, localMs - before];
