@@ -296,7 +296,7 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
   });
 
   test("the 20,001st stored schedule is rejected, but changes and removals work", async (context) => {
-    const { admin } = await setUp(context);
+    const { open, admin } = await setUp(context);
     const set = (name: string) => admin.schedules.set(name, yearly, { handler: "many" });
     await set("first");
     const { value } = (await admin.get("/quorate/stored-schedule/first/state")) ?? assert.fail();
@@ -311,8 +311,11 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
         .do(...names.slice(at, at + 100).map((key) => op.put(key, value)))
         .commit();
     const setLater = (name: string) => filling.schedules.set(name, yearly, { handler: "many" });
+    const writers = [filling, await open(), await open()];
     const results = await Promise.allSettled(
-      Array.from({ length: 12 }, (_, index) => setLater(`last-${index}`)),
+      writers.flatMap(({ schedules }, writer) =>
+        Array.from({ length: 7 }, (_, index) => schedules.set(`last-${writer}-${index}`, yearly, { handler: "many" })),
+      ),
     );
     assert.equal(results.filter(({ status }) => status === "fulfilled").length, 5);
     await assert.rejects(setLater("beyond"), { code: "busy", message: /20000 stored schedules.*job queue/ });

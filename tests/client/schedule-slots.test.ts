@@ -222,7 +222,8 @@ onBothServers("the slots of a schedule", { concurrency: 2, timeout: 180_000 }, (
     client.schedules.handle(handler, job, options);
     await client.schedules.set("job", at(0), { handler });
     await untilHistory("0 succeeded");
-    assert.equal(await client.count({ prefix }), 9_002);
+    // Two keys are no names: the forgotten time, and the count of stored schedules.
+    assert.equal(await client.count({ prefix }), 9_003);
     const set = (name: string, index: number) =>
       client.schedules.set(name, dateOf(index), { handler: "none" });
     await assert.rejects(set("1000", 1_000), { code: "failed-precondition", message: /no longer remembers/ });

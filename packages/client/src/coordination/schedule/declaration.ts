@@ -43,7 +43,7 @@ export type DeclarationDeps = {
 };
 
 /** The heap that a declaration takes with its runner and its candidate. The hub charges its keys. */
-const declarationBytes = 14_000;
+const declarationBytes = 20_000;
 
 /** See the top of this file. */
 export class Declaration implements ScheduleSource {

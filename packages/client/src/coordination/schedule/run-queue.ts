@@ -19,7 +19,7 @@ export type Turn = {
 };
 
 /** The heap that a run takes with its claim, its writes and a stored schedule's runner, but without the job's own data. */
-const runBytes = 32_000;
+const runBytes = 20_000;
 
 /** See the top of this file. */
 export class RunQueue {

@@ -36,7 +36,7 @@ export type StoredScheduleOptions = {
 };
 
 /** The heap that a call of `set` takes until it ends, which is more than its schedule takes afterwards. */
-const setBytes = 20_000;
+const setBytes = 16_000;
 const decoder = new TextDecoder();
 
 /**
