@@ -314,7 +314,9 @@ onBothServers("client.schedules", { timeout: 180_000 }, (start) => {
     const writers = [filling, await open(), await open()];
     const results = await Promise.allSettled(
       writers.flatMap(({ schedules }, writer) =>
-        Array.from({ length: 7 }, (_, index) => schedules.set(`last-${writer}-${index}`, yearly, { handler: "many" })),
+        Array.from({ length: 7 }, (_, index) =>
+          schedules.set(`last-${writer}-${index}`, yearly, { handler: "many" }),
+        ),
       ),
     );
     assert.equal(results.filter(({ status }) => status === "fulfilled").length, 5);

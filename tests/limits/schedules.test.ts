@@ -20,7 +20,7 @@ function storeAndRun(count: number) {
       const set = (name: string, length = 1_022): Promise<string> =>
         cluster.schedules.set(name, date, { handler: "mail", argument: "x".repeat(length) }).then(
           () => "stored",
-          ({ code }: ClientError) => code,
+          (error: unknown) => (error as ClientError).code,
         );
       let names = Array.from({ length: given }, (_, index) => `user/${index}`);
       // The budget rejects the calls for which it has no room.
@@ -46,7 +46,11 @@ function storeAndRun(count: number) {
       stall.resolve();
       await until(() => finished.size === given - names.length);
       const { user, system } = process.cpuUsage(baseCpu);
-      return { counts: { rejected: names.length, started, runningMax, tooLarge }, bytes, cpuMs: (user + system) / 1_000 };
+      return {
+        counts: { rejected: names.length, started, runningMax, tooLarge },
+        bytes,
+        cpuMs: (user + system) / 1_000,
+      };
     },
     { given: count },
   );
@@ -57,7 +61,9 @@ test("of 1,001 due schedules with arguments of 1,024 bytes, 1,000 run at once an
   assert.deepEqual(counts, { rejected: 0, started: 1_001, runningMax: 1_000, tooLarge: "too-large" });
 });
 
-test("of 20,001 concurrent stored schedules, 20,000 are stored and run, at a linear cost", { skip }, async (context) => {
+test("of 20,001 concurrent stored schedules, 20,000 are stored and run, at a linear cost", {
+  skip,
+}, async (context) => {
   const [usual, full] = [await storeAndRun(2_000), await storeAndRun(20_001)];
   context.diagnostic(JSON.stringify({ usual, full }));
   assert.deepEqual(full.counts, { rejected: 1, started: 20_000, runningMax: 1_000, tooLarge: "too-large" });
@@ -76,7 +82,9 @@ test("a cron expression of its own adds little to a schedule's memory", async ()
   assert.ok(bytes < 20_000, `${bytes} bytes each`);
 });
 
-test("declarations get busy before the heap is full, and the accepted ones work", { skip }, async (context) => {
+test("declarations get busy before the heap is full, and the accepted ones work", {
+  skip,
+}, async (context) => {
   const { count, code, bytes } = await runCapped(async ({ quorate, dataDir, heapBytes }) => {
     const cluster = await quorate.join({ dataDir, log: { write() {} }, requestTimeoutMs: 120_000 });
     const ran = Promise.withResolvers<void>();

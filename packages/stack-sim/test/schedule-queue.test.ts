@@ -16,7 +16,8 @@ async function dates(scene: Scene, kind: "stored" | "declared", options: Schedul
   const started: string[] = [];
   const times = names.map((name, index) => [name, at(minute + 1000 * index)] as const).toReversed();
   const { schedules } = scene.start("reader").client;
-  if (kind === "stored") for (const [name, date] of times) await schedules.set(name, date, { handler: "mail" });
+  if (kind === "stored")
+    for (const [name, date] of times) await schedules.set(name, date, { handler: "mail" });
   return {
     started,
     statuses: async () => (await schedules.list()).map(({ runs }) => runs[0]?.status ?? "waiting"),
@@ -24,7 +25,8 @@ async function dates(scene: Scene, kind: "stored" | "declared", options: Schedul
     replica: (replica: string, untilMs: number, hidesRestores = false) => {
       const { client } = scene.start(replica);
       limitRuns(client, 2);
-      if (hidesRestores) Object.defineProperty(Client.coordinatorOf(client), "hidesRestores", { value: true });
+      if (hidesRestores)
+        Object.defineProperty(Client.coordinatorOf(client), "hidesRestores", { value: true });
       const job = async (name: string): Promise<void> => {
         started.push(`${name} on ${replica}`);
         if (scene.now() < untilMs) await scene.sleepUntil(untilMs);
@@ -63,7 +65,10 @@ for (const kind of ["stored", "declared"] as const) {
           await scene.sleepUntil(1.75 * minute);
           if (ending === "crashes") one.destroy(new Error("killed"));
           await scene.sleepUntil(2 * minute + 5000);
-          assert.deepEqual((await statuses()).slice(2), Array(3).fill(ending === "crashes" ? "skipped" : "succeeded"));
+          assert.deepEqual(
+            (await statuses()).slice(2),
+            Array(3).fill(ending === "crashes" ? "skipped" : "succeeded"),
+          );
         }));
   }
 
@@ -130,9 +135,13 @@ test("schedules that are always due take turns, and those that back off hold no 
       await sleep(2000);
     };
     client.schedules.handle("mail", job, { delivery: "at-least-once", onError: ignore });
-    for (const name of ["failing", "a", "b"]) await client.schedules.set(name, "@every 1s", { handler: "mail" });
+    for (const name of ["failing", "a", "b"])
+      await client.schedules.set(name, "@every 1s", { handler: "mail" });
     await sleepUntil(minute / 2);
-    assert.ok(["a", "b"].every((name) => (counts.get(name) ?? 0) >= 5), JSON.stringify([...counts]));
+    assert.ok(
+      ["a", "b"].every((name) => (counts.get(name) ?? 0) >= 5),
+      JSON.stringify([...counts]),
+    );
   }));
 
 test("the budget and the bound are whole after runs and calls that fail, time out or are canceled", () =>
@@ -153,7 +162,12 @@ test("the budget and the bound are whole after runs and calls that fail, time ou
     const declare = async (name: string) => {
       await schedules.set(name, "@manual", { handler: "mail" });
       await schedules.get(name).runNow();
-      const declared = client.schedule(`${name}!`, "@manual", ({ signal }) => job(`${name}!`, signal), options);
+      const declared = client.schedule(
+        `${name}!`,
+        "@manual",
+        ({ signal }) => job(`${name}!`, signal),
+        options,
+      );
       await declared.runNow();
       return declared;
     };

@@ -171,7 +171,8 @@ export class Candidate {
     const { declared, coordinator } = this.deps;
     return this.others.some(([, key]) => {
       const { cron, timezone, replica } = fieldsOf(key);
-      const isPeer = cron === declared?.cron && timezone === declared?.timezone && replica !== coordinator.replica;
+      const isPeer =
+        cron === declared?.cron && timezone === declared?.timezone && replica !== coordinator.replica;
       return isPeer && (!this.isListed || key.createRevision < this.createRevision);
     });
   }

@@ -27,13 +27,7 @@ import {
 } from "./schedule-options.ts";
 import { claimableAt, doneUntil, type ScheduleRules } from "./schedule-rules.ts";
 import { ScheduleRunner, type ScheduleSource, sleepMsMax } from "./schedule-runner.ts";
-import {
-  isSameTiming,
-  mustRetire,
-  parseState,
-  type ScheduleState,
-  scheduleKeys,
-} from "./schedule-state.ts";
+import { isSameTiming, mustRetire, parseState, type ScheduleState, scheduleKeys } from "./schedule-state.ts";
 import { warningOf } from "./timing.ts";
 import { Wakeups } from "./wakeups.ts";
 import { writeTimeoutMs } from "./write-batcher.ts";
@@ -222,7 +216,11 @@ export class ScheduleHandler implements AsyncDisposable {
     for (const prefix of due) {
       const entry = entries.get(prefix);
       if (entry === undefined || entry.turn !== null || this.runners.has(prefix)) continue;
-      entry.turn = queue.add(entry.dueAtMs, (turn) => this.start(prefix, entry, turn), entry.waitingSinceMs ?? nowMs);
+      entry.turn = queue.add(
+        entry.dueAtMs,
+        (turn) => this.start(prefix, entry, turn),
+        entry.waitingSinceMs ?? nowMs,
+      );
       entry.waitingSinceMs = null;
     }
     due.clear();

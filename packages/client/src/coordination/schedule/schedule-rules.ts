@@ -142,7 +142,12 @@ export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, vie
   let claimed: ActiveRun | null = null;
   if (view.mayClaim) ({ state, claimed } = claim(state, rules, view));
   if (known === stored && state === adopted && (isOwn || view.isRegistered))
-    return { state: stored, ended, claimed, wakeAtMs: view.mayClaim ? wakeTime(state, rules, view.nowMs) : null };
+    return {
+      state: stored,
+      ended,
+      claimed,
+      wakeAtMs: view.mayClaim ? wakeTime(state, rules, view.nowMs) : null,
+    };
   // A slot that both timings name, and that this step has claimed or skipped, is done.
   const passedMs = state.cursor > before.cursor ? state.cursor - 1 : state.cursor;
   const replaced = isSameTiming(known, rules) ? { ...known, next: null } : known;
@@ -553,7 +558,11 @@ function retriesOf({ active, isPaused, request }: ScheduleState): readonly Activ
 }
 
 /** Since or from when a record has a run to claim; infinite if a change must come first. It calculates no slot. */
-export function claimableAt(state: ScheduleState, rules: Pick<ScheduleRules, "overlap">, nowMs: number): number {
+export function claimableAt(
+  state: ScheduleState,
+  rules: Pick<ScheduleRules, "overlap">,
+  nowMs: number,
+): number {
   const { request, isPaused } = state;
   const times = retriesOf(state).map(({ retryAt }) => retryAt);
   if (!isBlocked(state, rules)) {

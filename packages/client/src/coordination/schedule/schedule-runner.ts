@@ -384,7 +384,7 @@ export class ScheduleRunner {
       isRegistered: this.isRegistered,
       mayClaim: isFree && !yields && this.stopping === null && source.mayClaim(),
       waitedMs: this.waitedMs(nowMs),
-      leavesLate: () => claims?.candidate.hasElder === true,
+      leavesLate: () => claims?.candidate.hasElder ?? true,
       lease: claims?.candidate.lease.id.toString(16) ?? "",
       outcomeOf: (run) =>
         this.localOf(run)?.outcome ?? (runId(run) === this.unstarted ? passedOver(nowMs) : null),
@@ -408,7 +408,10 @@ export class ScheduleRunner {
       if (this.turn?.grantedMs === null) this.endTurn();
       return step;
     }
-    const dueAtMs = Math.min(view.nowMs, state === null ? step.claimed.slot : claimableAt(state, rules, view.nowMs));
+    const dueAtMs = Math.min(
+      view.nowMs,
+      state === null ? step.claimed.slot : claimableAt(state, rules, view.nowMs),
+    );
     this.turn ??= queue.add(dueAtMs, () => this.wake(), view.nowMs);
     // Nothing reports that the memory budget has room again.
     if (this.turn.grantedMs === null) queue.grant();
