@@ -10,6 +10,7 @@ import { type FlagName, findFlag, suggestFlag } from "./config/flag-table.ts";
 import { configError } from "./daemon-error.ts";
 
 export type { EarlyPorts } from "@quorate/rpc/early-ports";
+export { parseYaml } from "./config/bounded-yaml.ts";
 export { readConfigText } from "./config/config-text.ts";
 export { isEffective } from "./config/flag.ts";
 export { flagTable } from "./config/flag-table.ts";

@@ -2,7 +2,7 @@
  * Runs a member from its configuration to its shutdown.
  */
 
-import { readFileSync } from "node:fs";
+import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { resolve } from "node:path";
 import { type InitHandler, type LifeCycle, memberIdOf } from "@quorate/member";
 import type { EarlyPorts } from "@quorate/rpc/early-ports";
@@ -65,7 +65,7 @@ export type DaemonOutcome =
  * @throws DaemonError if the configuration is invalid, or a directory or log file cannot be opened
  */
 export async function runDaemon(given: Given, host: DaemonHost): Promise<DaemonOutcome> {
-  const settings = readSettings(given, hasData, readFileSync, host.environment);
+  const settings = readSettings(given, hasData, readBoundedSync, host.environment);
   const { server: serverSettings } = settings;
   await prepareDirectories(serverSettings.dataDir, serverSettings.walDir);
   const events = new EventLog(firstMembers(serverSettings));

@@ -2,6 +2,9 @@
  * The input and output of a command. Tests supply their own streams to run commands in-process.
  */
 
+import { readBounded } from "@quorate/foundation/bounded-read";
+import { InputLimitError, inputBytesMax } from "@quorate/foundation/input-limits";
+import { badInput } from "./command-failure.ts";
 import { type Readable, Writable } from "node:stream";
 import { encodeLines } from "../terminal-text.ts";
 
@@ -84,10 +87,9 @@ export function untilOver(...signals: readonly AbortSignal[]): Promise<void> {
   return new Promise((resolve) => any.addEventListener("abort", () => resolve(), { once: true }));
 }
 
-/** Everything on standard input. */
-export async function readAll(stream: Readable): Promise<Uint8Array> {
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of stream)
-    chunks.push(typeof chunk === "string" ? Buffer.from(chunk) : (chunk as Uint8Array));
-  return Buffer.concat(chunks);
+/** Everything on standard input. @throws CommandFailure if it is too large for a value */
+export function readAll(stream: Readable): Promise<Uint8Array> {
+  return readBounded(stream, inputBytesMax.value).catch((error: unknown) => {
+    throw error instanceof InputLimitError ? badInput(`standard input: ${error.message}`) : error;
+  });
 }

@@ -5,7 +5,8 @@
  * line takes precedence, then `QUORATE_…`.
  */
 
-import { existsSync, readFileSync, statSync } from "node:fs";
+import { readBoundedSync, readFailureOf } from "@quorate/foundation/bounded-read";
+import { existsSync, statSync } from "node:fs";
 import { normalizePem } from "@quorate/bytes";
 import { badArguments, CommandFailure, clientExitCode } from "./command-failure.ts";
 import { duration, type Flags, type FlagValues, parseFlagValue, text, toggle, wantedOf } from "./flags.ts";
@@ -161,7 +162,12 @@ function readPem(path: string, flag: string): Uint8Array | null {
   if (path === "") return null;
   if (!existsSync(path)) throw badArguments(`${flag} ${path}: no such file`);
   if (statSync(path).isDirectory()) throw badArguments(`${flag} ${path} is a directory; name a PEM file`);
-  const pem = Buffer.from(normalizePem(readFileSync(path)));
+  let pem: Buffer;
+  try {
+    pem = Buffer.from(normalizePem(readBoundedSync(path)));
+  } catch (error) {
+    throw badArguments(`${flag} ${path} cannot be read: ${readFailureOf(error)}`);
+  }
   if (!pem.includes("-----BEGIN "))
     throw badArguments(`${flag} ${path} is not a PEM file; convert DER with openssl x509 or openssl pkey`);
   return pem;

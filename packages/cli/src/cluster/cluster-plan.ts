@@ -1,6 +1,7 @@
+import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { randomBytes, randomInt } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdirSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, statSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { isSystemName, replaceFile } from "@quorate/storage";
@@ -158,7 +159,7 @@ async function rejectTaken({ members }: ClusterPlan, remedy: string): Promise<vo
 function readPlan(file: string): ClusterPlan {
   let plan: unknown;
   try {
-    plan = JSON.parse(readFileSync(file, "utf8"));
+    plan = JSON.parse(readBoundedSync(file).toString());
   } catch (error) {
     throw failure(
       `${file} cannot be read: ${(error as Error).message}; remove the directory to start a new cluster`,

@@ -1,3 +1,5 @@
+import { inputBytesMax } from "@quorate/foundation/input-limits";
+import { guardLines } from "../input-guard.ts";
 import { createInterface } from "node:readline";
 import { failure } from "../command-error.ts";
 import { sameRequestMs } from "../serve/stop-request.ts";
@@ -234,7 +236,10 @@ export class LocalCluster {
     if (isRaw) {
       stdin.setRawMode(true);
       stdin.on("data", takeKeys);
-    } else createInterface({ input: stdin }).on("line", (line) => this.takeLine(line));
+    } else {
+      createInterface({ input: stdin }).on("line", (line) => this.takeLine(line));
+      guardLines(stdin, inputBytesMax.file, (text) => void process.stderr.write(`No longer reading ${text}\n`));
+    }
     return () => {
       for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.off(signal, quit);
       process.stdout.off("resize", redraw);

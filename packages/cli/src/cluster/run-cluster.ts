@@ -2,7 +2,7 @@
  * `quorate cluster`: validates the options and runs the cluster.
  */
 
-import { readFileSync } from "node:fs";
+import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { usageError } from "../command-error.ts";
 import { findConsulPorts, openPlan, type PlanRequest } from "./cluster-plan.ts";
 import { LocalCluster } from "./local-cluster.ts";
@@ -53,7 +53,7 @@ async function checkFlags(flags: readonly string[]): Promise<void> {
       if (ownFlags.has(flag.name))
         throw usageError(`${spelling} differs between members; quorate cluster sets it itself`);
     }
-    readSettings(given, () => false, readFileSync);
+    readSettings(given, () => false, readBoundedSync);
   } catch (error) {
     throw error instanceof DaemonError ? usageError(error.message) : error;
   }

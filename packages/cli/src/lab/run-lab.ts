@@ -2,7 +2,8 @@
  * `quorate lab`: runs the scenarios in turn, prints a row for each, and writes the report.
  */
 
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readBoundedSync } from "@quorate/foundation/bounded-read";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ClientError } from "@quorate/client";
 import {
@@ -171,7 +172,7 @@ function targetOf(options: LabOptions): Target {
     const path = options[flag];
     return path === undefined
       ? []
-      : [[name, attempt(`--${flag} ${path}`, () => readFileSync(path))] as const];
+      : [[name, attempt(`--${flag} ${path}`, () => readBoundedSync(path))] as const];
   });
   return {
     kind: "remote",

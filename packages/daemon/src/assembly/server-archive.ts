@@ -2,7 +2,7 @@
  * Opens the archive of a server.
  */
 
-import { readFileSync } from "node:fs";
+import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { resolve } from "node:path";
 import type { Bucket, MemberArchive } from "@quorate/archive";
 import { packagedBuild } from "@quorate/foundation/packaged-build";
@@ -63,7 +63,7 @@ function authoritiesOf({ peerTls }: ServerSettings): () => readonly string[] {
   return () => {
     try {
       certificates =
-        readFileSync(caFile, "latin1").match(/(?<=BEGIN CERTIFICATE-----)[^-]+/g) ?? certificates;
+        readBoundedSync(caFile).toString("latin1").match(/(?<=BEGIN CERTIFICATE-----)[^-]+/g) ?? certificates;
     } catch {
       // The transport reports the file, and also keeps its last contents.
     }

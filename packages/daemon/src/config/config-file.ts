@@ -3,7 +3,8 @@
  * as well.
  */
 
-import { createRequire } from "node:module";
+import { InputLimitError } from "@quorate/foundation/input-limits";
+import { loadYaml, parseYaml } from "./bounded-yaml.ts";
 import type * as Yaml from "yaml";
 import { configError } from "../daemon-error.ts";
 import type { Assignment } from "./assignment.ts";
@@ -31,11 +32,6 @@ const sections: Readonly<Record<string, (key: string) => string>> = {
   "socket-options": (key) => `socket-${key}`,
 };
 
-/** Loads the parser on first use: it is slow to load, and most starts have no file. */
-function loadYaml(): typeof Yaml {
-  return createRequire(import.meta.url)("yaml") as typeof Yaml;
-}
-
 /** The booleans of YAML 1.1, which etcd's parser follows. */
 const switchWords = /^(?:(y|yes|on)|n|no|off)$/i;
 
@@ -46,33 +42,30 @@ const switchWords = /^(?:(y|yes|on)|n|no|off)$/i;
  * @throws DaemonError that names the file, the line and the key
  */
 export function readConfigFile(text: string, file: string): ReadonlyMap<FlagName, Assignment> {
-  const { isMap, parseDocument } = loadYaml();
-  const document = parseDocument(text, { prettyErrors: true, uniqueKeys: true, logLevel: "error" });
-  const [problem] = document.errors;
-  if (problem?.code === "MULTIPLE_DOCS")
-    throw configError(`${file} contains several YAML documents, separated by "---"; keep only one`);
-  if (problem !== undefined)
-    throw configError(`${file} is not valid YAML: ${problem.message.split("\n")[0]}`);
-  try {
-    // The parser leaves it to this step to find an alias without an anchor; one inside its own anchor makes a cycle.
-    JSON.stringify(document.toJS());
-  } catch (error) {
-    throw configError(`${file} is not valid YAML: ${(error as Error).message.split("\n")[0]}`);
-  }
-  if (document.contents === null) return new Map();
-  if (!isMap(document.contents)) throw configError(`${file} must contain only "flag: value" lines`);
-  const reader = new ConfigReader(document, file);
-  reader.readMap(document.contents, (key) => key, true);
+  const { contents } = parseConfig(text, file);
+  if (contents === null) return new Map();
+  if (!loadYaml().isMap(contents)) throw configError(`${file} must contain only "flag: value" lines`);
+  const reader = new ConfigReader(file);
+  reader.readMap(contents, (key) => key, true);
   return reader.assignments;
+}
+
+function parseConfig(text: string, file: string): Yaml.Document.Parsed {
+  try {
+    return parseYaml(text, { merge: false });
+  } catch (error) {
+    if (error instanceof InputLimitError) throw configError(`${file}: ${error.message}`);
+    if ((error as Yaml.YAMLError).code === "MULTIPLE_DOCS")
+      throw configError(`${file} contains several YAML documents, separated by "---"; keep only one`);
+    throw configError(`${file} is not valid YAML: ${(error as Error).message}`);
+  }
 }
 
 class ConfigReader {
   readonly assignments = new Map<FlagName, Assignment>();
-  private readonly document: Yaml.Document.Parsed;
   private readonly file: string;
 
-  constructor(document: Yaml.Document.Parsed, file: string) {
-    this.document = document;
+  constructor(file: string) {
     this.file = file;
   }
 
@@ -80,13 +73,10 @@ class ConfigReader {
     const { file } = this;
     const { isMap, isScalar, isSeq } = loadYaml();
     const merged: Yaml.YAMLMap[] = [];
-    for (const { key: keyNode, value: valueNode } of map.items) {
+    for (const { key: keyNode, value } of map.items) {
       const key = String(isScalar(keyNode) ? keyNode.value : keyNode);
-      const value = this.resolve(valueNode);
       if (key === "<<") {
-        merged.push(
-          ...(isSeq(value) ? value.items : [value]).map((each) => this.resolve(each)).filter(isMap),
-        );
+        for (const each of isSeq(value) ? value.items : [value]) if (isMap(each)) merged.push(each);
         continue;
       }
       const section = Object.hasOwn(sections, key.toLowerCase()) ? sections[key.toLowerCase()] : undefined;
@@ -103,7 +93,7 @@ class ConfigReader {
   }
 
   private readMerged(map: Yaml.YAMLMap, nameOf: (key: string) => string, isTop: boolean): void {
-    const other = new ConfigReader(this.document, this.file);
+    const other = new ConfigReader(this.file);
     other.readMap(map, nameOf, isTop);
     for (const [name, assignment] of other.assignments)
       if (!this.assignments.has(name)) this.assignments.set(name, assignment);
@@ -129,7 +119,7 @@ class ConfigReader {
     if (node === null || node === undefined) return null;
     const { isScalar, isSeq } = loadYaml();
     if (isSeq(node))
-      return node.items.map((item) => this.textOf(flag, this.resolve(item), spelling) ?? "").join(",");
+      return node.items.map((item) => this.textOf(flag, item, spelling) ?? "").join(",");
     if (!isScalar(node)) throw configError(`${spelling} must be a value, not a section`);
     const { value, source } = node;
     if (value === null) return null;
@@ -138,10 +128,6 @@ class ConfigReader {
     // As it was written: a name such as 007 must not become a 7. A number may be written 1e3.
     const isFraction = typeof value === "number" && /^[^x]*[.e]/i.test(source ?? "");
     return isFraction && isNumeric(flag) ? String(value) : (source ?? JSON.stringify(value));
-  }
-
-  private resolve(node: unknown): unknown {
-    return loadYaml().isAlias(node) ? node.resolve(this.document) : node;
   }
 }
 

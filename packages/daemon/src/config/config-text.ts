@@ -2,20 +2,22 @@
  * Decodes a configuration file from the encodings that etcd accepts: UTF-8, and UTF-16 with a byte order mark.
  */
 
-import { readFileSync } from "node:fs";
+import { readBoundedSync, readFailureOf } from "@quorate/foundation/bounded-read";
+import { inputBytesMax } from "@quorate/foundation/input-limits";
 import { decodeSavedText } from "@quorate/bytes";
 import { configError } from "../daemon-error.ts";
 
-/** Reads the file; `-` is standard input. @throws DaemonError if the file is unreadable, is not text, or is empty */
+/** Reads the file; `-` is standard input. @throws DaemonError if the file is unreadable or too large, is not text, or is empty */
 export function readConfigText(path: string): string {
+  let bytes: Uint8Array;
   try {
-    return decodeConfig(readFileSync(path === "-" || path === "/dev/stdin" ? 0 : path), path);
+    bytes = readBoundedSync(path === "-" || path === "/dev/stdin" ? 0 : path, inputBytesMax.yaml);
   } catch (error) {
-    if (!(error instanceof Error) || !("code" in error)) throw error;
-    const what =
-      error.code === "ENOENT" ? "there is no such file" : `it cannot be read (${String(error.code)})`;
+    const why = readFailureOf(error);
+    const what = why === "ENOENT" ? "there is no such file" : `it cannot be read (${why})`;
     throw configError(`--config-file ${path}: ${what}`);
   }
+  return decodeConfig(bytes, path);
 }
 
 /** See {@link readConfigText}. */

@@ -2,6 +2,7 @@
  * The flags of continuous backup.
  */
 
+import { readFailureOf } from "@quorate/foundation/bounded-read";
 import { decodeSavedText } from "@quorate/bytes";
 import type { ServerSettings } from "@quorate/server";
 import { flagNamed } from "../config/flag-table.ts";
@@ -33,9 +34,9 @@ export function readArchive(values: FlagValues, readFile: ReadFile): Pick<Server
   try {
     if (path !== "") text = decodeSavedText(readFile(path));
   } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
+    const why = readFailureOf(error);
     throw configError(
-      `${values.shown("archive-secret-file")}: the file cannot be read (${code}); create it with: openssl rand -hex 32 > FILE, and keep a copy elsewhere`,
+      `${values.shown("archive-secret-file")}: the file cannot be read (${why}); create it with: openssl rand -hex 32 > FILE, and keep a copy elsewhere`,
     );
   }
   if (text === null)

@@ -2,6 +2,7 @@
  * Users, tokens and the audit log, from flags.
  */
 
+import { readFailureOf } from "@quorate/foundation/bounded-read";
 import { normalizePem } from "@quorate/bytes";
 import { parseDurationMs } from "@quorate/foundation";
 import {
@@ -18,7 +19,7 @@ import type { FlagValues } from "../config/flag-values.ts";
 import { configError } from "../daemon-error.ts";
 import type { LogTarget } from "./log-settings.ts";
 
-/** Reads a file that a flag names. Throws the system's error. */
+/** Reads a file that a flag names. Throws InputLimitError, or the system's error. */
 export type ReadFile = (path: string) => Uint8Array;
 
 /** The destination of the audit log. */
@@ -58,8 +59,8 @@ export function readRootPassword(
   try {
     rootPassword = decodeSecret(readFile(path));
   } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    return code === "ENOENT" ? { rootPassword: null } : fail(`the file cannot be read (${code})`);
+    const why = readFailureOf(error);
+    return why === "ENOENT" ? { rootPassword: null } : fail(`the file cannot be read (${why})`);
   }
   if (rootPassword === "") fail("the file is empty");
   if (/[\p{Cc}\ufffd]/u.test(rootPassword)) fail("the file must be one line of text");

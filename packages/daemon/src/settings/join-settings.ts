@@ -2,6 +2,7 @@
  * The flags of a member that discovers its cluster, and the peers' shared secret.
  */
 
+import { readFailureOf } from "@quorate/foundation/bounded-read";
 import { hostname } from "node:os";
 import { isNameToJoin } from "@quorate/member";
 import type { ServerSettings } from "@quorate/server";
@@ -115,10 +116,10 @@ export function readPeerSecret(
   try {
     bytes = readFile(path);
   } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    if (code === "ENOENT" && values.isOn("insecure")) return {};
+    const why = readFailureOf(error);
+    if (why === "ENOENT" && values.isOn("insecure")) return {};
     throw configError(
-      `${shown}: the file cannot be read (${code}); ${remedy}${code === "ENOENT" ? ". To run without a secret, pass --insecure" : ""}`,
+      `${shown}: the file cannot be read (${why}); ${remedy}${why === "ENOENT" ? ". To run without a secret, pass --insecure" : ""}`,
     );
   }
   const peerSecret = decodeSecret(bytes);

@@ -15,6 +15,7 @@
  * expired. The last line holds the SHA-256 of all bytes before it, which reveals a truncated or modified file.
  */
 
+import { checkJsonLimits } from "@quorate/foundation/input-limits";
 import * as v from "valibot";
 import { OperationError } from "../operation-error.ts";
 
@@ -103,6 +104,7 @@ const schemas = {
 
 /** Parses a line. @throws OperationError `invalid-input`, without the line number */
 export function parseLine(text: string): ExportLine {
+  checkJsonLimits(text);
   let plain: unknown;
   try {
     plain = JSON.parse(text);

@@ -2,6 +2,7 @@
  * The source of an import: a running cluster at one revision, or an export file. Both can be read a second time, for verification.
  */
 
+import { InputLimitError, inputBytesMax, lineLimiter } from "@quorate/foundation/input-limits";
 import { createHash } from "node:crypto";
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
@@ -164,11 +165,14 @@ async function* readText({ handle, signal }: ExportFile): AsyncGenerator<string,
   const buffer = Buffer.alloc(256 * 1024);
   await handle.read(buffer.subarray(0, 2), 0);
   const decoder = new TextDecoder(savedEncoding(buffer));
+  const checkLines = lineLimiter(inputBytesMax.exportLine);
   for (let position = 0; ; ) {
     signal.throwIfAborted();
     const bytesRead = await handle.read(buffer, position);
     position += bytesRead;
-    yield decoder.decode(buffer.subarray(0, bytesRead), { stream: bytesRead > 0 });
+    const text = decoder.decode(buffer.subarray(0, bytesRead), { stream: bytesRead > 0 });
+    checkLines(text);
+    yield text;
     if (bytesRead === 0) return;
   }
 }
@@ -187,7 +191,7 @@ async function* readLines(file: ExportFile): AsyncGenerator<NumberedLine, void, 
     }
   } catch (cause) {
     if (cause instanceof OperationError) throw cause;
-    throw new OperationError("io", `${path}: ${messageOf(cause)}`, { cause });
+    throw new OperationError(cause instanceof InputLimitError ? "invalid-input" : "io", `${path}: ${messageOf(cause)}`, { cause });
   } finally {
     lines.close();
     input.destroy();

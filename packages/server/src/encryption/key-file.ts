@@ -9,8 +9,10 @@
  * The text is UTF-8, or UTF-16 with a byte order mark, as PowerShell writes it. Errors never quote the content.
  */
 
+import { readBounded } from "@quorate/foundation/bounded-read";
+import { inputBytesMax } from "@quorate/foundation/input-limits";
 import { execFile } from "node:child_process";
-import { readFile, stat } from "node:fs/promises";
+import { stat } from "node:fs/promises";
 import { promisify } from "node:util";
 import type { EncryptionKey } from "./value-cipher.ts";
 
@@ -21,7 +23,6 @@ export type KeySource =
   | { readonly kind: "command"; readonly words: readonly string[] };
 
 const commandTimeoutMs = 30_000;
-const outputBytesMax = 1024 * 1024;
 const secretBytes = 32;
 
 const run = promisify(execFile);
@@ -33,10 +34,10 @@ const run = promisify(execFile);
 export async function readKeys(source: KeySource): Promise<readonly EncryptionKey[]> {
   if (source.kind === "file") {
     await checkFile(source.path);
-    return parseKeys(decode(await readFile(source.path).catch(unreadable)), source.path);
+    return parseKeys(decode(await readBounded(source.path).catch(unreadable)), source.path);
   }
   const [program = "", ...args] = source.words;
-  const limits = { timeout: commandTimeoutMs, maxBuffer: outputBytesMax, encoding: "buffer" } as const;
+  const limits = { timeout: commandTimeoutMs, maxBuffer: inputBytesMax.file, encoding: "buffer" } as const;
   const output = await run(program, args, limits).catch((error: unknown) => {
     throw new Error(`the command for encryption keys, ${program}, ${describeEnd(error)}`);
   });
@@ -55,7 +56,7 @@ function describeEnd(error: unknown): string {
 async function checkFile(path: string): Promise<void> {
   const stats = await stat(path).catch(unreadable);
   if (stats.isDirectory()) throw new Error(`${path} is a directory; give the file of encryption keys in it`);
-  if (stats.size > outputBytesMax) throw new Error(`${path} is too large to be a file of encryption keys`);
+  if (stats.size > inputBytesMax.file) throw new Error(`${path} is too large to be a file of encryption keys`);
   if (process.platform !== "win32" && (stats.mode & 0o007) !== 0)
     throw new Error(
       `the encryption keys in ${path} are accessible to all users of this machine: chmod 600 ${path}`,
@@ -97,7 +98,7 @@ export function parseKeys(text: string, place: string): readonly EncryptionKey[]
 }
 
 function parseLines(text: string, place: string): readonly EncryptionKey[] {
-  const keys: EncryptionKey[] = [];
+  const keys = new Map<string, EncryptionKey>();
   for (const [at, line] of text.split(/\r\n|[\r\n]/).entries()) {
     const all = line.trim().split(/\s+/);
     const commentAt = all.findIndex((word) => word.startsWith("#"));
@@ -112,10 +113,10 @@ function parseLines(text: string, place: string): readonly EncryptionKey[] {
       );
     if (!/^[\w.-]{1,64}$/.test(id))
       throw new Error(`${where}: a key's name has 1 to 64 letters, digits, dots, hyphens and underscores`);
-    if (keys.some((key) => key.id === id)) throw new Error(`${where}: duplicate key name`);
-    keys.push({ id, secret });
+    if (keys.has(id)) throw new Error(`${where}: duplicate key name`);
+    keys.set(id, { id, secret });
   }
-  return keys;
+  return [...keys.values()];
 }
 
 function parseSecret(text: string): Uint8Array | null {

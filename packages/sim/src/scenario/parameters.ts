@@ -17,20 +17,35 @@ type Assignment = Readonly<Record<string, unknown>>;
 const plansMax = 10_000;
 const wholeMax = 1_000_000_000;
 
+const parametersMax = 100;
+/** Bounds the memory of all combinations together. A value counts as `valueLength`, plus its key and its text. */
+const expandedLengthMax = 128 * 1024 * 1024;
+const valueLength = 64;
+
 /** Returns one document per combination, with the last parameter changing fastest. @throws ScenarioError */
 export function expandParameters(document: unknown): readonly unknown[] {
   const { parameters: declared, ...rest } = parse(anyObject("a scenario is an object: { … }"), document);
   const parameters = Object.entries(parse(v.optional(anyObject(), {}), declared, "parameters"));
   if (parameters.length === 0) return [rest];
+  if (parameters.length > parametersMax)
+    throw new ScenarioError("parameters", parameters.length, `use at most ${parametersMax} parameters`);
   let assignments: readonly Assignment[] = [{}];
   for (const [name, given] of parameters) {
     const values = valuesOf(name, given);
+    const count = assignments.length * values.length;
+    if (count > plansMax) throw new ScenarioError("parameters", count, `use at most ${plansMax} combinations`);
     assignments = assignments.flatMap((one) => values.map((value) => ({ ...one, [name]: value })));
-    if (assignments.length > plansMax)
-      throw new ScenarioError("parameters", assignments.length, `use at most ${plansMax} combinations`);
   }
+  let length = 0;
+  const measure = (key: string, value: unknown): unknown => {
+    length += key.length + (typeof value === "string" ? value.length : 0) + valueLength;
+    if (length > expandedLengthMax)
+      throw new ScenarioError("parameters", assignments.length, "use fewer combinations, or a smaller scenario");
+    return value;
+  };
   return assignments.map((assignment) => {
     const filled = substitute(rest, assignment, "");
+    JSON.stringify([filled, assignment], measure);
     const values = Object.entries(assignment).map(([name, value]) => `${name}=${valueText(value)}`);
     return Object.assign({}, filled, { name: `${parse(text, rest["name"], "name")} (${values.join(", ")})` });
   });

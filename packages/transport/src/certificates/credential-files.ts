@@ -6,8 +6,10 @@
  * validated, and they are used only if they are consistent. Open connections are not affected.
  */
 
+import { readBounded } from "@quorate/foundation/bounded-read";
+import { InputLimitError, inputBytesMax } from "@quorate/foundation/input-limits";
 import { createHash, createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
-import { readFile, stat } from "node:fs/promises";
+import { stat } from "node:fs/promises";
 import { normalizePem } from "@quorate/bytes";
 import { errorMessage } from "@quorate/foundation";
 import { keepSelfSigned, type SelfSigned } from "./certificate-maker.ts";
@@ -204,11 +206,11 @@ async function stampOf(paths: CredentialPaths): Promise<string> {
 /** The contents of pipes, by device and inode: a pipe can be read once only, and clients and peers may share one. */
 const pipeContents = new Map<string, Promise<Buffer>>();
 
-async function contentsOf(file: string): Promise<Buffer> {
+async function contentsOf(file: string, bytesMax: number): Promise<Buffer> {
   const found = await stat(file, { bigint: true });
-  if (!found.isFIFO()) return readFile(file);
+  if (!found.isFIFO()) return readBounded(file, bytesMax);
   const pipe = `${found.dev}/${found.ino}`;
-  const contents = pipeContents.get(pipe) ?? readFile(file);
+  const contents = pipeContents.get(pipe) ?? readBounded(file, bytesMax);
   pipeContents.set(pipe, contents);
   return contents;
 }
@@ -217,7 +219,8 @@ async function contentsOf(file: string): Promise<Buffer> {
 async function digestOf(paths: CredentialPaths): Promise<string> {
   const hash = createHash("sha256");
   for (const file of filesOf(paths)) {
-    const contents = await contentsOf(file).catch(() => Buffer.alloc(0));
+    const bytesMax = file === paths.crlFile ? inputBytesMax.revocationList : inputBytesMax.file;
+    const contents = await contentsOf(file, bytesMax).catch(() => Buffer.alloc(0));
     hash.update(`${contents.length} `).update(contents);
   }
   return hash.digest("hex");
@@ -235,7 +238,7 @@ async function read(paths: CredentialPaths): Promise<Credentials> {
   const ends = [{ file: certFile, notAfterMs: endOf([certificate]) }];
   if (hasOther) ends.push({ file: clientCertFile, notAfterMs: endOf([other]) });
   if (caFile !== null) ends.push({ file: caFile, notAfterMs: endOf(authorities) });
-  const revocations = typeof crlFile === "string" ? await readWith(crlFile, readRevocationLists) : [];
+  const revocations = typeof crlFile === "string" ? await readWith(crlFile, readRevocationLists, inputBytesMax.revocationList) : [];
   return { ...own, certificate, client, ca, revocations, ends };
 }
 
@@ -290,13 +293,13 @@ function keyOfDer(file: Buffer): KeyObject {
   return createPrivateKey({ key: file, format: "der", type: "pkcs1" });
 }
 
-async function readWith<T>(file: string, parse: (contents: Buffer) => T): Promise<T> {
+async function readWith<T>(file: string, parse: (contents: Buffer) => T, bytesMax: number = inputBytesMax.file): Promise<T> {
   let contents: Buffer;
   try {
-    contents = Buffer.from(normalizePem(await contentsOf(file)));
+    contents = Buffer.from(normalizePem(await contentsOf(file, bytesMax)));
   } catch (error) {
-    const text = `${file} cannot be read: ${errorMessage(error)}; check that it exists and that this user may read it`;
-    throw new Error(text, { cause: error });
+    const remedy = error instanceof InputLimitError ? "" : "; check that it exists and that this user may read it";
+    throw new Error(`${file} cannot be read: ${errorMessage(error)}${remedy}`, { cause: error });
   }
   try {
     return parse(contents);

@@ -2,6 +2,7 @@
  * `map get|set|delete`: the entries of an application's shared maps.
  */
 
+import { checkJsonLimits } from "@quorate/foundation/input-limits";
 import { escapeName } from "@quorate/client/key-layout";
 import type { Command } from "commander";
 import { defineCommand, defineGroup, rejectEmpty, rejectExtraArguments } from "../command-definition.ts";
@@ -96,6 +97,11 @@ treats a value that fails it as missing. A value of another type than the presen
       if (given === undefined && io.stdin.isTTY === true)
         io.stderr.write("reading the value from the terminal; end it with Ctrl-D\n");
       const json = given ?? decodeInput(await readAll(io.stdin));
+      try {
+        checkJsonLimits(json);
+      } catch (error) {
+        throw badArguments(`the value of "${key}": ${(error as Error).message}`);
+      }
       const value = parse(json);
       if (value === undefined)
         throw badArguments(

@@ -2,7 +2,7 @@
  * The arguments that the `archive` commands share: the archive, its secret and a moment.
  */
 
-import { readFileSync } from "node:fs";
+import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { decodeSavedText } from "@quorate/bytes";
 import { parseDaysMs } from "@quorate/foundation";
 import type { ArchiveAccess } from "@quorate/operations";
@@ -37,7 +37,7 @@ export function accessOf(args: readonly string[], flags: FlagValues<typeof secre
   if (path === "") return { url };
   let contents: string | null;
   try {
-    contents = decodeSavedText(readFileSync(path));
+    contents = decodeSavedText(readBoundedSync(path));
   } catch (error) {
     throw badArguments(`--archive-secret-file ${path} cannot be read: ${messageOf(error)}`);
   }

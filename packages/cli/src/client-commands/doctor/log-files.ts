@@ -132,7 +132,7 @@ class LineSplitter {
     else if (this.ending === null && /\r./.test(text)) this.ending = "\r";
     const lines = text.split(this.ending === "\r" ? /[\r\n]/ : "\n");
     for (const [at, part] of lines.entries()) {
-      if (this.rest.length < lineCharactersMax) this.rest += part;
+      this.rest += part.slice(0, lineCharactersMax - this.rest.length);
       if (at === lines.length - 1) return;
       this.take(this.rest);
       this.rest = "";

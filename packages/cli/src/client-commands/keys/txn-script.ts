@@ -11,6 +11,7 @@
  * ```
  */
 
+import { inputBytesMax, tooLarge } from "@quorate/foundation/input-limits";
 import { Compare, CompareResult, CompareTarget, RequestOp, TxnRequest } from "@quorate/etcd-api";
 import { parseWords } from "../command-definition.ts";
 import { badInput, messageOf } from "../command-failure.ts";
@@ -27,6 +28,9 @@ import {
 import { bytesOfByteString, readQuoted, showByteString, splitTokens } from "./script-tokens.ts";
 
 /** Called before each section, with the prompt for it. */
+/** A short line takes fifty times its size once it is parsed. */
+const linesMax = 100_000;
+
 type Prompt = (text: string) => void;
 
 /** The transaction. Throws a CommandFailure that names the line. */
@@ -51,6 +55,8 @@ async function readSection<T>(lines: LineReader, section: string, parse: (line: 
       const where = `line ${lines.number + 1}: the input ended in the ${section} (EOF)`;
       throw badInput(`${where}; end each of the three sections with an empty line`);
     }
+    if (lines.bytes > inputBytesMax.script) throw badInput(tooLarge(inputBytesMax.script, "the script").message);
+    if (lines.number > linesMax) throw badInput(`the script has more than ${linesMax} lines; split the transaction`);
     if (line === "") return found;
     try {
       found.push(parse(line));

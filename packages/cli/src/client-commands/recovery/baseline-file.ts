@@ -2,7 +2,7 @@
  * The baseline file of `recover-check`: the metrics of an earlier run.
  */
 
-import { readFileSync } from "node:fs";
+import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { decodeSavedText } from "@quorate/bytes";
 import type { LoadMetrics, LoadShape } from "@quorate/operations";
 import { badInput, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
@@ -28,7 +28,7 @@ export type Baseline = {
 export function readBaseline(path: string, load: LoadShape): Baseline | null {
   let text: string;
   try {
-    text = decodeSavedText(readFileSync(path)) ?? "";
+    text = decodeSavedText(readBoundedSync(path)) ?? "";
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code === "ENOENT") return null;
     throw new CommandFailure(clientExitCode.io, `--baseline ${path}: ${messageOf(cause)}`, { cause });

@@ -2,6 +2,8 @@
  * Prompts for a password without echoing it.
  */
 
+import { inputBytesMax } from "@quorate/foundation/input-limits";
+import { guardLines } from "../../input-guard.ts";
 import { createInterface } from "node:readline";
 import { Writable } from "node:stream";
 import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";
@@ -19,8 +21,10 @@ export async function promptPassword(io: CommandIo, prompt: string, otherwise = 
   // Readline echoes what is typed to its output; this one swallows it.
   const silent = new Writable({ write: (_chunk, _encoding, done) => done() });
   const lines = createInterface({ input: io.stdin, output: silent, terminal: isTerminal });
+  let removeGuard = (): void => undefined;
   try {
     const line = await new Promise<string>((resolve, reject) => {
+      removeGuard = guardLines(io.stdin, inputBytesMax.file, (text) => reject(badArguments(text)));
       lines.once("line", resolve);
       lines.once("SIGINT", () =>
         reject(new CommandFailure(clientExitCode.interrupted, "no password was given")),
@@ -32,6 +36,7 @@ export async function promptPassword(io: CommandIo, prompt: string, otherwise = 
     // A file from a Windows editor starts with a byte order mark.
     return line.replace(/^\ufeff/, "");
   } finally {
+    removeGuard();
     lines.close();
     if (isTerminal) io.stderr.write("\n");
   }
