@@ -13,7 +13,8 @@ import { foundingMsMax, InitHandler, type InitRequest } from "@quorate/member";
 import type { ServerSettings } from "@quorate/server";
 import { DataPaths, NodeDisk } from "@quorate/storage";
 import { peerAddress } from "../assembly/member-settings.ts";
-import { type InitGreeting, initVersion, openAddress, readMessage, writeMessage } from "./init-socket.ts";
+import { type InitGreeting, initVersion, readMessage, writeMessage } from "./init-socket.ts";
+import { openAddress } from "./socket-address.ts";
 
 /** The handler for a server with these settings. */
 export function makeInitHandler({ join: names, initialCluster }: ServerSettings): InitHandler {
@@ -37,8 +38,9 @@ export async function listenForInit(
     await new NodeDisk().createDirectory(folder, 0o700);
     // Kubernetes opens the folders of a volume to its group.
     chmodSync(folder, 0o700);
-    const { path, close } = openAddress(folder);
-    closeAddress = close;
+    const address = openAddress(folder, "init");
+    closeAddress = address.close;
+    const path = address.path();
     // The directory belongs to another process, so this start will fail.
     if (await isListening(path)) return closeAddress;
     rmSync(join(folder, "init"), { force: true });

@@ -4,11 +4,10 @@
  * The command withdraws its order by closing the connection.
  */
 
-import { createHash } from "node:crypto";
-import { closeSync, openSync, realpathSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import type { InitReport, InitRequest } from "@quorate/member";
+import { openAddress, type SocketAddress } from "./socket-address.ts";
 
 export type { InitReport };
 
@@ -36,20 +35,20 @@ export type LocalNode = InitGreeting & {
 };
 
 export const initVersion = 1;
-/** A socket's path is limited to about this length on every system. */
-const pathBytesMax = 100;
 const lineLengthMax = 1024 * 1024;
 const responseMsMax = 4000;
 
 /** Null if no node of this release responds in the directory. */
 export async function connectToNode(dataDir: string): Promise<LocalNode | null> {
-  let address: ReturnType<typeof openAddress>;
+  let address: SocketAddress;
+  let path: string;
   try {
-    address = openAddress(join(dataDir, "share"));
+    address = openAddress(join(dataDir, "share"), "init");
+    path = address.path();
   } catch {
     return null;
   }
-  const socket = connect(address.path).on("error", () => undefined);
+  const socket = connect(path).on("error", () => undefined);
   socket.setTimeout(responseMsMax).on("timeout", () => socket.destroy());
   const greeting = (await readMessage(socket).finally(address.close)) as InitGreeting | null;
   const close = (): void => void socket.destroy();
@@ -66,20 +65,6 @@ export async function connectToNode(dataDir: string): Promise<LocalNode | null> 
       return readMessage(socket) as Promise<InitReport | null>;
     },
   };
-}
-
-/** The address of the socket in a folder, which is valid until `close`. @throws Error if there is none */
-export function openAddress(folder: string): { readonly path: string; readonly close: () => void } {
-  const [path, close] = [join(folder, "init"), (): void => undefined];
-  if (process.platform === "win32") {
-    const name = createHash("sha256").update(realpathSync.native(folder)).digest("hex");
-    return { path: `\\\\.\\pipe\\quorate-init-${name}`, close };
-  }
-  if (Buffer.byteLength(path) <= pathBytesMax) return { path, close };
-  if (process.platform !== "linux")
-    throw new Error(`${path} is longer than the ${pathBytesMax} bytes that a socket allows`);
-  const descriptor = openSync(folder, "r");
-  return { path: `/proc/self/fd/${descriptor}/init`, close: () => closeSync(descriptor) };
 }
 
 export function writeMessage(socket: Socket, message: InitGreeting | InitRequest | InitReport): void {

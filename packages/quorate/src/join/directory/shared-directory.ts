@@ -4,16 +4,15 @@
  * closes. The kernel releases the lock however the owner ends.
  */
 
-import { createHash, randomBytes } from "node:crypto";
+import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
 import { dirname, join } from "node:path";
+import { openAddress, type SocketAddress } from "@quorate/daemon/socket-address";
 import { alignedDelayMs, systemClock } from "@quorate/foundation/system-clock";
 import { DataPaths, DiskError, type DiskLock, lockName, NodeDisk } from "@quorate/storage";
 import { closedPrefix } from "./resumable-directory.ts";
 
-/** A socket's path is limited to about this length on every system. */
-const socketPathBytesMax = 100;
 /** A new owner takes longer than this to start. */
 const checkEveryMs = 200;
 
@@ -21,8 +20,7 @@ export class SharedDirectory {
   readonly dataDir: string;
   readonly folder: string;
   private lock: DiskLock | null = null;
-  private socketPath: string | null = null;
-  private descriptor: number | null = null;
+  private address: SocketAddress | null = null;
   private closeSocket = (): void => undefined;
   private cancelCheck = (): void => undefined;
 
@@ -110,11 +108,11 @@ export class SharedDirectory {
 
   /** The socket's file is removed first, while it cannot be a successor's. */
   async release(): Promise<void> {
-    const { lock, descriptor } = this;
+    const { lock, address } = this;
     this.cancelCheck();
     this.closeSocket();
-    [this.lock, this.descriptor, this.socketPath] = [null, null, null];
-    if (descriptor !== null) fs.closeSync(descriptor);
+    [this.lock, this.address] = [null, null];
+    address?.close();
     await lock?.release();
   }
 
@@ -133,20 +131,8 @@ export class SharedDirectory {
 
   /** The address of the socket. */
   path(): string {
-    this.socketPath ??= this.choosePath();
-    return this.socketPath;
-  }
-
-  private choosePath(): string {
-    const path = join(this.folder, "socket");
-    if (process.platform === "win32")
-      return `\\\\.\\pipe\\quorate-${createHash("sha256").update(fs.realpathSync.native(this.folder)).digest("hex")}`;
-    if (Buffer.byteLength(path) <= socketPathBytesMax) return path;
-    if (process.platform === "linux") {
-      this.descriptor = fs.openSync(this.folder, "r");
-      return `/proc/self/fd/${this.descriptor}/socket`;
-    }
-    throw new Error(`${path} is longer than the ${socketPathBytesMax} bytes that a socket allows`);
+    this.address ??= openAddress(this.folder, "socket");
+    return this.address.path();
   }
 }
 
