@@ -9,6 +9,16 @@ const { existsSync } = await builtin("node:fs");
 const module = await builtin("node:module");
 const { fileURLToPath } = await builtin("node:url");
 
+if (
+  process.permission?.has("fs.read", fileURLToPath(new URL("../../../package.json", import.meta.url))) ===
+  false
+) {
+  process.stderr.write(
+    "quorate: Node's permission model denies reading its files. Add --allow-fs-read for node_modules.\n",
+  );
+  process.exit(1);
+}
+
 const source = new URL("../src/main.ts", import.meta.url);
 const isCheckout = existsSync(source);
 const [major, minor] = process.versions.node.split(".").map(Number);

@@ -3,6 +3,7 @@
  */
 
 import { errorStack } from "@quorate/foundation";
+import { platformCauseOf } from "@quorate/foundation/platform-problems";
 import { CommandError } from "./command-error.ts";
 import { ExitCode } from "./exit-code.ts";
 import { writeError } from "./terminal-text.ts";
@@ -13,6 +14,8 @@ export function reportFailure(error: unknown): ExitCode {
     writeError(`quorate: ${error.message}\n`);
     return error.exitCode;
   }
-  writeError(`quorate: internal error; please report it:\n${errorStack(error)}\n`);
+  writeError(
+    `quorate: ${platformCauseOf(error) ?? `internal error; please report it:\n${errorStack(error)}`}\n`,
+  );
   return ExitCode.failure;
 }

@@ -2,8 +2,8 @@
  * Runs a member from its configuration to its shutdown.
  */
 
-import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { resolve } from "node:path";
+import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { type InitHandler, type LifeCycle, memberIdOf } from "@quorate/member";
 import type { EarlyPorts } from "@quorate/rpc/early-ports";
 import type { Server, ServerSettings } from "@quorate/server";

@@ -3,6 +3,7 @@
  */
 
 import type { WallClock } from "@quorate/foundation";
+import { platformProblem } from "@quorate/foundation/platform-problems";
 import type { Random } from "@quorate/raft";
 import { type HostDisk, type LogStoreOptions, NodeDisk } from "@quorate/storage";
 import { makeNodeClock, nodeRandom, nodeSockets, nodeWallClock, type Sockets } from "@quorate/transport";
@@ -24,8 +25,10 @@ export type Host = {
   readonly logOptions?: Omit<LogStoreOptions, "identity" | "now" | "events">;
 };
 
-/** The real machine. @throws Error if this release of Node is too old */
+/** The real machine. @throws Error that names the remedy, if this process cannot run a member */
 export function makeNodeHost(): Host {
+  const problem = platformProblem({ syncs: true });
+  if (problem !== null) throw new Error(problem);
   return {
     sockets: nodeSockets,
     disk: new NodeDisk(),

@@ -121,7 +121,9 @@ export async function connect(options: ClientOptions): Promise<Client> {
 }
 
 /** The store's native module fails to load from a bundle, with a message that does not say so. */
-function explainLoadFailure(cause: unknown): never {
+async function explainLoadFailure(cause: unknown): Promise<never> {
+  const problem = (await import("@quorate/foundation/platform-problems")).platformCauseOf(cause);
+  if (problem !== null) throw new Error(problem, { cause });
   const remedy = 'If this program is bundled, mark "quorate" as external and install it next to the bundle';
   throw new Error(`the store could not be loaded: ${String(cause)}. ${remedy}`, { cause });
 }

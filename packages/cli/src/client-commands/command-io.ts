@@ -2,11 +2,11 @@
  * The input and output of a command. Tests supply their own streams to run commands in-process.
  */
 
+import { type Readable, Writable } from "node:stream";
 import { readBounded } from "@quorate/foundation/bounded-read";
 import { InputLimitError, inputBytesMax } from "@quorate/foundation/input-limits";
-import { badInput } from "./command-failure.ts";
-import { type Readable, Writable } from "node:stream";
 import { encodeLines } from "../terminal-text.ts";
+import { badInput } from "./command-failure.ts";
 
 /** The streams, environment and signals of a command. */
 export type CommandIo = {

@@ -5,9 +5,9 @@
  * line takes precedence, then `QUORATE_…`.
  */
 
-import { readBoundedSync, readFailureOf } from "@quorate/foundation/bounded-read";
 import { existsSync, statSync } from "node:fs";
 import { normalizePem } from "@quorate/bytes";
+import { readBoundedSync, readFailureOf } from "@quorate/foundation/bounded-read";
 import { badArguments, CommandFailure, clientExitCode } from "./command-failure.ts";
 import { duration, type Flags, type FlagValues, parseFlagValue, text, toggle, wantedOf } from "./flags.ts";
 

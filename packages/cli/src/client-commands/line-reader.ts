@@ -2,10 +2,10 @@
  * Reads numbered lines of standard input as byte strings.
  */
 
+import { createInterface, type Interface } from "node:readline";
 import { inputBytesMax } from "@quorate/foundation/input-limits";
 import { guardLines } from "../input-guard.ts";
 import { badInput } from "./command-failure.ts";
-import { createInterface, type Interface } from "node:readline";
 import type { CommandIo } from "./command-io.ts";
 
 /** Reads one line at a time, and leaves line editing to the terminal. */

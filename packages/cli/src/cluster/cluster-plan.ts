@@ -1,9 +1,9 @@
-import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { randomBytes, randomInt } from "node:crypto";
 import { once } from "node:events";
 import { existsSync, mkdirSync, readdirSync, statSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
+import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { isSystemName, replaceFile } from "@quorate/storage";
 import { failure, usageError } from "../command-error.ts";
 

@@ -1,7 +1,7 @@
-import { inputBytesMax } from "@quorate/foundation/input-limits";
-import { guardLines } from "../input-guard.ts";
 import { createInterface } from "node:readline";
+import { inputBytesMax } from "@quorate/foundation/input-limits";
 import { failure } from "../command-error.ts";
+import { guardLines } from "../input-guard.ts";
 import { sameRequestMs } from "../serve/stop-request.ts";
 import { type ClusterCommand, commandOfLine, commandsOfKeys } from "./cluster-input.ts";
 import type { ClusterPlan, ConsulPorts } from "./cluster-plan.ts";
@@ -238,7 +238,11 @@ export class LocalCluster {
       stdin.on("data", takeKeys);
     } else {
       createInterface({ input: stdin }).on("line", (line) => this.takeLine(line));
-      guardLines(stdin, inputBytesMax.file, (text) => void process.stderr.write(`No longer reading ${text}\n`));
+      guardLines(
+        stdin,
+        inputBytesMax.file,
+        (text) => void process.stderr.write(`No longer reading ${text}\n`),
+      );
     }
     return () => {
       for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.off(signal, quit);

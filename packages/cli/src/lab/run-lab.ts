@@ -2,10 +2,10 @@
  * `quorate lab`: runs the scenarios in turn, prints a row for each, and writes the report.
  */
 
-import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ClientError } from "@quorate/client";
+import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import {
   checkRunnable,
   LabError,

@@ -12,8 +12,9 @@ import {
   serveHelp,
   withExitReason,
 } from "@quorate/daemon/config";
+import { platformProblem } from "@quorate/foundation/platform-problems";
 import { endWithReader } from "../broken-pipe.ts";
-import { CommandError, invalidTextError } from "../command-error.ts";
+import { CommandError, failure, invalidTextError } from "../command-error.ts";
 import { followLauncher } from "../follow-launcher.ts";
 import { isText, rawArguments } from "../raw-arguments.ts";
 import { reportFailure } from "../report-failure.ts";
@@ -59,6 +60,8 @@ async function run(args: readonly string[]): Promise<void> {
     process.stdout.write(versionText(readVersions()));
     return;
   }
+  const problem = platformProblem({ syncs: true, scopes: ["worker", "addon"] });
+  if (problem !== null) throw failure(problem);
   const earlyPorts = await openEarlyPorts(request);
   try {
     const { serve } = await import("./serve.ts");

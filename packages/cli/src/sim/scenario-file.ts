@@ -2,21 +2,19 @@
  * Reads a scenario file: JSON or YAML, from a file, a pipe or standard input.
  */
 
-import { readBounded } from "@quorate/foundation/bounded-read";
-import { InputLimitError } from "@quorate/foundation/input-limits";
 import { extname } from "node:path";
 import { decodeSavedText } from "@quorate/bytes";
+import { readBounded } from "@quorate/foundation/bounded-read";
+import { InputLimitError } from "@quorate/foundation/input-limits";
 import { parseScenarios, readScenarios, type Scenario, ScenarioError } from "@quorate/sim";
 import { failure } from "../command-error.ts";
 import { isStandardInput } from "../file-arguments.ts";
 
 /** @throws ScenarioError if the file is invalid; CommandError if it cannot be read */
 export async function readScenarioFile(path: string): Promise<readonly Scenario[]> {
-  const bytes = await readBounded(isStandardInput(path) ? process.stdin : path).catch(
-    (cause: unknown) => {
-      throw failure(`${path} cannot be read: ${(cause as Error).message}`, { cause });
-    },
-  );
+  const bytes = await readBounded(isStandardInput(path) ? process.stdin : path).catch((cause: unknown) => {
+    throw failure(`${path} cannot be read: ${(cause as Error).message}`, { cause });
+  });
   const text = decodeSavedText(bytes);
   if (text === null) throw new ScenarioError("", null, "it is not text; save it as UTF-8");
   const extension = extname(path).toLowerCase();
@@ -31,6 +29,10 @@ async function readYaml(text: string): Promise<unknown> {
     return parseYaml(text, { merge: true }).toJS();
   } catch (error) {
     const [reason = ""] = (error as Error).message.split("\n");
-    throw new ScenarioError("", null, error instanceof InputLimitError ? reason : `it is not valid YAML: ${reason}`);
+    throw new ScenarioError(
+      "",
+      null,
+      error instanceof InputLimitError ? reason : `it is not valid YAML: ${reason}`,
+    );
   }
 }

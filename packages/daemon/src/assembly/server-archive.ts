@@ -2,9 +2,9 @@
  * Opens the archive of a server.
  */
 
-import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { resolve } from "node:path";
 import type { Bucket, MemberArchive } from "@quorate/archive";
+import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { packagedBuild } from "@quorate/foundation/packaged-build";
 import { clusterIdOf } from "@quorate/member";
 import type { Logger, ServerSettings } from "@quorate/server";
@@ -63,7 +63,9 @@ function authoritiesOf({ peerTls }: ServerSettings): () => readonly string[] {
   return () => {
     try {
       certificates =
-        readBoundedSync(caFile).toString("latin1").match(/(?<=BEGIN CERTIFICATE-----)[^-]+/g) ?? certificates;
+        readBoundedSync(caFile)
+          .toString("latin1")
+          .match(/(?<=BEGIN CERTIFICATE-----)[^-]+/g) ?? certificates;
     } catch {
       // The transport reports the file, and also keeps its last contents.
     }

@@ -65,7 +65,8 @@ function expand(
     if (isAlias(node)) {
       const found = anchors.get(node.source);
       if (found === undefined) throw invalid(`Unresolved alias *${node.source}: set its anchor first`, start);
-      if (found === null) throw invalid(`The alias *${node.source} is circular: it is inside its anchor`, start);
+      if (found === null)
+        throw invalid(`The alias *${node.source} is circular: it is inside its anchor`, start);
       total += found.length;
       if (total > inputBytesMax.yaml) throw tooLarge(inputBytesMax.yaml, "with its aliases written out, it");
       return found;

@@ -4,10 +4,10 @@
  */
 
 import { InputLimitError } from "@quorate/foundation/input-limits";
-import { loadYaml, parseYaml } from "./bounded-yaml.ts";
 import type * as Yaml from "yaml";
 import { configError } from "../daemon-error.ts";
 import type { Assignment } from "./assignment.ts";
+import { loadYaml, parseYaml } from "./bounded-yaml.ts";
 import { type FlagName, findFlag, type KnownFlag, suggestFlag } from "./flag-table.ts";
 
 /** Maps the keys in etcd's sections to flags. */
@@ -118,8 +118,7 @@ class ConfigReader {
   private textOf(flag: KnownFlag, node: unknown, spelling: string): string | null {
     if (node === null || node === undefined) return null;
     const { isScalar, isSeq } = loadYaml();
-    if (isSeq(node))
-      return node.items.map((item) => this.textOf(flag, item, spelling) ?? "").join(",");
+    if (isSeq(node)) return node.items.map((item) => this.textOf(flag, item, spelling) ?? "").join(",");
     if (!isScalar(node)) throw configError(`${spelling} must be a value, not a section`);
     const { value, source } = node;
     if (value === null) return null;

@@ -2,9 +2,9 @@
  * Decodes a configuration file from the encodings that etcd accepts: UTF-8, and UTF-16 with a byte order mark.
  */
 
+import { decodeSavedText } from "@quorate/bytes";
 import { readBoundedSync, readFailureOf } from "@quorate/foundation/bounded-read";
 import { inputBytesMax } from "@quorate/foundation/input-limits";
-import { decodeSavedText } from "@quorate/bytes";
 import { configError } from "../daemon-error.ts";
 
 /** Reads the file; `-` is standard input. @throws DaemonError if the file is unreadable or too large, is not text, or is empty */

@@ -2,8 +2,8 @@
  * The flags of continuous backup.
  */
 
-import { readFailureOf } from "@quorate/foundation/bounded-read";
 import { decodeSavedText } from "@quorate/bytes";
+import { readFailureOf } from "@quorate/foundation/bounded-read";
 import type { ServerSettings } from "@quorate/server";
 import { flagNamed } from "../config/flag-table.ts";
 import type { FlagValues } from "../config/flag-values.ts";

@@ -2,9 +2,9 @@
  * Users, tokens and the audit log, from flags.
  */
 
-import { readFailureOf } from "@quorate/foundation/bounded-read";
 import { normalizePem } from "@quorate/bytes";
 import { parseDurationMs } from "@quorate/foundation";
+import { readFailureOf } from "@quorate/foundation/bounded-read";
 import {
   type AuthSettings,
   type JwtSettings,

@@ -2,8 +2,8 @@
  * The flags of a member that discovers its cluster, and the peers' shared secret.
  */
 
-import { readFailureOf } from "@quorate/foundation/bounded-read";
 import { hostname } from "node:os";
+import { readFailureOf } from "@quorate/foundation/bounded-read";
 import { isNameToJoin } from "@quorate/member";
 import type { ServerSettings } from "@quorate/server";
 import type { Assignments } from "../config/assignment.ts";

@@ -4,9 +4,12 @@
 
 import { randomInt } from "node:crypto";
 import { writeSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { resolve as resolvePath } from "node:path";
 import type { Client, Schedule, ScheduleRun } from "@quorate/client";
-import { nodeVersionProblem, setDeadline } from "@quorate/foundation";
+import { setDeadline } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
+import { type Needs, platformProblem } from "@quorate/foundation/platform-problems";
 import { setFakeTimer, systemClock } from "@quorate/foundation/system-clock";
 import { decideFate } from "./directory/data-fate.ts";
 import { deleteDataSync } from "./directory/deletion.ts";
@@ -44,9 +47,13 @@ export type JoinedCluster = Client & {
 
 /** Implements `join` of the package's root entry, which documents it. */
 export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> {
-  const problem = nodeVersionProblem();
-  if (problem !== null) throw new JoinError("bad-configuration", problem);
+  // The member's thread takes Node's flags only from the environment.
+  checkPlatform({ syncs: /--(?:experimental-)?permission\b/.test(process.env["NODE_OPTIONS"] ?? "") });
   const plan = planJoin(options);
+  const directory = resolvePath(plan.server.dataDir ?? tmpdir());
+  checkPlatform(
+    plan.storage.kind === "none" ? { scopes: ["worker"] } : { scopes: ["worker", "addon"], directory },
+  );
   try {
     return await start(plan);
   } catch (error) {
@@ -55,6 +62,11 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
     // The next owner of the directory deletes such data. A new plan gives that owner a new name.
     return start(planJoin(options));
   }
+}
+
+function checkPlatform(needs: Needs): void {
+  const problem = platformProblem(needs);
+  if (problem !== null) throw new JoinError("bad-configuration", problem);
 }
 
 async function start(plan: JoinPlan): Promise<JoinedCluster> {

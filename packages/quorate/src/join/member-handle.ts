@@ -4,6 +4,7 @@
 
 import { Worker, type WorkerOptions } from "node:worker_threads";
 import { setDeadline } from "@quorate/foundation";
+import { platformCauseOf } from "@quorate/foundation/platform-problems";
 import { systemClock } from "@quorate/foundation/system-clock";
 import type { ServerLog } from "@quorate/server";
 import { ThreadChannel } from "./calls/thread-channel.ts";
@@ -99,7 +100,11 @@ export class MemberHandle {
     });
     worker.on("error", (cause: Error) =>
       failed.resolve(
-        new JoinError("crashed", `the member's thread has crashed: ${cause.message}`, { cause }),
+        new JoinError(
+          "crashed",
+          platformCauseOf(cause) ?? `the member's thread has crashed: ${cause.message}`,
+          { cause },
+        ),
       ),
     );
     worker.on("exit", (code) => {

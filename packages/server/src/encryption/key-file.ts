@@ -9,11 +9,11 @@
  * The text is UTF-8, or UTF-16 with a byte order mark, as PowerShell writes it. Errors never quote the content.
  */
 
-import { readBounded } from "@quorate/foundation/bounded-read";
-import { inputBytesMax } from "@quorate/foundation/input-limits";
 import { execFile } from "node:child_process";
 import { stat } from "node:fs/promises";
 import { promisify } from "node:util";
+import { readBounded } from "@quorate/foundation/bounded-read";
+import { inputBytesMax } from "@quorate/foundation/input-limits";
 import type { EncryptionKey } from "./value-cipher.ts";
 
 /** The source of the encryption keys. */
@@ -56,7 +56,8 @@ function describeEnd(error: unknown): string {
 async function checkFile(path: string): Promise<void> {
   const stats = await stat(path).catch(unreadable);
   if (stats.isDirectory()) throw new Error(`${path} is a directory; give the file of encryption keys in it`);
-  if (stats.size > inputBytesMax.file) throw new Error(`${path} is too large to be a file of encryption keys`);
+  if (stats.size > inputBytesMax.file)
+    throw new Error(`${path} is too large to be a file of encryption keys`);
   if (process.platform !== "win32" && (stats.mode & 0o007) !== 0)
     throw new Error(
       `the encryption keys in ${path} are accessible to all users of this machine: chmod 600 ${path}`,

@@ -33,14 +33,19 @@ export function expandParameters(document: unknown): readonly unknown[] {
   for (const [name, given] of parameters) {
     const values = valuesOf(name, given);
     const count = assignments.length * values.length;
-    if (count > plansMax) throw new ScenarioError("parameters", count, `use at most ${plansMax} combinations`);
+    if (count > plansMax)
+      throw new ScenarioError("parameters", count, `use at most ${plansMax} combinations`);
     assignments = assignments.flatMap((one) => values.map((value) => ({ ...one, [name]: value })));
   }
   let length = 0;
   const measure = (key: string, value: unknown): unknown => {
     length += key.length + (typeof value === "string" ? value.length : 0) + valueLength;
     if (length > expandedLengthMax)
-      throw new ScenarioError("parameters", assignments.length, "use fewer combinations, or a smaller scenario");
+      throw new ScenarioError(
+        "parameters",
+        assignments.length,
+        "use fewer combinations, or a smaller scenario",
+      );
     return value;
   };
   return assignments.map((assignment) => {

@@ -4,6 +4,7 @@
 
 import { readU32be } from "@quorate/bytes";
 import { errorMessage, isNoSpace, toError } from "@quorate/foundation";
+import { platformCauseOf } from "@quorate/foundation/platform-problems";
 import { open, type RootDatabase } from "lmdb";
 import { StoreError } from "../store-error.ts";
 import {
@@ -90,7 +91,7 @@ export class LmdbFile {
       const walked = this.root.openDB<Uint8Array, Uint8Array>({ name: "state", ...walkingOptions });
       this.tables = { state, walked, long: table("long"), mayHaveLongKeys: false };
     } catch (error) {
-      throw new StoreError("io", `cannot open ${path}: ${explain(error)}`, error);
+      throw new StoreError("io", platformCauseOf(error) ?? `cannot open ${path}: ${explain(error)}`, error);
     }
     this.pageBytes = (this.root.getStats() as PageStats).pageSize;
     const [last] = this.tables.long.getKeys({ reverse: true, limit: 1 });

@@ -6,12 +6,12 @@
  * validated, and they are used only if they are consistent. Open connections are not affected.
  */
 
-import { readBounded } from "@quorate/foundation/bounded-read";
-import { InputLimitError, inputBytesMax } from "@quorate/foundation/input-limits";
 import { createHash, createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { stat } from "node:fs/promises";
 import { normalizePem } from "@quorate/bytes";
 import { errorMessage } from "@quorate/foundation";
+import { readBounded } from "@quorate/foundation/bounded-read";
+import { InputLimitError, inputBytesMax } from "@quorate/foundation/input-limits";
 import { keepSelfSigned, type SelfSigned } from "./certificate-maker.ts";
 import { subjectOf } from "./certificate-rejection.ts";
 import { blocksOf, isDer } from "./der.ts";
@@ -238,7 +238,10 @@ async function read(paths: CredentialPaths): Promise<Credentials> {
   const ends = [{ file: certFile, notAfterMs: endOf([certificate]) }];
   if (hasOther) ends.push({ file: clientCertFile, notAfterMs: endOf([other]) });
   if (caFile !== null) ends.push({ file: caFile, notAfterMs: endOf(authorities) });
-  const revocations = typeof crlFile === "string" ? await readWith(crlFile, readRevocationLists, inputBytesMax.revocationList) : [];
+  const revocations =
+    typeof crlFile === "string"
+      ? await readWith(crlFile, readRevocationLists, inputBytesMax.revocationList)
+      : [];
   return { ...own, certificate, client, ca, revocations, ends };
 }
 
@@ -293,12 +296,17 @@ function keyOfDer(file: Buffer): KeyObject {
   return createPrivateKey({ key: file, format: "der", type: "pkcs1" });
 }
 
-async function readWith<T>(file: string, parse: (contents: Buffer) => T, bytesMax: number = inputBytesMax.file): Promise<T> {
+async function readWith<T>(
+  file: string,
+  parse: (contents: Buffer) => T,
+  bytesMax: number = inputBytesMax.file,
+): Promise<T> {
   let contents: Buffer;
   try {
     contents = Buffer.from(normalizePem(await contentsOf(file, bytesMax)));
   } catch (error) {
-    const remedy = error instanceof InputLimitError ? "" : "; check that it exists and that this user may read it";
+    const remedy =
+      error instanceof InputLimitError ? "" : "; check that it exists and that this user may read it";
     throw new Error(`${file} cannot be read: ${errorMessage(error)}${remedy}`, { cause: error });
   }
   try {

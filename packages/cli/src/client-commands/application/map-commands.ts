@@ -2,8 +2,8 @@
  * `map get|set|delete`: the entries of an application's shared maps.
  */
 
-import { checkJsonLimits } from "@quorate/foundation/input-limits";
 import { escapeName } from "@quorate/client/key-layout";
+import { checkJsonLimits } from "@quorate/foundation/input-limits";
 import type { Command } from "commander";
 import { defineCommand, defineGroup, rejectEmpty, rejectExtraArguments } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";

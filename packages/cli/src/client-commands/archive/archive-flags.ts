@@ -2,9 +2,9 @@
  * The arguments that the `archive` commands share: the archive, its secret and a moment.
  */
 
-import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { decodeSavedText } from "@quorate/bytes";
 import { parseDaysMs } from "@quorate/foundation";
+import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import type { ArchiveAccess } from "@quorate/operations";
 import { badArguments, messageOf } from "../command-failure.ts";
 import { type FlagValues, text, toggle } from "../flags.ts";

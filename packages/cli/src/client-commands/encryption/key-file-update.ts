@@ -2,9 +2,9 @@
  * Adds a key to a key file. A key that is lost from the file takes its values with it, so the update is atomic and exclusive.
  */
 
-import { readBounded } from "@quorate/foundation/bounded-read";
 import type { Stats } from "node:fs";
 import { type FileHandle, realpath, rm, stat, writeFile } from "node:fs/promises";
+import { readBounded } from "@quorate/foundation/bounded-read";
 import { replaceFile } from "@quorate/storage";
 import { CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 
@@ -49,7 +49,10 @@ async function takeLock(lock: string, file: string): Promise<void> {
 async function rewrite(file: string, name: string, line: string): Promise<void> {
   const { readKeyFileText } = await import("@quorate/server");
   const existing = await statIfPresent(file);
-  const { text, keys } = readKeyFileText(existing === null ? new Uint8Array(0) : await readBounded(file), file);
+  const { text, keys } = readKeyFileText(
+    existing === null ? new Uint8Array(0) : await readBounded(file),
+    file,
+  );
   if (keys.some(({ id }) => id === name))
     throw new CommandFailure(
       clientExitCode.failure,

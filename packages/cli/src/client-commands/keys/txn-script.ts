@@ -11,8 +11,8 @@
  * ```
  */
 
-import { inputBytesMax, tooLarge } from "@quorate/foundation/input-limits";
 import { Compare, CompareResult, CompareTarget, RequestOp, TxnRequest } from "@quorate/etcd-api";
+import { inputBytesMax, tooLarge } from "@quorate/foundation/input-limits";
 import { parseWords } from "../command-definition.ts";
 import { badInput, messageOf } from "../command-failure.ts";
 import { parseLeaseId } from "../identifiers.ts";
@@ -55,8 +55,10 @@ async function readSection<T>(lines: LineReader, section: string, parse: (line: 
       const where = `line ${lines.number + 1}: the input ended in the ${section} (EOF)`;
       throw badInput(`${where}; end each of the three sections with an empty line`);
     }
-    if (lines.bytes > inputBytesMax.script) throw badInput(tooLarge(inputBytesMax.script, "the script").message);
-    if (lines.number > linesMax) throw badInput(`the script has more than ${linesMax} lines; split the transaction`);
+    if (lines.bytes > inputBytesMax.script)
+      throw badInput(tooLarge(inputBytesMax.script, "the script").message);
+    if (lines.number > linesMax)
+      throw badInput(`the script has more than ${linesMax} lines; split the transaction`);
     if (line === "") return found;
     try {
       found.push(parse(line));

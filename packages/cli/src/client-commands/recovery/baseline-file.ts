@@ -2,8 +2,8 @@
  * The baseline file of `recover-check`: the metrics of an earlier run.
  */
 
-import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { decodeSavedText } from "@quorate/bytes";
+import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import type { LoadMetrics, LoadShape } from "@quorate/operations";
 import { badInput, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 

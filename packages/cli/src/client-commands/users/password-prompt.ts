@@ -2,10 +2,10 @@
  * Prompts for a password without echoing it.
  */
 
-import { inputBytesMax } from "@quorate/foundation/input-limits";
-import { guardLines } from "../../input-guard.ts";
 import { createInterface } from "node:readline";
 import { Writable } from "node:stream";
+import { inputBytesMax } from "@quorate/foundation/input-limits";
+import { guardLines } from "../../input-guard.ts";
 import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";
 import type { CommandIo } from "../command-io.ts";
 

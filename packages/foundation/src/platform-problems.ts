@@ -1,0 +1,67 @@
+/**
+ * Why a member cannot run in this process: the runtime, Node's permission model, or the C library. Each text names the remedy. This entry
+ * needs Node.
+ */
+
+import { nodeVersionProblem } from "./node-version.ts";
+import { errorMessage } from "./thrown.ts";
+
+/** What a member does in this process. */
+export type Needs = {
+  /** Whether this thread syncs files. */
+  readonly syncs?: boolean;
+  readonly scopes?: readonly ("worker" | "addon")[];
+  /** The directory in which it reads and writes files. */
+  readonly directory?: string;
+};
+
+const flags = { worker: "--allow-worker", addon: "--allow-addons", net: "--allow-net" } as const;
+
+/** An error message, or null if a member can run. */
+export function platformProblem(needs: Needs): string | null {
+  const deno = process.versions["deno"];
+  // Deno claims to be a recent Node.
+  if (deno !== undefined)
+    return `quorate cannot run a member under Deno ${deno}, whose threads do not share open files. Run this program with Node.`;
+  return nodeVersionProblem() ?? permissionProblem(needs);
+}
+
+function permissionProblem({ syncs = false, scopes = [], directory }: Needs): string | null {
+  const permission = process.permission as NodeJS.ProcessPermission | undefined;
+  if (permission === undefined) return null;
+  if (syncs && isSyncDenied())
+    return "Node's permission model disables fsync, which a member needs. Remove --permission, or use join() and pass Node's flags on the command line, not in NODE_OPTIONS.";
+  // Older releases do not restrict the network.
+  const network = process.allowedNodeEnvironmentFlags.has(flags.net) ? (["net"] as const) : [];
+  const missing: string[] = [...scopes, ...network]
+    .filter((one) => !permission.has(one))
+    .map((one) => flags[one]);
+  for (const access of ["read", "write"])
+    if (directory !== undefined && !permission.has(`fs.${access}`, `${directory}/share`))
+      missing.push(`--allow-fs-${access}=${directory}/*`);
+  if (missing.length === 0) return null;
+  return `Node's permission model denies what a member needs. Start Node with ${missing.join(" ")}`;
+}
+
+/** No flag allows it, and only some releases deny it. The descriptor does not exist. */
+function isSyncDenied(): boolean {
+  try {
+    process.getBuiltinModule("node:fs").fsyncSync(2 ** 31 - 1);
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === "ERR_ACCESS_DENIED";
+  }
+}
+
+/** An error message if the platform has caused this error, as when LMDB's native module cannot load; otherwise null. */
+export function platformCauseOf(error: unknown): string | null {
+  const text = errorMessage(error);
+  const missing = /version .(GLIBC(?:XX)?_[\d.]+). not found/.exec(text)?.[1];
+  if (missing !== undefined)
+    return `this system's C libraries are too old for LMDB's native module (${missing} is missing). Use a system or image with glibc 2.34 and the libstdc++ of GCC 11, or newer, such as Debian 12, Ubuntu 22.04 or RHEL 9`;
+  if (text.includes("loading addons is disabled"))
+    return `Node may not load LMDB's native module. Under --permission, add ${flags.addon}; otherwise remove --no-addons`;
+  const { code, resource } = Object(error) as { readonly code?: unknown; readonly resource?: unknown };
+  if (code !== "ERR_ACCESS_DENIED") return null;
+  return `Node's permission model denies access${typeof resource === "string" && resource !== "" ? ` to ${resource}` : ""}: ${text}`;
+}
