@@ -38,13 +38,19 @@ export async function withRegularFile<Value>(
       if (isStream) {
         copy = join(folder, "received");
         const stream = isPath ? createReadStream(input) : input.stream;
-        await pipeline(stream, createWriteStream(copy, { mode: 0o600 }), { signal });
+        await pipeline(stream, untilWrongStart, createWriteStream(copy, { mode: 0o600 }), { signal });
       }
       if (await isCompressed(copy)) {
         const { createGunzip } = await import("node:zlib");
         const compressed = createReadStream(copy);
         copy = join(folder, "decompressed");
-        await pipeline(compressed, createGunzip(), createWriteStream(copy, { mode: 0o600 }), { signal });
+        await pipeline(
+          compressed,
+          createGunzip(),
+          untilWrongStart,
+          createWriteStream(copy, { mode: 0o600 }),
+          { signal },
+        );
       }
     } catch (cause) {
       const text = `${name} could not be read into a temporary file in ${tmpdir()}: ${messageOf(cause)}`;
@@ -56,6 +62,30 @@ export async function withRegularFile<Value>(
     throw error;
   } finally {
     await rm(folder, { recursive: true, force: true });
+  }
+}
+
+const headBytes = 64 * 1024;
+/** The offsets and bytes that mark gzip, a snapshot of Quorate, and one of etcd. */
+const magics = [
+  [0, "\x1f\x8b"],
+  [0, "QSNP"],
+  [16, "\xed\xda\x0c\xed"],
+] as const;
+
+/** Ends a stream that is neither a snapshot nor an export, so that an endless one does not fill the disk. Its reader names the fault. */
+async function* untilWrongStart(
+  chunks: AsyncIterable<Uint8Array | string>,
+): AsyncIterable<Uint8Array | string> {
+  let head = "";
+  for await (const chunk of chunks) {
+    yield chunk;
+    if (head.length >= headBytes) continue;
+    head += Buffer.from(chunk).toString("latin1");
+    if (head.length < headBytes) continue;
+    // An export may be in UTF-16.
+    const isExport = head.replaceAll("\0", "").includes("quorate-export");
+    if (!isExport && !magics.some(([offset, magic]) => head.startsWith(magic, offset))) return;
   }
 }
 

@@ -2,12 +2,12 @@
  * The source of an import: a running cluster at one revision, or an export file. Both can be read a second time, for verification.
  */
 
-import { InputLimitError, inputBytesMax, lineLimiter } from "@quorate/foundation/input-limits";
 import { createHash } from "node:crypto";
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import { savedEncoding, startsWith } from "@quorate/bytes";
 import { toWireRange } from "@quorate/client";
+import { InputLimitError, inputBytesMax, lineLimiter } from "@quorate/foundation/input-limits";
 import { type OpenInput, openInput } from "../files/input-file.ts";
 import type { RpcClient } from "../operation.ts";
 import { OperationError } from "../operation-error.ts";
@@ -191,7 +191,11 @@ async function* readLines(file: ExportFile): AsyncGenerator<NumberedLine, void, 
     }
   } catch (cause) {
     if (cause instanceof OperationError) throw cause;
-    throw new OperationError(cause instanceof InputLimitError ? "invalid-input" : "io", `${path}: ${messageOf(cause)}`, { cause });
+    throw new OperationError(
+      cause instanceof InputLimitError ? "invalid-input" : "io",
+      `${path}: ${messageOf(cause)}`,
+      { cause },
+    );
   } finally {
     lines.close();
     input.destroy();
