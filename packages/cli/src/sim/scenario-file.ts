@@ -5,7 +5,7 @@
 import { extname } from "node:path";
 import { decodeSavedText } from "@quorate/bytes";
 import { readBounded } from "@quorate/foundation/bounded-read";
-import { InputLimitError } from "@quorate/foundation/input-limits";
+import { checkJsonLimits, InputLimitError } from "@quorate/foundation/input-limits";
 import { parseScenarios, readScenarios, type Scenario, ScenarioError } from "@quorate/sim";
 import { failure } from "../command-error.ts";
 import { isStandardInput } from "../file-arguments.ts";
@@ -20,7 +20,13 @@ export async function readScenarioFile(path: string): Promise<readonly Scenario[
   const extension = extname(path).toLowerCase();
   // A pipe has no extension.
   const isJson = extension === ".json" || (!/^\.ya?ml$/.test(extension) && text.trimStart().startsWith("{"));
-  return isJson ? parseScenarios(text) : readScenarios(await readYaml(text));
+  if (!isJson) return readScenarios(await readYaml(text));
+  try {
+    checkJsonLimits(text);
+  } catch (error) {
+    throw new ScenarioError("", null, (error as Error).message);
+  }
+  return parseScenarios(text);
 }
 
 async function readYaml(text: string): Promise<unknown> {

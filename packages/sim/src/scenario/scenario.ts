@@ -12,7 +12,6 @@
  * `parameters.ts`.
  */
 
-import { checkJsonLimits, InputLimitError } from "@quorate/foundation/input-limits";
 import * as v from "valibot";
 import { describeVerdict, type Verdict } from "../invariants/verdict.ts";
 import { type Thresholds, thresholdNames } from "../measure/thresholds.ts";
@@ -59,10 +58,8 @@ export type Scenario = {
 export function parseScenarios(json: string): readonly Scenario[] {
   let document: unknown;
   try {
-    checkJsonLimits(json);
     document = JSON.parse(json);
   } catch (error) {
-    if (error instanceof InputLimitError) throw new ScenarioError("", null, error.message);
     throw new ScenarioError("", null, `it is not JSON: ${(error as Error).message}`);
   }
   return readScenarios(document);
