@@ -251,7 +251,7 @@ test("a stream that is neither a snapshot nor an export is not copied to its end
     { name: "pipe", stream: endless("y\n") },
     saved(t, "z", gzipSync(Buffer.alloc(8 * mebibyte))),
   ])
-    assert.ok((await copied(input)) < mebibyte);
+    await assert.rejects(copied(input), /neither a snapshot nor an export/);
   for (const start of ["QSNP", `${"\0".repeat(16)}\xed\xda\x0c\xed`, '{"format":"quorate-export"'])
     assert.equal(
       await copied(saved(t, "z", gzipSync(Buffer.from(start.padEnd(mebibyte), "latin1")))),

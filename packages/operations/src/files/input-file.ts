@@ -38,19 +38,15 @@ export async function withRegularFile<Value>(
       if (isStream) {
         copy = join(folder, "received");
         const stream = isPath ? createReadStream(input) : input.stream;
-        await pipeline(stream, untilWrongStart, createWriteStream(copy, { mode: 0o600 }), { signal });
+        await pipeline(stream, checkStart, createWriteStream(copy, { mode: 0o600 }), { signal });
       }
       if (await isCompressed(copy)) {
         const { createGunzip } = await import("node:zlib");
         const compressed = createReadStream(copy);
         copy = join(folder, "decompressed");
-        await pipeline(
-          compressed,
-          createGunzip(),
-          untilWrongStart,
-          createWriteStream(copy, { mode: 0o600 }),
-          { signal },
-        );
+        await pipeline(compressed, createGunzip(), checkStart, createWriteStream(copy, { mode: 0o600 }), {
+          signal,
+        });
       }
     } catch (cause) {
       const text = `${name} could not be read into a temporary file in ${tmpdir()}: ${messageOf(cause)}`;
@@ -73,10 +69,8 @@ const magics = [
   [16, "\xed\xda\x0c\xed"],
 ] as const;
 
-/** Ends a stream that is neither a snapshot nor an export, so that an endless one does not fill the disk. Its reader names the fault. */
-async function* untilWrongStart(
-  chunks: AsyncIterable<Uint8Array | string>,
-): AsyncIterable<Uint8Array | string> {
+/** Rejects a stream that is neither a snapshot nor an export, so that an endless one does not fill the disk. */
+async function* checkStart(chunks: AsyncIterable<Uint8Array | string>): AsyncIterable<Uint8Array | string> {
   let head = "";
   for await (const chunk of chunks) {
     yield chunk;
@@ -85,7 +79,8 @@ async function* untilWrongStart(
     if (head.length < headBytes) continue;
     // An export may be in UTF-16.
     const isExport = head.replaceAll("\0", "").includes("quorate-export");
-    if (!isExport && !magics.some(([offset, magic]) => head.startsWith(magic, offset))) return;
+    if (!isExport && !magics.some(([offset, magic]) => head.startsWith(magic, offset)))
+      throw new Error("it is neither a snapshot nor an export; check that it is the right input");
   }
 }
 
