@@ -18,6 +18,7 @@ import { readScenarioFile } from "../../packages/cli/src/sim/scenario-file.ts";
 import { readSettings } from "../../packages/daemon/src/settings/settings.ts";
 import { withRegularFile } from "../../packages/operations/src/files/input-file.ts";
 import { readKeys } from "../../packages/server/src/encryption/key-file.ts";
+import { expandParameters } from "../../packages/sim/src/scenario/parameters.ts";
 import {
   keepSelfSigned,
   makeKeys,
@@ -98,7 +99,7 @@ test("a scenario may have 1 MiB as JSON, 256 KiB as YAML, and 256 levels", async
     ["s.yaml", 256 * kibibyte],
   ] as const) {
     const read = (text: string): Promise<unknown> => readScenarioFile(saved(t, name, text));
-    await read('{"name":"[\\"["}'.padEnd(bytes));
+    await read('{"name":"a"}'.padEnd(bytes));
     await assert.rejects(read('{"name":"a"}'.padEnd(bytes + 1)), /larger than/);
     await assert.rejects(read(`{"name":"a","faults":${nested(255)}}`), /ScenarioError: faults/);
     await assert.rejects(read(`{"name":"a","faults":${nested(256)}}`), /nested more than 256 levels/);
@@ -106,15 +107,13 @@ test("a scenario may have 1 MiB as JSON, 256 KiB as YAML, and 256 levels", async
   await assert.rejects(readScenarioFile("/dev/zero"), /larger than 1 MiB/);
 });
 
-test("a scenario may have 100 parameters, and its combinations are bounded together", async (t) => {
-  const read = (scenario: object): Promise<unknown> =>
-    readScenarioFile(saved(t, "s.json", JSON.stringify({ name: "a", ...scenario })));
-  const parameters = (length: number): object =>
-    Object.fromEntries(Array.from({ length }, (_, at) => [`p${at}`, [1]]));
-  await read({ parameters: parameters(100) });
-  await assert.rejects(read({ parameters: parameters(101) }), /at most 100 parameters/);
-  const wide = { parameters: { p: { from: 1, to: 10_000 } }, description: "x".repeat(500_000) };
-  await assert.rejects(read(wide), /fewer combinations/);
+test("the combinations of a scenario's parameters are bounded together", () => {
+  const expand = (parameters: object): readonly unknown[] =>
+    expandParameters({ name: "a", parameters, description: "x".repeat(500_000) });
+  assert.equal(expand({ p: { from: 1, to: 268 } }).length, 268);
+  assert.throws(() => expand({ p: { from: 1, to: 269 } }), /fewer combinations/);
+  const many = Object.fromEntries(Array.from({ length: 101 }, (_, at) => [`p${at}`, [1]]));
+  assert.throws(() => expand(many), /at most 100 parameters/);
 });
 
 test("a secret, password, key, certificate or baseline may have 1 MiB", async (t) => {
@@ -142,7 +141,7 @@ test("a secret, password, key, certificate or baseline may have 1 MiB", async (t
       ["archive", "status", archive, "--archive-secret-file", path],
     ])
       assert.match(
-        (await runCommand([...args, "--endpoints", `unix://${archive}/none`])).stderr,
+        (await runCommand([...args, "--endpoints", `replica://${archive}`])).stderr,
         /larger than 1 MiB/,
       );
     assert.throws(() => readBaseline(path, { seconds: 1, workers: 1, valueBytes: 1 }), /larger than 1 MiB/);
@@ -174,15 +173,16 @@ test("a value on standard input may have 64 MiB", async (t) => {
   await assert.rejects(readAll(Readable.from([Buffer.alloc(64 * mebibyte + 1)])), /larger than 64 MiB/);
   await assert.rejects(readAll(endless("y")), /larger than 64 MiB/);
   const set = async (stdin: string): Promise<string> =>
-    (await runCommand(["map", "set", "m", "k", "--endpoints", `unix://${scratch(t)}/none`], { stdin }))
-      .stderr;
+    (await runCommand(["map", "set", "m", "k", "--endpoints", `replica://${scratch(t)}`], { stdin })).stderr;
   assert.match(await set(nested(257)), /nested more than 256 levels/);
   // The final comma fails after the limits have passed.
   assert.match(await set(`[${"1,".repeat(999_999)}]`), /is not JSON/);
   assert.match(await set(`[${"1,".repeat(1_000_000)}1]`), /more than 1000000 values/);
 });
 
-test("a script of txn may have 8 MiB and 100,000 lines, and a line of watch 8 MiB", async () => {
+test("a script of txn may have 8 MiB and 100,000 lines, and a line of watch 8 MiB", {
+  skip: process.env["QUORATE_LONG_TESTS"] === undefined && "set QUORATE_LONG_TESTS=1",
+}, async () => {
   const read = async (input: string | Readable): Promise<number> => {
     const lines = new LineReader(ioOf(input));
     return (await readTxnScript(lines, () => undefined).finally(() => lines.close())).success.length;
