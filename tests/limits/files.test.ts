@@ -181,7 +181,7 @@ test("a value on standard input may have 64 MiB", async (t) => {
 });
 
 test("a script of txn may have 8 MiB and 100,000 lines, and a line of watch 8 MiB", {
-  skip: process.env["QUORATE_LONG_TESTS"] === undefined && "set QUORATE_LONG_TESTS=1",
+  skip: process.env["QUORATE_LONG_TESTS"] === undefined && "it takes long: npm run test:drills",
 }, async () => {
   const read = async (input: string | Readable): Promise<number> => {
     const lines = new LineReader(ioOf(input));
