@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { Readable } from "node:stream";
 import { type TestContext, test } from "node:test";
 import { gzipSync } from "node:zlib";
+import type * as Config from "@quorate/daemon/config";
 import { readConfigText, readGiven } from "@quorate/daemon/config";
 import { readBoundedSync } from "@quorate/foundation/bounded-read";
 import { scratch } from "@quorate/testkit";
@@ -17,6 +18,7 @@ import { promptPassword } from "../../packages/cli/src/client-commands/users/pas
 import { readScenarioFile } from "../../packages/cli/src/sim/scenario-file.ts";
 import { readSettings } from "../../packages/daemon/src/settings/settings.ts";
 import { withRegularFile } from "../../packages/operations/src/files/input-file.ts";
+import type * as ImportSource from "../../packages/operations/src/transfer/import-source.ts";
 import { readKeys } from "../../packages/server/src/encryption/key-file.ts";
 import { expandParameters } from "../../packages/sim/src/scenario/parameters.ts";
 import {
@@ -82,7 +84,7 @@ test("a configuration file may have 256 KiB and 256 levels, also with its aliase
 test("YAML that is full of keys, aliases or items is parsed within the heap", async () => {
   const counts = await runCapped(
     async ({ given }) => {
-      const { parseYaml } = (await import(given)) as typeof import("@quorate/daemon/config");
+      const { parseYaml } = (await import(given)) as typeof Config;
       const keys = Array.from({ length: 40_000 }, (_, at) => `${at.toString(36)}_:\n`).join("");
       return [keys, `[&a 1${",*a".repeat(60_000)}]`, `[${"1,".repeat(131_071)}]`].map(
         (text) => Object.keys(parseYaml(text, { merge: true }).toJS() as object).length,
@@ -224,9 +226,7 @@ test("a line of an export may have 96 MiB and 256 levels", async (t) => {
   ];
   const outcomes = await runCapped(
     async ({ given }) => {
-      const { openFileSource } = (await import(
-        given.url
-      )) as typeof import("../../packages/operations/src/transfer/import-source.ts");
+      const { openFileSource } = (await import(given.url)) as typeof ImportSource;
       const found: string[] = [];
       for (const path of given.paths) {
         const opened = openFileSource(path, new Uint8Array(0), new AbortController().signal);
