@@ -7,7 +7,7 @@ import { createReadStream, createWriteStream } from "node:fs";
 import { mkdtemp, open, rm, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Readable } from "node:stream";
+import { type Readable, Transform } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { OperationError } from "../operation-error.ts";
 import { messageOf } from "../text.ts";
@@ -38,13 +38,13 @@ export async function withRegularFile<Value>(
       if (isStream) {
         copy = join(folder, "received");
         const stream = isPath ? createReadStream(input) : input.stream;
-        await pipeline(stream, checkStart, createWriteStream(copy, { mode: 0o600 }), { signal });
+        await pipeline(stream, checkStart(), createWriteStream(copy, { mode: 0o600 }), { signal });
       }
       if (await isCompressed(copy)) {
         const { createGunzip } = await import("node:zlib");
         const compressed = createReadStream(copy);
         copy = join(folder, "decompressed");
-        await pipeline(compressed, createGunzip(), checkStart, createWriteStream(copy, { mode: 0o600 }), {
+        await pipeline(compressed, createGunzip(), checkStart(), createWriteStream(copy, { mode: 0o600 }), {
           signal,
         });
       }
@@ -70,18 +70,19 @@ const magics = [
 ] as const;
 
 /** Rejects a stream that is neither a snapshot nor an export, so that an endless one does not fill the disk. */
-async function* checkStart(chunks: AsyncIterable<Uint8Array | string>): AsyncIterable<Uint8Array | string> {
+function checkStart(): Transform {
   let head = "";
-  for await (const chunk of chunks) {
-    yield chunk;
-    if (head.length >= headBytes) continue;
-    head += Buffer.from(chunk).toString("latin1");
-    if (head.length < headBytes) continue;
-    // An export may be in UTF-16.
-    const isExport = head.replaceAll("\0", "").includes("quorate-export");
-    if (!isExport && !magics.some(([offset, magic]) => head.startsWith(magic, offset)))
-      throw new Error("it is neither a snapshot nor an export; check that it is the right input");
-  }
+  return new Transform({
+    transform(chunk: Buffer, _encoding, done) {
+      if (head.length >= headBytes) return done(null, chunk);
+      head += chunk.toString("latin1");
+      // An export may be in UTF-16.
+      const isExport = head.replaceAll("\0", "").includes("quorate-export");
+      const isExpected = isExport || magics.some(([offset, magic]) => head.startsWith(magic, offset));
+      if (isExpected || head.length < headBytes) done(null, chunk);
+      else done(new Error("it is neither a snapshot nor an export; check that it is the right input"));
+    },
+  });
 }
 
 /** A regular file that is open for reading. `read` returns the number of bytes read, which is 0 at the end. */
