@@ -4,8 +4,6 @@
 
 import { ShortLivedSet } from "./short-lived.ts";
 
-type Listeners = { readonly all: ShortLivedSet<() => void>; readonly notify: () => void };
-
 /** Adding an event listener takes time in proportion to the number of listeners, so each signal gets only one. */
 const bySignal = new WeakMap<AbortSignal, Listeners>();
 
@@ -13,25 +11,44 @@ const bySignal = new WeakMap<AbortSignal, Listeners>();
 export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
   if (signal?.aborted) listener();
   if (!signal || signal.aborted) return () => undefined;
-  const { all, notify } = bySignal.get(signal) ?? listen(signal);
-  all.add(listener);
-  return () => {
-    if (!all.delete(listener) || all.size > 0) return;
-    bySignal.delete(signal);
-    signal.removeEventListener("abort", notify);
-  };
+  const listeners = bySignal.get(signal) ?? new Listeners(signal);
+  listeners.add(listener);
+  return () => listeners.delete(listener);
 }
 
-function listen(signal: AbortSignal): Listeners {
-  const all = new ShortLivedSet<() => void>();
-  const notify = (): void => {
+/** The listeners of one signal, in the order of their addition. Most signals have one, which needs no set. */
+class Listeners {
+  private readonly signal: AbortSignal;
+  private first: (() => void) | null = null;
+  private others: ShortLivedSet<() => void> | null = null;
+  private readonly notify = this.callAll.bind(this);
+
+  constructor(signal: AbortSignal) {
+    this.signal = signal;
+    bySignal.set(signal, this);
+    signal.addEventListener("abort", this.notify, { once: true });
+  }
+
+  add(listener: () => void): void {
+    if (this.first === null && this.others === null) this.first = listener;
+    else if (listener !== this.first) (this.others ??= new ShortLivedSet()).add(listener);
+  }
+
+  delete(listener: () => void): void {
+    if (listener === this.first) this.first = null;
+    else if (!this.others?.delete(listener)) return;
+    if (this.first !== null || (this.others?.size ?? 0) > 0) return;
+    bySignal.delete(this.signal);
+    this.signal.removeEventListener("abort", this.notify);
+  }
+
+  private callAll(): void {
     // A weak map keeps its values until a full garbage collection.
-    bySignal.delete(signal);
-    for (const listener of all) if (all.has(listener)) listener();
-  };
-  bySignal.set(signal, { all, notify });
-  signal.addEventListener("abort", notify, { once: true });
-  return { all, notify };
+    bySignal.delete(this.signal);
+    const { first, others } = this;
+    first?.();
+    for (const listener of others ?? []) if (others?.has(listener)) listener();
+  }
 }
 
 /** An AbortController that creates its signal, which takes more than a kilobyte, only on first use. */

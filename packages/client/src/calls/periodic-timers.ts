@@ -37,12 +37,10 @@ export class PeriodicTimers {
   }
 
   /** A clock whose timers are those of {@link setPeriod}, for `pause`. */
-  get periodClock(): Clock {
-    return {
-      now: () => this.clock.now(),
-      setTimer: (callback, delayMs) => this.setPeriod(callback, delayMs),
-    };
-  }
+  readonly periodClock: Clock = {
+    now: () => this.clock.now(),
+    setTimer: (callback, delayMs) => this.setPeriod(callback, delayMs),
+  };
 
   /** Calls back at a time of the clock. One function can have only one timer for each time. */
   setAt(callback: () => void, atMs: number): CancelTimer {

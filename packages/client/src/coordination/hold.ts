@@ -49,10 +49,7 @@ export function createHold(
 ): OwnedHold {
   const controller = new AbortController();
   const { signal } = controller;
-  onAbort(
-    signal,
-    onAbort(ended, () => controller.abort(lostError(subject, ended.reason))),
-  );
+  const forget = onAbort(ended, () => controller.abort(lostError(subject, ended.reason)));
   const hold: Hold = {
     signal,
     fencingToken,
@@ -63,7 +60,11 @@ export function createHold(
       signal.throwIfAborted();
     },
   };
-  return { hold, end: (reason) => controller.abort(reason) };
+  const end = (reason: ClientError): void => {
+    forget();
+    controller.abort(reason);
+  };
+  return { hold, end };
 }
 
 /** Whether an error is how code reacts to the signal, as `fetch` and Node's timers do, and so not a failure to report. */

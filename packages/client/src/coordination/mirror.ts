@@ -65,7 +65,9 @@ export class Mirror {
   private readonly waiters = new Set<() => void>();
   /** Reads that found the store ahead. Each confirms the copy once it has reached their revision. */
   private unconfirmed: { readonly revision: number; readonly startMs: number }[] = [];
-  private reloading = new AbortController();
+  private readonly forgetClient: (() => void) | null = null;
+  /** Whether the watch that follows the present load must end at once. */
+  private isReloadDue = false;
   private watch: Watch | null = null;
   /** Whether a load or a change is in progress, and how many have ended. */
   private isUpdating = false;
@@ -78,10 +80,7 @@ export class Mirror {
     this.prefix = prefix;
     this.options = options;
     this.signal = this.closing.signal;
-    onAbort(
-      this.signal,
-      onAbort(coordinator.caller.lifetime, () => this.close()),
-    );
+    this.forgetClient = onAbort(coordinator.caller.lifetime, () => this.close());
     void this.follow();
     void this.probeRegularly();
   }
@@ -163,20 +162,27 @@ export class Mirror {
 
   close(): void {
     if (this.signal.aborted) return;
+    this.forgetClient?.();
     this.closing.abort();
-    this.reloading.abort();
+    this.reload();
     this.notify();
+  }
+
+  /** Ends the watch, after which an open mirror loads its keys again. */
+  private reload(): void {
+    this.isReloadDue = true;
+    this.watch?.close();
   }
 
   private async follow(): Promise<void> {
     const { clock, random, watches } = this.coordinator;
     for (let failures = 0; !this.signal.aborted; ) {
-      this.reloading = new AbortController();
-      const { signal } = this.reloading;
+      this.isReloadDue = false;
       try {
         await this.update(() => this.load());
         const startRevision = this.revision + 1;
-        this.watch = new Watch(watches, { prefix: this.prefix, startRevision, signal });
+        this.watch = new Watch(watches, { prefix: this.prefix, startRevision });
+        if (this.isReloadDue) this.watch.close();
         for await (const batch of this.watch) {
           failures = 0;
           // A read may have overtaken the watch. The changes in between cancel out, and would bring back deleted keys.
@@ -255,7 +261,7 @@ export class Mirror {
       if (revision === 0 || (session !== null && session === confirmedSession && trustsWatch?.())) continue;
       try {
         const isBehind = (await (checks?.run(probe) ?? probe())) !== null;
-        if (isBehind && behindAt === this.revision && !this.isUpdating) this.reloading.abort();
+        if (isBehind && behindAt === this.revision && !this.isUpdating) this.reload();
         behindAt = isBehind ? revision : 0;
         confirmedSession = isBehind ? null : session;
       } catch (error) {
@@ -289,7 +295,7 @@ export class Mirror {
       .commit({ timeoutMs, signal });
     if (result.revision < revision) {
       // The store was restored from a backup.
-      this.reloading.abort();
+      this.reload();
       return result.revision;
     }
     // The result says nothing about a copy that has changed meanwhile.

@@ -6,7 +6,7 @@ import { Cancellation, onAbort } from "../abort.ts";
 import { checkInteger, checkOptions, checkSignal, type Rules } from "../arguments.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError } from "../client-error.ts";
-import { type QueueKey, watchAfterMs } from "../locks/queue-key.ts";
+import type { QueueKey } from "../locks/queue-key.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { busyError, explain, lostError } from "./errors.ts";
 import { createHold, type Hold } from "./hold.ts";
@@ -145,9 +145,10 @@ export class PermitSource {
       end(lease.signal.aborted ? lostError(subject, reason) : this.deletedError());
       void release();
     });
-    const watchKey = (): void => void this.queue.watch(queueKey, hold.signal);
-    onAbort(hold.signal, this.coordinator.clock.setTimer(watchKey, watchAfterMs));
-    onAbort(closing.signal, () => end(closedError()));
+    this.queue.watchSoon(queueKey, hold.signal);
+    const onClose = (): void => end(closedError());
+    if (closing.reason === null) closing.listener = onClose;
+    else onClose();
     return { ...hold, weight, release, [Symbol.asyncDispose]: release };
   }
 }

@@ -6,6 +6,7 @@
  * fits in an outdated copy of the queue still fits.
  */
 
+import { onAbort } from "../abort.ts";
 import { closedError } from "../client-error.ts";
 import { op } from "../keys/operation.ts";
 import { toBytes } from "../keys/selection.ts";
@@ -13,7 +14,7 @@ import { beginTxn, compare } from "../keys/txn.ts";
 import { deleteKey } from "../leases/delete-key.ts";
 import { LocalQueue } from "../locks/local-queue.ts";
 import type { Limits, Recipe } from "../locks/place.ts";
-import { goneError, QueueKey } from "../locks/queue-key.ts";
+import { goneError, QueueKey, watchAfterMs } from "../locks/queue-key.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { hasRoom, readRequest, readRequests } from "./key-layout.ts";
 import { Mirror } from "./mirror.ts";
@@ -79,8 +80,16 @@ export class SemaphoreQueue {
     return this.latestRecipe;
   }
 
-  /** Reports the loss of a granted key when it is deleted, until the signal is aborted. */
-  async watch(key: QueueKey, signal: AbortSignal): Promise<void> {
+  /** Reports the loss of a granted key when it is deleted, from `watchAfterMs` on and until the signal is aborted. */
+  watchSoon(key: QueueKey, signal: AbortSignal): void {
+    const start = (): void => {
+      forget();
+      void this.watch(key, signal);
+    };
+    const forget = onAbort(signal, this.coordinator.clock.setTimer(start, watchAfterMs));
+  }
+
+  private async watch(key: QueueKey, signal: AbortSignal): Promise<void> {
     const { mirror } = this;
     key.watchSession = () => mirror.session;
     await mirror.until(() => mirror.revision >= key.createRevision, Number.POSITIVE_INFINITY, signal);

@@ -11,7 +11,7 @@ import { type Clock, type Deadline, setDeadline } from "@quorate/foundation";
 import type { Cancellation } from "../abort.ts";
 import { type ClientError, isUnreachable, toClientError } from "../client-error.ts";
 import { hasFakeTimers, setWaitDeadline, setWaitTimer } from "../fake-timers.ts";
-import { isLoss, Place, type Recipe } from "./place.ts";
+import { isLoss, Place, type PlaceListener, type Recipe } from "./place.ts";
 import type { QueueKey } from "./queue-key.ts";
 
 /** A task's request. A lock has a weight and a limit of 1. */
@@ -202,11 +202,7 @@ export class LocalQueue {
     const { next, outageSinceMs } = this;
     const startMs = this.clock.now();
     const isSpare = this.placedWeight >= limit;
-    const count = (change: 1 | -1): void => {
-      this.places += change;
-      this.placedWeight += change * weight;
-      if (isSpare) sparePlaces.set(recipe.caller, (sparePlaces.get(recipe.caller) ?? 0) + change);
-    };
+    const { onLeaving, onLeft } = this.countPlace(recipe.caller, weight, isSpare);
     const place = new Place(recipe, this.late.has(opener), {
       onStored: (keys) => {
         this.storedWeight += weight;
@@ -218,14 +214,10 @@ export class LocalQueue {
         this.refuseLate();
         this.refuseIfBlocked(place);
       },
-      onLeaving: () => (this.storedWeight -= weight),
-      onLeft: () => {
-        count(-1);
-        this.advanceSoon();
-      },
+      onLeaving,
+      onLeft,
     });
     place.requestsBefore = next;
-    count(1);
     this.entering.add(place);
     this.assign(opener, place);
     const onRefused = (): void => {
@@ -251,6 +243,27 @@ export class LocalQueue {
       (key) => this.waiterAt.has(place) && (key === null ? onRefused() : this.grant(place, key)),
       (cause: unknown) => this.waiterAt.has(place) && onError(toClientError(cause)),
     );
+  }
+
+  /** Counts a new place. A held key keeps the returned functions, so they refer to neither the place nor its task. */
+  private countPlace(
+    caller: Recipe["caller"],
+    weight: number,
+    isSpare: boolean,
+  ): Pick<PlaceListener, "onLeaving" | "onLeft"> {
+    const count = (change: 1 | -1): void => {
+      this.places += change;
+      this.placedWeight += change * weight;
+      if (isSpare) sparePlaces.set(caller, (sparePlaces.get(caller) ?? 0) + change);
+    };
+    count(1);
+    return {
+      onLeaving: () => (this.storedWeight -= weight),
+      onLeft: () => {
+        count(-1);
+        this.advanceSoon();
+      },
+    };
   }
 
   /** Gives up a place, so that its task takes a new one at the back. */

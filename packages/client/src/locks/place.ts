@@ -173,6 +173,8 @@ export class Place {
     await key.keyLease.refresh(limits.signal, outcome === "granted" ? slowPutMs : undefined);
     if (outcome === "granted") key.setGranted();
     check();
+    // The listener would keep this place in memory for as long as the key is held.
+    key.onLeased = null;
     return key;
   }
 }
