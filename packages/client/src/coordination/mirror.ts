@@ -40,6 +40,8 @@ export type MirrorOptions = {
   readonly onUpdate?: () => void;
 };
 
+/** Without a reason, each close would create an error with a stack trace. */
+const closedReason = new DOMException("This operation was aborted", "AbortError");
 const pageSize = 1_000;
 const unconfirmedMax = 16;
 /** How long `sync` waits for the watch before it reads again. */
@@ -163,7 +165,7 @@ export class Mirror {
   close(): void {
     if (this.signal.aborted) return;
     this.forgetClient?.();
-    this.closing.abort();
+    this.closing.abort(closedReason);
     this.reload();
     this.notify();
   }
