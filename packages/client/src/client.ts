@@ -102,6 +102,7 @@ export class Client implements AsyncDisposable {
       caller,
       watches: this.coordinator.watches,
       leasePool: new LeasePool(caller, this.coordinator.leases, "lock"),
+      taskBudget: this.coordinator.budget,
       beforeClose: (stop) =>
         this.coordinator.shutdown.add("permits", { subject: "a request for a lock", stop }),
     };
@@ -313,6 +314,7 @@ export class Client implements AsyncDisposable {
    * Runs a task on one replica at a time, until you stop the singleton or close the client. The task is a function that receives a
    * `Hold`. If the task returns, its replica stays the holder. If the task throws, the next replica takes over. The call returns at
    * once, and the replica keeps trying while there is no quorum.
+   * @throws {ClientError} `busy` if the client's memory budget is full, or `invalid` or `closed`.
    */
   singleton(name: string, task: SingletonTask, options: SingletonOptions = {}): Singleton {
     return new Singleton(this.coordinator, name, task, options);

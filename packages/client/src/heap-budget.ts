@@ -3,13 +3,40 @@
  */
 
 import { getHeapStatistics } from "node:v8";
+import { resourceLimits } from "node:worker_threads";
 import { ClientError } from "./client-error.ts";
 
 /** The bytes that the clients of one heap may use, and have used. */
 export type HeapPool = { readonly limitBytes: number; usedBytes: number };
 
+const mebibyte = 2 ** 20;
+/** V8's own choice of a young generation is at most this, and less than a third of the heap. */
+const youngBytesMax = 192 * mebibyte;
+
 /** The other half is for the application, and for garbage. */
-export const threadPool: HeapPool = { limitBytes: getHeapStatistics().heap_size_limit / 2, usedBytes: 0 };
+export const threadPool: HeapPool = { limitBytes: oldGenerationBytes() / 2, usedBytes: 0 };
+
+/** A simulation must depend neither on the heap of its process nor on the clients of other simulations. */
+export function simulatedPool(): HeapPool {
+  return { limitBytes: 2048 * mebibyte, usedBytes: 0 };
+}
+
+/** Lasting objects must fit into the old generation. V8 reports only the sum of both: 320 MiB for an old generation of 128. */
+function oldGenerationBytes(): number {
+  const heapBytes = getHeapStatistics().heap_size_limit;
+  const [oldMiB, semiSpaceMiB] = [flagValue("max-old-space-size"), flagValue("max-semi-space-size")];
+  if (oldMiB > 0) return Math.min(heapBytes, oldMiB * mebibyte);
+  // The young generation has three spaces, and V8 rounds their size up to a power of two.
+  const spaceMiB = semiSpaceMiB || (resourceLimits.maxYoungGenerationSizeMb ?? 0) / 3;
+  const youngBytes = 3 * 2 ** Math.ceil(Math.log2(spaceMiB)) * mebibyte;
+  return heapBytes - (youngBytes > 0 && youngBytes < heapBytes ? youngBytes : Math.min(youngBytesMax, heapBytes / 3));
+}
+
+/** The value of one of V8's flags, or 0. The last one counts, as in V8. */
+function flagValue(name: string): number {
+  const flags = [process.env["NODE_OPTIONS"] ?? "", ...process.execArgv].join(" ").replaceAll("_", "-");
+  return Number([...flags.matchAll(new RegExp(`--${name}="?(\\d+)`, "g"))].at(-1)?.[1] ?? 0);
+}
 
 /** One client's part of a pool. The client's end gives all of it back. */
 export class HeapBudget {
@@ -31,7 +58,7 @@ export class HeapBudget {
   /** Charges the bytes for `what`, such as "a lock". Throws ClientError `busy`, or `code`, if they do not fit. */
   take(bytes: number, what: string, code: "busy" | "too-large" = "busy"): void {
     if (!this.hasRoom(bytes)) {
-      const limitMiB = Math.round(this.pool.limitBytes / 2 ** 20);
+      const limitMiB = Math.round(this.pool.limitBytes / mebibyte);
       throw new ClientError(code, `the client's memory budget of ${limitMiB} MiB has no room for ${what}`, {
         remedy: "release or close what is no longer needed, or raise Node's --max-old-space-size",
       });

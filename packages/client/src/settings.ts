@@ -178,6 +178,8 @@ export type Settings = {
   readonly watchBufferBytesMax: number;
   readonly clock: Clock;
   readonly random: Random;
+  /** Whether the program has replaced both the clock and the random numbers. @internal */
+  readonly isSimulated?: boolean;
   readonly dial: Dial;
   readonly coordination: Required<Omit<CoordinationOptions, "keepRevisions" | "onRun">> & {
     readonly onRun: CoordinationOptions["onRun"];
@@ -212,6 +214,7 @@ export function resolveSettings(options: ClientOptions, defaultDial: Dial): Sett
     watchBufferBytesMax: positive("watchBufferBytesMax", options.watchBufferBytesMax ?? 16 * 1024 * 1024),
     clock: toClock(options.clock),
     random: options.random ?? Math.random,
+    isSimulated: options.clock !== undefined && (options.random ?? Math.random) !== Math.random,
     dial: dial === undefined ? defaultDial : ({ url }) => dial(url),
     coordination: resolveCoordination(options.coordination ?? {}),
     hasEventListener: onEvent !== undefined,

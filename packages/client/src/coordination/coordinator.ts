@@ -9,7 +9,7 @@ import type { Random } from "../backoff.ts";
 import type { Caller } from "../calls/caller.ts";
 import { ClientError, closedError } from "../client-error.ts";
 import { hasFakeDate } from "../fake-timers.ts";
-import { HeapBudget, threadPool } from "../heap-budget.ts";
+import { HeapBudget, simulatedPool, threadPool } from "../heap-budget.ts";
 import { LeaseHub } from "../leases/lease.ts";
 import { SharedLeases } from "../leases/shared-leases.ts";
 import { LeasePool } from "../locks/lease-pool.ts";
@@ -76,7 +76,7 @@ export class Coordinator {
       if (this.observer === null) emitWarning(text, { code: "QUORATE_CLOSE_WAITS" });
       else this.observer.onCloseWaits(text);
     });
-    this.budget = new HeapBudget(threadPool, caller.lifetime);
+    this.budget = new HeapBudget(caller.settings.isSimulated ? simulatedPool() : threadPool, caller.lifetime);
     this.clock = clock;
     this.random = random;
     this.replica = coordination.replica;

@@ -55,7 +55,7 @@ export class SemaphoreQueue {
   constructor(coordinator: Coordinator, prefix: string) {
     this.coordinator = coordinator;
     this.prefix = prefix;
-    this.local = new LocalQueue(coordinator.clock, () => {
+    this.local = new LocalQueue(coordinator.clock, coordinator.budget, () => {
       this.openMirror?.close();
       this.openMirror = null;
       this.hasOwners = false;
@@ -70,6 +70,7 @@ export class SemaphoreQueue {
     this.latestRecipe = {
       caller,
       id,
+      characters: this.prefix.length + id.length,
       createKey: (limits) => this.createKey(demand, limits),
       put: (key, isTry, limits) => this.put(key, demand, isTry, limits),
       wait: (key, signal) => this.wait(key, signal),

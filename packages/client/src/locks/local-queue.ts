@@ -11,7 +11,9 @@ import { type Clock, type Deadline, setDeadline } from "@quorate/foundation";
 import type { Cancellation } from "../abort.ts";
 import { type ClientError, isUnreachable, toClientError } from "../client-error.ts";
 import { hasFakeTimers, setWaitDeadline, setWaitTimer } from "../fake-timers.ts";
+import type { HeapBudget } from "../heap-budget.ts";
 import { isLoss, Place, type PlaceListener, type Recipe } from "./place.ts";
+import { QueueCharge } from "./queue-charge.ts";
 import type { QueueKey } from "./queue-key.ts";
 
 /** A task's request. A lock has a weight and a limit of 1. */
@@ -63,6 +65,7 @@ export class LocalQueue {
   private readonly clock: Clock;
   private readonly onEmpty: () => void;
   private readonly hasOneKey: boolean;
+  private readonly charge: QueueCharge | null;
   /** By number, from `first` to below `next`. All below `firstPlaceless` have a place. */
   private readonly waiters = new Map<number, Waiter>();
   private first = 0;
@@ -87,8 +90,9 @@ export class LocalQueue {
   private outageSinceMs: number | null = null;
   private isAdvancing = false;
 
-  /** `hasOneKey`: all places would have the same key, so there is only one at a time. */
-  constructor(clock: Clock, onEmpty: () => void, hasOneKey = false) {
+  /** `budget` is null if the tasks are paid for already. `hasOneKey`: all places would have the same key, so there is only one at a time. */
+  constructor(clock: Clock, budget: HeapBudget | null, onEmpty: () => void, hasOneKey = false) {
+    this.charge = budget && new QueueCharge(budget);
     this.clock = clock;
     this.onEmpty = onEmpty;
     this.hasOneKey = hasOneKey;
@@ -97,6 +101,11 @@ export class LocalQueue {
   /** Whether any task waits. */
   get hasWaiters(): boolean {
     return this.waiters.size > 0;
+  }
+
+  /** The tasks that wait, and the places that are held or being removed. */
+  private get tasks(): number {
+    return this.waiters.size + this.places - this.waiterAt.size;
   }
 
   /** The requests that have no place, oldest first. */
@@ -110,6 +119,7 @@ export class LocalQueue {
       const { waitMs, cancellation } = request;
       this.advanceSoon();
       if (cancellation.reason !== null) return reject(cancellation.reason);
+      this.charge?.admit(this.tasks + 1, request.limit + placesMax, request.recipe.characters);
       const sinceMs = this.clock.now();
       const waiter: Waiter = { request, number: this.next++, sinceMs, resolve, reject, place: null };
       this.waiters.set(waiter.number, waiter);
@@ -135,6 +145,7 @@ export class LocalQueue {
     if (blocked !== undefined && this.storedWeight + blocked.weight > blocked.limit) this.refuseLate();
     if (blocked === undefined || this.late.size === 0 || this.hasOneKey) this.endStall();
     else this.cancelStall ??= this.clock.setTimer(() => this.openLate(), stallMs);
+    this.charge?.settle(this.tasks);
     if (this.waiters.size > 0) return;
     this.outageSinceMs = null;
     if (this.places === 0) this.onEmpty();
@@ -261,6 +272,8 @@ export class LocalQueue {
       onLeaving: () => (this.storedWeight -= weight),
       onLeft: () => {
         count(-1);
+        // The task may use the room as soon as its release resolves.
+        this.charge?.settle(this.tasks);
         this.advanceSoon();
       },
     };

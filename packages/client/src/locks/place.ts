@@ -16,6 +16,8 @@ export type Recipe = {
   readonly caller: Caller;
   /** Recipes of one caller and one queue with the same ID make equal keys. */
   readonly id: string;
+  /** The length of the name and the value, for the memory budget. */
+  readonly characters: number;
   /** Gets the lease of a key that is not put yet. */
   createKey(limits: Limits): Promise<QueueKey>;
   /** Puts the key. Only a try is refused. */

@@ -13,6 +13,7 @@ import { checkInteger, checkOptions, rule } from "../arguments.ts";
 import type { Caller } from "../calls/caller.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
+import type { HeapBudget } from "../heap-budget.ts";
 import { op } from "../keys/operation.ts";
 import { type Bytes, keyId, toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
@@ -36,6 +37,8 @@ export type QueueDeps = PositionDeps & {
    * `closed`, `busy`. Absent for a singleton, which cancels its own wait.
    */
   readonly beforeClose?: (stop: () => Promise<void>) => () => void;
+  /** What the tasks count against. Absent for a singleton, which is charged for its whole life. */
+  readonly taskBudget?: HeapBudget;
 };
 
 /** Options for waiting in the queue of a lock or an election. */
@@ -137,6 +140,7 @@ function lateError(waitMs: number): ClientError {
 class FirstPosition implements Recipe {
   readonly caller: Caller;
   readonly id: string;
+  readonly characters: number;
   onKey: ((key: QueueKey) => void) | undefined = undefined;
   private readonly deps: QueueDeps;
   private readonly prefix: Uint8Array;
@@ -154,16 +158,18 @@ class FirstPosition implements Recipe {
     this.given = options.lease ?? null;
     this.twin = twinOf(options);
     this.id = `${this.ttlSeconds}${this.value === null ? "" : ` ${keyId(this.value)}`}`;
+    this.characters = prefix.length + this.id.length;
   }
 
   localQueue(): LocalQueue {
     const { given, caller } = this;
+    const { taskBudget = null } = this.deps;
     const [owner, id] = [given ?? this.deps.leasePool, keyId(this.prefix)];
     const byName = localQueues.get(owner) ?? new ShortLivedMap<string, LocalQueue>();
     localQueues.set(owner, byName);
     const onEmpty = (): unknown => byName.get(id) === queue && byName.delete(id);
     const queue: LocalQueue =
-      byName.get(id) ?? new LocalQueue(caller.settings.clock, onEmpty, given !== null);
+      byName.get(id) ?? new LocalQueue(caller.settings.clock, taskBudget, onEmpty, given !== null);
     byName.set(id, queue);
     return queue;
   }
