@@ -85,9 +85,29 @@ export class SemaphoreQueue {
   watchSoon(key: QueueKey, signal: AbortSignal): void {
     const start = (): void => {
       forget();
-      void this.watch(key, signal);
+      // Only an embedded member's watch needs no probes; see `trustsWatch`.
+      const isAlone = this.openMirror === null && this.local.places === 1 && !this.local.hasWaiters;
+      if (isAlone && this.coordinator.caller.settings.isEmbedded === true) this.watchAlone(key, signal);
+      else void this.watch(key, signal);
     };
     const forget = onAbort(signal, this.coordinator.clock.setTimer(start, watchAfterMs));
+  }
+
+  /** A lone holder needs no copy of the queue, which would take a third of its memory. If the watch fails, the mirror takes over. */
+  private watchAlone(key: QueueKey, signal: AbortSignal): void {
+    const { watches, caller } = this.coordinator;
+    const subscription = watches.subscribe({ key: key.key, startRevision: key.createRevision + 1, without: "puts" });
+    const close = (): void => watches.unsubscribe(subscription);
+    const forget = onAbort(signal, close);
+    const onEnd = (isDeleted: boolean): void => {
+      forget();
+      close();
+      if (signal.aborted || caller.lifetime.aborted) return;
+      if (isDeleted) key.lose();
+      else void this.watch(key, signal);
+    };
+    key.watchSession = () => watches.sessionOf(subscription);
+    subscription.next().then(({ done }) => onEnd(done !== true), () => onEnd(false));
   }
 
   private async watch(key: QueueKey, signal: AbortSignal): Promise<void> {
