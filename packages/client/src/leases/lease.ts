@@ -137,8 +137,8 @@ export class LeaseHub {
   /** The lease that replaced another. */
   private readonly successors = new WeakMap<Lease, Lease>();
 
-  /** Ends the objects of all suspended leases, which the program has not seen. A stack trace for each would be expensive. */
-  private readonly suspension = new ClientError("lease-lost", "the lease was released");
+  /** Ends the objects of leases that the program has not seen. A stack trace for each would be expensive. */
+  readonly unseenRelease = new ClientError("lease-lost", "the lease was released");
 
   /** `trustedShare`: the part of its TTL for which a lease counts as held. Less than 1 allows for clock drift. */
   constructor(caller: Caller, trustedShare = 1) {
@@ -251,7 +251,7 @@ export class LeaseHub {
     if (entry === undefined || entry.expiry.isRenewing) return null;
     const { requestedSeconds, drawnAt } = entry;
     const sinceMs = untilMs - ttlSeconds * 1_000 * this.trustedShare;
-    this.release(lease, this.suspension);
+    this.release(lease, this.unseenRelease);
     return {
       id,
       requestedSeconds,

@@ -235,10 +235,10 @@ class PooledLease implements KeyLease {
 
   private async revoke(key: QueueKey, options: CallOptions): Promise<void> {
     const { pool, lease } = this;
-    const { caller, hub } = pool;
+    const { caller } = pool;
     if (key.isVerified && key.lostWith === null) {
       if (caller.holds.isAvailable) {
-        hub.release(lease);
+        this.stopRenewing();
         const held = { id: lease.id, key: key.key, createRevision: key.createRevision };
         key.wasGone = await caller.holds.release(held, options);
         return;
@@ -246,8 +246,13 @@ class PooledLease implements KeyLease {
       // etcd's revocation does not tell whether the key was still there.
       key.wasGone = !(await key.exists(options));
     }
-    hub.release(lease);
+    this.stopRenewing();
     await revokeLease(caller, lease.id, options);
+  }
+
+  private stopRenewing(): void {
+    const { hub } = this.pool;
+    hub.release(this.lease, this.isExposed ? undefined : hub.unseenRelease);
   }
 
   /** Removes what a put may have left whose grant has failed, or has not ended yet. */
