@@ -55,7 +55,7 @@ export class PermitSource {
   constructor(coordinator: Coordinator, name: string, { kind, limit, ttlSeconds }: PermitSettings) {
     this.prefix = `${coordinator.keyOf("semaphore", name)}/`;
     this.subject = `${kind} "${name}"`;
-    this.queue = coordinator.share(this.prefix, () => new SemaphoreQueue(coordinator, this.prefix));
+    this.queue = coordinator.queues.get(this.prefix, () => new SemaphoreQueue(coordinator, this.prefix));
     this.coordinator = coordinator;
     this.limit = limit;
     this.ttlSeconds = ttlSeconds;
