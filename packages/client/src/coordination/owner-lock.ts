@@ -7,7 +7,7 @@ import { canceledError } from "../calls/endpoint.ts";
 import { toClientError } from "../client-error.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { compare } from "../keys/txn.ts";
-import { placeBytes } from "../locks/queue-charge.ts";
+import { taskBytes } from "../locks/queue-charge.ts";
 import { watchAfterMs } from "../locks/queue-key.ts";
 import { busyError, explain } from "./errors.ts";
 import { readRequest } from "./key-layout.ts";
@@ -29,7 +29,7 @@ export class OwnerLock {
   /** Resolves to the fence of each name. Only the call counts against the memory budget, because the lock is kept in the store. */
   async acquire(holdMs: number, isReentrant: boolean, wait: Wait): Promise<Fence[]> {
     const { coordinator, sources, subject } = this.list;
-    const bytes = placeBytes * sources.length;
+    const bytes = taskBytes * sources.length;
     coordinator.budget.take(bytes, subject);
     try {
       return await this.contend(holdMs, isReentrant, wait);

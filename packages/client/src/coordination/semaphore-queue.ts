@@ -96,7 +96,11 @@ export class SemaphoreQueue {
   /** A lone holder needs no copy of the queue, which would take a third of its memory. If the watch fails, the mirror takes over. */
   private watchAlone(key: QueueKey, signal: AbortSignal): void {
     const { watches, caller } = this.coordinator;
-    const subscription = watches.subscribe({ key: key.key, startRevision: key.createRevision + 1, without: "puts" });
+    const subscription = watches.subscribe({
+      key: key.key,
+      startRevision: key.createRevision + 1,
+      without: "puts",
+    });
     const close = (): void => watches.unsubscribe(subscription);
     const forget = onAbort(signal, close);
     const onEnd = (isDeleted: boolean): void => {
@@ -107,7 +111,10 @@ export class SemaphoreQueue {
       else void this.watch(key, signal);
     };
     key.watchSession = () => watches.sessionOf(subscription);
-    subscription.next().then(({ done }) => onEnd(done !== true), () => onEnd(false));
+    subscription.next().then(
+      ({ done }) => onEnd(done !== true),
+      () => onEnd(false),
+    );
   }
 
   private async watch(key: QueueKey, signal: AbortSignal): Promise<void> {

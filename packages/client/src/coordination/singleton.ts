@@ -13,7 +13,7 @@ import { releaseTimeoutMs } from "../leases/lease.ts";
 import { leader } from "../locks/election.ts";
 import type { HeldPosition, QueuePosition } from "../locks/position.ts";
 import { acquireFirstPosition } from "../locks/queue.ts";
-import { bytesPerCharacter } from "../locks/queue-charge.ts";
+import { bytesPerCharacter, placeBytes, taskBytes } from "../locks/queue-charge.ts";
 import type { QueueKey } from "../locks/queue-key.ts";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "./coordinator.ts";
 import { explain, stoppedError } from "./errors.ts";
@@ -65,8 +65,6 @@ const optionNames: Rules<SingletonOptions> = {
 
 /** A task that has run for this long starts again with the shortest delay. */
 const restartDelayMsMax = 30_000;
-/** The charge in the memory budget, for a holder and for a candidate. */
-const singletonBytes = 24_000;
 
 /**
  * This replica's candidacy for a task. Replicas take over in the order in which they joined the queue. A task that
@@ -104,7 +102,7 @@ export class Singleton implements AsyncDisposable {
     };
     this.onError = checkErrorListener(options.onError);
     const { shutdown, budget } = coordinator;
-    const bytes = singletonBytes + bytesPerCharacter * this.key.length;
+    const bytes = taskBytes + placeBytes + bytesPerCharacter * this.key.length;
     const remove = shutdown.add("singletons", { subject: this.subject, stop: () => this.end() });
     try {
       budget.take(bytes, this.subject);

@@ -7,8 +7,12 @@ import type { HeapBudget } from "../heap-budget.ts";
 
 /** A task, from its request to its release. */
 export const taskBytes = 8_000;
-/** What a task costs in addition while it has a key in the store, with its lease and its watch. */
-export const placeBytes = 12_000;
+/**
+ * What a task costs in addition while it has a key in the store, with its lease and its watch. In all, a holder keeps 10 to 15 kB and the
+ * first waiter of a name 23 kB. The rest is for what the process needs beside that in a burst: 30 kB for each holder, with its garbage and
+ * its part of an embedded member. The C library never returns a tenth of that peak.
+ */
+export const placeBytes = 32_000;
 /** A name is part of several keys, IDs and error texts, and an escaped character of it is longer. */
 export const bytesPerCharacter = 8;
 
