@@ -27,7 +27,7 @@ export type ClientErrorCode =
   | "lease-lost"
   /** The lock was not acquired within `waitMs`. */
   | "lock-timeout"
-  /** Other holders or writers have kept a coordination primitive from succeeding in time. */
+  /** Other holders or writers have kept a coordination primitive from succeeding in time, or the client is at a limit. */
   | "busy"
   /** A singleton's role, a scheduled run or a permit may have passed to another replica. */
   | "lost"

@@ -29,7 +29,10 @@ function oldGenerationBytes(): number {
   // The young generation has three spaces, and V8 rounds their size up to a power of two.
   const spaceMiB = semiSpaceMiB || (resourceLimits.maxYoungGenerationSizeMb ?? 0) / 3;
   const youngBytes = 3 * 2 ** Math.ceil(Math.log2(spaceMiB)) * mebibyte;
-  return heapBytes - (youngBytes > 0 && youngBytes < heapBytes ? youngBytes : Math.min(youngBytesMax, heapBytes / 3));
+  return (
+    heapBytes -
+    (youngBytes > 0 && youngBytes < heapBytes ? youngBytes : Math.min(youngBytesMax, heapBytes / 3))
+  );
 }
 
 /** The value of one of V8's flags, or 0. The last one counts, as in V8. */

@@ -243,7 +243,8 @@ export class Subscription {
     this.ending = { error };
     this.tail = [];
     if (error === null) this.batches = [];
-    if (!this.isConfirmed) this.start.reject(error ?? new ClientError("canceled", "the watch was closed before it had started"));
+    if (!this.isConfirmed)
+      this.start.reject(error ?? new ClientError("canceled", "the watch was closed before it had started"));
     const resolve = this.waiting;
     const reject = this.failWaiting;
     this.waiting = null;
