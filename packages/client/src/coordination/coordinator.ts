@@ -18,7 +18,6 @@ import { WatchHub } from "../watches/watch-hub.ts";
 import { messageWithCauses } from "./errors.ts";
 import { HistoryLimit } from "./history-limit.ts";
 import { escapeName, type Kind, nameLengthMax } from "./key-layout.ts";
-import { SharedObjects } from "./shared-objects.ts";
 import { Shutdown } from "./shutdown.ts";
 
 /** Receives the errors of background work. */
@@ -37,7 +36,6 @@ export type Observer = {
 /** A holder gives up after this share of its TTL, so that its clock may run 5 % slower than the leader's. */
 export const trustedTtlShare = 0.95;
 const sharedMax = 10_000;
-const idleQueuesMax = 1_000;
 
 /** The context of a client's primitives. */
 export class Coordinator {
@@ -58,11 +56,10 @@ export class Coordinator {
   runsMax = 1_000;
   /** When this client frees the brief locks that it has written for their owners, by lease; see `owned-locks.ts`. */
   readonly briefLocks = new Map<bigint, { readonly endMs: number; readonly cancel: () => void }>();
-  /** The queues of mutexes and semaphores. An unused one knows little, so few are kept. */
-  readonly queues = new SharedObjects(idleQueuesMax);
   private originAtMs: number | null = null;
   /** Primitives whose state in memory is shared by all callers with the same arguments. */
-  private readonly shared = new SharedObjects(sharedMax);
+  private readonly shared = new Map<string, object>();
+  private readonly weaklyShared = new Map<string, WeakRef<object>>();
   private stopping: Promise<void> | null = null;
   private numbers = 0;
 
@@ -126,7 +123,18 @@ export class Coordinator {
 
   /** Returns the primitive with this ID, which is created on first use. */
   share<Primitive extends object>(id: string, create: () => Primitive): Primitive {
-    return this.shared.get(id, create);
+    if (!this.shared.has(id)) {
+      if (this.shared.size >= sharedMax) this.weakenShared();
+      this.shared.set(id, this.weaklyShared.get(id)?.deref() ?? create());
+    }
+    return this.shared.get(id) as Primitive;
+  }
+
+  /** A primitive that a caller still has must stay the only one: two would each reserve numbers or permits. */
+  private weakenShared(): void {
+    for (const [id, weak] of this.weaklyShared) if (weak.deref() === undefined) this.weaklyShared.delete(id);
+    for (const [id, primitive] of this.shared) this.weaklyShared.set(id, new WeakRef(primitive));
+    this.shared.clear();
   }
 
   /** Stops all background work gracefully, and revokes unused leases, the locks' too. Returns null if there is nothing to do. */

@@ -104,7 +104,7 @@ export class OwnerLock {
         onAbort(wait.signal, () => ended.abort(wait.signal?.reason)),
       );
       const watchQueue = async (): Promise<void> => {
-        if (await list.sources[next]?.queue.untilOwned(owner, revision, signal)) ended.abort();
+        if (await list.sources[next]?.queue?.untilOwned(owner, revision, signal)) ended.abort();
       };
       if (isReentrant)
         onAbort(

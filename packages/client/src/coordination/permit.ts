@@ -46,7 +46,6 @@ export class PermitSource {
   /** The start of the name's keys. */
   readonly prefix: string;
   readonly subject: string;
-  readonly queue: SemaphoreQueue;
   private readonly coordinator: Coordinator;
   private readonly limit: number;
   private readonly ttlSeconds: number;
@@ -55,16 +54,20 @@ export class PermitSource {
   constructor(coordinator: Coordinator, name: string, { kind, limit, ttlSeconds }: PermitSettings) {
     this.prefix = `${coordinator.keyOf("semaphore", name)}/`;
     this.subject = `${kind} "${name}"`;
-    this.queue = coordinator.queues.get(this.prefix, () => new SemaphoreQueue(coordinator, this.prefix));
     this.coordinator = coordinator;
     this.limit = limit;
     this.ttlSeconds = ttlSeconds;
   }
 
+  /** The client's state of the name; undefined only while no task waits for it or holds it. */
+  get queue(): SemaphoreQueue | undefined {
+    return SemaphoreQueue.find(this.coordinator, this.prefix);
+  }
+
   /** Waits for permits. `scope` is null if the program releases them. Throws as `Semaphore.acquire` does. */
   async take(options: AcquireOptions, scope: Scope | null, owner?: string): Promise<Taken<Permit>> {
     checkOptions("acquire", options, acquireOptionNames);
-    const { coordinator, queue, limit } = this;
+    const { coordinator, limit } = this;
     const weight = checkInteger("weight", options.weight ?? 1, 1, limit);
     const { waitMs = Number.POSITIVE_INFINITY, signal } = options;
     checkSignal(signal);
@@ -84,6 +87,7 @@ export class PermitSource {
     });
     const forget = onAbort(signal, () => signal && canceled.abort(canceledError(signal, null)));
     try {
+      const queue = SemaphoreQueue.open(coordinator, this.prefix);
       const queueKey = await queue.local.acquire({
         recipe: queue.recipeFor({ weight, limit, ttlSeconds: this.ttlSeconds, owner }),
         weight,
@@ -98,6 +102,7 @@ export class PermitSource {
         remove();
         released.resolve();
       });
+      queue.watchSoon(queueKey, permit.signal);
       acquired.resolve(permit);
       queueKey.isVerified = scope !== null;
       queueKey.isScoped = scope !== null;
@@ -145,7 +150,6 @@ export class PermitSource {
       end(lease.signal.aborted ? lostError(subject, reason) : this.deletedError());
       void release();
     });
-    this.queue.watchSoon(queueKey, hold.signal);
     const onClose = (): void => end(closedError());
     if (closing.reason === null) closing.listener = onClose;
     else onClose();

@@ -15,6 +15,7 @@ import { deleteKey } from "../leases/delete-key.ts";
 import { LocalQueue } from "../locks/local-queue.ts";
 import type { Limits, Recipe } from "../locks/place.ts";
 import { goneError, QueueKey, watchAfterMs } from "../locks/queue-key.ts";
+import { ShortLivedMap } from "../short-lived.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { hasRoom, readRequest, readRequests } from "./key-layout.ts";
 import { Mirror } from "./mirror.ts";
@@ -37,8 +38,27 @@ type Demand = {
   readonly owner: string | undefined;
 };
 
+/** Each client's queues, by prefix. */
+const queues = new WeakMap<Coordinator, ShortLivedMap<string, SemaphoreQueue>>();
+/** An empty queue still knows `roomAt`, so it is kept unless the client has more queues than this. */
+const keptQueuesMax = 1_000;
+
 /** One client's state of a semaphore. */
 export class SemaphoreQueue {
+  /** The queue with this prefix, if the client has one. A queue with a task always exists. */
+  static find(coordinator: Coordinator, prefix: string): SemaphoreQueue | undefined {
+    return queues.get(coordinator)?.get(prefix);
+  }
+
+  /** Finds or creates a queue. Add a task at once, because an empty queue may be replaced. */
+  static open(coordinator: Coordinator, prefix: string): SemaphoreQueue {
+    const byPrefix = queues.get(coordinator) ?? new ShortLivedMap<string, SemaphoreQueue>();
+    const queue = byPrefix.get(prefix) ?? new SemaphoreQueue(coordinator, prefix);
+    queues.set(coordinator, byPrefix);
+    byPrefix.set(prefix, queue);
+    return queue;
+  }
+
   readonly local: LocalQueue;
   private readonly coordinator: Coordinator;
   private readonly prefix: string;
@@ -52,13 +72,15 @@ export class SemaphoreQueue {
   /** Whether the queue has had a request for an owner since this client's was last empty. */
   private hasOwners = false;
 
-  constructor(coordinator: Coordinator, prefix: string) {
+  private constructor(coordinator: Coordinator, prefix: string) {
     this.coordinator = coordinator;
     this.prefix = prefix;
     this.local = new LocalQueue(coordinator.clock, coordinator.budget, () => {
       this.openMirror?.close();
       this.openMirror = null;
       this.hasOwners = false;
+      const byPrefix = queues.get(coordinator);
+      if (byPrefix?.get(prefix) === this && byPrefix.size > keptQueuesMax) byPrefix.delete(prefix);
     });
   }
 

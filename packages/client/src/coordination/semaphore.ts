@@ -83,7 +83,7 @@ export class Semaphore {
     const { caller, replica } = this.coordinator;
     try {
       const { keyValues } = await range(caller, { prefix: this.permits.prefix }, {});
-      const waiting = this.permits.queue.local.placeless();
+      const waiting = this.permits.queue?.local.placeless() ?? [];
       return [
         ...readRequests(keyValues),
         ...waiting.map(({ weight }) => ({ replica, weight, fencingToken: 0, isHeld: false })),
