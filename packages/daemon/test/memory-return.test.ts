@@ -43,3 +43,16 @@ test("memory return: no collection is planned without growth, or stays planned a
     console.log(JSON.stringify([before, planned(true), planned(false), planned(true)]));`;
   assert.deepEqual(run(steps), [0, 1, 0, 1]);
 });
+
+test("memory return: a heap that is too large for a pause is first collected incrementally", () => {
+  const steps = `
+    globalThis.large = Array.from({ length: 4_000_000 }, (_, at) => ({ at }));
+    const peakBytes = heapBytes();
+    large = null;
+    noteRest(true);
+    const step = () => [...timers].forEach((fire) => timers.delete(fire) && fire());
+    for (step(), step(); timers.size === 0; ) await new Promise((resolve) => setTimeout(resolve, 10));
+    step(), step();
+    console.log(JSON.stringify([heapBytes() < peakBytes / 4, timers.size]));`;
+  assert.deepEqual(run(steps), [true, 0]);
+});

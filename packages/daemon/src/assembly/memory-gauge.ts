@@ -104,7 +104,7 @@ export function garbageCollector(): typeof gc {
 }
 
 /** Collects a small heap at once, and a large one incrementally. */
-function collectGarbage(onCollected: () => void): void {
+export function collectGarbage(onCollected: () => void): void {
   const collect = garbageCollector();
   const finish = (): void => {
     // V8 frees buffers in the background, and waits for that at its next collection.

@@ -9,7 +9,7 @@
 
 import { getHeapStatistics } from "node:v8";
 import type { CancelTimer, Clock } from "@quorate/foundation";
-import { garbageCollector } from "./memory-gauge.ts";
+import { collectGarbage, garbageCollector } from "./memory-gauge.ts";
 
 /** A shorter rest is a gap between requests. */
 const restMsMin = 5_000;
@@ -30,8 +30,26 @@ export function returnMemoryAtRest(
   let settledBytes = heldBytes();
   let isDue = false;
   let cancel: CancelTimer | null = null;
+  /** What has survived the latest incremental collection. */
+  let liveBytes = 0;
+  let isAtRest = false;
+  const collectLater = (): void => {
+    cancel?.();
+    if (isAtRest && isDue)
+      cancel = periodicTimers.setTimer(() => (cancel = clock.setTimer(collect, afterHeartbeatMs)), restMsMin);
+  };
   const collect = (): void => {
-    if (getHeapStatistics().used_heap_size > heapBytesMax) return;
+    const usedBytes = getHeapStatistics().used_heap_size;
+    if (usedBytes > heapBytesMax) {
+      // After a large burst most of it is garbage, which an incremental collection removes without a long pause.
+      if (usedBytes - liveBytes < growthBytesMin) return;
+      liveBytes = Number.POSITIVE_INFINITY;
+      return collectGarbage(() => {
+        liveBytes = getHeapStatistics().used_heap_size;
+        collectLater();
+      });
+    }
+    liveBytes = 0;
     isDue = false;
     const gc = garbageCollector();
     gc?.({ type: "major", flavor: "last-resort" });
@@ -40,11 +58,9 @@ export function returnMemoryAtRest(
     settledBytes = heldBytes();
   };
   return (isResting) => {
-    cancel?.();
-    if (!isResting) return;
-    isDue ||= heldBytes() - settledBytes >= growthBytesMin;
-    if (isDue)
-      cancel = periodicTimers.setTimer(() => (cancel = clock.setTimer(collect, afterHeartbeatMs)), restMsMin);
+    isAtRest = isResting;
+    isDue ||= isResting && heldBytes() - settledBytes >= growthBytesMin;
+    collectLater();
   };
 }
 
