@@ -189,10 +189,9 @@ test(
       const [, usual, tenfold] = figures.filter((each) => each.kind === kind) as [Figures, Figures, Figures];
       const text = JSON.stringify({ usual, tenfold });
       context.diagnostic(text);
+      // Quadratic growth would give ten times as much for each. A small round reads low if it frees what the round before has left.
       assert.ok(
-        tenfold.count === 5_000 &&
-          tenfold.cpuMs < 2 * usual.cpuMs &&
-          tenfold.heapBytes < 1.5 * usual.heapBytes,
+        tenfold.count === 5_000 && tenfold.cpuMs < 2 * usual.cpuMs && tenfold.heapBytes < 2 * usual.heapBytes,
         text,
       );
     }
