@@ -224,20 +224,22 @@ test("a line of an export may have 96 MiB and 256 levels", async (t) => {
     exported(record("", nested(255))),
     exported(record("", nested(256))),
   ];
-  const outcomes = await runCapped(
-    async ({ given }) => {
-      const { openFileSource } = (await import(given.url)) as typeof ImportSource;
-      const found: string[] = [];
-      for (const path of given.paths) {
-        const opened = openFileSource(path, new Uint8Array(0), new AbortController().signal);
-        found.push(await opened.then((source) => source.close().then(() => "valid"), String));
-      }
-      return found;
-    },
-    { given: { url: urlOf("operations/src/transfer/import-source.ts"), paths } },
-  );
+  const open = (files: string[], heapMiB: number) =>
+    runCapped(
+      async ({ given }) => {
+        const { openFileSource } = (await import(given.url)) as typeof ImportSource;
+        const found: string[] = [];
+        for (const path of given.paths) {
+          const opened = openFileSource(path, new Uint8Array(0), new AbortController().signal);
+          found.push(await opened.then((source) => source.close().then(() => "valid"), String));
+        }
+        return found;
+      },
+      { given: { url: urlOf("operations/src/transfer/import-source.ts"), paths: files }, heapMiB },
+    );
+  assert.deepEqual(await open(paths.slice(1, 2), 1024), ["valid"], "a larger heap takes a longer line");
   assert.match(
-    outcomes.join("\n"),
+    (await open(paths, 512)).join("\n"),
     /^valid\n.*a line is larger than 96 MiB.*\nvalid\n.*line 2: it is nested more than 256/,
   );
 });

@@ -5,6 +5,7 @@
 import { createHash } from "node:crypto";
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
+import { getHeapStatistics } from "node:v8";
 import { savedEncoding, startsWith } from "@quorate/bytes";
 import { toWireRange } from "@quorate/client";
 import { InputLimitError, inputBytesMax, lineLimiter } from "@quorate/foundation/input-limits";
@@ -161,11 +162,17 @@ async function checkFile(file: ExportFile, prefix: Uint8Array): Promise<CheckedF
 
 type NumberedLine = { readonly line: ExportLine; readonly text: string; readonly number: number };
 
+/** A server can be set to accept larger values, so the limit rises with the heap, up to what a string holds. */
+function lineLengthMax(): number {
+  const mebibytes = Math.min(511, Math.floor(getHeapStatistics().heap_size_limit / 2 ** 20 / 8));
+  return Math.max(inputBytesMax.exportLine, mebibytes * 2 ** 20);
+}
+
 async function* readText({ handle, signal }: ExportFile): AsyncGenerator<string, void, undefined> {
   const buffer = Buffer.alloc(256 * 1024);
   await handle.read(buffer.subarray(0, 2), 0);
   const decoder = new TextDecoder(savedEncoding(buffer));
-  const checkLines = lineLimiter(inputBytesMax.exportLine);
+  const checkLines = lineLimiter(lineLengthMax());
   for (let position = 0; ; ) {
     signal.throwIfAborted();
     const bytesRead = await handle.read(buffer, position);
