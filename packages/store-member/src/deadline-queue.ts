@@ -66,9 +66,9 @@ export class DeadlineQueue {
 
   /** Dequeues up to `countMax` expired leases. Their deadlines are kept; {@link putBack} those that are not revoked. */
   takeDue(nowMs: number, countMax: number): bigint[] {
-    const due: bigint[] = [];
+    const due = new Set<bigint>();
     const turns = [...this.heaps.values()];
-    for (let heap = turns.shift(); heap !== undefined && due.length < countMax; heap = turns.shift()) {
+    for (let heap = turns.shift(); heap !== undefined && due.size < countMax; heap = turns.shift()) {
       const first = heap[0];
       if (first === undefined || first.atMs > nowMs) continue;
       turns.push(heap);
@@ -76,9 +76,9 @@ export class DeadlineQueue {
       const deadlineMs = this.deadlines.get(first.id);
       if (deadlineMs === undefined) continue;
       if (deadlineMs > nowMs) this.push({ id: first.id, atMs: deadlineMs });
-      else if (!due.includes(first.id)) due.push(first.id);
+      else due.add(first.id);
     }
-    return due.sort((one, other) => (this.get(one) ?? 0) - (this.get(other) ?? 0));
+    return [...due].sort((one, other) => (this.get(one) ?? 0) - (this.get(other) ?? 0));
   }
 
   /** Gives a lease that was taken its place again, at its deadline or at `notBeforeMs`, whichever is later. */

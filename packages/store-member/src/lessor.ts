@@ -36,9 +36,9 @@ import type { RoomGate } from "./room-gate.ts";
 const pollIntervalMs = 500;
 /** A periodic timer for a poll can fire this long after it was set. */
 const periodicPollMsMax = 1500;
-/** Revocations per poll: 1000 a second, as in etcd, so that mass expiry does not crowd out other work. */
-const revokesPerPoll = 500;
-/** With prompt expiry, polls follow the deadlines this closely, and revoke fewer leases each. */
+/** Revocations in flight. A mass expiry runs as fast as the log takes it, and other writes wait behind no more than these. */
+const revokesMax = 2000;
+/** With prompt expiry, polls follow the deadlines this closely. */
 const promptIntervalMsMin = 50;
 /** Delay before retrying a revocation that failed with a definite error. */
 const retryAfterMs = 1000;
@@ -96,6 +96,9 @@ export class Lessor {
   private examinedIndex = 0;
   private isAwaitingConfirmation = false;
   private isExpiring = false;
+  private revokesInFlight = 0;
+  /** Whether the latest poll has left expired leases for lack of room. */
+  private hasBacklog = false;
   private isCheckpointing = false;
   private notBeforeMs = 0;
   /**
@@ -298,8 +301,9 @@ export class Lessor {
     if (term === 0 || this.isExpiring || clock.now() < this.notBeforeMs) return;
     // Rejected revocations must not fill the log.
     if (this.isCorrupt) return;
-    const share = this.deps.isPrompt ? promptIntervalMsMin / pollIntervalMs : 1;
-    const due = this.deadlines.takeDue(clock.now(), revokesPerPoll * share);
+    const room = revokesMax - this.revokesInFlight;
+    const due = this.deadlines.takeDue(clock.now(), room);
+    this.hasBacklog = due.length === room;
     if (due.length === 0) return;
     this.isExpiring = true;
     try {
@@ -323,12 +327,17 @@ export class Lessor {
   private async revoke(id: bigint, term: number): Promise<void> {
     if (this.revoking.has(id) || this.deadlines.get(id) === undefined) return;
     this.revoking.add(id);
+    this.revokesInFlight++;
     const command: Command = { kind: "lease-revoke", id };
     // While the gate reads the keys, somebody may revoke the lease and grant its ID again.
     const outcome = await this.deps.gate.passDeletion(command, () =>
       this.revoking.has(id) ? this.proposeInTerm(command, term) : Promise.resolve("unknown" as const),
     );
-    if (typeof outcome !== "string" && outcome.ok) this.expired++;
+    this.revokesInFlight--;
+    if (typeof outcome !== "string" && outcome.ok) {
+      this.expired++;
+      if (this.hasBacklog && this.revokesInFlight <= revokesMax / 2) void this.expire();
+    }
     // An entry with an unknown outcome may still commit, so the lease stays as it is for the rest of this term.
     if (outcome === "unknown" || this.term !== term) return;
     if (outcome !== "refused" && (outcome.ok || outcome.code === "lease-not-found")) return;
