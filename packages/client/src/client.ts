@@ -199,7 +199,9 @@ export class Client implements AsyncDisposable {
 
   /** Writes a key. */
   put(key: Bytes, value: Bytes, options: kv.WriteOptions = {}): Promise<PutResult> {
-    return kv.write(this.caller, key, value, options);
+    return kv.write(this.caller, key, value, options, (lease) =>
+      this.coordinator.leasePool.revokeLater(lease),
+    );
   }
 
   /** Deletes one key or many. */

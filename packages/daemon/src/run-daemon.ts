@@ -25,6 +25,7 @@ import { hasData, prepareDirectories } from "./settings/data-directory.ts";
 import { readSettings, type ServeSettings } from "./settings/settings.ts";
 import { startFailure } from "./start-failure.ts";
 import { type Ending, type SupervisorDeps, supervise } from "./supervisor.ts";
+import { waitAtMost } from "./wait-at-most.ts";
 
 /** How often the service manager's start timeout is extended. */
 const extendEveryMs = 10_000;
@@ -167,7 +168,7 @@ async function runServers(deps: RunDeps): Promise<DaemonOutcome> {
     return reportFailedStart(deps, result.error, events.failureCause);
   if (result.kind !== "stopped" && service.isStarting) service.logRemoval();
   endClockCheck?.();
-  await Promise.race([tracing?.close(), new Promise((end) => setTimeout(end, lastTracesMs))]);
+  await waitAtMost(tracing?.close(), lastTracesMs);
   log.write("stopped", "stopped");
   return { kind: "stopped" };
 }

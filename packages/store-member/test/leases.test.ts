@@ -313,7 +313,9 @@ test("a lease that ends just after 12,000 others of its TTL is revoked within a 
   const all = await StoreCluster.started();
   const leader = await all.leader();
   for (let from = 1; from <= 12_000; from += 3000)
-    await all.run(Promise.all(Array.from({ length: 3000 }, (_, at) => leader.grantLease(BigInt(from + at), 4))));
+    await all.run(
+      Promise.all(Array.from({ length: 3000 }, (_, at) => leader.grantLease(BigInt(from + at), 4))),
+    );
   await all.run(leader.grantLease(99_999n, 4));
   await all.cluster.advance(5000);
   assert.equal(leader.store.leases.size, 0);

@@ -69,6 +69,7 @@ export class ChannelConnection implements Connection {
   private channel: Channel | null = null;
   /** Resolves with the reason for a failure, or null. */
   private attempt: Promise<string | null> | null = null;
+  private cancelReconnect: () => void = () => undefined;
   /** Ends each call in progress when the client is closed. */
   private readonly calls = new ShortLivedSet<() => void>();
   private isClosed = false;
@@ -178,6 +179,7 @@ export class ChannelConnection implements Connection {
 
   close(): void {
     this.isClosed = true;
+    this.cancelReconnect();
     for (const end of this.calls) end();
     for (const channel of this.channels) channel.close();
   }
@@ -201,7 +203,8 @@ export class ChannelConnection implements Connection {
         if (!isConnecting) return;
         cancelTimer();
         resolve(reason);
-        clock.setTimer(() => {
+        if (this.isClosed) return;
+        this.cancelReconnect = clock.setTimer(() => {
           this.attempt = null;
         }, reconnectMs);
       },

@@ -12,14 +12,15 @@
  */
 
 import { LeaseTimeToLiveRequest, leaseService } from "@quorate/etcd-api";
+import { createSystemClock, systemClock } from "@quorate/foundation/system-clock";
 import { onAbort } from "../abort.ts";
 import { toClientError } from "../client-error.ts";
-import { grantExpiringLease, ttlSecondsMax } from "../keys/expiring-lease.ts";
+import { grantExpiringLease, leavesLeaseUnused, ttlSecondsMax } from "../keys/expiring-lease.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { iterate } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
-import { releaseTimeoutMs, revokeLease } from "../leases/lease.ts";
+import { revokeLease } from "../leases/lease.ts";
 import { type Coordinator, trustedTtlShare } from "./coordinator.ts";
 import { explain } from "./errors.ts";
 import { readRequest, unescapeName } from "./key-layout.ts";
@@ -36,8 +37,10 @@ export type Fit = "at-least" | "exactly";
 /** What one write stores for a key. */
 type Term = { readonly key: KeyValue; readonly lease: bigint; readonly holdMs: number };
 
-/** A longer lock ends with its lease. Its timer would keep the process alive, and would gain little. */
+/** A longer lock ends with its lease. A timer would gain little. */
 const briefMsMax = 10_000;
+/** A process need not stay for a brief lock, which somebody else may have released. Its lease ends it then. */
+const backgroundClock = createSystemClock({ keepsAlive: false });
 
 /** Whether the key is this owner's lock. */
 export function isLockOf(key: KeyValue | null, owner: string): key is KeyValue {
@@ -78,7 +81,17 @@ export async function writeLocks(
   fit: Fit,
 ): Promise<boolean> {
   const { caller, clock, replica, history } = coordinator;
-  const terms = await Promise.all(keys.map((key) => termFor(coordinator, key, holdMs, fit)));
+  const planned = keys.map((key) => termFor(coordinator, key, holdMs, fit));
+  const discardNew = (): void => {
+    for (const term of planned)
+      term
+        .then(({ key, lease }) => lease === key.lease || discard(coordinator, lease))
+        .catch(() => undefined);
+  };
+  const terms = await Promise.all(planned).catch((error: unknown) => {
+    discardNew();
+    throw error;
+  });
   const put = (term: Term) =>
     op.put(term.key.key, JSON.stringify({ replica, weight: 1, limit: 1, owner, holdMs: term.holdMs }), {
       lease: term.lease,
@@ -90,6 +103,7 @@ export async function writeLocks(
     .else(...keys.map(({ key }) => op.get(key)))
     .commit({ repeatable: true })
     .catch((error: unknown) => {
+      if (leavesLeaseUnused(error)) discardNew();
       if (toClientError(error).code === "lease-not-found") return null;
       throw error;
     });
@@ -173,7 +187,8 @@ export async function listOwners({ caller }: Coordinator): Promise<MutexOwner[]>
 
 function freeAt(coordinator: Coordinator, lease: bigint, endMs: number): void {
   const { caller, clock, briefLocks } = coordinator;
-  const cancelTimer = clock.setTimer(() => discard(coordinator, lease), Math.max(0, endMs - clock.now()));
+  const timers = clock === systemClock ? backgroundClock : clock;
+  const cancelTimer = timers.setTimer(() => discard(coordinator, lease), Math.max(0, endMs - clock.now()));
   const forget = onAbort(caller.lifetime, cancelTimer);
   const cancel = (): void => {
     cancelTimer();
@@ -183,8 +198,7 @@ function freeAt(coordinator: Coordinator, lease: bigint, endMs: number): void {
 }
 
 /** Revokes a lease in the background. After a failure, it expires. */
-function discard({ caller, leasePool, briefLocks }: Coordinator, lease: bigint): void {
+function discard({ leasePool, briefLocks }: Coordinator, lease: bigint): void {
   briefLocks.get(lease)?.cancel();
-  const revoked = revokeLease(caller, lease, { timeoutMs: releaseTimeoutMs }).catch(() => undefined);
-  void leasePool.track(revoked).then(() => briefLocks.delete(lease));
+  void leasePool.revokeLater(lease).then(() => briefLocks.delete(lease));
 }

@@ -12,8 +12,8 @@
 
 import { Deadline, pause } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
-import { ClientError, closedError } from "../client-error.ts";
-import { grantExpiringLease } from "../keys/expiring-lease.ts";
+import { ClientError, closedError, toClientError } from "../client-error.ts";
+import { grantExpiringLease, leavesLeaseUnused } from "../keys/expiring-lease.ts";
 import { get, range } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
@@ -193,20 +193,20 @@ export class PermitPool {
     const bucket = this.bucketOf(stored);
     const seenRevision = bucket.revision;
     try {
-      const lease = await this.leaseFor(bucket.startMs, 1, this.timeoutMs);
-      const registryRevision = this.registry?.revision ?? 0;
-      const { revision, results } = await beginTxn(this.coordinator.caller)
-        .do(
-          op.delete({ prefix: this.prefixOf(bucket) }),
-          op.put(`${this.prefix}reset`, bucket.key, { lease }),
-          ...(this.registry === null ? [] : [op.range({ prefix: this.registry.prefix })]),
-        )
-        .commit({ timeoutMs: this.timeoutMs });
-      this.registry?.load(results[2]?.keyValues ?? [], revision, registryRevision);
-      noteRestore(bucket, seenRevision, revision);
-      this.forget(bucket.key, revision);
+      await this.withLease(bucket.startMs, 1, async (lease) => {
+        const registryRevision = this.registry?.revision ?? 0;
+        const { revision, results } = await beginTxn(this.coordinator.caller)
+          .do(
+            op.delete({ prefix: this.prefixOf(bucket) }),
+            op.put(`${this.prefix}reset`, bucket.key, { lease }),
+            ...(this.registry === null ? [] : [op.range({ prefix: this.registry.prefix })]),
+          )
+          .commit({ timeoutMs: this.timeoutMs });
+        this.registry?.load(results[2]?.keyValues ?? [], revision, registryRevision);
+        noteRestore(bucket, seenRevision, revision);
+        this.forget(bucket.key, revision);
+      });
     } catch (error) {
-      this.lease = null;
       throw explain(error, this.subject);
     }
   }
@@ -321,14 +321,14 @@ export class PermitPool {
         buckets.push(bucket);
       }
       try {
-        await this.refill(buckets, deadline);
+        const startMs = Math.max(...buckets.map((bucket) => bucket.startMs));
+        await this.withLease(startMs, buckets.length, (lease) => this.refill(buckets, deadline, lease));
         for (const bucket of buckets) {
           if (bucket.owed > 0) this.returning.add(bucket);
           settleOwed(bucket);
           this.serve(bucket);
         }
       } catch (cause) {
-        this.lease = null;
         const error = explain(cause, this.subject);
         if (error.code === "lease-not-found") for (const bucket of buckets) this.serve(bucket);
         else {
@@ -359,13 +359,8 @@ export class PermitPool {
     this.deadline = null;
   }
 
-  private async refill(buckets: readonly Bucket[], deadline: Deadline): Promise<void> {
+  private async refill(buckets: readonly Bucket[], deadline: Deadline, lease: bigint): Promise<void> {
     const { caller, history } = this.coordinator;
-    const lease = await this.leaseFor(
-      Math.max(...buckets.map(({ startMs }) => startMs)),
-      buckets.length,
-      this.timeoutMs,
-    );
     // A late copy of a return would otherwise give back permits that are taken now.
     if (this.isStopped) throw closedError();
     const plans = buckets.map((bucket) => ({
@@ -571,9 +566,13 @@ export class PermitPool {
     return this.prefix + counterPrefix(startMs, this.windowMs, key);
   }
 
-  /** A lease that outlives the window. Short windows share one. */
-  private async leaseFor(startMs: number, writes: number, timeoutMs: number): Promise<bigint> {
-    const { coordinator } = this;
+  /** Calls `write` with a lease that outlives the window. Short windows share one. */
+  private async withLease(
+    startMs: number,
+    writes: number,
+    write: (lease: bigint) => Promise<void>,
+  ): Promise<void> {
+    const { coordinator, timeoutMs } = this;
     const nowMs = coordinator.clock.now();
     // The leader's clock may run 5 % faster.
     const neededMs = 1.05 * Math.max(0, startMs + this.windowMs - coordinator.wallMs()) + clockSkewMsMax;
@@ -587,8 +586,17 @@ export class PermitPool {
       this.taker ||= id.toString(16);
       this.lease = { id, endMs: nowMs + ttlSeconds * 1_000, writes: 0 };
     }
-    this.lease.writes += writes;
-    return this.lease.id;
+    const { lease } = this;
+    lease.writes += writes;
+    try {
+      await write(lease.id);
+    } catch (error) {
+      const isUnused = leavesLeaseUnused(error) && (lease.writes -= writes) === 0;
+      if (isUnused) void coordinator.leasePool.revokeLater(lease.id);
+      if (this.lease === lease && (isUnused || toClientError(error).code === "lease-not-found"))
+        this.lease = null;
+      throw error;
+    }
   }
 
   private async watchNotices(startRevision: number): Promise<void> {

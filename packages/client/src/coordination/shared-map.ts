@@ -7,7 +7,7 @@ import { checkFunction, checkInteger, checkOptions, checkText, type Rules } from
 import { backOffMs } from "../backoff.ts";
 import { ClientError, problemOf, toClientError } from "../client-error.ts";
 import { hasFakeTimers, responseMs, setWaitTimer } from "../fake-timers.ts";
-import { grantExpiringLease, ttlSecondsMax } from "../keys/expiring-lease.ts";
+import { grantExpiringLease, leavesLeaseUnused, ttlSecondsMax } from "../keys/expiring-lease.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { get, put, remove } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
@@ -361,7 +361,10 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
         const endMs = this.coordinator.clock.now() + ttlSeconds * 1_000;
         const id = await grantExpiringLease(this.coordinator.caller, ttlSeconds, {});
         const { revision } = this.mirror;
-        const result = await write(id);
+        const result = await write(id).catch((error: unknown) => {
+          if (leavesLeaseUnused(error)) void this.coordinator.leasePool.revokeLater(id);
+          throw error;
+        });
         if (!result.succeeded) this.leases.release({ id, endMs });
         // After a restore the mirror can be ahead of the store, and then says nothing about this write.
         else if (result.revision > revision) void this.trackLease(key, { id, endMs }, result.revision);

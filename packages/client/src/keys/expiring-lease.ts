@@ -4,9 +4,19 @@
 
 import { LeaseGrantRequest, leaseService } from "@quorate/etcd-api";
 import type { Caller, CallOptions } from "../calls/caller.ts";
+import { toClientError } from "../client-error.ts";
 
 /** Ten years. */
 export const ttlSecondsMax = 315_360_000;
+
+/**
+ * Whether a write that has failed so can never attach a key to its lease. Otherwise the lease must stay, because its revocation could
+ * delete what was written. A close can end the wait for a write that is still on its way.
+ */
+export function leavesLeaseUnused(cause: unknown): boolean {
+  const { outcome, code } = toClientError(cause);
+  return outcome === "refused" && code !== "closed";
+}
 
 /** Grants a lease that ends after `ttlSeconds`, and returns its ID. Throws ClientError. */
 export async function grantExpiringLease(

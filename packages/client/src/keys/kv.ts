@@ -5,7 +5,7 @@
 import { CompactionRequest, kvService, SortOrder } from "@quorate/etcd-api";
 import { checkInteger, checkOptions, type Rules, rule } from "../arguments.ts";
 import { type Caller, type CallOptions, callRules } from "../calls/caller.ts";
-import { grantExpiringLease, ttlSecondsMax } from "./expiring-lease.ts";
+import { grantExpiringLease, leavesLeaseUnused, ttlSecondsMax } from "./expiring-lease.ts";
 import { KeyValue } from "./key-value.ts";
 import {
   type DeleteOptions,
@@ -81,12 +81,13 @@ export type WriteOptions = PutOptions &
 
 const writeRules: Rules<WriteOptions> = { ...putRules, ttlSeconds: true, ...callRules };
 
-/** Like {@link put}, with checked options. Throws ClientError. */
+/** Like {@link put}, with checked options. `discard` gets the lease of a write that has failed. Throws ClientError. */
 export async function write(
   caller: Caller,
   key: Bytes,
   value: Bytes,
   options: WriteOptions,
+  discard: (lease: bigint) => unknown,
 ): Promise<PutResult> {
   checkOptions("put", options, writeRules);
   if (!needsOwnLease(options)) return put(caller, key, value, options);
@@ -94,7 +95,12 @@ export async function write(
   checkInteger("ttlSeconds", ttlSeconds, 1, ttlSecondsMax);
   const request = putRequest(key, value, rest);
   const lease = await grantExpiringLease(caller, ttlSeconds, rest);
-  return readPut(await caller.unary(methods.put, { ...request, lease }, rest));
+  try {
+    return readPut(await caller.unary(methods.put, { ...request, lease }, rest));
+  } catch (error) {
+    if (leavesLeaseUnused(error)) discard(lease);
+    throw error;
+  }
 }
 
 /** Deletes keys. Throws ClientError. */

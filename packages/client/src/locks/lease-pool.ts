@@ -88,9 +88,13 @@ export class LeasePool {
     const index = this.idle.findIndex(({ id }) => id === lease.id);
     if (index < 0) return this.hub.ended(lease);
     this.idle.splice(index, 1);
-    // After a failure the lease expires.
-    this.track(revokeLease(this.caller, lease.id, { timeoutMs: releaseTimeoutMs })).catch(() => undefined);
+    void this.revokeLater(lease.id);
     return lease;
+  }
+
+  /** Revokes any lease, and makes a close wait for that. Never rejects: after a failure, the lease expires. */
+  revokeLater(id: bigint): Promise<void> {
+    return this.track(revokeLease(this.caller, id, { timeoutMs: releaseTimeoutMs })).catch(() => undefined);
   }
 
   /** Records a removal, and returns whether the queue is used often enough for a lease to be kept for it. */

@@ -8,6 +8,7 @@ import { dirname } from "node:path";
 import { type AuditRecord, auditLine } from "@quorate/server";
 import { environmentError } from "../daemon-error.ts";
 import type { AuditTarget } from "../settings/auth-settings.ts";
+import { waitAtMost } from "../wait-at-most.ts";
 import type { Log } from "./log.ts";
 import { LogSink } from "./log-sink.ts";
 
@@ -40,7 +41,7 @@ export function openAuditLog(target: AuditTarget, log: Log): AuditLog {
     },
     reopen: () => sink.reopen(),
     async drain() {
-      await Promise.race([sink.drain(), new Promise((resolve) => setTimeout(resolve, drainMs))]);
+      await waitAtMost(sink.drain(), drainMs);
     },
   };
 }

@@ -5,6 +5,7 @@ import type { ServerLog } from "@quorate/server";
 import pino from "pino";
 import { environmentError } from "../daemon-error.ts";
 import type { LogLevel, LogSettings, LogTarget } from "../settings/log-settings.ts";
+import { waitAtMost } from "../wait-at-most.ts";
 import { escapeText, valueText } from "./escape-text.ts";
 import { LogSink } from "./log-sink.ts";
 
@@ -73,8 +74,7 @@ export function openLog(settings: LogSettings, context: LogContext): Log {
       for (const sink of sinks) sink.reopen();
     },
     async drain() {
-      const timeout = new Promise((resolve) => setTimeout(resolve, drainMs));
-      await Promise.race([Promise.all(sinks.map((sink) => sink.drain())), timeout]);
+      await waitAtMost(Promise.all(sinks.map((sink) => sink.drain())), drainMs);
     },
     flushNow() {
       for (const sink of sinks) sink.flushNow();

@@ -256,8 +256,8 @@ export class Room {
   /** A commit that waits for room must not hold up the steps that make some. */
   private commit(): Promise<void> {
     return new Promise((resolve) => {
-      this.loop.clock.setTimer(resolve, repeatMs);
-      void this.steps.commit().then(resolve);
+      const cancelTimer = this.loop.clock.setTimer(resolve, repeatMs);
+      void this.steps.commit().then(resolve).finally(cancelTimer);
     });
   }
 

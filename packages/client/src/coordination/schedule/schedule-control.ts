@@ -3,7 +3,7 @@
  */
 
 import { checkOptions } from "../../arguments.ts";
-import { grantExpiringLease } from "../../keys/expiring-lease.ts";
+import { grantExpiringLease, leavesLeaseUnused } from "../../keys/expiring-lease.ts";
 import { op } from "../../keys/operation.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { Declaration } from "./declaration.ts";
@@ -125,7 +125,11 @@ export class ScheduleControl {
         false,
       );
       const removal = op.put(prefix + marker.key, "", { lease });
-      if ((await record.swap(found, [...operations, removal])) === null) return null;
+      const revision = await record.swap(found, [...operations, removal]).catch((error: unknown) => {
+        if (leavesLeaseUnused(error)) void coordinator.leasePool.revokeLater(lease);
+        throw error;
+      });
+      if (revision === null) return coordinator.leasePool.revokeLater(lease).then(() => null);
       for (const declaration of local) declaration.noteRemoval();
       return { result: true };
     });
