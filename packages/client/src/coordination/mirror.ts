@@ -3,6 +3,9 @@
  *
  * The copy always equals the store at one revision. A watch keeps it up to date, but a silent watch proves nothing, so
  * a periodic linearizable read confirms the copy, and has it loaded again if the watch is stuck.
+ *
+ * The copy counts against the memory budget. If a later revision does not fit, the copy stays whole at the last one that did, and is
+ * loaded again from time to time.
  */
 
 import { type Deadline, pause, setDeadline, withDeadline } from "@quorate/foundation";
@@ -12,7 +15,8 @@ import { withinText } from "../calls/call-failure.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import type { PeriodicChecks } from "../calls/periodic-checks.ts";
 import { waitTimeout, within } from "../calls/within.ts";
-import { type ClientError, closedError, toClientError } from "../client-error.ts";
+import { ClientError, closedError, toClientError } from "../client-error.ts";
+import { threadPool } from "../heap-budget.ts";
 import { KeyValue } from "../keys/key-value.ts";
 import { rangeCall } from "../keys/kv.ts";
 import { op, rangeRequest, revisionOf } from "../keys/operation.ts";
@@ -32,6 +36,8 @@ export type MirrorOptions = {
   readonly checks?: PeriodicChecks;
   /** While this returns true, one successful read for each session of the watch is enough. */
   readonly trustsWatch?: () => boolean;
+  /** The memory that the owner needs for an entry, besides the mirror's own. */
+  readonly ownerBytes?: (key: Uint8Array, value: Uint8Array) => number;
   /** Awaited before the changes become visible in the mirror. Must not throw. */
   readonly beforeChanges?: (changes: readonly KeyChange[]) => Promise<void>;
   /** Called at the moment at which the changes have become visible. */
@@ -48,6 +54,12 @@ const unconfirmedMax = 16;
 const syncRetryMs = 200;
 /** For a smaller copy, a probe costs less than the wait for a shared one. */
 const sharedProbeKeysMin = 1000;
+/** A KeyValue, its two arrays, and its place in the copy. */
+const entryOverheadBytes = 450;
+/** Copies may exceed the budget by this much, so that they still follow the store while calls have used it up. */
+const overdraftBytes = threadPool.limitBytes / 8;
+/** Loads that do not fit take at most this share of the time. */
+const vainLoadShare = 0.1;
 
 /** See the top of this file. */
 export class Mirror {
@@ -57,6 +69,8 @@ export class Mirror {
   confirmedMs = Number.NEGATIVE_INFINITY;
   /** Why the latest load or read failed; null after a success. */
   error: ClientError | null = null;
+  /** Why the copy has stopped following the store; null while the keys fit the memory budget. */
+  tooLarge: ClientError | null = null;
   /** Aborted when the mirror or its client is closed. */
   readonly signal: AbortSignal;
   private readonly coordinator: Coordinator;
@@ -64,12 +78,17 @@ export class Mirror {
   private readonly options: MirrorOptions;
   private readonly closing = new AbortController();
   private readonly entries = new Map<string, KeyValue>();
+  /** The size of the entries, and what the budget is charged, which is more during an update. */
+  private bytes = 0;
+  private chargedBytes = 0;
   private readonly waiters = new Set<() => void>();
   /** Reads that found the store ahead. Each confirms the copy once it has reached their revision. */
   private unconfirmed: { readonly revision: number; readonly startMs: number }[] = [];
   private readonly forgetClient: (() => void) | null = null;
   /** Whether the watch that follows the present load must end at once. */
   private isReloadDue = false;
+  /** Ends the pause after a load that did not fit. */
+  private waitingForRoom: AbortController | null = null;
   private watch: Watch | null = null;
   /** Whether a load or a change is in progress, and how many have ended. */
   private isUpdating = false;
@@ -104,6 +123,11 @@ export class Mirror {
     return this.entries.values();
   }
 
+  /** The memory for an entry. */
+  bytesOf({ key, value }: Pick<KeyValue, "key" | "value">): number {
+    return entryOverheadBytes + 2 * key.length + value.length + (this.options.ownerBytes?.(key, value) ?? 0);
+  }
+
   /** Resolves to true as soon as the condition holds after an update, and to false at the timeout, the signal or the close. */
   until(condition: () => boolean, timeoutMs: number, signal?: AbortSignal): Promise<boolean> {
     if (condition()) return Promise.resolve(true);
@@ -136,12 +160,18 @@ export class Mirror {
 
   private async syncWithin(deadline: Deadline, timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const { caller } = this.coordinator;
+    const { tooLarge } = this;
+    if (tooLarge !== null) {
+      this.waitingForRoom?.abort();
+      await this.until(() => this.tooLarge !== tooLarge, timeoutMs, signal);
+    }
     await this.until(() => this.revision > 0 || this.error?.isTransient === false, timeoutMs, signal);
     let target = Number.POSITIVE_INFINITY;
     for (;;) {
       if (this.signal.aborted) throw closedError();
       if (signal?.aborted) throw canceledError(signal, null);
       if (this.revision >= target) return;
+      if (this.tooLarge !== null) throw this.tooLarge;
       const leftMs = deadline.leftMs();
       if (leftMs <= 0 || this.revision === 0)
         throw this.error ?? waitTimeout(`no current data ${withinText(timeoutMs)}`, caller.balancer);
@@ -164,9 +194,11 @@ export class Mirror {
 
   close(): void {
     if (this.signal.aborted) return;
+    this.charge(0);
     this.forgetClient?.();
     this.closing.abort(closedReason);
     this.reload();
+    this.waitingForRoom?.abort();
     this.notify();
   }
 
@@ -180,8 +212,11 @@ export class Mirror {
     const { clock, random, watches } = this.coordinator;
     for (let failures = 0; !this.signal.aborted; ) {
       this.isReloadDue = false;
+      const startMs = clock.now();
+      let loadMs: number | null = null;
       try {
         await this.update(() => this.load());
+        loadMs = clock.now() - startMs;
         const startRevision = this.revision + 1;
         this.watch = new Watch(watches, { prefix: this.prefix, startRevision });
         if (this.isReloadDue) this.watch.close();
@@ -197,7 +232,12 @@ export class Mirror {
       } catch (cause) {
         const error = toClientError(cause);
         if (error.code !== "compacted") this.fail(error);
-        await pause(clock, backOffMs(++failures, random), this.signal);
+        if (error !== this.tooLarge) await pause(clock, backOffMs(++failures, random), this.signal);
+        else if (!this.signal.aborted) {
+          this.waitingForRoom = new AbortController();
+          const waitMs = this.options.probeEveryMs + (loadMs ?? clock.now() - startMs) / vainLoadShare;
+          await pause(clock, waitMs, this.waitingForRoom.signal);
+        }
       }
     }
   }
@@ -207,9 +247,37 @@ export class Mirror {
     try {
       await work();
     } finally {
+      this.charge(this.bytes);
       this.isUpdating = false;
       this.updates++;
     }
+  }
+
+  /** Makes the copy's charge at least `bytes`. Throws ClientError `too-large`. */
+  private reserve(bytes: number): void {
+    if (bytes <= this.chargedBytes) return;
+    if (this.coordinator.budget.hasRoom(bytes - this.chargedBytes - overdraftBytes))
+      return this.charge(bytes);
+    const text = `the keys under ${this.prefix} do not fit the client's memory budget`;
+    const remedy = "delete some of them, or raise Node's --max-old-space-size";
+    this.tooLarge = new ClientError("too-large", text, { remedy });
+    throw this.tooLarge;
+  }
+
+  private charge(bytes: number): void {
+    if (this.signal.aborted) return;
+    this.coordinator.budget.add(bytes - this.chargedBytes);
+    this.chargedBytes = bytes;
+  }
+
+  private bytesAfter(changes: readonly KeyChange[]): number {
+    let { bytes } = this;
+    for (const [id, keyValue] of new Map(changes.map((change) => [keyId(change.key), change.keyValue]))) {
+      const known = this.entries.get(id);
+      bytes +=
+        (keyValue === null ? 0 : this.bytesOf(keyValue)) - (known === undefined ? 0 : this.bytesOf(known));
+    }
+    return bytes;
   }
 
   private async load(): Promise<void> {
@@ -219,10 +287,13 @@ export class Mirror {
     const missing = new Map(this.entries);
     const call = rangeCall(caller, { signal: this.signal });
     let revision = 0;
+    let bytes = 0;
     for await (const page of rangePages(call, rangeRequest({ prefix: this.prefix }, {}), pageSize)) {
       revision ||= revisionOf(page.header);
       for (const wire of page.kvs) {
         const keyValue = new KeyValue(wire);
+        bytes += this.bytesOf(keyValue);
+        this.reserve(bytes);
         const id = keyId(keyValue.key);
         const known = missing.get(id);
         missing.delete(id);
@@ -238,12 +309,16 @@ export class Mirror {
 
   private async apply(changes: readonly KeyChange[], revision: number): Promise<void> {
     if (this.signal.aborted) return;
+    const bytes = this.bytesAfter(changes);
+    this.reserve(bytes);
     if (changes.length > 0 && this.options.beforeChanges !== undefined)
       await this.options.beforeChanges(changes);
     for (const { key, keyValue } of changes) {
       if (keyValue === null) this.entries.delete(keyId(key));
       else this.entries.set(keyId(key), keyValue);
     }
+    this.bytes = bytes;
+    this.tooLarge = null;
     this.revision = revision;
     this.options.afterChanges?.(changes);
     this.confirmReached();
@@ -259,6 +334,7 @@ export class Mirror {
     for (;;) {
       await pause(periodClock, probeEveryMs, this.signal);
       if (this.signal.aborted) return;
+      if (this.tooLarge !== null) continue;
       const { revision, session } = this;
       if (revision === 0 || (session !== null && session === confirmedSession && trustsWatch?.())) continue;
       try {

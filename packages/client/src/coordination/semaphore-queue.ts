@@ -226,7 +226,7 @@ export class SemaphoreQueue {
 
   private async wait(key: QueueKey, signal: AbortSignal): Promise<void> {
     const { mirror } = this;
-    const isDenied = (): boolean => mirror.error?.code === "permission-denied";
+    const isDenied = (): boolean => mirror.error?.code === "permission-denied" || mirror.tooLarge !== null;
     await mirror.until(() => this.isDecided(key) || isDenied(), Number.POSITIVE_INFINITY, signal);
     signal.throwIfAborted();
     if (mirror.signal.aborted) throw closedError();

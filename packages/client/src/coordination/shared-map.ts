@@ -17,6 +17,7 @@ import { type Coordinator, checkErrorListener, type ErrorListener } from "./coor
 import { type EntryLease, EntryLeases } from "./entry-leases.ts";
 import { busyError, explain } from "./errors.ts";
 import { encodeJson, freeze } from "./json-value.ts";
+import { cachedBytes, MapRoom, type Reservation } from "./map-room.ts";
 import { type KeyChange, Mirror } from "./mirror.ts";
 import { type StandardSchema, validate } from "./standard-schema.ts";
 import { findDroppedData, findUnreadData } from "./unread-data.ts";
@@ -42,8 +43,8 @@ export type SharedMapOptions<Value, Input = Value> = {
    */
   readonly staleAfterMs?: number;
   /**
-   * Receives an error for each invalid stored value, and the errors that listeners throw. Default: the client's `onEvent`, or else a
-   * process warning.
+   * Receives an error for each invalid stored value, `too-large` when the map outgrows the memory budget, and the errors that
+   * listeners throw. Default: the client's `onEvent`, or else a process warning.
    */
   readonly onError?: ErrorListener;
 };
@@ -82,7 +83,6 @@ const optionNames: Rules<SharedMapOptions<unknown>> = {
 };
 const keyLengthMax = 1_024;
 const leaseAttemptsMax = 3;
-const entriesMax = 100_000;
 
 const deletion = Symbol("deletion");
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -90,7 +90,7 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 /**
  * A replicated map of JSON values. Reads are synchronous and may lag behind other replicas' writes; values are frozen.
  * Writes of one key take effect in the order of the calls. They are durable when they resolve, and then visible here unless the map is stale.
- * They throw ClientError `invalid`, `too-large`, `closed` or `no-quorum`, whose `outcome` says whether the write may have happened.
+ * They throw ClientError `invalid`, `too-large`, `busy`, `closed` or `no-quorum`, whose `outcome` says whether the write may have happened.
  */
 export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]>, AsyncDisposable {
   /** The map's name. */
@@ -108,7 +108,9 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   private readonly changeListeners = new Set<(change: MapChange<Value>) => unknown>();
   private readonly staleListeners = new Set<(isStale: boolean) => unknown>();
   private readonly order: WriteOrder;
+  private readonly room: MapRoom;
   private wasStale = true;
+  private wasTooLarge = false;
   private cancelTimer: () => void = () => undefined;
 
   /** Use `client.map`. */
@@ -147,8 +149,13 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     this.mirror = new Mirror(coordinator, this.prefix, {
       probeEveryMs: this.staleAfterMs / 3,
       beforeChanges: (changes) => this.apply(changes),
+      ownerBytes: cachedBytes,
+      afterChanges: (changes) => {
+        for (const { key, keyValue } of changes) this.room.noteChange(decoder.decode(key), keyValue !== null);
+      },
       onUpdate: () => this.checkStaleness(),
     });
+    this.room = new MapRoom(coordinator.budget, this.mirror, this.subject);
   }
 
   /** Whether the map may be more than `staleAfterMs` behind the cluster. A stale map still returns the last values that it saw. */
@@ -193,13 +200,13 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   /**
    * Writes an entry. When the call resolves, the write is durable, and the local copy has it unless the map is stale. Writes of one
    * key take effect in the order of the calls. A value that JSON cannot represent, such as a `Map` or `NaN`, is rejected. So is a
-   * `Date`, unless the map has a schema, which gets its ISO text. Throws ClientError `invalid`, `too-large`, `closed` or `no-quorum`.
+   * `Date`, unless the map has a schema, which gets its ISO text. Throws ClientError `invalid`, `too-large`, `busy`, `closed` or `no-quorum`.
    */
   set(key: string, value: Input, options: MapWriteOptions = {}): Promise<void> {
-    return this.write(key, async (storeKey) => {
+    return this.writeValue(key, async (storeKey, reservation) => {
       checkOptions("a map's set", options, { ttlSeconds: true });
       // The value is copied now, even if the write has to wait.
-      const encoding = this.encode(key, value);
+      const encoding = this.encode(key, value, reservation);
       encoding.catch(() => undefined);
       const { revision } = await this.order.write(key, async () => {
         const { text } = await encoding;
@@ -239,12 +246,12 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   ): Promise<Value | undefined> {
     checkFunction("the change of an update", change);
     let result: Value | undefined;
-    await this.write(key, async (storeKey) => {
+    await this.writeValue(key, async (storeKey, reservation) => {
       checkOptions("a map's update", options, { ttlSeconds: true });
       const { clock, requestTimeoutMs } = this.coordinator.caller.settings;
       const { revision, value } = await this.order.update(key, () =>
         withDeadline(clock, requestTimeoutMs, (deadline) =>
-          this.swap(deadline, key, storeKey, change, options),
+          this.swap(deadline, key, storeKey, change, options, reservation),
         ),
       );
       result = value;
@@ -253,7 +260,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     return result;
   }
 
-  /** Resolves when the map has every change that was made before the call. Throws ClientError `no-quorum`. */
+  /** Resolves when the map has every change that was made before the call. Throws ClientError `no-quorum`, `too-large`. */
   async sync(): Promise<void> {
     try {
       await this.mirror.sync(this.coordinator.caller.settings.requestTimeoutMs);
@@ -288,6 +295,21 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     this.close();
   }
 
+  /** Like {@link write}, for one that needs room. */
+  private async writeValue(
+    key: string,
+    perform: (storeKey: string, reservation: Reservation) => Promise<number | null>,
+  ): Promise<void> {
+    let reservation: Reservation | undefined;
+    try {
+      await this.write(key, async (storeKey) =>
+        perform(storeKey, (reservation = this.room.reserve(storeKey))),
+      );
+    } finally {
+      reservation?.end();
+    }
+  }
+
   /** Runs a write, which resolves to its revision or to null if nothing changed, and waits for the cache to follow. */
   private async write(key: string, perform: (storeKey: string) => Promise<number | null>): Promise<void> {
     const storeKey = this.prefix + checkText(`a key of ${this.subject}`, key, keyLengthMax);
@@ -297,11 +319,10 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
       throw error instanceof ClientError ? explain(error, this.subject, { isWrite: true }) : error;
     });
     // The write has succeeded, so a cache that cannot follow is no error. It has become stale by then.
-    if (revision === null) await mirror.sync(this.staleAfterMs).catch(() => undefined);
-    else {
+    if (revision !== null) {
       this.coordinator.history.noteWrite(storeKey, revision);
-      await mirror.until(() => mirror.revision >= revision, this.staleAfterMs);
-    }
+      await mirror.until(() => mirror.revision >= revision || mirror.tooLarge !== null, this.staleAfterMs);
+    } else if (mirror.tooLarge === null) await mirror.sync(this.staleAfterMs).catch(() => undefined);
   }
 
   private async swap(
@@ -310,6 +331,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     storeKey: string,
     change: (current: Value | undefined) => MapUpdate<Input> | Promise<MapUpdate<Input>>,
     options: MapWriteOptions,
+    reservation: Reservation,
   ): Promise<{ revision: number | null; value: Value | undefined }> {
     const { caller, clock, random } = this.coordinator;
     let current = await get(caller, storeKey, {});
@@ -325,7 +347,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
           },
         );
       if (input === deletion && current === null) return { revision: null, value: undefined };
-      const next = input === deletion ? null : await this.encode(key, input);
+      const next = input === deletion ? null : await this.encode(key, input, reservation);
       const { modRevision = 0, lease: currentLease = 0n } = current ?? {};
       const replace = (lease: bigint | null) => {
         const lifetime = lease === null ? { keepLease: currentLease !== 0n } : { lease };
@@ -387,13 +409,19 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     else this.leases.release(lease);
   }
 
-  /** The schema checks what readers will parse, which differs from the input if that has a Date. */
-  private async encode(key: string, input: unknown): Promise<{ text: string; value: Value }> {
-    if (this.mirror.size >= entriesMax && !this.cache.has(key)) {
-      const remedy = "every replica holds a map in memory; delete entries, or use the client's put and get";
-      throw new ClientError("too-large", `${this.subject} has ${entriesMax} entries`, { remedy });
-    }
+  /** Throws at once if the input is not JSON, or has no room. */
+  private encode(
+    key: string,
+    input: unknown,
+    reservation: Reservation,
+  ): Promise<{ text: string; value: Value }> {
     const text = encodeJson(input, this.subjectOf(key), { allowsDates: this.options.schema !== undefined });
+    reservation.put(text);
+    return this.verify(key, text);
+  }
+
+  /** The schema checks what readers will parse, which differs from the input if that has a Date. */
+  private async verify(key: string, text: string): Promise<{ text: string; value: Value }> {
     const value = await this.check(key, JSON.parse(text));
     // No read would return such data, and no update could replace them.
     const dropped = await findDroppedData(text, this.options.schema, value);
@@ -465,12 +493,16 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   }
 
   private freshMs(): number {
-    return this.mirror.signal.aborted
+    return this.mirror.signal.aborted || this.mirror.tooLarge !== null
       ? 0
       : this.mirror.confirmedMs + this.staleAfterMs - this.coordinator.clock.now();
   }
 
   private checkStaleness(): void {
+    const { tooLarge, revision } = this.mirror;
+    // Before the first load, the caller of `open` gets the error.
+    if (tooLarge !== null && !this.wasTooLarge && revision > 0) this.report(tooLarge);
+    this.wasTooLarge = tooLarge !== null;
     this.cancelTimer();
     const freshMs = this.freshMs();
     if (freshMs > 0)
