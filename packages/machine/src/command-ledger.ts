@@ -20,6 +20,8 @@ export const idLengthMax = 200;
 export const ledgerBytesMax = 64 * 1024 * 1024;
 
 const rowOverheadBytes = 16;
+/** The objects of a row, and its places in the map and the queue. */
+const rowHeapBytes = 400;
 const rowsPerBlock = 4096;
 
 /** The outcome of a command with an ID, or the outcomes of a proposer's latest batch. */
@@ -68,6 +70,11 @@ export class CommandLedger {
     return ledger;
   }
 
+  /** An estimate of the memory for the IDs and their outcomes. */
+  get heapBytes(): number {
+    return this.bytes + this.ids.size * rowHeapBytes;
+  }
+
   /** Moves the clock forward to a proposer's time, and forgets old outcomes. */
   advance(stampMs: number): void {
     if (stampMs <= this.nowMs) return;
@@ -96,10 +103,13 @@ export class CommandLedger {
   }
 
   /** Whether a command with this ID may be proposed at this time. Error texts differ between engines, so the log must not depend on it. */
-  hasRoom(id: string, stampMs: number): boolean {
+  hasRoom(id: string, stampMs: number, hasMemory = true): boolean {
     const first = this.queue[this.oldest];
     return (
-      this.bytes < ledgerBytesMax || this.ids.has(id) || first === undefined || isExpired(first, stampMs)
+      (hasMemory && this.bytes < ledgerBytesMax) ||
+      this.ids.has(id) ||
+      first === undefined ||
+      isExpired(first, stampMs)
     );
   }
 

@@ -31,6 +31,8 @@ type Addition = {
 const writeIntervalMs = 10;
 const writeIntervalMsMax = 200;
 const waitingMax = 1_000_000;
+/** The heap for a pending addition. */
+const additionBytes = 700;
 const stopTimeoutMs = 5_000;
 
 /** An integer that all replicas share. It starts at 0. */
@@ -67,9 +69,10 @@ export class Counter {
     return this.enqueue(amount, false);
   }
 
-  private async enqueue(amount: number, isBatch: boolean): Promise<number> {
+  private enqueue(amount: number, isBatch: boolean): Promise<number> {
     if (this.waiting.length >= waitingMax)
       throw busyError(`${this.subject} is busy: ${waitingMax} additions are waiting`);
+    this.coordinator.budget.take(additionBytes, `an addition to ${this.subject}`);
     if (this.writing === null) {
       const { coordinator } = this;
       const remove = coordinator.shutdown.add("rest", {
@@ -119,7 +122,7 @@ export class Counter {
   }
 
   private async writeAll(remove: () => void): Promise<void> {
-    const { clock, caller } = this.coordinator;
+    const { clock, caller, budget } = this.coordinator;
     do {
       // Even without a wait, this lets the additions of the same task join.
       const waitMs = this.nextWriteMs - clock.now();
@@ -132,6 +135,7 @@ export class Counter {
         const error = explain(cause, this.subject, { isWrite: true });
         for (const { result } of additions) result.reject(error);
       }
+      budget.add(-additions.length * additionBytes);
     } while (this.waiting.length > 0);
     this.writing = null;
     remove();

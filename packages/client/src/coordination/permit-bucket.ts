@@ -49,6 +49,11 @@ export type Bucket = {
   waiting: Request[];
 };
 
+/** The heap for a key's bucket. */
+export function bucketBytes(key: string): number {
+  return 400 + 2 * key.length;
+}
+
 export function newBucket(key: string, startMs: number): Bucket {
   return {
     key,

@@ -26,6 +26,7 @@ import { counterPrefix, fieldsOf } from "./key-layout.ts";
 import {
   type Bucket,
   batchOf,
+  bucketBytes,
   giveUp,
   newBucket,
   noteRestore,
@@ -51,6 +52,10 @@ const expiryChecks = 40;
 /** See `extend`. */
 const lateMs = 100;
 const waitingMax = 100_000;
+/** The heap for a waiting request. */
+const requestBytes = 1_200;
+/** A pool that evicts keys keeps this much of the memory budget free for requests. */
+const spareBytes = 1_000 * requestBytes;
 /** etcd allows 128 operations in a transaction. */
 const bucketsPerTxnMax = 100;
 /** A window's keys outlive it by this much, for replicas whose clocks are behind. */
@@ -84,6 +89,8 @@ export class PermitPool {
   private taker = "";
   private startMs = 0;
   private buckets = new Map<string, Bucket>();
+  /** What they take of the memory budget. */
+  private bytes = 0;
   /** Buckets with waiting requests, in the order of their next transaction. */
   private readonly hungry = new Set<Bucket>();
   /** Those of them that have permits to return. */
@@ -121,14 +128,16 @@ export class PermitPool {
   }
 
   consume(stored: string, cost: number): RateLimitResult | Promise<RateLimitResult> {
-    if (this.current().size >= this.keysMax) this.makeRoom(stored);
-    const bucket = this.bucketOf(stored);
+    const buckets = this.current();
+    if (this.isFull) this.makeRoom(stored);
+    const bucket = buckets.get(stored) ?? this.admit(stored);
     const decision = bucket.waiting.length === 0 ? this.decide(bucket, cost) : null;
     if (decision !== null && (decision.isAllowed || !this.mayHaveReturns(bucket))) return decision;
     const failure = this.isRefilling ? this.outageError() : null;
     if (failure !== null) throw failure;
     if (this.waitingCount >= waitingMax)
       throw busyError(`${this.subject} is busy: ${waitingMax} requests are waiting for the store`);
+    this.coordinator.budget.take(requestBytes, `a request to ${this.subject}`);
     const result = Promise.withResolvers<RateLimitResult>();
     bucket.waiting.push({ cost, endMs: this.runningMs() + this.timeoutMs, result });
     this.waitingCount++;
@@ -173,7 +182,7 @@ export class PermitPool {
   }
 
   refund(stored: string, cost: number): void {
-    if (this.current().size >= this.keysMax && this.hasEvicted) this.makeRoom(stored);
+    if (this.current().size > 0 && this.hasEvicted && this.isFull) this.makeRoom(stored);
     const bucket = this.hasEvicted ? this.bucketOf(stored) : this.buckets.get(stored);
     if (bucket === undefined) return;
     const permits = Math.min(cost, bucket.used);
@@ -190,7 +199,7 @@ export class PermitPool {
   }
 
   async reset(stored: string): Promise<void> {
-    const bucket = this.bucketOf(stored);
+    const bucket = this.current().get(stored) ?? newBucket(stored, this.startMs);
     const seenRevision = bucket.revision;
     try {
       await this.withLease(bucket.startMs, 1, async (lease) => {
@@ -211,6 +220,26 @@ export class PermitPool {
     }
   }
 
+  private get isFull(): boolean {
+    return (
+      this.buckets.size >= this.keysMax || (this.evictsKeys && !this.coordinator.budget.hasRoom(spareBytes))
+    );
+  }
+
+  /** A new key needs room for its first request too. Throws ClientError `busy`. */
+  private admit(key: string): Bucket {
+    const { budget } = this.coordinator;
+    const bytes = bucketBytes(key) + requestBytes;
+    budget.take(bytes, `another key of ${this.subject}`);
+    budget.add(-bytes);
+    return this.bucketOf(key);
+  }
+
+  private charge(bytes: number): void {
+    this.bytes += bytes;
+    this.coordinator.budget.add(bytes);
+  }
+
   private makeRoom(key: string): void {
     const { buckets } = this;
     const known = buckets.get(key);
@@ -226,13 +255,16 @@ export class PermitPool {
       return;
     }
     // Keys with waiting requests stay, even beyond `keysMax`. The second try makes up for them later.
-    for (let tries = 0; tries < 2 && buckets.size >= this.keysMax; tries++) {
+    for (let tries = 0; tries < 2 && this.isFull; tries++) {
       const bucket = (this.oldest ??= buckets.values()).next().value;
       if (bucket === undefined) return void (this.oldest = null);
       buckets.delete(bucket.key);
       this.hasEvicted = true;
       if (bucket.waiting.length > 0) buckets.set(bucket.key, bucket);
-      else if (bucket.available + bucket.excess > 0) this.returnLater(bucket);
+      else {
+        this.charge(-bucketBytes(bucket.key));
+        if (bucket.available + bucket.excess > 0) this.returnLater(bucket);
+      }
     }
   }
 
@@ -267,6 +299,7 @@ export class PermitPool {
   }
 
   private dropBuckets(): void {
+    this.charge(-this.bytes);
     this.buckets = new Map();
     this.hasEvicted = false;
     this.oldest = null;
@@ -277,6 +310,7 @@ export class PermitPool {
     if (bucket === undefined) {
       bucket = newBucket(key, this.startMs);
       this.buckets.set(key, bucket);
+      this.charge(bucketBytes(key));
     }
     return bucket;
   }
@@ -337,6 +371,9 @@ export class PermitPool {
         }
       }
     }
+    // Without a watch, no timer frees the keys whose requests have all failed.
+    for (const { key, revision } of this.isWatching ? [] : this.buckets.values())
+      if (revision === 0 && this.buckets.delete(key)) this.charge(-bucketBytes(key));
     this.endDeadline();
     this.cancelExpiry();
     this.isRefilling = false;
@@ -493,6 +530,7 @@ export class PermitPool {
         continue;
       }
       this.waitingCount--;
+      this.coordinator.budget.add(-requestBytes);
       if (decision?.isAllowed === false && request.failure) request.result.reject(request.failure);
       else if (decision !== null) request.result.resolve(decision);
       else
@@ -552,6 +590,7 @@ export class PermitPool {
       const ended = bucket.waiting.filter(({ endMs }) => endMs <= untilMs);
       bucket.waiting = bucket.waiting.filter(({ endMs }) => endMs > untilMs);
       this.waitingCount -= ended.length;
+      this.coordinator.budget.add(-ended.length * requestBytes);
       for (const { cost, result, failure } of ended) {
         // A key that was used up stays so while the store does not respond.
         const decision = failure ? null : this.decide(bucket, cost);

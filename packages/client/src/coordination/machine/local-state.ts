@@ -44,6 +44,9 @@ const epochBytesMin = 256 * 1024;
 /** The log may exceed two epochs by this much while a checkpoint is made. */
 const spareLogBytes = 8 * 1024 * 1024;
 
+/** A state of small objects takes about this many times its encoded size on the heap. */
+const heapFactor = 5;
+
 /** See the top of this file. */
 export class LocalState {
   readonly runner: MachineRunner;
@@ -61,6 +64,11 @@ export class LocalState {
   private logBytes = 0;
   /** What this epoch has removed from a full state. */
   private freedBytes = 0;
+  /** An upper bound of the growth since the load, and its value at the start of this epoch. */
+  private grownBytes = 0;
+  private grownAtEpochBytes = 0;
+  /** The latest measured size of the state, less the growth until then. */
+  private baseBytes: number;
 
   /** The caller restores the runner from the checkpoint. Throws ClientError `machine-stopped`. */
   constructor(context: MachineContext, storedHead: KeyValue) {
@@ -68,6 +76,7 @@ export class LocalState {
     this.storedHead = storedHead;
     this.head = parseHead(context, storedHead);
     this.batches = this.head.checkpoint.batches;
+    this.baseBytes = this.head.checkpoint.stateBytes;
     this.runner = new MachineRunner(context.definition);
     const owner = { isRunning: () => !context.serving.aborted, nextIteration: () => context.nextIteration() };
     this.migrations = new MigrationQueue(owner, this.runner, context.coordinator.clock);
@@ -77,8 +86,17 @@ export class LocalState {
     return this.head.checkpoint.stateBytes > stateBytesMax;
   }
 
+  /** Charges the state and the IDs to the memory budget. Until they are restored, pass their encoded size. Throws ClientError `machine-stopped`. */
+  charge(ledgerBytes = 0): void {
+    const stateBytes = Math.max(0, this.baseBytes + this.grownBytes);
+    this.context.chargeState(heapFactor * (stateBytes + ledgerBytes) + this.runner.ledger.heapBytes);
+  }
+
   /** Whether the epoch should end. A full state is measured again as soon as it may have room. */
   get isCheckpointDue(): boolean {
+    // The estimate counts rewrites as growth, so it must not keep a state from growing for long.
+    if (this.grownBytes - this.grownAtEpochBytes >= this.epochBytes / 4 && !this.context.hasMemory)
+      return true;
     const excessBytes = this.head.checkpoint.stateBytes - stateBytesMax;
     return this.logBytes >= this.epochBytes || (this.isFull && this.freedBytes >= excessBytes);
   }
@@ -113,6 +131,7 @@ export class LocalState {
     this.freedBytes -= Math.min(0, grownBytes);
     this.lastBatch = stored;
     this.batches++;
+    this.grownBytes += grownBytes;
     return { batch, applied };
   }
 
@@ -123,8 +142,11 @@ export class LocalState {
     this.seal = seal;
     this.logBytes = 0;
     this.freedBytes = 0;
+    const { grownBytes } = this;
+    this.grownAtEpochBytes = grownBytes;
     const finish = (encoded: EncodedState): void => {
       seal.encoded = encoded;
+      this.baseBytes = encoded.stateBytes - grownBytes;
       this.context.notify();
     };
     done.then(finish, (cause: unknown) =>

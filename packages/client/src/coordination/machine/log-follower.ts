@@ -191,6 +191,7 @@ export class LogFollower {
     } else if (key.startsWith(machineKeys.log)) this.apply(state, stored);
     else return true;
     this.revision = this.changedRevision = stored.modRevision;
+    state.charge();
     return true;
   }
 
@@ -225,6 +226,7 @@ export class LogFollower {
         (storedLast !== null && storedLast.modRevision === last?.modRevision));
     const state = continues ? known : fresh;
     const minModRevision = continues && known.batches > checkpoint.batches ? (last?.modRevision ?? 0) + 1 : 0;
+    if (!continues) fresh.charge(checkpoint.bytes - checkpoint.stateBytes);
     if (!continues) await this.restore(fresh, revision);
     const log: KeyValue[] = [];
     for await (const stored of this.read(machineKeys.log, { revision, minModRevision })) log.push(stored);
@@ -233,6 +235,7 @@ export class LogFollower {
       log.sort((one, other) => one.modRevision - other.modRevision),
     );
     state.follow(storedHead);
+    state.charge();
     this.state = state;
     this.revision = revision;
     this.changedRevision = Math.max(storedHead.modRevision, tip?.modRevision ?? 0);
@@ -261,6 +264,7 @@ export class LogFollower {
       const epoch = epochOf(stored.keyText().slice(prefix.length));
       if (epoch > (state.seal ?? state.head.checkpoint).epoch) state.beginEpoch(epoch);
       this.apply(state, stored);
+      state.charge();
       if (coordinator.clock.now() - startMs < iterationMs) continue;
       await this.context.nextIteration();
       startMs = coordinator.clock.now();

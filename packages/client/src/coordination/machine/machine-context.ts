@@ -7,11 +7,15 @@ import type { MachineVersion } from "@quorate/machine/define";
 import { identityOf } from "@quorate/machine/identity";
 import { onAbort } from "../../abort.ts";
 import { ClientError, closedError, isUnreachable } from "../../client-error.ts";
+import { threadPool } from "../../heap-budget.ts";
 import type { Coordinator, ErrorListener } from "../coordinator.ts";
 import type { StopCause } from "./machine-layout.ts";
 
 /** How often a replica checks that its watches work, and reports its progress. */
 export const probeEveryMs = 5_000;
+
+/** Proposers stop a state's growth at the budget. It stops its replica only at this size, which takes a proposer with a larger heap. */
+const stateHeapBytesMax = 1.25 * threadPool.limitBytes;
 
 const stopCauses = new WeakMap<object, StopCause>();
 
@@ -34,6 +38,9 @@ export class MachineContext {
   readonly lifetime: AbortSignal;
   /** Aborted when it is closed, or this replica has stopped serving it. The reason is a ClientError. */
   readonly serving: AbortSignal;
+  /** What this replica's pending commands take of the memory budget. */
+  pendingHeapBytes = 0;
+  private stateHeapBytes = 0;
   private readonly closing = new AbortController();
   private readonly stopping = new AbortController();
   private readonly waiters = new Set<() => void>();
@@ -84,6 +91,25 @@ export class MachineContext {
     return new Promise((resolve) => (clock.defer ? clock.defer(resolve) : clock.setTimer(resolve, 0)));
   }
 
+  /** Whether the state and the IDs may grow. Pending commands do not count, because they end once they are applied. */
+  get hasMemory(): boolean {
+    return this.coordinator.budget.hasRoom(-this.pendingHeapBytes);
+  }
+
+  /** Sets what the state and the IDs take of the memory budget. Throws ClientError `machine-stopped`. */
+  chargeState(bytes: number): void {
+    if (this.serving.aborted) return;
+    const { budget } = this.coordinator;
+    const overdraftBytes = stateHeapBytesMax - threadPool.limitBytes;
+    if (this.stateHeapBytes === 0 ? !budget.hasRoom(bytes - overdraftBytes) : bytes > stateHeapBytesMax)
+      throw this.stoppedError(
+        "its state does not fit the client's memory budget",
+        "raise Node's --max-old-space-size",
+      );
+    budget.add(bytes - this.stateHeapBytes);
+    this.stateHeapBytes = bytes;
+  }
+
   notify(): void {
     for (const check of this.waiters) check();
   }
@@ -105,6 +131,8 @@ export class MachineContext {
   }
 
   stop(reason: ClientError): void {
+    this.coordinator.budget.add(-this.stateHeapBytes);
+    this.stateHeapBytes = 0;
     this.stopping.abort(reason);
     this.notify();
   }

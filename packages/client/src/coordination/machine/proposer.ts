@@ -66,6 +66,8 @@ const batchBytesMax = 256 * 1024;
 const batchCommandsMax = 1_000;
 const callsMax = 100_000;
 const pendingBytesMax = 256 * 1024 * 1024;
+/** The promises, closures and timer of a call. */
+const callOverheadBytes = 3_000;
 
 /** See the top of this file. */
 export class Proposer {
@@ -107,10 +109,17 @@ export class Proposer {
       throw new ClientError("busy", `${this.calls.size} commands of ${subject} are waiting`, {
         isTransient: true,
       });
+    // The call keeps its input too. A machine that has filled the budget must still take the command that shrinks it.
+    const heapBytes = callOverheadBytes + 2 * bytes.length;
+    if (this.isIdle) coordinator.budget.add(heapBytes);
+    else coordinator.budget.take(heapBytes, `another command of ${subject}`);
+    this.context.pendingHeapBytes += heapBytes;
     return new Promise((resolve, reject) => {
       const settle = (result: MachineOutcome | ClientError): void => {
         if (!this.calls.delete(call)) return;
         this.pendingBytes -= bytes.length;
+        this.context.pendingHeapBytes -= heapBytes;
+        coordinator.budget.add(-heapBytes);
         cancelTimer?.();
         forget();
         if (result instanceof ClientError) reject(call.isSent ? asUnknown(result) : result);
@@ -268,7 +277,8 @@ export class Proposer {
   private async write(state: LocalState, sent: SentBatch, stampMs: number): Promise<number | null> {
     const { prefix, coordinator, serving } = this.context;
     const { proposer } = this.replicas;
-    const { storedHead, head, isFull } = state;
+    const { storedHead, head } = state;
+    const isFull = state.isFull || !this.context.hasMemory;
     const name = `${proposer}-${sent.serial}`;
     const key = prefix + epochPrefix(head.epoch) + name;
     const commands = sent.calls.map(({ bytes }) => bytes);

@@ -338,14 +338,19 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
       throw new ClientError("command-failed", `the command ${name} failed: ${outcome.message}`, {
         cause: outcome.cause,
       });
-    if (outcome.kind === "rejected" && outcome.reason === "full")
+    if (outcome.kind === "rejected" && outcome.reason === "full") {
+      const [limit, alternative] =
+        this.state.isFull || this.context.hasMemory
+          ? [`${stateBytesMax / 2 ** 20} MiB`, ""]
+          : ["the client's memory budget", ", or raise Node's --max-old-space-size"];
       throw new ClientError(
         "too-large",
-        `the state of ${subject} exceeds ${stateBytesMax / 2 ** 20} MiB, and ${name} would grow it`,
+        `the state of ${subject} exceeds ${limit}, and ${name} would grow it`,
         {
-          remedy: "run commands that remove data",
+          remedy: `run commands that remove data${alternative}`,
         },
       );
+    }
     throw new ClientError("invalid", `the id "${id}" was used for another command or input`, {
       remedy: "give each command its own id",
     });
@@ -372,7 +377,8 @@ export class SharedMachine<State, Commands> implements AsyncDisposable {
           remedy: "propose it when all replicas have the new code",
         },
       );
-    if (id === undefined || runner.ledger.hasRoom(id, coordinator.wallMs())) return null;
+    if (id === undefined || runner.ledger.hasRoom(id, coordinator.wallMs(), this.context.hasMemory))
+      return null;
     return new ClientError("busy", `${subject} has no room for more IDs until earlier ones expire`, {
       remedy: "use shorter IDs and smaller results, or give an id only to commands that may be repeated",
       isTransient: true,
