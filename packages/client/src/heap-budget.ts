@@ -74,4 +74,9 @@ export class HeapBudget {
     this.usedBytes += bytes;
     this.pool.usedBytes += bytes;
   }
+
+  /** Whether the bytes fit if the pool may exceed its limit by a share of it. */
+  hasOverdraft(bytes: number, share: number): boolean {
+    return this.hasRoom(bytes - share * this.pool.limitBytes);
+  }
 }

@@ -16,7 +16,6 @@ import { canceledError } from "../calls/endpoint.ts";
 import type { PeriodicChecks } from "../calls/periodic-checks.ts";
 import { waitTimeout, within } from "../calls/within.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
-import { threadPool } from "../heap-budget.ts";
 import { KeyValue } from "../keys/key-value.ts";
 import { rangeCall } from "../keys/kv.ts";
 import { op, rangeRequest, revisionOf } from "../keys/operation.ts";
@@ -56,8 +55,8 @@ const syncRetryMs = 200;
 const sharedProbeKeysMin = 1000;
 /** A KeyValue, its two arrays, and its place in the copy. */
 const entryOverheadBytes = 450;
-/** Copies may exceed the budget by this much, so that they still follow the store while calls have used it up. */
-const overdraftBytes = threadPool.limitBytes / 8;
+/** Copies may exceed the budget by this share, so that they still follow the store while calls have used it up. */
+const overdraftShare = 1 / 8;
 /** Loads that do not fit take at most this share of the time. */
 const vainLoadShare = 0.1;
 
@@ -256,7 +255,7 @@ export class Mirror {
   /** Makes the copy's charge at least `bytes`. Throws ClientError `too-large`. */
   private reserve(bytes: number): void {
     if (bytes <= this.chargedBytes) return;
-    if (this.coordinator.budget.hasRoom(bytes - this.chargedBytes - overdraftBytes))
+    if (this.coordinator.budget.hasOverdraft(bytes - this.chargedBytes, overdraftShare))
       return this.charge(bytes);
     const text = `the keys under ${this.prefix} do not fit the client's memory budget`;
     const remedy = "delete some of them, or raise Node's --max-old-space-size";

@@ -7,15 +7,14 @@ import type { MachineVersion } from "@quorate/machine/define";
 import { identityOf } from "@quorate/machine/identity";
 import { onAbort } from "../../abort.ts";
 import { ClientError, closedError, isUnreachable } from "../../client-error.ts";
-import { threadPool } from "../../heap-budget.ts";
 import type { Coordinator, ErrorListener } from "../coordinator.ts";
 import type { StopCause } from "./machine-layout.ts";
 
 /** How often a replica checks that its watches work, and reports its progress. */
 export const probeEveryMs = 5_000;
 
-/** Proposers stop a state's growth at the budget. It stops its replica only at this size, which takes a proposer with a larger heap. */
-const stateHeapBytesMax = 1.25 * threadPool.limitBytes;
+/** Proposers stop a state's growth at the budget. One with a larger heap can go on, and stops this replica at this share beyond it. */
+const overdraftShare = 0.5;
 
 const stopCauses = new WeakMap<object, StopCause>();
 
@@ -100,13 +99,13 @@ export class MachineContext {
   chargeState(bytes: number): void {
     if (this.serving.aborted) return;
     const { budget } = this.coordinator;
-    const overdraftBytes = stateHeapBytesMax - threadPool.limitBytes;
-    if (this.stateHeapBytes === 0 ? !budget.hasRoom(bytes - overdraftBytes) : bytes > stateHeapBytesMax)
+    const grownBytes = bytes - this.stateHeapBytes;
+    if (grownBytes > 0 && !budget.hasOverdraft(grownBytes - this.pendingHeapBytes, overdraftShare))
       throw this.stoppedError(
         "its state does not fit the client's memory budget",
         "raise Node's --max-old-space-size",
       );
-    budget.add(bytes - this.stateHeapBytes);
+    budget.add(grownBytes);
     this.stateHeapBytes = bytes;
   }
 
