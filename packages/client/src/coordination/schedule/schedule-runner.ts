@@ -12,7 +12,7 @@ import { backOffMs } from "../../backoff.ts";
 import { within } from "../../calls/within.ts";
 import { ClientError } from "../../client-error.ts";
 import { wallSleepMs } from "../../fake-timers.ts";
-import { grantExpiringLease, ttlSecondsMax } from "../../keys/expiring-lease.ts";
+import { grantExpiringLease, leavesLeaseUnused, ttlSecondsMax } from "../../keys/expiring-lease.ts";
 import type { KeyValue } from "../../keys/key-value.ts";
 import { op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
@@ -459,12 +459,10 @@ export class ScheduleRunner {
     const removedAt = (): number => hub.keysOf(prefix).get(scheduleKeys.removed)?.modRevision ?? 0;
     const [modRevision, removal] = [revision(), removedAt()];
     const isLast = isFinished(state);
-    const [lease, remember] = isLast
-      ? await Promise.all([
-          this.expiryOf(state, rules),
-          this.untilClosed(FinishedNames.of(coordinator).remember(name, state.cursor)),
-        ])
-      : [0n, []];
+    const remember = isLast
+      ? await this.untilClosed(FinishedNames.of(coordinator).remember(name, state.cursor))
+      : [];
+    const lease = isLast ? await this.expiryOf(state, rules) : 0n;
     let txn: Write["txn"] = beginTxn(coordinator.caller)
       .if(compare.modRevision(key).equals(modRevision))
       .do(
@@ -485,7 +483,12 @@ export class ScheduleRunner {
     this.unannounced = state.history.filter(
       (run) => run.status !== "succeeded" && run.status !== "failed" && !before?.history.includes(run),
     );
-    const hasWon = await hub.writes.write({ prefix, leaseId: candidate?.lease.id ?? 0n, txn }, this.closed);
+    const hasWon = await hub.writes
+      .write({ prefix, leaseId: candidate?.lease.id ?? 0n, txn }, this.closed)
+      .catch((error: unknown) => {
+        if (isLast && leavesLeaseUnused(error)) void coordinator.leasePool.revokeLater(lease);
+        throw error;
+      });
     if (hasWon) this.announceWritten(() => true);
     else if (before === null) return this.untilClosed(source.prepare());
     this.reported = "";
@@ -494,6 +497,9 @@ export class ScheduleRunner {
       () => revision() !== modRevision || removedAt() !== removal || isUnlisted(),
       writeTimeoutMs,
     );
+    // The repetition of a write that has won loses too, so only the record shows whose lease it has.
+    if (isLast && revision() > modRevision && this.stored?.lease !== lease)
+      void coordinator.leasePool.revokeLater(lease);
   }
 
   /** The lease with which the record of a finished single date leaves the store, even if no replica runs by then. */
