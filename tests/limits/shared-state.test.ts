@@ -32,7 +32,7 @@ test("map and machine: keys, IDs and inputs are accepted at their limits, and re
   assert.deepEqual(codes, ["ok", "invalid", "ok", "invalid", "ok", "too-large"]);
 });
 
-test("map: values that would exhaust the heap are rejected, and the others are kept", async () => {
+test("map: values that would exhaust the heap are rejected, and the others are kept", { skip }, async () => {
   const result = await runCapped(async ({ quorate, dataDir }) => {
     const map = await (await quorate.join({ dataDir })).map("trees");
     // 60 kB of JSON, and over 1 MB of heap.

@@ -6,7 +6,7 @@ import { type Client, defineMachine, statusError } from "@quorate/client";
 import { RpcCode } from "@quorate/etcd-api";
 import { dropped, withClients } from "./scripted-clients.ts";
 
-type Budget = { readonly usedBytes: number; hasRoom(bytes: number): boolean; add(bytes: number): void };
+type Budget = { readonly usedBytes: number };
 
 const budgetOf = (client: Client): Budget =>
   (Reflect.get(client, "coordinator") as { budget: Budget }).budget;
@@ -28,14 +28,13 @@ const notes = defineMachine({
   },
 });
 
-/** Runs work while the budget has only this room, or with a negative number is overdrawn by all that copies may take. */
+/** Runs work while the client has a pool of its own, with this much room. */
 async function withRoom(client: Client, roomBytes: number, work: () => Promise<void>): Promise<void> {
   const budget = budgetOf(client);
-  let bytes = 0;
-  for (let step = 2 ** 40; step >= 1; step /= 2) if (budget.hasRoom(bytes + step)) bytes += step;
-  bytes = roomBytes < 0 ? 2 * bytes : bytes - roomBytes;
-  budget.add(bytes);
-  await work().finally(() => budget.add(-bytes));
+  const pool = { limitBytes: budget.usedBytes + roomBytes, usedBytes: budget.usedBytes };
+  Reflect.set(budget, "pool", pool);
+  await work();
+  pool.limitBytes = 2 ** 30;
 }
 
 test("leases: a rejected write leaves none", () =>
@@ -140,7 +139,7 @@ test("map: one that another replica makes too large stays whole and stale, can b
     const errors: Error[] = [];
     const map = await client.map("users", { onError: (error) => errors.push(error) });
     await map.set("ann", 1);
-    await withRoom(client, -1, async () => {
+    await withRoom(client, 0, async () => {
       await other.set("bob", "x".repeat(1000));
       await other.set("ann", 2);
       await sleep(10_000);
@@ -184,8 +183,8 @@ test("machine: a replica stops if another one grows the state far beyond its bud
     const machine = await client.machine("notes", notes, { onError: () => undefined });
     const other = await start("b").client.machine("notes", notes);
     const budget = budgetOf(client);
-    await withRoom(client, -1, async () => {
-      await other.propose("add", "text");
+    await withRoom(client, 0, async () => {
+      await other.propose("add", "x".repeat(50_000));
       await assert.rejects(
         machine.read(() => 0),
         { code: "machine-stopped", message: /max-old-space-size/ },
