@@ -167,7 +167,7 @@ test("machine: at the budget, all replicas reject growth, and rewrites and remov
     ];
     const text = "x".repeat(50_000);
     await withRoom(client, 900_000, async () => {
-      for (let count = 0; count < 4; count++) await machine.propose("add", text);
+      for (let count = 0; count < 4; count++) await machine.propose("add", text, { id: `note${count}` });
       await assert.rejects(machine.propose("add", text), { code: "too-large", message: /memory budget/ });
       await assert.rejects(machine.propose("clear", undefined, { id: "new" }), { code: "busy" });
       await machine.propose("replace", text);

@@ -37,6 +37,8 @@ export type MirrorOptions = {
   readonly trustsWatch?: () => boolean;
   /** The memory that the owner needs for an entry, besides the mirror's own. */
   readonly ownerBytes?: (key: Uint8Array, value: Uint8Array) => number;
+  /** Called when a copy that was loaded stops following the store. Default: the client's `onEvent`, or else a process warning. */
+  readonly onTooLarge?: (error: ClientError) => void;
   /** Awaited before the changes become visible in the mirror. Must not throw. */
   readonly beforeChanges?: (changes: readonly KeyChange[]) => Promise<void>;
   /** Called at the moment at which the changes have become visible. */
@@ -254,13 +256,18 @@ export class Mirror {
 
   /** Makes the copy's charge at least `bytes`. Throws ClientError `too-large`. */
   private reserve(bytes: number): void {
-    if (bytes <= this.chargedBytes) return;
+    if (bytes <= this.chargedBytes || this.signal.aborted) return;
     if (this.coordinator.budget.hasOverdraft(bytes - this.chargedBytes, overdraftShare))
       return this.charge(bytes);
     const text = `the keys under ${this.prefix} do not fit the client's memory budget`;
     const remedy = "delete some of them, or raise Node's --max-old-space-size";
-    this.tooLarge = new ClientError("too-large", text, { remedy });
-    throw this.tooLarge;
+    const error = new ClientError("too-large", text, { remedy });
+    const { onTooLarge = () => this.coordinator.report(this.prefix, error) } = this.options;
+    // Before the first load, the owner is still waiting for the result.
+    const isNews = this.tooLarge === null && this.revision > 0;
+    this.tooLarge = error;
+    if (isNews) onTooLarge(error);
+    throw error;
   }
 
   private charge(bytes: number): void {

@@ -110,7 +110,6 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   private readonly order: WriteOrder;
   private readonly room: MapRoom;
   private wasStale = true;
-  private wasTooLarge = false;
   private cancelTimer: () => void = () => undefined;
 
   /** Use `client.map`. */
@@ -150,6 +149,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
       probeEveryMs: this.staleAfterMs / 3,
       beforeChanges: (changes) => this.apply(changes),
       ownerBytes: cachedBytes,
+      onTooLarge: (error) => this.report(error),
       afterChanges: (changes) => {
         for (const { key, keyValue } of changes) this.room.noteChange(decoder.decode(key), keyValue !== null);
       },
@@ -499,10 +499,6 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   }
 
   private checkStaleness(): void {
-    const { tooLarge, revision } = this.mirror;
-    // Before the first load, the caller of `open` gets the error.
-    if (tooLarge !== null && !this.wasTooLarge && revision > 0) this.report(tooLarge);
-    this.wasTooLarge = tooLarge !== null;
     this.cancelTimer();
     const freshMs = this.freshMs();
     if (freshMs > 0)
