@@ -82,14 +82,16 @@ export class Mirror {
   /** The size of the entries, and what the budget is charged, which is more during an update. */
   private bytes = 0;
   private chargedBytes = 0;
+  /** How long the latest load has read. */
+  private loadMs = 0;
+  /** Ends the wait after a load or a change that did not fit. */
+  private retry: AbortController | null = null;
   private readonly waiters = new Set<() => void>();
   /** Reads that found the store ahead. Each confirms the copy once it has reached their revision. */
   private unconfirmed: { readonly revision: number; readonly startMs: number }[] = [];
   private readonly forgetClient: (() => void) | null = null;
   /** Whether the watch that follows the present load must end at once. */
   private isReloadDue = false;
-  /** Ends the pause after a load that did not fit. */
-  private waitingForRoom: AbortController | null = null;
   private watch: Watch | null = null;
   /** Whether a load or a change is in progress, and how many have ended. */
   private isUpdating = false;
@@ -163,7 +165,7 @@ export class Mirror {
     const { caller } = this.coordinator;
     const { tooLarge } = this;
     if (tooLarge !== null) {
-      this.waitingForRoom?.abort();
+      this.retry?.abort();
       await this.until(() => this.tooLarge !== tooLarge, timeoutMs, signal);
     }
     await this.until(() => this.revision > 0 || this.error?.isTransient === false, timeoutMs, signal);
@@ -194,12 +196,11 @@ export class Mirror {
   }
 
   close(): void {
-    if (this.signal.aborted) return;
     this.charge(0);
+    if (this.signal.aborted) return;
     this.forgetClient?.();
     this.closing.abort(closedReason);
     this.reload();
-    this.waitingForRoom?.abort();
     this.notify();
   }
 
@@ -213,11 +214,8 @@ export class Mirror {
     const { clock, random, watches } = this.coordinator;
     for (let failures = 0; !this.signal.aborted; ) {
       this.isReloadDue = false;
-      const startMs = clock.now();
-      let loadMs: number | null = null;
       try {
         await this.update(() => this.load());
-        loadMs = clock.now() - startMs;
         const startRevision = this.revision + 1;
         this.watch = new Watch(watches, { prefix: this.prefix, startRevision });
         if (this.isReloadDue) this.watch.close();
@@ -233,14 +231,15 @@ export class Mirror {
       } catch (cause) {
         const error = toClientError(cause);
         if (error.code !== "compacted") this.fail(error);
-        if (error !== this.tooLarge) await pause(clock, backOffMs(++failures, random), this.signal);
-        else if (!this.signal.aborted) {
-          this.waitingForRoom = new AbortController();
-          const waitMs = this.options.probeEveryMs + (loadMs ?? clock.now() - startMs) / vainLoadShare;
-          await pause(clock, waitMs, this.waitingForRoom.signal);
-        }
+        if (error === this.tooLarge) await this.awaitRetry();
+        else await pause(clock, backOffMs(++failures, random), this.signal);
       }
     }
+  }
+
+  private async awaitRetry(): Promise<void> {
+    this.retry = new AbortController();
+    await this.until(() => false, this.options.probeEveryMs + this.loadMs / vainLoadShare, this.retry.signal);
   }
 
   private async update(work: () => Promise<void>): Promise<void> {
@@ -296,6 +295,7 @@ export class Mirror {
     let bytes = 0;
     for await (const page of rangePages(call, rangeRequest({ prefix: this.prefix }, {}), pageSize)) {
       revision ||= revisionOf(page.header);
+      this.loadMs = clock.now() - startMs;
       for (const wire of page.kvs) {
         const keyValue = new KeyValue(wire);
         bytes += this.bytesOf(keyValue);
