@@ -67,7 +67,7 @@ const batchCommandsMax = 1_000;
 const callsMax = 100_000;
 const pendingBytesMax = 256 * 1024 * 1024;
 /** The promises, closures and timer of a call. */
-const callOverheadBytes = 3_000;
+const callOverheadBytes = 3_400;
 
 /** See the top of this file. */
 export class Proposer {
