@@ -137,7 +137,10 @@ test("rate limit: it takes 100,000 pending calls and 100,000 keys, and the next 
 });
 
 /** Proposes commands, `width` at a time, until one fails. Each adds `records` small objects to the state. */
-function fillMachine(given: { width: number; records: number; inputBytes: number; hasIds: boolean }) {
+function fillMachine(
+  given: { width: number; records: number; inputBytes: number; hasIds: boolean },
+  heapMiB = 512,
+) {
   return runCapped(
     async ({ quorate, dataDir, given, heapBytes }) => {
       const definition = quorate.defineMachine({
@@ -175,7 +178,7 @@ function fillMachine(given: { width: number; records: number; inputBytes: number
       const count = await machine.read((state) => state.count);
       return { code, accepted, lost: accepted - count, bytes: bytes || heapBytes() };
     },
-    { given },
+    { given, heapMiB },
   );
 }
 
@@ -213,4 +216,20 @@ test("owner's lock: a brief one does not keep its process alive", async () => {
     return count();
   });
   assert.ok(timers < 20, `${timers} timers`);
+});
+
+test("machine: a large heap takes 100,000 pending commands, or 256 MiB, and 64 MiB of IDs", {
+  skip,
+}, async () => {
+  const cases = [
+    [{ width: 100_001, inputBytes: 0, hasIds: false }, 100_000, 100_000],
+    [{ width: 300, inputBytes: 1_000_000, hasIds: false }, 269, 269],
+    // A row of the ledger has 54 bytes.
+    [{ width: 1000, inputBytes: 0, hasIds: true }, 1_200_000, 1_300_000],
+  ] as const;
+  for (const [given, least, most] of cases) {
+    const { code, lost, accepted } = await fillMachine({ ...given, records: 0 }, 2048);
+    assert.deepEqual([code, lost], ["busy", 0]);
+    assert.ok(accepted >= least && accepted <= most, `${accepted} commands`);
+  }
 });
