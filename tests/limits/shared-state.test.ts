@@ -24,7 +24,7 @@ test("map and machine: keys, IDs and inputs are accepted at their limits, and re
       calls.map((call) =>
         call.then(
           () => "ok",
-          (error: ClientError) => error.code,
+          (error: unknown) => (error as ClientError).code,
         ),
       ),
     );
@@ -40,7 +40,7 @@ test("map: values that would exhaust the heap are rejected, and the others are k
     for (let written = 0; ; written++) {
       const code = await map.set(`k${written}`, value).then(
         () => null,
-        (error: ClientError) => error.code,
+        (error: unknown) => (error as ClientError).code,
       );
       if (code === null) continue;
       const { size } = map;
@@ -72,7 +72,7 @@ test("map: it takes 100,000 entries in linear time and memory, and counts writes
       sets.map((set) =>
         set.then(
           () => [],
-          (error: ClientError) => [error.code],
+          (error: unknown) => [(error as ClientError).code],
         ),
       ),
     );
@@ -120,11 +120,11 @@ test("rate limit: it takes 100,000 pending calls and 100,000 keys, and the next 
     const limit = cluster.rateLimit("api", { limit: 1, windowMs: 366 * 86_400_000, timeoutMs: 160_000 });
     const startBytes = heapBytes();
     const calls = Array.from({ length: 100_000 }, (_, at) => limit.consume(`user${at}`));
-    const pending = limit.consume("user0").catch((error: ClientError) => error.message);
+    const pending = limit.consume("user0").catch((error: unknown) => (error as ClientError).message);
     const bytes = [heapBytes() - startBytes];
     const allowed = (await Promise.all(calls.splice(0))).filter(({ isAllowed }) => isAllowed).length;
     bytes.push(heapBytes() - startBytes);
-    const key = await limit.consume("another").catch((error: ClientError) => error.message);
+    const key = await limit.consume("another").catch((error: unknown) => (error as ClientError).message);
     return { bytes, allowed, pending: await pending, key, again: (await limit.consume("user7")).isAllowed };
   });
   t.diagnostic(JSON.stringify(bytes));
@@ -168,7 +168,7 @@ function fillMachine(
       while (code === "") {
         const calls: Promise<unknown>[] = [];
         for (let at = 0; at < given.width && code === ""; at++) {
-          calls.push(propose().catch((error: ClientError) => (code = error.code)));
+          calls.push(propose().catch((error: unknown) => (code = (error as ClientError).code)));
           // Lets a rejection arrive, but no response.
           await Promise.resolve();
         }
