@@ -2,7 +2,7 @@
  * Tells machines apart, so that a member of one neither joins the cluster of another nor opens its data.
  *
  * An identity is the text `VERSION FIELDS NAME`, of at most 70 characters. Members exchange it and store it, so it must not change.
- * `VERSION` is the code's oldest version. `FIELDS` has a hash of three characters for each property of that version's initial
+ * `VERSION` is the code's oldest version. `FIELDS` has a dot and a hash of three characters for each property of that version's initial
  * state, or the lowest of them that fit.
  */
 
@@ -15,9 +15,11 @@ export function identityOf(machine: MachineVersion): string {
   const [{ version, origin }] = versionsOf(machine);
   const fields =
     "initial" in origin && classOf(origin.initial) === "Object" ? Object.keys(origin.initial) : [];
-  const hashes = fields.map((field) => crc32(encodeText(field)).toString(36).padStart(3, "0").slice(-3));
+  const hashes = fields.map(
+    (field) => `.${crc32(encodeText(field)).toString(36).padStart(3, "0").slice(-3)}`,
+  );
   const name = machine.name ?? "";
-  const count = Math.floor((lengthMax - `${version}  ${name}`.length) / 3);
+  const count = Math.floor((lengthMax - `${version}  ${name}`.length) / 4);
   return `${version} ${hashes.sort().slice(0, count).join("")} ${name}`;
 }
 
@@ -37,7 +39,7 @@ export function conflictOf(own: string, other: string): string | null {
     return "another machine: only one is from defineDiskMachine";
   if (name && otherName)
     return name === otherName ? null : `another machine: one is named ${name}, and the other ${otherName}`;
-  const [hashes, otherHashes] = [fields?.match(/.../g), otherFields?.match(/.../g)];
+  const [hashes, otherHashes] = [fields?.match(/\.\w{3}/g), otherFields?.match(/\.\w{3}/g)];
   return version === otherVersion && hashes && otherHashes?.every((hash) => !hashes.includes(hash))
     ? "another machine: their initial states have no property in common"
     : null;

@@ -94,7 +94,7 @@ test("a claim stops a member that lacks the command only in a version that it na
 
 test("the identity of a machine keeps its format, also in later versions", () => {
   const named = defineMachine({ name: "shop", initial: { total: 0, items: [] }, commands: {} });
-  assert.equal(new MachineRunner(named.upgrade({ commands: {} })).machineIdentity, "1 28dhge shop");
+  assert.equal(new MachineRunner(named.upgrade({ commands: {} })).machineIdentity, "1 .28d.hge shop");
 });
 
 test("machines without a name differ unless they share a property", () => {
