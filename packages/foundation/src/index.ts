@@ -13,6 +13,7 @@ export { nearest } from "./nearest.ts";
 export { isNoSpace, noSpaceText } from "./no-space.ts";
 export { nodeVersionProblem } from "./node-version.ts";
 export { OverloadError } from "./overload-error.ts";
+export { platformCauseOf } from "./platform-cause.ts";
 export { RisingMap } from "./rising-map.ts";
 export { shellWord } from "./shell-word.ts";
 export { errorMessage, errorStack, isCausedBy, isError, toError } from "./thrown.ts";

@@ -3,8 +3,7 @@
  */
 
 import { readU32be } from "@quorate/bytes";
-import { errorMessage, isNoSpace, toError } from "@quorate/foundation";
-import { platformCauseOf } from "@quorate/foundation/platform-problems";
+import { errorMessage, isNoSpace, platformCauseOf, toError } from "@quorate/foundation";
 import { open, type RootDatabase } from "lmdb";
 import { StoreError } from "../store-error.ts";
 import {
