@@ -15,7 +15,7 @@
  * expired. The last line holds the SHA-256 of all bytes before it, which reveals a truncated or modified file.
  */
 
-import { checkJsonLimits } from "@quorate/foundation/input-limits";
+import { checkJsonLimits, InputLimitError } from "@quorate/foundation/input-limits";
 import * as v from "valibot";
 import { OperationError } from "../operation-error.ts";
 
@@ -104,12 +104,15 @@ const schemas = {
 
 /** Parses a line. @throws OperationError `invalid-input`, without the line number */
 export function parseLine(text: string): ExportLine {
-  checkJsonLimits(text);
   let plain: unknown;
   try {
+    checkJsonLimits(text);
     plain = JSON.parse(text);
-  } catch {
-    throw new OperationError("invalid-input", "invalid JSON");
+  } catch (cause) {
+    throw new OperationError(
+      "invalid-input",
+      cause instanceof InputLimitError ? cause.message : "invalid JSON",
+    );
   }
   if (typeof plain !== "object" || plain === null)
     throw new OperationError("invalid-input", "not a JSON object");
