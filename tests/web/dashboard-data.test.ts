@@ -378,8 +378,19 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
       next.signal.addEventListener("abort", () => void next.release());
       await sees("Singletons", /queue\/50%\s+<b>web-2<\/b>\s+\d+\s+none/);
       await sees("Semaphores", /exports\s+2 of 3\s+<b>web-2<\/b> 2 permits\s+none/);
-      await one.mutex("cart").acquire({ owner: "checkout-7", holdMs: 600_000 });
-      await sees("Semaphores", /cart\s+1 of 1\s+owner checkout-7\s+none/);
+    });
+
+    await context.test("lists a mutex as a lock, with its fencing token", async () => {
+      const owned = await one.mutex("cart").acquire({ owner: "checkout-7", holdMs: 600_000 });
+      const permit = await one.mutex("invoices").acquire();
+      const waiting = two.mutex("invoices").acquire();
+      await sees("Locks", new RegExp(`cart\\s+owner checkout-7\\s+${owned.fencingToken}\\s+none`));
+      await sees("Locks", new RegExp(`invoices\\s+web-1\\s+${permit.fencingToken}\\s+<b>web-2</b>`));
+      assert.doesNotMatch(await sees("Semaphores", /exports/), /cart|invoices/);
+      await permit.release();
+      await (await waiting).release();
+      await one.mutex("cart").forceRelease();
+      await sees("Locks", /None found/);
     });
 
     await context.test("shows the next, active and last runs of schedules", async () => {

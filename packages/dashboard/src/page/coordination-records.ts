@@ -106,6 +106,11 @@ export function semaphoreOf({ keys }: Group): Queue {
   return { holders: claims.slice(0, held), waiters: claims.slice(held), limit };
 }
 
+/** A mutex has the keys of a semaphore with a limit of 1. */
+export function isMutex({ keys: [oldest] }: Group): boolean {
+  return oldest !== undefined && readRequest(entryOf(oldest)).limit === 1;
+}
+
 /** Null if the record is missing, damaged or in a later format. */
 export function stateOf(key: KeyJson | null | undefined): ScheduleState | null {
   return parseState(valueText(key));

@@ -11,8 +11,10 @@ import { type Api, ApiError, readPrefix } from "./api.ts";
 import { bytesOf, keyText, toBase64 } from "./bytes.ts";
 import {
   type Claim,
+  isMutex,
   nameOfGroup,
   newestWindowOf,
+  type Queue,
   semaphoreOf,
   singletonOf,
   valueLine,
@@ -117,9 +119,14 @@ export class Coordination {
               levelSign("warning"),
               " This member cannot reach a quorum. The holders and runs below are the last that it knows of, and may have changed.",
             ),
-          list("Singletons", singletons, ["Holder", "Fencing token", "Waiting"], singletonCells),
-          lockList(locks),
-          list("Semaphores", semaphores, ["Permits in use", "Holders", "Waiting"], semaphoreCells),
+          list("Singletons", singletons, ["Holder", "Fencing token", "Waiting"], (group) => holderCells(singletonOf(group), group)),
+          lockList(semaphores, locks),
+          list(
+            "Semaphores",
+            { ...semaphores, groups: semaphores.groups.filter((group) => !isMutex(group)) },
+            ["Permits in use", "Holders", "Waiting"],
+            semaphoreCells,
+          ),
           list("Schedules", schedules, scheduleHead, this.scheduleCells(false)),
           (stored.groups.length > 0 || storedStart !== "") &&
             list("Stored schedules", stored, scheduleHead, this.scheduleCells(true), this.storedSearch()),
@@ -244,31 +251,32 @@ function list(
   );
 }
 
-function lockList({ locks, isComplete }: Locks): Child {
+/** The mutexes among the semaphores, and then the locks and elections that etcd's clients share. */
+function lockList({ groups, hasMore }: Groups, { locks, isComplete }: Locks): Child {
   const cellsOf = ({ name, holder, waiting }: Lock): readonly Child[] => [
     keyText(name),
     [h("p", {}, valueLine(holder)), h("p", { class: "quiet" }, "lease ", h("code", {}, leaseOf(holder)))],
     holder.create_revision ?? "",
     waiting === 0 ? quiet("none") : countText(waiting, "client", "clients"),
   ];
-  const rows = locks.map((lock) => [toBase64(lock.name), cellsOf(lock)] as const);
+  const rows = [
+    ...groups
+      .filter(isMutex)
+      .map((group) => [`mutex ${toBase64(group.path)}`, [nameOfGroup(group), ...holderCells(semaphoreOf(group), group)]] as const),
+    ...locks.map((lock) => [toBase64(lock.name), cellsOf(lock)] as const),
+  ];
   return h(
     "div",
     { key: "Locks", class: "primitives", "data-kind": "Locks" },
     h("h3", {}, "Locks and elections"),
     rows.length === 0 ? quiet("None found.") : table(["Name", "Holder", "Fencing token", "Waiting"], rows),
-    !isComplete &&
-      h(
-        "p",
-        {},
-        quiet("There are too many keys with leases to check all. Locks and holders may be missing."),
-      ),
+    (hasMore || !isComplete) &&
+      h("p", {}, quiet("There are too many keys to check all. Locks and holders may be missing.")),
   );
 }
 
-function singletonCells(group: Group): readonly Child[] {
-  const { holders, waiters } = singletonOf(group);
-  return [holders[0]?.replica ?? "", holders[0]?.fencingToken ?? "", claimList(waiters, group.count - 1)];
+function holderCells({ holders: [holder], waiters }: Queue, { count }: Group): readonly Child[] {
+  return [holder?.replica ?? "", holder?.fencingToken ?? "", claimList(waiters, count - 1)];
 }
 
 function semaphoreCells(group: Group): readonly Child[] {
