@@ -42,6 +42,14 @@ async function clientOf(context: TestContext, url: string, replica = "test"): Pr
   return client;
 }
 
+/** Registers an instance without a health check. */
+async function register(url: string, namespace: string, service: string): Promise<void> {
+  const registration = { namespace, service, id: `${service}-1`, address: "127.0.0.1", port: 80 };
+  const body = JSON.stringify({ registration });
+  const response = await fetch(`${url}/v3/registry/register`, { method: "POST", body });
+  assert.equal(response.status, 200, await response.text());
+}
+
 describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
   let browser: Browser;
   /** Call it first: the browser must stop before the members, which would wait for its connections. */
@@ -259,6 +267,40 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     await browser.sees(/owner-11/, "main");
     await browser.type("input.search", "OWNER-7");
     assert.doesNotMatch(await browser.sees(/owner-7[^]*1 of 12 rows match/, "main"), /owner-11/);
+  });
+
+  test("the selected value and the selected service's instances are on the screen", async (context) => {
+    await startBrowser(context);
+    const { url } = await serve(context, 1);
+    const client = await clientOf(context, url);
+    const puts = Array.from({ length: 80 }, (_, at) => op.put(`key-${10 + at}`, `value ${10 + at}\n`.repeat(60)));
+    await client.txn().do(...puts).commit();
+    await Promise.all(Array.from({ length: 30 }, (_, at) => register(url, "default", `service-${10 + at}`)));
+    /** Whether the element's first line is on the screen, and nothing covers it. */
+    const isVisible = (selector: string): Promise<boolean> =>
+      browser.evaluate(`(() => {
+        const element = document.querySelector("${selector}");
+        const { left, top } = element.getBoundingClientRect();
+        return element.contains(document.elementFromPoint(left + 12, top + 12));
+      })()`);
+    for (const size of [{ width: 1280, height: 800 }, { width: 375, height: 740 }]) {
+      await browser.resize(size);
+      await browser.open(`${url}/dashboard?${size.width}#keys`);
+      await browser.sees(/key-89/, ".entries");
+      for (const at of [0, 70, 79]) {
+        await browser.evaluate(`document.querySelectorAll(".entries li")[${at}].scrollIntoView({ block: "nearest" })`);
+        await browser.press(new RegExp(`^key-${10 + at}$`), ".entries");
+        await browser.sees(new RegExp(`value ${10 + at}`), ".value pre");
+        for (const part of [".value .key", ".value pre"])
+          assert.ok(await isVisible(part), `${part} of entry ${at} at ${size.width} px`);
+      }
+      await browser.press(/^Services$/);
+      await browser.sees(/service-39/, "main");
+      await browser.evaluate("scrollTo(0, 0)");
+      await browser.press(/^service-10$/);
+      await browser.sees(/Instances of service-10/, ".instances");
+      assert.ok(await isVisible(".instances tbody th"), `the instances at ${size.width} px`);
+    }
   });
 
   test("the changes of schedules", async (context) => {

@@ -281,10 +281,20 @@ export class Services {
             ["Service", "Healthy", "Tags"],
             services.map((service) => [service.name, this.service(service)]),
           ),
-        this.chosen !== "" && [
-          h("h3", { key: "instances-title" }, `Instances of ${this.chosen}`),
-          this.instances.view((instances) => instanceTable(instances)),
-        ],
+        this.chosen !== "" &&
+          this.instances.view((instances) =>
+            h(
+              "div",
+              {
+                key: `instances of ${this.chosen}`,
+                class: "instances",
+                // The list of services above can be longer than the screen.
+                onmounted: (event) => (event.currentTarget as Element).scrollIntoView({ block: "nearest" }),
+              },
+              h("h3", {}, `Instances of ${this.chosen}`),
+              instanceTable(instances),
+            ),
+          ),
       ]),
     );
   }
@@ -316,6 +326,7 @@ export class Services {
   }
 
   private choose(service: string, how: Loading = "load"): void {
+    if (service !== this.chosen) this.instances.clear();
     this.chosen = service;
     void this.instances[how](async () => {
       const request = { namespace: this.namespace, service };
