@@ -75,6 +75,12 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     await browser.type("dialog [name=key]", key);
     await typeValue(value);
   };
+  const logIn = async (name: string): Promise<void> => {
+    await browser.sees(/Authentication is enabled/);
+    await browser.type("[name=name]", name);
+    await browser.type("[name=password]", name);
+    await browser.press(/^Log in$/);
+  };
   const sees = (kind: string, pattern: RegExp): Promise<string> =>
     browser.sees(pattern, `[data-kind="${kind}"]`);
 
@@ -223,19 +229,13 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     for (const name of ["app/lock", "secret lock"]) await client.lock(name, { ttlSeconds: 300 });
     await client.auth.grantRole("app", "app");
     await client.auth.enable();
-    const logIn = async (name: string): Promise<void> => {
-      await browser.sees(/Authentication is enabled/);
-      await browser.type("[name=name]", name);
-      await browser.type("[name=password]", name);
-      await browser.press(/^Log in$/);
-    };
     await browser.open(`${url}/dashboard#keys`);
     await logIn("root");
     await browser.press(/^secret$/, ".entries");
     await browser.sees(/for root/);
     await browser.press(/^Log out/);
     await logIn("app");
-    assert.doesNotMatch(await browser.sees(/permission denied/, ".keys"), /for root/);
+    assert.doesNotMatch(await browser.sees(/You may read only[^]*app\/\s+1 key/, ".keys"), /for root|secret/);
     await typeNewKey("other", "no");
     await submit("Create");
     await browser.sees(/Nothing was changed: .*permission denied/, "dialog");
@@ -248,13 +248,60 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     assert.equal(await root.get("other"), null);
     assert.equal((await root.get("app/own"))?.text(), "no");
     await browser.press(/^Coordination$/);
-    await browser.sees(/permission denied/, "[aria-labelledby=coordination-title]");
-    await browser.type("[name=prefix]", "/viewed/");
-    await browser.press(/^Show$/);
     assert.doesNotMatch(await sees("Locks", /app\/lock/), /secret/);
     await browser.press(/^Resume: job$/);
     await submit("Resume");
     await browser.sees(/Nothing was changed: .*permission denied/, "dialog");
+  });
+
+  test("a restricted user starts at what they may read, and is told what to grant", async (context) => {
+    await startBrowser(context);
+    const { url } = await serve(context, 1, cheapPasswords);
+    const client = await clientOf(context, url);
+    for (const key of ["app/colour", "apple", "secret", "shared/flag", "shared/secret"])
+      await client.put(key, "1");
+    for (const name of ["invoices", "secret"])
+      await client.mutex(name).acquire({ owner: "job", holdMs: 600_000 });
+    for (const name of ["visits", "secret"]) await client.counter(name).add(42);
+    for (const service of ["web", "secret"]) await register(url, "core", service);
+    const grants = {
+      root: [],
+      app: [{ prefix: "app/" }],
+      parts: [
+        "shared/flag",
+        "/quorate/counter/visits",
+        { prefix: "/quorate/semaphore/invoices/" },
+        { prefix: "core/web/" },
+      ],
+    };
+    for (const [name, ranges] of Object.entries(grants)) {
+      await client.auth.addUser(name, name);
+      await client.auth.addRole(name);
+      await client.auth.grantRole(name, name);
+      for (const range of ranges) await client.auth.grantPermission(name, "read", range);
+    }
+    await client.auth.enable();
+    const shows = async (tab: string, pattern: RegExp): Promise<void> => {
+      await browser.press(new RegExp(`^${tab}$`));
+      assert.doesNotMatch(await browser.sees(pattern, "main"), /secret|apple|denied/);
+    };
+    await browser.open(`${url}/dashboard`);
+    await logIn("app");
+    await shows("Keys", /colour/);
+    await browser.press(/^all keys$/);
+    await shows("Keys", /You may read only the prefix app\/[^]*app\/\s+1 key/);
+    await shows("Coordination", /grant-permission ROLE read '\/quorate\/' --prefix/);
+    await shows("Services", /grant-permission ROLE read 'default\/' --prefix/);
+    await browser.press(/^Log out/);
+    await logIn("parts");
+    await shows("Coordination", /invoices\s+owner job[^]*visits\s+42/);
+    await shows("Services", /'core\/' --prefix[^]*web\s+✓ 1 of 1/);
+    await browser.press(/^web$/);
+    await browser.sees(/web-1/, ".instances");
+    await browser.press(/^Keys$/);
+    await browser.press(/^shared\/$/, ".entries");
+    await shows("Keys", /\nflag/);
+    await shows("Leases", /keys that you may not read/);
   });
 
   test("a long table follows the cluster, and can be searched", async (context) => {
@@ -273,8 +320,13 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     await startBrowser(context);
     const { url } = await serve(context, 1);
     const client = await clientOf(context, url);
-    const puts = Array.from({ length: 80 }, (_, at) => op.put(`key-${10 + at}`, `value ${10 + at}\n`.repeat(60)));
-    await client.txn().do(...puts).commit();
+    const puts = Array.from({ length: 80 }, (_, at) =>
+      op.put(`key-${10 + at}`, `value ${10 + at}\n`.repeat(60)),
+    );
+    await client
+      .txn()
+      .do(...puts)
+      .commit();
     await Promise.all(Array.from({ length: 30 }, (_, at) => register(url, "default", `service-${10 + at}`)));
     /** Whether the element's first line is on the screen, and nothing covers it. */
     const isVisible = (selector: string): Promise<boolean> =>
@@ -283,12 +335,17 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
         const { left, top } = element.getBoundingClientRect();
         return element.contains(document.elementFromPoint(left + 12, top + 12));
       })()`);
-    for (const size of [{ width: 1280, height: 800 }, { width: 375, height: 740 }]) {
+    for (const size of [
+      { width: 1280, height: 800 },
+      { width: 375, height: 740 },
+    ]) {
       await browser.resize(size);
       await browser.open(`${url}/dashboard?${size.width}#keys`);
       await browser.sees(/key-89/, ".entries");
       for (const at of [0, 70, 79]) {
-        await browser.evaluate(`document.querySelectorAll(".entries li")[${at}].scrollIntoView({ block: "nearest" })`);
+        await browser.evaluate(
+          `document.querySelectorAll(".entries li")[${at}].scrollIntoView({ block: "nearest" })`,
+        );
         await browser.press(new RegExp(`^key-${10 + at}$`), ".entries");
         await browser.sees(new RegExp(`value ${10 + at}`), ".value pre");
         for (const part of [".value .key", ".value pre"])

@@ -311,6 +311,6 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
     await logIn("guest", "guest");
     assert.doesNotMatch(await browser.sees(/alone/, ".members"), /Actions…/);
     await browser.press(/^Keys$/);
-    await browser.sees(/permission denied/, ".keys");
+    await browser.sees(/You may not read any key[^]*quorate role grant-permission/, ".keys");
   });
 });

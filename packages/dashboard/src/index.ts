@@ -18,5 +18,6 @@ export type {
   LostLeaderView,
   MemberView,
   PageName,
+  ReadableView,
 } from "./view.ts";
 export { portTokenFragment, portTokenHeader } from "./view.ts";

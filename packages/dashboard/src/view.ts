@@ -149,6 +149,12 @@ export type ClusterView = {
   readonly mayAdminister: boolean;
 };
 
+/** The keys that the user may read: disjoint ranges `[low, high)` in order, in base64. A null `high` is no bound. */
+export type ReadableView = {
+  /** Null if the user may read everything. */
+  readonly ranges: readonly { readonly low: string; readonly high: string | null }[] | null;
+};
+
 /** An event at a member. */
 export type EventView = {
   readonly atMs: number;

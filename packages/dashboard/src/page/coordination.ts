@@ -3,12 +3,12 @@
  * maps, counters and rate limits.
  */
 
-import { defaultPrefix, escapeName } from "@quorate/client/key-layout";
+import { defaultPrefix, escapeName, type Kind } from "@quorate/client/key-layout";
 import type { Machines } from "@quorate/client/machine-status";
 import { scheduleKeys } from "@quorate/client/schedule-state";
 import { spanText } from "../assessment.ts";
 import { type Api, ApiError, readPrefix } from "./api.ts";
-import { bytesOf, keyText, toBase64 } from "./bytes.ts";
+import { bytesOf, editableText, endOfPrefix, keyText, toBase64 } from "./bytes.ts";
 import {
   type Claim,
   isMutex,
@@ -26,6 +26,7 @@ import { leaseOf } from "./key-store.ts";
 import { LazyResult } from "./lazy-result.ts";
 import { type Lock, type Locks, readLocks } from "./locks.ts";
 import { fetchMachines, machineList } from "./machine-rows.ts";
+import { ReadableKeys } from "./readable-keys.ts";
 import { ScheduleDialog } from "./schedule-dialog.ts";
 import { scheduleCells, scheduleHead } from "./schedule-rows.ts";
 import { grid, section, table } from "./tables.ts";
@@ -33,10 +34,22 @@ import { grid, section, table } from "./tables.ts";
 const prefixName = "quorate-coordination-prefix";
 const quorumTimeoutMs = 1500;
 const claimsShown = 8;
+const prefixesTried = 8;
+const kinds: readonly Kind[] = [
+  "singleton",
+  "semaphore",
+  "schedule",
+  "stored-schedule",
+  "map",
+  "machine",
+  "counter",
+  "rate-limit",
+];
 
 type Activity = {
   /** False if the member could not confirm with a quorum that its data are current. */
   readonly isCurrent: boolean;
+  readonly readable: ReadableKeys;
   readonly singletons: Groups;
   readonly locks: Locks;
   readonly semaphores: Groups;
@@ -71,6 +84,7 @@ export class Coordination {
   /** Counting the keys of a large map is expensive, so these are read less often. */
   private readonly data: LazyResult<Data>;
   private prefix = localStorage.getItem(prefixName) ?? defaultPrefix;
+  private isPrefixChosen = false;
   private polls = 0;
   private typed = this.prefix;
   /** The start of the names of the stored schedules to show. There can be too many to read them all. */
@@ -89,13 +103,19 @@ export class Coordination {
     const { api } = this.deps;
     void this.activity.load(() => readActivity(api, prefix, this.storedStart));
     void this.data.load(() => readData(api, prefix));
-    void readPrefix(api).then((own) => {
-      if (own === defaultPrefix || this.typed !== defaultPrefix || localStorage.getItem(prefixName) !== null)
-        return;
-      this.prefix = own;
-      this.typed = own;
-      this.open();
-    });
+    if (this.isPrefixChosen) return;
+    // The reads above report a failure.
+    void startingPrefix(api).then(
+      (found) => {
+        if (this.isPrefixChosen || this.typed !== this.prefix) return;
+        this.isPrefixChosen = true;
+        if (found === this.prefix) return;
+        this.prefix = found;
+        this.typed = found;
+        this.open();
+      },
+      () => undefined,
+    );
   }
 
   /** Reads the holders and runs again, and every fifth time the shared data. */
@@ -111,26 +131,31 @@ export class Coordination {
         "Coordination",
         () => this.open(),
         this.prefixForm(),
-        this.activity.view(({ isCurrent, singletons, locks, semaphores, schedules, stored, storedStart }) => [
-          !isCurrent &&
-            h(
-              "p",
-              { key: "stale", class: "failure", role: "alert" },
-              levelSign("warning"),
-              " This member cannot reach a quorum. The holders and runs below are the last that it knows of, and may have changed.",
+        this.activity.view(
+          ({ isCurrent, readable, singletons, locks, semaphores, schedules, stored, storedStart }) => [
+            readable.notice(bytesOf(this.prefix), "locks, schedules and shared data"),
+            !isCurrent &&
+              h(
+                "p",
+                { key: "stale", class: "failure", role: "alert" },
+                levelSign("warning"),
+                " This member cannot reach a quorum. The holders and runs below are the last that it knows of, and may have changed.",
+              ),
+            list("Singletons", singletons, ["Holder", "Fencing token", "Waiting"], (group) =>
+              holderCells(singletonOf(group), group),
             ),
-          list("Singletons", singletons, ["Holder", "Fencing token", "Waiting"], (group) => holderCells(singletonOf(group), group)),
-          lockList(semaphores, locks),
-          list(
-            "Semaphores",
-            { ...semaphores, groups: semaphores.groups.filter((group) => !isMutex(group)) },
-            ["Permits in use", "Holders", "Waiting"],
-            semaphoreCells,
-          ),
-          list("Schedules", schedules, scheduleHead, this.scheduleCells(false)),
-          (stored.groups.length > 0 || storedStart !== "") &&
-            list("Stored schedules", stored, scheduleHead, this.scheduleCells(true), this.storedSearch()),
-        ]),
+            lockList(semaphores, locks),
+            list(
+              "Semaphores",
+              { ...semaphores, groups: semaphores.groups.filter((group) => !isMutex(group)) },
+              ["Permits in use", "Holders", "Waiting"],
+              semaphoreCells,
+            ),
+            list("Schedules", schedules, scheduleHead, this.scheduleCells(false)),
+            (stored.groups.length > 0 || storedStart !== "") &&
+              list("Stored schedules", stored, scheduleHead, this.scheduleCells(true), this.storedSearch()),
+          ],
+        ),
       ),
       section(
         "shared-data",
@@ -176,6 +201,7 @@ export class Coordination {
         class: "search",
         onsubmit: (event) => {
           event.preventDefault();
+          this.isPrefixChosen = true;
           this.prefix = this.typed;
           localStorage.setItem(prefixName, this.prefix);
           this.activity.clear();
@@ -203,26 +229,53 @@ export class Coordination {
   }
 }
 
-async function readActivity(api: Api, prefix: string, storedStart: string): Promise<Activity> {
-  // After a linearizable read, the member's own data are at least as new.
-  const barrier = { key: toBase64(bytesOf(`${prefix}singleton/`)), count_only: true };
-  const isCurrent = await api.post("/v3/kv/range", barrier, quorumTimeoutMs).then(
-    () => true,
-    (error: unknown) => {
-      if (error instanceof ApiError && error.status >= 400 && error.status < 500) throw error;
-      return false;
-    },
+/**
+ * The prefix that was entered last, or else the application's. If the user may read nothing under it, the first prefix of
+ * the user's permissions that has a primitive.
+ * @throws ApiError
+ */
+async function startingPrefix(api: Api): Promise<string> {
+  const usual = localStorage.getItem(prefixName) ?? (await readPrefix(api));
+  const readable = await ReadableKeys.load(api);
+  if (readable.touches(bytesOf(usual))) return usual;
+  const afterPrefix = new RegExp(`(?<=/)(?:${kinds.join("|")})/.*`, "s");
+  const granted = readable.starts.map((start) =>
+    (editableText(start) ?? "").replace(afterPrefix, "").replace(/\/?$/, "/"),
   );
+  for (const prefix of [...new Set(granted)].slice(0, prefixesTried)) {
+    const found = await Promise.all(
+      kinds
+        .map((kind) => bytesOf(`${prefix}${kind}/`))
+        .map((start) => readable.read(start, endOfPrefix(start), { limit: 1, keys_only: true })),
+    );
+    if (found.some(({ kvs = [] }) => kvs.length > 0)) return prefix;
+  }
+  return usual;
+}
+
+async function readActivity(api: Api, prefix: string, storedStart: string): Promise<Activity> {
+  const readable = await ReadableKeys.load(api);
+  // After a linearizable read of any key, the member's own data are at least as new.
+  const [key] = readable.starts;
+  const isCurrent =
+    key === undefined ||
+    (await api.post("/v3/kv/range", { key: toBase64(key), count_only: true }, quorumTimeoutMs).then(
+      () => true,
+      (error: unknown) => {
+        if (error instanceof ApiError && error.status >= 400 && error.status < 500) throw error;
+        return false;
+      },
+    ));
   // The marker of a removal and the candidates of a handler come without a record.
   const needs = scheduleKeys.state;
   const [singletons, locks, semaphores, schedules, stored] = await Promise.all([
-    readGroups(api, `${prefix}singleton/`, "queue"),
+    readGroups(readable, `${prefix}singleton/`, "queue"),
     readLocks(api, [`${prefix}singleton/`, `${prefix}semaphore/`, `${prefix}machine/`]),
-    readGroups(api, `${prefix}semaphore/`, "queue"),
-    readGroups(api, `${prefix}schedule/`, "queue", { needs }),
-    readGroups(api, `${prefix}stored-schedule/`, "queue", { needs, start: escapeName(storedStart) }),
+    readGroups(readable, `${prefix}semaphore/`, "queue"),
+    readGroups(readable, `${prefix}schedule/`, "queue", { needs }),
+    readGroups(readable, `${prefix}stored-schedule/`, "queue", { needs, start: escapeName(storedStart) }),
   ]);
-  return { isCurrent, singletons, locks, semaphores, schedules, stored, storedStart };
+  return { isCurrent, readable, singletons, locks, semaphores, schedules, stored, storedStart };
 }
 
 /** A heading and a table with one row for each primitive of a kind. `search` replaces the table's own search of its rows. */
@@ -262,7 +315,13 @@ function lockList({ groups, hasMore }: Groups, { locks, isComplete }: Locks): Ch
   const rows = [
     ...groups
       .filter(isMutex)
-      .map((group) => [`mutex ${toBase64(group.path)}`, [nameOfGroup(group), ...holderCells(semaphoreOf(group), group)]] as const),
+      .map(
+        (group) =>
+          [
+            `mutex ${toBase64(group.path)}`,
+            [nameOfGroup(group), ...holderCells(semaphoreOf(group), group)],
+          ] as const,
+      ),
     ...locks.map((lock) => [toBase64(lock.name), cellsOf(lock)] as const),
   ];
   return h(
@@ -315,11 +374,12 @@ function countText(count: number, one: string, many: string): string {
 }
 
 async function readData(api: Api, prefix: string): Promise<Data> {
+  const readable = await ReadableKeys.load(api);
   const [machines, maps, counters, rateLimits] = await Promise.all([
-    fetchMachines(api, prefix),
-    readGroups(api, `${prefix}map/`, "count"),
-    readGroups(api, `${prefix}counter/`, "values"),
-    readGroups(api, `${prefix}rate-limit/`, "values"),
+    fetchMachines(readable, prefix),
+    readGroups(readable, `${prefix}map/`, "count"),
+    readGroups(readable, `${prefix}counter/`, "values"),
+    readGroups(readable, `${prefix}rate-limit/`, "values"),
   ]);
   return { machines, maps, counters, rateLimits };
 }

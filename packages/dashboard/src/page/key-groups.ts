@@ -5,6 +5,7 @@
 import type { Api } from "./api.ts";
 import { bytesOf, endOfPrefix, fromBase64, toBase64 } from "./bytes.ts";
 import { type KeyJson, readRange } from "./key-store.ts";
+import type { ReadableKeys } from "./readable-keys.ts";
 
 const slash = 0x2f;
 const batchKeys = 500;
@@ -36,16 +37,14 @@ export type Groups = { readonly groups: readonly Group[]; readonly hasMore: bool
  * @throws ApiError
  */
 export async function readGroups(
-  api: Api,
+  readable: ReadableKeys,
   prefixText: string,
   purpose: "queue" | "values" | "count",
   { start = "", needs }: { readonly start?: string; readonly needs?: string } = {},
 ): Promise<Groups> {
   const prefix = bytesOf(prefixText);
   const read = (from: Uint8Array, within: Uint8Array, options: object = {}) =>
-    readRange(api, {
-      key: toBase64(from),
-      range_end: toBase64(endOfPrefix(within)),
+    readable.read(from, endOfPrefix(within), {
       limit: batchKeys,
       keys_only: purpose === "count",
       ...options,

@@ -10,6 +10,7 @@ import { type Child, h, type View, valueOf } from "./dom.ts";
 import { editableBytesMax, KeyEditor } from "./key-editor.ts";
 import { type KeyJson, leaseOf, type RangeJson, readRange } from "./key-store.ts";
 import { LazyResult } from "./lazy-result.ts";
+import { ReadableKeys } from "./readable-keys.ts";
 
 const slash = 0x2f;
 /** The number of entries per page, and of keys read per request. */
@@ -23,7 +24,11 @@ const longBytes = 256 * 1024;
 /** A key, or all keys under a prefix that ends in a slash. */
 type Entry = { readonly bytes: Uint8Array; readonly isFolder: boolean; readonly count: number | null };
 /** `next`: the first key of the next page; null on the last page. */
-type Page = { readonly entries: readonly Entry[]; readonly next: Uint8Array | null };
+type Page = {
+  readonly entries: readonly Entry[];
+  readonly next: Uint8Array | null;
+  readonly readable: ReadableKeys;
+};
 type Shown = { readonly key: Uint8Array; readonly found: KeyJson | null; readonly value: Uint8Array };
 
 /** The key browser. */
@@ -35,6 +40,8 @@ export class Keys {
   private readonly shown: LazyResult<Shown>;
   private prefix = new Uint8Array();
   private typed = "";
+  /** Until the user or the permissions have chosen a prefix. */
+  private isAtStart = true;
   private isHex = false;
   private isLong = false;
 
@@ -57,6 +64,7 @@ export class Keys {
 
   /** Lists the keys under a prefix. */
   go(prefix: Uint8Array): void {
+    this.isAtStart = false;
     this.prefix = prefix.slice();
     this.typed = textIn(prefix) ?? "";
     this.shown.clear();
@@ -102,6 +110,7 @@ export class Keys {
         h("button", { type: "submit" }, "Show"),
       ),
       this.path(),
+      this.page.result?.readable.notice(this.prefix, "keys") ?? null,
       h(
         "div",
         { class: "columns browser" },
@@ -136,8 +145,9 @@ export class Keys {
     );
   }
 
-  private entries({ entries, next }: Page): Child {
-    if (entries.length === 0) return h("p", { class: "quiet" }, "There are no such keys.");
+  private entries({ entries, next, readable }: Page): Child {
+    if (entries.length === 0)
+      return readable.touches(this.prefix) && h("p", { class: "quiet" }, "There are no such keys.");
     return [
       h(
         "ul",
@@ -147,7 +157,7 @@ export class Keys {
       next !== null &&
         h(
           "button",
-          { type: "button", onclick: () => void this.page.load(() => this.list(this.prefix, next, entries)) },
+          { type: "button", onclick: () => void this.page.load(() => this.list(readable, next, entries)) },
           "More…",
         ),
     ];
@@ -258,7 +268,16 @@ export class Keys {
   }
 
   private loadPage(): void {
-    void this.page.load(() => this.list(this.prefix, this.prefix, []));
+    void this.page.load(async () => {
+      const readable = await ReadableKeys.load(this.api);
+      const [only, other] = readable.starts;
+      if (this.isAtStart && only?.at(-1) === slash && other === undefined && readable.covers(only)) {
+        this.prefix = only.slice();
+        this.typed = textIn(only) ?? "";
+      }
+      this.isAtStart = false;
+      return this.list(readable, this.prefix, []);
+    });
   }
 
   private show(key: Uint8Array): void {
@@ -271,7 +290,8 @@ export class Keys {
   }
 
   /** Lists entries from a key onwards, skipping the keys below each slash. */
-  private async list(prefix: Uint8Array, from: Uint8Array, before: readonly Entry[]): Promise<Page> {
+  private async list(readable: ReadableKeys, from: Uint8Array, before: readonly Entry[]): Promise<Page> {
+    const { prefix } = this;
     const end = prefix.length === 0 ? Uint8Array.of(0) : endOfPrefix(prefix);
     const entries: Entry[] = [];
     let next: Uint8Array | null = from.length === 0 ? Uint8Array.of(0) : from;
@@ -280,9 +300,7 @@ export class Keys {
       next !== null && entries.length < pageEntries && questions < requestsMax;
       questions++
     ) {
-      const { kvs = [], more = false } = await readRange(this.api, {
-        key: toBase64(next),
-        range_end: toBase64(end),
+      const { kvs = [], more = false } = await readable.read(next, end, {
         limit: batchKeys,
         keys_only: true,
       });
@@ -294,7 +312,7 @@ export class Keys {
         if (folder !== null && startsWith(key, folder)) continue;
         if (entries.length === pageEntries) {
           // What does not fit begins the next page.
-          return { entries: [...before, ...(await this.counted(entries))], next: key };
+          return { entries: [...before, ...(await this.counted(readable, entries))], next: key, readable };
         }
         // A slash at the beginning belongs to the first name.
         const at = key.indexOf(slash, prefix.length + 1);
@@ -304,12 +322,12 @@ export class Keys {
       next = !more ? null : folder === null ? Uint8Array.of(...last, 0) : endOfPrefix(folder);
       if (next?.length === 1 && next[0] === 0) next = null;
     }
-    return { entries: [...before, ...(await this.counted(entries))], next };
+    return { entries: [...before, ...(await this.counted(readable, entries))], next, readable };
   }
 
-  /** Adds the number of keys under each prefix. Members count keys without reading them. */
-  private async counted(entries: readonly Entry[]): Promise<readonly Entry[]> {
-    const folders = entries.filter(({ isFolder }) => isFolder);
+  /** Adds the number of keys under each prefix that is wholly readable. Members count keys without reading them. */
+  private async counted(readable: ReadableKeys, entries: readonly Entry[]): Promise<readonly Entry[]> {
+    const folders = entries.filter(({ bytes, isFolder }) => isFolder && readable.covers(bytes));
     if (folders.length === 0) return entries;
     const success = folders.map(({ bytes }) => ({
       request_range: {

@@ -4,12 +4,11 @@
 
 import { type MachineStatus, type Machines, readMachines } from "@quorate/client/machine-status";
 import { sizeText } from "../assessment.ts";
-import type { Api } from "./api.ts";
-import { bytesOf, fromBase64, toBase64 } from "./bytes.ts";
+import { bytesOf, fromBase64 } from "./bytes.ts";
 import { textOf } from "./coordination-records.ts";
 import { type Child, h } from "./dom.ts";
 import { levelSign, quiet } from "./formatting.ts";
-import { readRange } from "./key-store.ts";
+import type { ReadableKeys } from "./readable-keys.ts";
 import { table } from "./tables.ts";
 
 /** Each takes four requests. */
@@ -17,11 +16,10 @@ const machinesMax = 50;
 const head = ["Name", "Active version", "State", "Replicas", "Problems"];
 
 /** Reads through the gateway. @throws ApiError */
-export function fetchMachines(api: Api, prefix: string): Promise<Machines> {
+export function fetchMachines(readable: ReadableKeys, prefix: string): Promise<Machines> {
   const decode = (base64 = ""): string => new TextDecoder().decode(fromBase64(base64));
   return readMachines(prefix, machinesMax, async ({ from, to, limit, keysOnly }) => {
-    const range = { key: toBase64(bytesOf(from)), range_end: toBase64(bytesOf(to)) };
-    const { kvs = [] } = await readRange(api, { ...range, limit, keys_only: keysOnly });
+    const { kvs = [] } = await readable.read(bytesOf(from), bytesOf(to), { limit, keys_only: keysOnly });
     return kvs.map(({ key, value, version }) => ({
       key: decode(key),
       value: decode(value),

@@ -4,11 +4,12 @@
 
 import { listText, spanText } from "../assessment.ts";
 import type { ConfigurationView } from "../view.ts";
-import type { Api } from "./api.ts";
-import { fromBase64, keyText } from "./bytes.ts";
+import { type Api, ApiError } from "./api.ts";
+import { bytesOf, editableText, fromBase64, keyText } from "./bytes.ts";
 import { type Child, h, type View, valueOf } from "./dom.ts";
 import { dateText, levelSign } from "./formatting.ts";
 import { LazyResult } from "./lazy-result.ts";
+import { ReadableKeys } from "./readable-keys.ts";
 
 const leasesShown = 50;
 
@@ -119,10 +120,15 @@ export class Leases {
 
   open(how: Loading = "load"): void {
     void this.found[how](async () => {
-      const { leases = [] } = await this.api.post<{ leases?: readonly { ID: string }[] }>(
-        "/v3/lease/leases",
-        {},
-      );
+      const { leases = [] } = await this.api
+        .post<{ leases?: readonly { ID: string }[] }>("/v3/lease/leases", {})
+        .catch((cause: unknown) => {
+          if (!(cause instanceof ApiError && cause.status === 403)) throw cause;
+          throw new Error(
+            "Some leases have keys that you may not read. To list leases, you need read permission for all of their keys, or the role root.",
+            { cause },
+          );
+        });
       const shown = leases.slice(0, leasesShown);
       return { count: leases.length, leases: await Promise.all(shown.map(({ ID }) => this.look(ID))) };
     });
@@ -204,7 +210,10 @@ type InstanceJson = {
   readonly draining?: boolean;
   readonly protection?: string;
 };
+type StandingJson = { readonly standing?: { readonly missing_members?: readonly string[] } };
+type ServicesJson = StandingJson & { readonly services?: readonly ServiceJson[] };
 type Registry = {
+  readonly readable: ReadableKeys;
   readonly namespaces: readonly string[];
   readonly services: readonly ServiceJson[];
   readonly missing: readonly string[];
@@ -226,16 +235,18 @@ export class Services {
 
   open(how: Loading = "load"): void {
     void this.found[how](async () => {
-      const { namespace } = this;
-      const [names, listed] = await Promise.all([
+      const [names, readable] = await Promise.all([
         this.api.post<{ namespaces?: readonly { name: string }[] }>("/v3/registry/list-namespaces", {}),
-        this.api.post<{
-          services?: readonly ServiceJson[];
-          standing?: { missing_members?: readonly string[] };
-        }>("/v3/registry/list-services", { namespace }),
+        ReadableKeys.load(this.api),
       ]);
+      const namespaces = (names.namespaces ?? [])
+        .map(({ name }) => name)
+        .filter((name) => readable.touches(bytesOf(`${name}/`)));
+      if (!readable.touches(bytesOf(`${this.namespace}/`))) this.namespace = namespaces[0] ?? this.namespace;
+      const listed = await this.listServices(readable, this.namespace);
       return {
-        namespaces: (names.namespaces ?? []).map(({ name }) => name),
+        readable,
+        namespaces,
         services: listed.services ?? [],
         missing: listed.standing?.missing_members ?? [],
       };
@@ -248,8 +259,9 @@ export class Services {
       "services",
       "Services",
       () => this.open(),
-      this.found.view(({ namespaces, services, missing }) => [
-        namespaces.length > 1 &&
+      this.found.view(({ readable, namespaces, services, missing }) => [
+        readable.notice(bytesOf(`${this.namespace}/`), `services of the namespace ${this.namespace}`),
+        namespaces.some((name) => name !== "default") &&
           h(
             "label",
             { class: "inline" },
@@ -275,7 +287,9 @@ export class Services {
             levelSign("warning"),
             ` This member cannot reach ${listText(missing)}: their latest changes are missing here.`,
           ),
-        services.length === 0 && h("p", { class: "quiet" }, "No service is registered."),
+        services.length === 0 &&
+          readable.covers(bytesOf(`${this.namespace}/`)) &&
+          h("p", { class: "quiet" }, "No service is registered."),
         services.length > 0 &&
           table(
             ["Service", "Healthy", "Tags"],
@@ -297,6 +311,28 @@ export class Services {
           ),
       ]),
     );
+  }
+
+  /** Permissions treat an instance as the key `NAMESPACE/SERVICE/ID`. Without the whole namespace, they name the services to read. */
+  private async listServices(readable: ReadableKeys, namespace: string): Promise<ServicesJson> {
+    const prefix = `${namespace}/`;
+    if (readable.covers(bytesOf(prefix))) return this.api.post("/v3/registry/list-services", { namespace });
+    const names = readable.starts
+      .map((start) => editableText(start) ?? "")
+      .filter((start) => start.startsWith(prefix))
+      .map((start) => start.slice(prefix.length).replace(/\/.*/s, ""))
+      .filter((name) => name !== "" && readable.covers(bytesOf(`${prefix}${name}/`)));
+    const lists = await Promise.all(
+      [...new Set(names)].map((service) => this.listInstances(namespace, service)),
+    );
+    return { ...lists[0], services: lists.flatMap(({ instances = [] }) => summaryOf(instances) ?? []) };
+  }
+
+  private listInstances(
+    namespace: string,
+    service: string,
+  ): Promise<StandingJson & { readonly instances?: readonly InstanceJson[] }> {
+    return this.api.post("/v3/registry/list-instances", { namespace, service });
   }
 
   private service({
@@ -328,15 +364,23 @@ export class Services {
   private choose(service: string, how: Loading = "load"): void {
     if (service !== this.chosen) this.instances.clear();
     this.chosen = service;
-    void this.instances[how](async () => {
-      const request = { namespace: this.namespace, service };
-      const { instances = [] } = await this.api.post<{ instances?: readonly InstanceJson[] }>(
-        "/v3/registry/list-instances",
-        request,
-      );
-      return instances;
-    });
+    void this.instances[how](async () => (await this.listInstances(this.namespace, service)).instances ?? []);
   }
+}
+
+/** The row that the member's list of services has for these instances; null if there are none. */
+function summaryOf(instances: readonly InstanceJson[]): ServiceJson | null {
+  const [first] = instances;
+  if (first === undefined) return null;
+  const offered = instances.filter((instance) => instance.offered === true);
+  return {
+    name: first.registration.service,
+    tags: [...new Set(instances.flatMap(({ registration }) => registration.tags ?? []))].sort(),
+    instances: instances.length,
+    offered: offered.length,
+    offered_failing: offered.filter(({ health }) => health === "critical").length,
+    protected: instances.filter(({ protection = "" }) => protection !== "").length,
+  };
 }
 
 function instanceTable(instances: readonly InstanceJson[]): Child {

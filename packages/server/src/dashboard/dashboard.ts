@@ -13,6 +13,7 @@ import {
   type LogoutView,
   lazyPage,
   type Page,
+  type ReadableView,
 } from "@quorate/dashboard";
 import type { SourcedEvent } from "@quorate/member";
 import {
@@ -146,6 +147,7 @@ export class Dashboard {
     ["history", collectHistory],
     ["findings", (scope) => this.examineOnce(scope)],
     ["locks", ({ locks, query, mayRead }) => locks.find(query.getAll("except"), mayRead)],
+    ["readable", async (scope) => readableKeys(scope)],
     [
       "configurations",
       async ({ core, viewer }) =>
@@ -274,6 +276,15 @@ function visibleTo<View extends Pick<ClusterView, "members">>(
     view: view?.clients ? { ...view, clients: view.clients.filter((one) => one.user === user) } : view,
   }));
   return { ...cluster, members };
+}
+
+/** The viewer's own read permissions. */
+function readableKeys({ core, viewer: { user } }: RequestScope): ReadableView {
+  const ranges = user === null ? null : core.access.view.readableRanges(user);
+  const encode = (key: Uint8Array): string => Buffer.from(key).toString("base64");
+  return {
+    ranges: ranges?.map(({ low, high }) => ({ low: encode(low), high: high && encode(high) })) ?? null,
+  };
 }
 
 /** Returns the history that the page lacks. `after` holds the time of its last sample of each member: `ID:TIME,…`. */

@@ -27,6 +27,7 @@ export const httpRoutes: readonly HttpRoute[] = [
     "/dashboard/findings",
     "/dashboard/configurations",
     "/dashboard/locks",
+    "/dashboard/readable",
     "/dashboard/coordination",
   ),
   { path: "/dashboard/logout", methods: ["POST"], access: "user" },

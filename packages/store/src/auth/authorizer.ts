@@ -27,7 +27,7 @@ import {
   type RangeRequest,
   type TxnRequest,
 } from "../commands/request.ts";
-import { keyRange } from "../keys/key-range.ts";
+import { type KeyRange, keyRange } from "../keys/key-range.ts";
 import type { Lessor } from "../keys/lessor.ts";
 import { type AuthRole, type AuthState, type Grants, rootName, type UserRecord } from "./auth-state.ts";
 
@@ -116,6 +116,12 @@ export class Authorizer {
     if (!this.enabled) return true;
     const grants = this.auth.grantsOf(name);
     return grants !== null && this.rangeRefusal(grants, key, rangeEnd, access) === null;
+  }
+
+  /** The keys that the user may read, as disjoint ranges in order. Null if that is not restricted. */
+  readableRanges(name: string): readonly KeyRange[] | null {
+    const grants = this.auth.grantsOf(name);
+    return !this.enabled || grants?.isRoot === true ? null : (grants?.read.intervals ?? []);
   }
 
   /** The check that apply makes. Order: anonymous, revision, permission. */

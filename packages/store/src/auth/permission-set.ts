@@ -12,7 +12,7 @@ const firstKey = Uint8Array.of(0);
 /** A set of keys, unchangeable. */
 export class PermissionSet {
   /** Disjoint, apart from each other, ascending. */
-  private readonly intervals: readonly KeyRange[];
+  readonly intervals: readonly KeyRange[];
 
   /** Merges ranges that overlap or touch. */
   constructor(ranges: readonly KeyRange[]) {
