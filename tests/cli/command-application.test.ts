@@ -5,9 +5,10 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { join as joinPath, resolve } from "node:path";
 import { suite, type TestContext, test } from "node:test";
+import type { ClusterView } from "@quorate/dashboard";
 import { type JoinOptions, join, startServer } from "@quorate/quorate";
 import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
 import { handshake } from "@quorate/testkit/fixtures/server/auth-json-server";
@@ -500,6 +501,82 @@ suite("the private socket", { timeout: 300_000 }, () => {
     );
     command.interrupt();
     assert.equal((await command.result).code, 0);
+  });
+
+  test("dashboard moves to a replica of the same cluster that serves the page, and keeps its access rules", async (context) => {
+    const ownNames = ["first", "hidden", "next"];
+    const { replicas, dirs } = await three(context, () => {
+      const name = ownNames.shift();
+      return { name, server: { dashboard: name !== "hidden" } };
+    });
+    await alone(context, { name: "next" });
+    const endpoints = `--endpoints=replica://${dirs[0]}`;
+    for (const line of ["user add root:secret", "auth enable"])
+      assert.equal((await runCommand([...line.split(" "), endpoints])).code, 0, line);
+    const [port] = await freePorts(1);
+    const command = startCommand(["dashboard", `--port=${port}`, endpoints, "--user=root:secret"]);
+    context.after(() => command.interrupt());
+    let token = "";
+    await command.printed((text) => (token = /#token=(\w+)\n/.exec(text)?.[1] ?? "") !== "");
+    const send = (path: string, headers: Record<string, string>, body?: string) =>
+      fetch(`http://127.0.0.1:${port}${path}`, {
+        headers,
+        ...(body !== undefined && { method: "POST", body }),
+      });
+    const own = { "quorate-dashboard-token": token };
+    const login = await send("/v3/auth/authenticate", own, '{"name":"root","password":"secret"}');
+    const root = { ...own, authorization: ((await login.json()) as { token: string }).token };
+    const servedBy = async (): Promise<string | undefined> => {
+      const { self, members } = (await (await send("/dashboard/cluster", root)).json()) as ClusterView;
+      return members.find(({ id }) => id === self)?.name;
+    };
+    assert.equal(await servedBy(), "first");
+
+    await replicas[0]?.close();
+    assert.deepEqual(await Promise.all([servedBy(), servedBy()]), ["next", "next"]);
+    await command.reported((text) => text.endsWith("first does not respond. Using replica://next\n"));
+    const rejected = [{ authorization: root.authorization }, own, { ...root, origin: "http://example.com" }];
+    const responses = await Promise.all(
+      rejected.map((headers) => send("/v3/kv/range", headers, '{"key":"YQ=="}')),
+    );
+    assert.deepEqual(
+      responses.map(({ status }) => status),
+      [403, 400, 403],
+    );
+
+    replicas[2]?.destroy();
+    await until(() =>
+      send("/dashboard/cluster", root).then(
+        () => false,
+        () => true,
+      ),
+    );
+    await assert.rejects(servedBy(), /fetch failed/);
+    await command.reported((text) => text.includes("no other replica of its cluster serves a dashboard"));
+  });
+
+  test("dashboard does not serve another application that takes over its replica's directory", async (context) => {
+    const [port, ...peerPorts] = await freePorts(3);
+    const dataDir = scratch(context);
+    const start = (peerPort = 0) =>
+      join({
+        ...{ dataDir, name: "app", secret, host: "127.0.0.1", expect: 1, bootstrap: "auto" },
+        port: peerPort,
+        peers: `127.0.0.1:${peerPort}`,
+        log: { write() {} },
+      });
+    await using first = await start(peerPorts[0]);
+    const command = startCommand(["dashboard", `--port=${port}`, `--endpoints=replica://${dataDir}`]);
+    context.after(() => command.interrupt());
+    let token = "";
+    await command.printed((text) => (token = /#token=(\w+)\n/.exec(text)?.[1] ?? "") !== "");
+    const read = () =>
+      fetch(`http://127.0.0.1:${port}/dashboard/cluster`, { headers: { "quorate-dashboard-token": token } });
+    assert.equal((await read()).status, 200);
+    await first.close();
+    rmSync(dataDir, { recursive: true });
+    await using _ = await start(peerPorts[1]);
+    await assert.rejects(read(), /fetch failed/);
   });
 
   test("reaches every member, and reports one that has stopped", async (context) => {

@@ -2,7 +2,6 @@
  * The context of a running command: its output, and connections that are opened on first use.
  */
 
-import type { Socket } from "node:net";
 import { defaultPrefix } from "@quorate/client/key-layout";
 import type { ClusterAccess, MemberResponse } from "@quorate/operations";
 import { CommandFailure, clientExitCode, messageOf } from "./command-failure.ts";
@@ -17,6 +16,7 @@ import {
 import { EndpointChoice, type ListedUrls, type ReplicaFallback } from "./endpoint-choice.ts";
 import { toCommandFailure } from "./operation-failure.ts";
 import { Output, parseOutputFormat } from "./output/output.ts";
+import type { Route } from "./replica-routes.ts";
 import { promptPassword } from "./users/password-prompt.ts";
 
 /** The services available to a running command. */
@@ -30,8 +30,8 @@ export type CommandContext = {
   readonly coordinationPrefix: () => Promise<string>;
   /** The endpoints of each of a cluster's members. */
   readonly endpointsOf: (members: readonly ListedUrls[]) => Promise<(readonly string[])[]>;
-  /** Opens a connection to the client API of a replica's endpoint. @throws Error with the reason */
-  readonly openToReplica: (endpoint: string) => Promise<Socket>;
+  /** The route of one of the endpoints in use; null if it is a server's. */
+  readonly routeOf: (endpoint: string) => Route | null;
   /** The connection to all endpoints. */
   readonly connect: () => Promise<Connection>;
   /** A connection to the given endpoints only. It is closed with the others unless it is closed earlier. */
@@ -137,7 +137,8 @@ export function createContext(
       return defaultPrefix;
     },
     endpointsOf: (members) => choice.ofMembers(members),
-    openToReplica: (endpoint) => choice.open(endpoint),
+    routeOf: (endpoint) =>
+      endpoint.startsWith(replicaScheme) ? (choice.routes?.routeOf(endpoint) ?? null) : null,
     connect: () => (shared ??= connectTo(settings.endpoints)),
     connectTo,
     cluster,

@@ -8,12 +8,18 @@ import { connect, type Socket } from "node:net";
 import { isAbsolute, resolve } from "node:path";
 import type { ClientOptions } from "@quorate/client";
 import { dialGrpc } from "@quorate/client/grpc-dial";
-import { describeReplica, type LocalReplica, requestConnection } from "@quorate/quorate/local-replicas";
+import {
+  describeReplica,
+  type LocalReplica,
+  type ReplicaDescription,
+  requestConnection,
+} from "@quorate/quorate/local-replicas";
 import { findDirectories } from "@quorate/quorate/replica-directories";
 import { CommandFailure, clientExitCode } from "./command-failure.ts";
 import { replicaScheme } from "./connection-flags.ts";
 
-type Route = { readonly socketPath: string; readonly member: string };
+/** A member, and the local replica that leads to it. */
+export type Route = { readonly replica: LocalReplica; readonly member: string };
 
 /** The routes of one command. */
 export class ReplicaRoutes {
@@ -74,7 +80,7 @@ export class ReplicaRoutes {
         `This is the application in ${JSON.stringify(replica.folder)}, not in the working directory\n`,
       );
     this.chosen ??= replica;
-    this.routes.set(replicaScheme + member, { socketPath: replica.socketPath, member });
+    this.routes.set(replicaScheme + member, { replica, member });
     return replicaScheme + member;
   }
 
@@ -85,16 +91,21 @@ export class ReplicaRoutes {
     const prepare = (socket: Socket): Promise<void> => connectToMember(socket, route.member);
     return dialGrpc("localhost", options, {
       url,
-      target: `unix:${route.socketPath}`,
+      target: `unix:${route.replica.socketPath}`,
       isSecure: false,
       prepare,
     });
   }
 
+  /** The route of an endpoint that was added. */
+  routeOf(endpoint: string): Route {
+    return this.routes.get(endpoint) as Route;
+  }
+
   /** Opens a connection to the client API of an endpoint that was added. @throws Error with the reason */
   async open(endpoint: string): Promise<Socket> {
-    const { socketPath, member } = this.routes.get(endpoint) as Route;
-    const socket = connect(socketPath);
+    const { replica, member } = this.routeOf(endpoint);
+    const socket = connect(replica.socketPath);
     await once(socket, "connect");
     await connectToMember(socket, member);
     return socket;
@@ -129,7 +140,7 @@ async function inDirectory(path: string): Promise<LocalReplica> {
 }
 
 /** A replica that is starting knows no members yet. */
-function isSameCluster(one: LocalReplica, other: LocalReplica): boolean {
+export function isSameCluster(one: ReplicaDescription, other: ReplicaDescription): boolean {
   const isUnknown = one.members.length === 0 || other.members.length === 0;
   return (
     one.deployment === other.deployment &&
