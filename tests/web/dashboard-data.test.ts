@@ -10,6 +10,7 @@ import { join } from "@quorate/quorate";
 import { freePorts, scratch, until } from "@quorate/testkit";
 import { cheapPasswords } from "@quorate/testkit/fixtures/processes";
 import { Browser, noChromium } from "../support/browser.ts";
+import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
 import { troubledMachines } from "../support/troubled-machines.ts";
 
@@ -304,6 +305,19 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     await shows("Leases", /keys that you may not read/);
   });
 
+  test("protected instances are not shown as healthy, even if they are offered", async (context) => {
+    await startBrowser(context);
+    const { url } = await serve(context, 1);
+    const run = async (line: string): Promise<void> =>
+      assert.equal((await runCommand([...line.split(" "), `--endpoints=${url}`])).code, 0, line);
+    await run("registry namespace default --failing offer");
+    await Promise.all([1, 2, 3].map((id) => run(`registry register worker --id w${id} --address 127.0.0.1 --checks ttl=1s`)));
+    await browser.open(`${url}/dashboard#services`);
+    await browser.sees(/worker\s+✕ 0 of 3, [1-3] protected/, "main");
+    await browser.press(/^worker$/);
+    assert.doesNotMatch(await browser.sees(/✕ critical; protected/, ".instances"), /✓/);
+  });
+
   test("a long table follows the cluster, and can be searched", async (context) => {
     await startBrowser(context);
     const { url } = await serve(context, 1);
@@ -391,7 +405,13 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
       await browser.sees(/Next run/, "dialog");
       await submitAndClose("Change");
       assert.match((await schedule.status()).next?.toJSON() ?? "", /-01-01T00:00:00/);
-      await typeTimes("report", "0 0 9 ? * 2");
+      await typeTimes("report", `@at ${new Date().toISOString()}`);
+      // The page goes by its estimate of the member's clock.
+      await browser.sees(/no slot in the future/, "dialog");
+      await submit("Change");
+      await browser.sees(/Nothing was changed: .*cannot get that date.*Run now/, "dialog");
+      assert.match((await schedule.status()).next?.toJSON() ?? "", /-01-01T00:00:00/);
+      await browser.type("dialog [name=when]", "0 0 9 ? * 2");
       await browser.sees(/TUE in cron, and MON in Quartz/, "dialog");
       await browser.type("dialog [name=when]", "@manual");
       assert.doesNotMatch(await browser.sees(/runs only on request/, "dialog"), /time zone/);
