@@ -195,7 +195,7 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
       await browser.open(`${first.clientUrl}/dashboard`);
       await browser.sees(/tolerates the failure of one/, ".verdict");
       await first.stop("kill");
-      await browser.sees(/m1 does not answer\s+No response for/, ".lost");
+      await browser.sees(/m1 does not respond\s+No response for/, ".lost");
       assert.doesNotMatch(await browser.text("main"), /All is well|tolerates|finds nothing/);
       await browser.press(/^m2$/, ".lost");
       await browser.sees(/as m2 sees it/, "header");

@@ -262,7 +262,7 @@ class Page {
       h(
         "div",
         {},
-        h("h2", {}, `${cluster === null ? location.host : nameOf(cluster, cluster.self)} does not answer`),
+        h("h2", {}, `${cluster === null ? location.host : nameOf(cluster, cluster.self)} does not respond`),
         h("p", { "aria-live": "off" }, `No response for ${spanText(silentMs)}. The data below are stale.`),
         addresses.length > 0 &&
           h(
