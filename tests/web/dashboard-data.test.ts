@@ -311,7 +311,9 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     const run = async (line: string): Promise<void> =>
       assert.equal((await runCommand([...line.split(" "), `--endpoints=${url}`])).code, 0, line);
     await run("registry namespace default --failing offer");
-    await Promise.all([1, 2, 3].map((id) => run(`registry register worker --id w${id} --address 127.0.0.1 --checks ttl=1s`)));
+    await Promise.all(
+      [1, 2, 3].map((id) => run(`registry register worker --id w${id} --address 127.0.0.1 --checks ttl=1s`)),
+    );
     await browser.open(`${url}/dashboard#services`);
     await browser.sees(/worker\s+✕ 0 of 3, [1-3] protected/, "main");
     await browser.press(/^worker$/);
