@@ -50,9 +50,11 @@ export class Browser {
     });
   }
 
-  /** Starts the browser with an empty page. It resolves every name under `.test` to 127.0.0.1. */
-  static async start(): Promise<Browser> {
-    const profile = scratch();
+  /**
+   * Starts the browser with an empty page. It resolves every name under `.test` to 127.0.0.1.
+   * @param profile its profile and home folder, which {@link stop} removes
+   */
+  static async start(profile: string = scratch()): Promise<Browser> {
     const flags = [
       "--headless",
       "--no-sandbox",
@@ -66,6 +68,7 @@ export class Browser {
       ["chromium", ...flags, ...quiet, `--user-data-dir=${profile}`, "about:blank"],
       {
         stdio: ["ignore", "ignore", "ignore", "pipe", "pipe"],
+        env: { ...process.env, HOME: profile },
       },
     );
     const browser = new Browser(child, profile);

@@ -7,6 +7,16 @@ import { errorMessage } from "@quorate/foundation";
 import { portTokenFragment, portTokenHeader } from "../view.ts";
 
 const timeoutMs = 5000;
+/** The error for a JWT that was issued before users or roles last changed. As in etcd, its status is 400. */
+const outdatedToken = "etcdserver: revision of auth store is old";
+
+/** The path under which a proxy serves the member, without a final slash. Empty without a proxy. */
+export const pathPrefix: string = /^(.*)\/dashboard\/?$/.exec(location.pathname)?.[1] ?? "";
+
+/** The address of one of the member's paths. */
+export function addressOf(path: string): string {
+  return location.origin + pathPrefix + path;
+}
 
 /** A failed request. `status` is 0 if there was no response. */
 export class ApiError extends Error {
@@ -66,7 +76,7 @@ export class Api {
     try {
       const signal = limitMs === null ? null : AbortSignal.timeout(limitMs);
       // A client certificate, and the cookie of a login proxy, count as credentials.
-      response = await fetch(path, {
+      response = await fetch(addressOf(path), {
         ...request,
         headers,
         signal,
@@ -77,9 +87,19 @@ export class Api {
       throw new ApiError(0, `no response from ${location.host}: ${errorMessage(error)}`);
     }
     if (response.ok) return response;
-    const text = await response.text().catch(() => "");
-    throw new ApiError(response.status, errorMessageIn(text) || `${response.status} ${response.statusText}`);
+    throw await errorOf(response);
   }
+}
+
+/** A member's errors are JSON or plain text. An error page, or a gateway error without JSON, comes from a proxy. */
+async function errorOf(response: Response): Promise<ApiError> {
+  const { status, statusText, headers } = response;
+  const text = await response.text().catch(() => "");
+  const isPage = headers.get("content-type")?.startsWith("text/html") === true;
+  const message = (isPage ? "" : errorMessageIn(text)) || `${status} ${statusText}`;
+  if (status >= 502 && status <= 504 && !text.startsWith("{"))
+    return new ApiError(0, `no response from the member behind ${location.host}: ${message}`);
+  return new ApiError(message === outdatedToken ? 401 : status, message);
 }
 
 /**

@@ -5,7 +5,7 @@
 import { errorMessage } from "@quorate/foundation";
 import { judge, nameOf, spanText } from "../assessment.ts";
 import { Actions } from "./actions.ts";
-import { takePortToken } from "./api.ts";
+import { addressOf, takePortToken } from "./api.ts";
 import { Coordination } from "./coordination.ts";
 import { type Child, draw, h, type View, valueOf } from "./dom.ts";
 import { Feed, staleAfterMs } from "./feed.ts";
@@ -160,7 +160,7 @@ class Page {
             "a",
             {
               key: "playground",
-              href: "/dashboard/playground",
+              href: addressOf("/dashboard/playground"),
               title: "A simulated cluster to try faults on",
             },
             "Playground",

@@ -6,12 +6,13 @@
 
 import { errorMessage } from "@quorate/foundation";
 import type { LogoutView } from "../view.ts";
-import { Api, ApiError } from "./api.ts";
+import { Api, ApiError, pathPrefix } from "./api.ts";
 import { bytesOf, toBase64 } from "./bytes.ts";
 
-const tokenName = "quorate-token";
+/** The clusters behind one proxy share an origin, and so its storage. */
+const tokenName = `quorate-token${pathPrefix}`;
 /** The tokens that the cluster has yet to end, separated by spaces. */
-const endingName = "quorate-ending";
+const endingName = `quorate-ending${pathPrefix}`;
 /** Longer than a member waits for a leader. */
 const limitMs = 15_000;
 
