@@ -70,6 +70,7 @@ function configOf(sidebar: readonly Group[], base: string): object {
     globalStyles: join(import.meta.dirname, "site.css"),
     // Addresses end in .html, so the web server needs no rewrite rules.
     route: { cleanUrls: false },
+    search: { searchHooks: join(generatorDir, "search-hooks.js") },
     llms: false,
     sitemap: false,
     markdown: { defaultWrapCode: true, link: { checkDeadLinks: true, checkAnchors: true } },
