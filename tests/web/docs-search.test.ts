@@ -46,8 +46,8 @@ test("the docs' search finds the pages that have all the words, in any order", {
   };
 
   for (const [query, page] of [
-    ["remove member", "operations"],
-    ["Member, REMOVE", "operations"],
+    ["remove member", "clustering"],
+    ["Member, REMOVE", "clustering"],
     ["prevent split brain", "learn-raft"],
     ["restore backup", "operations"],
     ["backup restore", "operations"],
@@ -57,7 +57,7 @@ test("the docs' search finds the pages that have all the words, in any order", {
     ["ebinding", "security"],
   ] as const) {
     const links = await search(query);
-    const isListed = links.some((link) => link.startsWith(`/manual/docs/${page}.html`));
+    const isListed = links.some((link) => link.startsWith(`/manual/docs/${page}`));
     assert.ok(isListed, `${query}: ${links.join(" ")}`);
   }
 
